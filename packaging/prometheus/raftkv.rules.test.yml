@@ -1,4 +1,4 @@
-# Each alarm fires when there is a reason, and none without one: promtool test rules raftkv.rules.test.yml
+# Each alert fires when there is a reason, and none without one: promtool test rules raftkv.rules.test.yml
 rule_files: [raftkv.rules.yml]
 evaluation_interval: 1m
 
@@ -78,15 +78,15 @@ tests:
         exp_alerts:
           - exp_labels: {job: raftkv, instance: n1, severity: warning}
             exp_annotations:
-              summary: the log's syncs on n1 take 203.8ms
-              description: Each write waits for the disks of a majority.
+              summary: p99 fsync latency of the log on n1 is 203.8ms
+              description: Each write waits for an fsync on a quorum of nodes.
       - alertname: RaftkvLeaderChanges
         eval_time: 2h
         exp_alerts:
           - exp_labels: {job: raftkv, instance: n1, severity: warning}
             exp_annotations:
-              summary: n1 saw 10 new leaders in ten minutes
-              description: "A node, its disk or its network stalls: raftkv-cli events tells when and why."
+              summary: n1 saw 10 leader changes in 10 minutes
+              description: "A node, its disk or its network stalls: raftkv-cli events shows when and why."
 
   - name: no node answers
     interval: 1m
@@ -100,7 +100,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="RaftkvNoLeader", alertstate="firing", job="raftkv", severity="critical"}', value: 1}
 
-  - name: a follower reaches neither node 3, which answers the leader, nor node 4, which is down
+  - name: a follower reaches neither node 3, which the leader can reach, nor node 4, which is down
     interval: 1m
     input_series:
       - {series: 'raftkv_raft_peer_active{job="raftkv", instance="n1", peer="3"}', values: "1x10"}

@@ -15,6 +15,7 @@
 #include "server/node/stagger.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/name_settings.h"
+#include "server/settings/setting_field.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -206,7 +207,6 @@ std::optional<std::string> cluster_id_error(const std::string& id) {
 // must fit beside the data, which by default may take 40 %. And the longest step that can't pause
 // grows with this size: see "Scripts" in docs/internals/scripts-and-sessions.md.
 size_t default_script_memory() {
-  constexpr uint64_t kMiB = 1 << 20;
   constexpr uint64_t kShare = 8;
   return std::clamp<uint64_t>(usable_memory() / kShare / kMiB * kMiB, lua::kMemoryBytesMin,
                               128 * kMiB);

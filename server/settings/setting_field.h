@@ -10,6 +10,10 @@
 
 namespace raftkv::server {
 
+inline constexpr uint64_t kKiB = 1024;
+inline constexpr uint64_t kMiB = 1024 * kKiB;
+inline constexpr uint64_t kGiB = 1024 * kMiB;
+
 template <typename T>
 SettingValue value_of(const T& field) {
   if constexpr (std::is_same_v<T, std::string>) {
@@ -42,5 +46,7 @@ void assign(T& field, const SettingValue& value) {
 std::span<const SettingSpec> port_settings();
 // The part that is about nodes with names.
 std::span<const SettingSpec> name_settings();
+// The part that is about snapshots.
+std::span<const SettingSpec> snapshot_settings();
 
 }  // namespace raftkv::server

@@ -78,7 +78,7 @@ class QuickChecks(unittest.TestCase):
         story = Story("reg:0:0").set("a").set("b", ok="unknown").get("b").get("a")
         self.assertEqual(self.found(story), {"stale read"})
 
-    def test_nothing_read_after_a_write_is_a_loss_at_the_end_and_stale_before(self):
+    def test_a_nil_read_after_a_write_is_stale_during_the_run_and_a_loss_at_the_end(self):
         self.assertEqual(self.found(Story("reg:0:0").set("a").get(None)), {"stale read"})
         self.assertEqual(self.found(Story("reg:0:0").set("a").get(None, client=FINAL_CLIENT)), {"lost write"})
 
@@ -86,7 +86,7 @@ class QuickChecks(unittest.TestCase):
         story = Story("reg:0:0").set("a").add("del", result=1).get("a")
         self.assertEqual(self.found(story), {"stale read"})
 
-    def test_a_refused_or_unheard_of_value_is_invented(self):
+    def test_reading_a_refused_or_never_written_value_is_a_violation(self):
         self.assertEqual(self.found(Story("reg:0:0").set("a", ok=False).get("a")), {"invented value"})
 
     def test_concurrent_operations_may_take_either_order(self):
@@ -217,7 +217,7 @@ class Waits(unittest.TestCase):
         self.assertEqual(self.longest({1: always, 9: late}, cuts=[(900, 2400)]), (101, 9))
         self.assertEqual(self.longest({1: always, 9: [1]}), (3990, 9))
 
-    def test_the_learner_is_apart_while_a_rule_stands_between_it_and_the_leader(self):
+    def test_the_learner_counts_as_partitioned_while_a_rule_affects_its_link_to_the_leader(self):
         reigns = [(0, "a"), (50, "b"), (90, "a")]
         changes = [(10, "a", "x", True), (20, "x", "a", True), (30, "a", "x", False), (60, "b", "c", True)]
         self.assertEqual(apart("x", reigns, changes), [(10, 50), (90, float("inf"))])
@@ -257,14 +257,14 @@ class Clocks(unittest.TestCase):
 
 
 class ShortRun(unittest.TestCase):
-    def test_a_cluster_bears_kills_pauses_partitions_and_transfers(self):
+    def test_a_cluster_survives_kills_pauses_partitions_and_transfers(self):
         self.run_chaos(SHORT_RUN)
 
-    def test_clients_with_one_address_are_served_whoever_leads(self):
+    def test_standalone_clients_are_served_whichever_node_leads(self):
         self.run_chaos(SHORT_RUN_WITH_ONE_ADDRESS)
 
     @unittest.skipIf(Router.unavailable() is not None, Router.unavailable())
-    def test_a_cluster_bears_a_network_that_loses_packets(self):
+    def test_a_cluster_survives_packet_loss(self):
         self.run_chaos(SHORT_RUN_OF_PACKETS)
 
     def run_chaos(self, arguments):

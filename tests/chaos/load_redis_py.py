@@ -1,5 +1,5 @@
-"""One client of a chaos run that uses redis-py: a plain client that follows MOVED by itself, one that knows a
-single address, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
+"""One client of a chaos run that uses redis-py: a plain client that follows MOVED by itself, one that uses the
+standalone port, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
 chaos_workloads.h, and for queue:E:K (rpush, blpop)."""
 
 import argparse
@@ -123,7 +123,7 @@ class Plain:
             return self.failed(error), f"{type(error).__name__}: {error}", 0
 
 
-class OneAddress:
+class StandaloneClient:
     """The usual redis.Redis. It connects again by itself, and sends nothing twice."""
 
     def __init__(self, addresses):
@@ -229,7 +229,7 @@ class Tracking:
         return reply
 
 
-DRIVERS = {"plain": Plain, "one-address": OneAddress, "cluster": Clustered}
+DRIVERS = {"plain": Plain, "one-address": StandaloneClient, "cluster": Clustered}
 
 
 class Load:

@@ -1,4 +1,4 @@
-"""Changes of the membership: a new node is added, and an old one is removed for good."""
+"""Changes of the membership: a new node is added, and an old one is removed permanently."""
 
 import time
 

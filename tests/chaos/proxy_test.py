@@ -77,7 +77,7 @@ class ProxyRules(unittest.TestCase):
         self.proxy.set(self.one, self.two)
         self.assertEqual(received(acceptor, 4), b"held")
 
-    def test_a_blocked_link_does_not_tell_of_a_close_until_it_opens(self):
+    def test_a_blocked_link_delays_a_close_until_it_is_unblocked(self):
         dialler, acceptor = self.link()
         self.proxy.set(self.one, self.two, blocked=1)
         dialler.close()
@@ -88,7 +88,7 @@ class ProxyRules(unittest.TestCase):
         acceptor.settimeout(5)
         self.assertEqual(acceptor.recv(1), b"")
 
-    def test_a_new_connection_of_a_blocked_link_is_not_heard_of(self):
+    def test_a_new_connection_on_a_blocked_link_does_not_reach_the_peer(self):
         self.proxy.set(self.one, self.two, blocked=1)
         dialler = socket.create_connection((HOST, self.port), timeout=5)
         self.addCleanup(dialler.close)
@@ -103,7 +103,7 @@ class ProxyRules(unittest.TestCase):
         dialler.sendall(b"free")
         self.assertEqual(received(acceptor, 4), b"free")
 
-    def test_a_delay_is_kept(self):
+    def test_a_delay_is_applied(self):
         dialler, acceptor = self.link()
         self.proxy.set(self.one, self.two, delay_ms=100)
         begin = time.monotonic()
@@ -111,7 +111,7 @@ class ProxyRules(unittest.TestCase):
         self.assertEqual(received(acceptor, 4), b"late")
         self.assertGreaterEqual(time.monotonic() - begin, 0.1)
 
-    def test_a_narrow_link_takes_its_time(self):
+    def test_a_bandwidth_limit_slows_the_link(self):
         dialler, acceptor = self.link()
         self.proxy.set(self.one, self.two, bytes_s=1_000_000)
         begin = time.monotonic()

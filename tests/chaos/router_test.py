@@ -106,25 +106,25 @@ class RouterRules(unittest.TestCase):
         self.network.set(self.one, self.two)
         self.assertEqual(received(acceptor, 4), b"lost")  # TCP has sent it again
 
-    def test_packets_are_lost_as_often_as_was_said(self):
+    def test_packets_are_lost_at_the_configured_rate(self):
         self.network.set(self.one, self.two, loss_percent=30)
         came = self.arrive(1000)
         self.assertEqual(came, sorted(set(came)))
         self.assertTrue(600 < len(came) < 800, len(came))
 
-    def test_packets_arrive_twice_as_often_as_was_said(self):
+    def test_packets_are_duplicated_at_the_configured_rate(self):
         self.network.set(self.one, self.two, duplicate_percent=30)
         came = self.arrive(1000)
         self.assertEqual(set(came), set(range(1000)))
         self.assertTrue(1200 < len(came) < 1400, len(came))
 
-    def test_jitter_lets_packets_overtake(self):
+    def test_jitter_reorders_packets(self):
         self.network.set(self.one, self.two, jitter_ms=20)
         came = self.arrive(100)
         self.assertEqual(sorted(came), list(range(100)))
         self.assertNotEqual(came, sorted(came))
 
-    def test_a_delay_is_kept(self):
+    def test_a_delay_is_applied(self):
         dialler, acceptor = self.link()
         self.network.set(self.one, self.two, delay_ms=100)
         begin = time.monotonic()
@@ -132,7 +132,7 @@ class RouterRules(unittest.TestCase):
         self.assertEqual(received(acceptor, 4), b"late")
         self.assertGreaterEqual(time.monotonic() - begin, 0.1)
 
-    def test_a_narrow_link_takes_its_time(self):
+    def test_a_bandwidth_limit_slows_the_link(self):
         dialler, acceptor = self.link()
         self.network.set(self.one, self.two, bytes_s=1_000_000)
         data = bytes(200_000)

@@ -1,4 +1,4 @@
-"""How long clients with one address have to wait although there is a leader. A learner forwards their
+"""How long clients of the standalone port have to wait although there is a leader. A learner forwards their
 commands."""
 
 import collections

@@ -222,7 +222,7 @@ TEST_F(DataDirectory, ATruncatedIdentityIsNoticed) {
   }
 }
 
-TEST_F(DataDirectory, ACrashAtAnyStepOfMakingItLeavesItNew) {
+TEST_F(DataDirectory, ACrashAtAnyStepOfCreatingItLeavesItNew) {
   open_once();
   const std::string intact = contents_of(path_ + "/IDENTITY");
   for (const bool locked : {false, true}) {
@@ -292,7 +292,7 @@ TEST_F(DataDirectory, WhoseLogIsGoneDoesNotTakeTheDraftOfAnotherForIt) {
   EXPECT_FALSE(open_log(path_));
 }
 
-TEST_F(DataDirectory, WhoseFirstStartEndedBeforeItHadALogGetsOne) {
+TEST_F(DataDirectory, WhoseFirstStartCrashedBeforeItHadALogGetsOne) {
   open_once();
   fs::create_directories(path_ + "/log");
   EXPECT_TRUE(open_log(path_));
@@ -307,7 +307,7 @@ TEST_F(DataDirectory, WithAnotherIdentityMissesItsLogAsWell) {
   EXPECT_FALSE(open_log(path_));
 }
 
-TEST(DataDirectoryDeathTest, AMalformedClusterIdIsAProgrammersMistake) {
+TEST(DataDirectoryDeathTest, AMalformedClusterIdIsAContractViolation) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   TempDir dir;
   EXPECT_DEATH((void)open_data_directory(dir / "data", identity(1, "short")), "40 hexadecimal");

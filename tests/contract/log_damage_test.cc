@@ -15,7 +15,7 @@ using DamagedStore = LogStoreContract;
 
 INSTANTIATE_TEST_SUITE_P(Stores, DamagedStore, all_stores(), name_of_store);
 
-TEST_P(DamagedStore, ADamagedEntryIsToldAndNothingIsChanged) {
+TEST_P(DamagedStore, ADamagedEntryIsReportedAndNothingIsChanged) {
   start();
   fill(store(), 9);
   write(store(), Write().append(membership_entry(10, 1, 70)).append(11, 1));
@@ -32,7 +32,7 @@ TEST_P(DamagedStore, ADamagedEntryIsToldAndNothingIsChanged) {
   }
 }
 
-TEST_P(DamagedStore, AnIntactLogTellsOfNoDamage) {
+TEST_P(DamagedStore, AnIntactLogReportsNoDamage) {
   start();
   fill(store(), 3);
   world_->reopen();

@@ -102,7 +102,7 @@ TEST_P(LogStoreContract, TheWholeLogCanBeReplaced) {
   EXPECT_THAT(log(), ElementsAre(describe(entry(1, 2, "all new"))));
 }
 
-TEST_P(LogStoreContract, AfterATruncationTheLogGrowsAgainOverTheOldPlaces) {
+TEST_P(LogStoreContract, AfterATruncationTheLogGrowsAgainOverTheOldIndexes) {
   start();
   fill(store(), 6);
   write(store(), Write().append(3, 2, "third"));
@@ -219,7 +219,7 @@ TEST_P(LogStoreContract, TermsAndTheirStartsAreRestored) {
   EXPECT_EQ(restored.last_time_us, time_of(5));
 }
 
-TEST_P(LogStoreContract, StatsTellTheExtentAndTheBytes) {
+TEST_P(LogStoreContract, StatsReportTheExtentAndTheBytes) {
   start();
   fill(store(), 4);
   EXPECT_EQ(store().stats().first_index, 1);
@@ -260,7 +260,7 @@ std::vector<std::string> entries_of(raft::Index first, raft::Index last, raft::T
   return expected;
 }
 
-TEST_P(LogStoreContract, ACutDropsWhatIsBeforeItAndRecordsTheSnapshot) {
+TEST_P(LogStoreContract, ACompactionDropsWhatIsBeforeItAndRecordsTheSnapshot) {
   start();
   write(store(), Write().append(1, 1).append(2, 1).append(3, 2).append(4, 2).append(5, 3));
   write(store(), Write().cut(4, 2, 4));
@@ -279,7 +279,7 @@ TEST_P(LogStoreContract, ACutDropsWhatIsBeforeItAndRecordsTheSnapshot) {
               ElementsAre(describe(entry(4, 2)), describe(entry(5, 3))));
 }
 
-TEST_P(LogStoreContract, ACutMayKeepATailBeforeTheSnapshotOrNothingAtAll) {
+TEST_P(LogStoreContract, ACompactionMayKeepATailBeforeTheSnapshotOrNothingAtAll) {
   start();
   fill(store(), 9);
   write(store(), Write().cut(8, 1, 3));
@@ -297,7 +297,7 @@ TEST_P(LogStoreContract, ACutMayKeepATailBeforeTheSnapshotOrNothingAtAll) {
   EXPECT_EQ(log(), entries_of(10, 10, 4));
 }
 
-TEST_P(LogStoreContract, AnEarlierCutIsNotUndone) {
+TEST_P(LogStoreContract, AnEarlierCompactionIsNotUndone) {
   start();
   fill(store(), 9);
   write(store(), Write().cut(6, 1, 5));
@@ -307,7 +307,7 @@ TEST_P(LogStoreContract, AnEarlierCutIsNotUndone) {
   EXPECT_EQ(restored.snapshot.index, 8);
 }
 
-TEST_P(LogStoreContract, ACutAndTheEntriesOfItsPersistAreOneWrite) {
+TEST_P(LogStoreContract, ACompactionAndTheEntriesOfItsPersistAreOneWrite) {
   start();
   fill(store(), 5);
   write_group(store(), {Write().append(6, 1), Write().hard_state(3, 2).cut(5, 1, 4).append(6, 3),
@@ -337,7 +337,7 @@ TEST_P(LogStoreContract, ASnapshotMayStandForEntriesOfItsOwnWrite) {
   EXPECT_EQ(restored.base_term, 2);
 }
 
-TEST_P(LogStoreContract, AnInstalledSnapshotBeginsTheLogAnewBehindIt) {
+TEST_P(LogStoreContract, AnInstalledSnapshotRestartsTheLogAfterIt) {
   start();
   fill(store(), 5);
   write(store(), Write().install(100, 7));
@@ -401,7 +401,7 @@ TEST_P(LogStoreContract, MembershipsOfTheLogAreRestored) {
               ElementsAre(raft::MembershipAt{.index = 3, .membership = membership(71)}));
 }
 
-TEST_P(LogStoreContract, ACutIsDurable) {
+TEST_P(LogStoreContract, ACompactionIsDurable) {
   start();
   fill(store(), 9);
   write(store(), Write().cut(7, 1, 6));
@@ -463,14 +463,14 @@ INSTANTIATE_TEST_SUITE_P(Stores, LogStoreContractDeathTest,
                                          Kind{"Memory", [] { return memory_world(); }}),
                          [](const auto& kind) { return kind.param.name; });
 
-TEST_P(LogStoreContractDeathTest, AGapInTheLogIsAProgrammersMistake) {
+TEST_P(LogStoreContractDeathTest, AGapInTheLogIsAContractViolation) {
   start();
   fill(store(), 2);
   EXPECT_DEATH(write(store(), Write().append(4, 1)), "ends at 2 and the next entry is 4");
   EXPECT_DEATH(write(store(), Write().append(3, 1).append(5, 1)), "entry 5 .* behind entry 3");
 }
 
-TEST_P(LogStoreContractDeathTest, AFallingTermIsAProgrammersMistake) {
+TEST_P(LogStoreContractDeathTest, AFallingTermIsAContractViolation) {
   start();
   write(store(), Write().append(1, 3));
   EXPECT_DEATH(write(store(), Write().append(2, 2)), "entry 2 of term 2 .* of term 3");
@@ -484,7 +484,7 @@ TEST_P(LogStoreContractDeathTest, AnEntryThatIsNotThereCannotBeRead) {
   EXPECT_DEATH(read(store(), 0, 1), "entries 0 to 1 were asked for");
 }
 
-TEST_P(LogStoreContractDeathTest, WhatWasCutOffCannotBeReadOrWritten) {
+TEST_P(LogStoreContractDeathTest, WhatWasCompactedCannotBeReadOrWritten) {
   start();
   fill(store(), 9);
   write(store(), Write().cut(8, 1, 6));
@@ -492,7 +492,7 @@ TEST_P(LogStoreContractDeathTest, WhatWasCutOffCannotBeReadOrWritten) {
   EXPECT_DEATH(write(store(), Write().append(5, 2)), "a log that begins at 6");
 }
 
-TEST_P(LogStoreContractDeathTest, ACutThatDoesNotFitIsAProgrammersMistake) {
+TEST_P(LogStoreContractDeathTest, ACompactionThatDoesNotFitIsAContractViolation) {
   start();
   fill(store(), 5);
   EXPECT_DEATH(write(store(), Write().cut(4, 1, 6)), "begin at 6 behind a snapshot at 4");

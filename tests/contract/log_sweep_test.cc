@@ -40,7 +40,7 @@ size_t tables_in(const std::string& path) {
   return count;
 }
 
-TEST(LogSweepToTheEnd, AllTablesBeforeACutGo) {
+TEST(LogSweepToTheEnd, AllTablesBeforeACompactionGo) {
   constexpr size_t kTables = 20;
   const TempDir dir;
   const std::string path = dir / "log";

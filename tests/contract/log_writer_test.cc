@@ -219,7 +219,7 @@ TEST_F(Writer, TheEndWritesWhatIsQueued) {
   EXPECT_THAT(store_.groups(), ElementsAre(ElementsAre(1), ElementsAre(2, 3)));
 }
 
-TEST_F(Writer, AnIdleWriterEndsAtOnce) {
+TEST_F(Writer, AnIdleWriterStopsAtOnce) {
   auto writer = make();
   writer.reset();
   EXPECT_THAT(store_.groups(), IsEmpty());
@@ -243,7 +243,7 @@ TEST_F(Writer, AFullDiskKeepsTheQueueWaitingAndThenAllIsWrittenOnceInOrder) {
   EXPECT_THAT(store_.groups(), ElementsAre(ElementsAre(1), ElementsAre(2)));
 }
 
-TEST_F(Writer, ADiskThatIsNearlyFullIsToldBeforeAWriteHasToWait) {
+TEST_F(Writer, ADiskThatIsNearlyFullIsReportedBeforeAWriteHasToWait) {
   auto writer = make();
   store_.set_nearly_full(true);
   EXPECT_TRUE(writer->disk_full());
@@ -251,7 +251,7 @@ TEST_F(Writer, ADiskThatIsNearlyFullIsToldBeforeAWriteHasToWait) {
   EXPECT_FALSE(writer->disk_full());
 }
 
-TEST_F(Writer, AWriterThatWaitsForRoomEndsAllTheSame) {
+TEST_F(Writer, AWriterThatWaitsForSpaceStillStops) {
   store_.set_full(true);
   store_.open();
   auto writer = make();
@@ -286,7 +286,7 @@ TEST_F(Writer, ASpinningWriterDoesTheSame) {
   }
 }
 
-TEST(WriterDeathTest, AFailedWriteIsToldAndNothingFollowsIt) {
+TEST(WriterDeathTest, AFailedWriteIsReportedAndNothingFollowsIt) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   const auto fail_once = [] {
     GatedStore store;

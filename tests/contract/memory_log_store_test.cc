@@ -97,7 +97,7 @@ TEST_F(MemoryStore, AFailedSyncLeavesNothingDurableAndTheStoreUnusableUntilACras
   EXPECT_EQ(crash(0).last_index, 1);
 }
 
-TEST_F(MemoryStore, AStagedCutIsLostInACrash) {
+TEST_F(MemoryStore, AStagedCompactionIsLostInACrash) {
   stage(Write().sequence(1).append(1, 1).append(2, 1).append(3, 1));
   sync();
   stage(Write().sequence(2).cut(2, 1, 3));
@@ -120,7 +120,7 @@ TEST_F(MemoryStore, AStagedInstallIsLostInACrash) {
   EXPECT_EQ(crash(1).last_index, 9);
 }
 
-TEST_F(MemoryStore, DamagedFactsAreRefused) {
+TEST_F(MemoryStore, DamagedMetadataIsRefused) {
   fill(store_, 3);
   store_.damage_metadata();
   store_.crash(0);

@@ -48,7 +48,7 @@ TEST(Record, AnyFlippedBitInAnEntryIsNoticed) {
   }
 }
 
-TEST(Record, AnEntryCutOffAnywhereIsNoticed) {
+TEST(Record, AnEntryTruncatedAnywhereIsNoticed) {
   const std::string intact = record_of(entry(5, 3, "some payload"));
   for (size_t size = 0; size < intact.size(); ++size) {
     EXPECT_FALSE(decode_entry_record(5, std::string_view(intact).substr(0, size))) << size;
@@ -56,13 +56,13 @@ TEST(Record, AnEntryCutOffAnywhereIsNoticed) {
   EXPECT_FALSE(decode_entry_record(5, intact + "x"));
 }
 
-TEST(Record, AnEntryAtTheWrongPlaceIsNoticed) {
+TEST(Record, AnEntryAtTheWrongIndexIsNoticed) {
   const auto decoded = decode_entry_record(6, record_of(entry(5, 3)));
   ASSERT_FALSE(decoded);
   EXPECT_THAT(decoded.error().text, HasSubstr("record of entry 5"));
 }
 
-TEST(Record, FactsAreReadBackAsTheyWereWritten) {
+TEST(Record, MetadataSurvivesARoundTrip) {
   const raft::HardState state{.term = 7, .vote = 3, .commit = UINT64_MAX};
   EXPECT_EQ(decode_hard_state(encode_hard_state(state)), state);
   const Position position{.write_number = 9,

@@ -341,7 +341,7 @@ TEST_F(FailingDisk, AFailedSyncIsAnErrorAndIsNeverHealed) {
   EXPECT_EQ(faults_.syncs, before) << "the sync was tried again";
 }
 
-TEST_F(FailingDisk, ASyncThatFailsForWantOfRoomIsAFailedSyncAllTheSame) {
+TEST_F(FailingDisk, ASyncThatFailsForLackOfSpaceIsStillAFailedSync) {
   write(*store_, Write().hard_state(1, 1).append(1, 1));
   faults_.sync_finds_no_room = true;
   const auto failed = try_write(Write().append(2, 1));
@@ -351,7 +351,7 @@ TEST_F(FailingDisk, ASyncThatFailsForWantOfRoomIsAFailedSyncAllTheSame) {
   EXPECT_FALSE(try_write(Write().append(2, 1))) << "a write after a failed sync succeeded";
 }
 
-TEST_F(FailingDisk, RocksDbThatRanIntoTheEndOfTheDiskGoesOnOnceThereIsRoom) {
+TEST_F(FailingDisk, RocksDbThatFilledTheDiskResumesOnceThereIsRoom) {
   write(*store_, Write().hard_state(1, 1).append(1, 1, "kept"));
   faults_.append_fails = true;
   const Write more = Write().hard_state(2, 3).append(2, 2, "waits").append(3, 2, "too");

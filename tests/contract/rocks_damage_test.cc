@@ -145,7 +145,7 @@ void write_ten(LogStore& store) {
   }
 }
 
-TEST_F(DamagedRocks, ATornTailIsCutWhereverItIsTorn) {
+TEST_F(DamagedRocks, ATornTailIsTruncatedWhereverItIsTorn) {
   std::vector<Contents> after(11);
   std::vector<size_t> wal_bytes(11);
   live([&](LogStore& store) {
@@ -365,7 +365,7 @@ TEST_F(DamagedRocks, AManifestThatLostItsEndNeverBringsBackAnEarlierDay) {
 
 // --- what is kept of a damaged log -------------------------------------------------------------
 
-TEST_F(DamagedRocks, OneFlippedBitIsToldByTheEntryThatItIsIn) {
+TEST_F(DamagedRocks, OneFlippedBitIsReportedByTheEntryThatItIsIn) {
   live([](LogStore& store) {
     for (raft::Index index = 1; index <= 90; ++index) {
       write(store, Write().append(index, 1, index == 7 ? std::string(500, 'M') : "small"));
@@ -546,7 +546,7 @@ TEST_F(DamagedRocks, AVanishedOrDamagedPositionIsNoticed) {
   EXPECT_EQ(found.error().code, ErrorCode::kCorruption);
 }
 
-TEST_F(DamagedRocks, ADatabaseWhoseMakingWasCutOffIsMadeAnew) {
+TEST_F(DamagedRocks, ADatabaseWhoseCreationWasInterruptedIsRecreated) {
   // A crash may come after RocksDB has made its database, and before it has made our column
   // families.
   {
@@ -572,7 +572,7 @@ TEST_F(DamagedRocks, TwoStoresInOneDirectoryAreRefused) {
 
 using DamagedRocksDeathTest = DamagedRocks;
 
-TEST_F(DamagedRocksDeathTest, ReadingADamagedEntryEndsTheProcess) {
+TEST_F(DamagedRocksDeathTest, ReadingADamagedEntryIsFatal) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   const auto damage_and_read = [this] {
     live([](LogStore& store) { fill(store, 3); });

@@ -347,7 +347,7 @@ void make_original(const std::string& path) {
   write(**opened, Write().hard_state(7, 2).cut(6, 1, 4));
 }
 
-TEST(RocksSteps, ADeathAtAnyStepOfARepairLeavesItToTheNextStart) {
+TEST(RocksSteps, ACrashAtAnyStepOfARepairLeavesItToTheNextStart) {
   TempDir dir;
   const std::string original = dir / "log";
   make_original(original);
@@ -363,7 +363,7 @@ TEST(RocksSteps, ADeathAtAnyStepOfARepairLeavesItToTheNextStart) {
   }
 }
 
-TEST(RocksSteps, ADeathAtAnyStepOfDiscardingALogLeavesTheOldOneOrNone) {
+TEST(RocksSteps, ACrashAtAnyStepOfDiscardingALogLeavesTheOldOneOrNone) {
   TempDir dir;
   const std::string original = dir / "log";
   make_original(original);

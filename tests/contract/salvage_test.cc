@@ -144,7 +144,7 @@ TEST_F(Salvage, OneFlippedBitCostsOneEntry) {
 
 // A round opens six databases. So each byte is tried only from the second row to the end of its
 // block, and every 97th byte elsewhere. The next test has more masks.
-TEST_F(Salvage, NoFlippedByteEndsTheProcessOrCostsMoreThanOneEntry) {
+TEST_F(Salvage, NoFlippedByteCrashesTheProcessOrCostsMoreThanOneEntry) {
   const fs::path file = make_table({"<1>", "<2>"}, "intact");
   const std::string bytes = slurp(file);
   const size_t block_end = bytes.find("<2>") + 3 + 13;
@@ -206,7 +206,7 @@ TEST_F(Salvage, ATableFileThatCannotBeOpenedStillSaysWhoVotes) {
   EXPECT_EQ(std::distance(fs::directory_iterator(dir_.path()), {}), 1) << "something was left";
 }
 
-TEST_F(Salvage, APageOfZerosThatEndsInTheFooterEndsNoProcess) {
+TEST_F(Salvage, APageOfZerosThatEndsInTheFooterCausesNoCrash) {
   constexpr size_t kPageBytes = 4096;
   constexpr size_t kFooterBytes = 53;
   const fs::path file = make_table({"<1>", std::string(2 * kPageBytes, '.')}, "intact");
@@ -284,7 +284,7 @@ TEST_F(Salvage, ATableFileWithoutItsFooterCostsNothing) {
   expect_saved(1000, {});
 }
 
-TEST_F(Salvage, DamagedFactsCostNothing) {
+TEST_F(Salvage, DamagedMetadataCostsNothing) {
   make_log(50);
   for (const fs::path& file : tables()) {
     std::string bytes = slurp(file);
@@ -359,7 +359,7 @@ TEST_F(Salvage, WhatASnapshotStandsForIsNotNeeded) {
   EXPECT_EQ(entries.front().index, 41);
 }
 
-TEST_F(Salvage, AVerdictOverDataThatAreLostIsNotHeard) {
+TEST_F(Salvage, AVerdictOverLostDataIsIgnored) {
   live([](LogStore& store) {
     for (raft::Index index = 1; index <= 9; ++index) {
       raft::Entry next = entry(index, 1, text_of(index));

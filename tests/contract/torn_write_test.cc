@@ -164,12 +164,12 @@ void expect_torn_whatever_is_missing(const std::string& fragment) {
 
 // The value may be the file of another database with the same log format: LevelDB, or RocksDB
 // itself.
-TEST(TornWrites, WhatLooksLikeAWriteInAValueIsNone) {
+TEST(TornWrites, WhatLooksLikeAWriteInAValueIsIgnored) {
   expect_torn_whatever_is_missing(fragment_of("a write of another database"));
 }
 
 // The value may also be a copy of another node's data directory.
-TEST(TornWrites, AWriteOfAnotherStoreInAValueIsNone) {
+TEST(TornWrites, AWriteOfAnotherStoreInAValueIsIgnored) {
   TempDir dir;
   const std::string path = dir / "log";
   auto other = RocksLogStore::open(path, options());

@@ -5,7 +5,7 @@
 Each round has a seed of its own. Clients send pipelines, read the replies in time, late or never, and close their
 connections without notice. Then all nodes are killed and started again. These rules must hold in each round:
 
-- no node ends by itself;
+- no node crashes;
 - while the clients run, there is always a new leader within a second (of time in which the nodes could run);
 - a node never takes much more memory than its settings allow, and frees it once the data are deleted;
 - the dataset stays near maxmemory;

@@ -1,4 +1,4 @@
-"""The Redis protocol for the tests. It is simple, so that nothing is repeated or hidden."""
+"""The Redis protocol for the tests. It is simple, so that nothing is retried or hidden."""
 
 import socket
 import threading

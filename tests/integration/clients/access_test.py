@@ -30,7 +30,7 @@ class Password(ClusterTestCase):
         self.addCleanup(connection.close)
         return connection
 
-    def test_without_it_nothing_is_told_and_nothing_done(self):
+    def test_commands_are_refused_without_authentication(self):
         for node in self.cluster.nodes:
             stranger = self.stranger(node)
             for command in (
@@ -78,7 +78,7 @@ class Password(ClusterTestCase):
         with redis.RedisCluster(host=host, port=port, password=self.PASSWORD) as client:
             self.assertEqual(client.delete("library"), 1)
 
-    def test_a_stranger_may_send_little(self):
+    def test_an_unauthenticated_client_may_send_only_small_requests(self):
         for request, error in (
             (encode(*["x"] * 11), "unauthenticated multibulk length"),
             (encode("AUTH", "x" * 16385), "unauthenticated bulk length"),
@@ -89,7 +89,7 @@ class Password(ClusterTestCase):
             self.assertTrue(stranger.closed_within(5))
         self.assertEqual(self.stranger().call(*["x"] * 10)[:19], "ERR unknown command")
 
-    def test_a_stranger_that_reads_no_reply_takes_little_memory(self):
+    def test_an_unauthenticated_client_that_reads_no_reply_takes_little_memory(self):
         stranger = self.stranger().socket
         stranger.settimeout(0.5)
         with self.assertRaises(TimeoutError):
@@ -160,7 +160,7 @@ class Password(ClusterTestCase):
         self.assertIn("give the password with --password_file", refused.stderr)
 
 
-class Crowd(unittest.TestCase):
+class UnauthenticatedConnections(unittest.TestCase):
     def test_connections_that_never_log_in_do_not_fill_a_follower(self):
         with Cluster(3, ["--maxclients=40"], password="sesame", single=True) as cluster:
             follower = cluster.followers()[0]
@@ -209,7 +209,7 @@ class ProtectedMode(unittest.TestCase):
         node.start()
         until(lambda: "All other clients get DENIED" in node.log_tail(100), 20, "the warning")
 
-    def test_a_password_ends_it(self):
+    def test_a_password_disables_protected_mode(self):
         with self.open_to_the_network(password="x") as cluster:
             self.assertEqual(self.from_outside(cluster.nodes[0], "PING"), NOAUTH)
 
@@ -246,7 +246,7 @@ class WithoutSecret(unittest.TestCase):
 class HangUp(ClusterTestCase):
     NODES = 1
 
-    def test_a_node_survives_its_terminal(self):
+    def test_a_node_survives_a_terminal_hangup(self):
         node = self.cluster.nodes[0]
         node.process.send_signal(signal.SIGHUP)
         until(lambda: "nothing to read again" in node.log_tail(), 5, "the node logs the signal")

@@ -256,7 +256,7 @@ class RedisPy(ClusterTestCase):
         self.assertEqual(len(taken), 100)
         self.assertEqual(collisions, [])
 
-    def test_a_lock_frees_itself_by_its_time(self):
+    def test_a_lock_expires_with_its_ttl(self):
         client = self.client()
         self.assertTrue(client.set("py:lease", "me", nx=True, px=300))
         self.assertIsNone(client.set("py:lease", "you", nx=True, px=300))
@@ -358,7 +358,7 @@ class NewestRedisPy(unittest.TestCase):
         if not os.path.exists(python):
             installed = run("micromamba", "create", "-y", "-p", home, "-c", "conda-forge", NEWEST_REDIS_PY, seconds=300)
             self.assertEqual(installed.returncode, 0, installed.stderr.decode())
-        for module, case in (("clients_test", "RedisPy"), ("sentinel_test", "Losses")):
+        for module, case in (("clients_test", "RedisPy"), ("sentinel_test", "NodeFailures")):
             result = run(python, "-B", "-m", f"tests.integration.clients.{module}", case, cwd=ROOT, seconds=200)
             self.assertEqual(result.returncode, 0, result.stderr.decode())
 

@@ -1,4 +1,4 @@
-"""Invalid input must end only the connection that has sent it."""
+"""Invalid input must close only the connection that has sent it."""
 
 import os
 import random
@@ -86,7 +86,7 @@ class Hostile(ClusterTestCase):
             self.assertEqual(reply, text)
             self.assertTrue(connection.closed_within(5), "the connection stays open")
 
-    def test_breaches_of_the_protocol_get_the_texts_of_redis_and_end_the_connection(self):
+    def test_protocol_violations_get_the_errors_of_redis_and_close_the_connection(self):
         cases = [
             (b"*abc\r\n", "ERR Protocol error: invalid multibulk length"),
             (b"*2147483648\r\n", "ERR Protocol error: invalid multibulk length"),
@@ -226,7 +226,7 @@ class Hostile(ClusterTestCase):
             lambda: int(self.leader.info("clients")["connected_clients"]) < 50, 10, "closed connections are noticed"
         )
 
-    def test_promised_but_unsent_bulks_take_no_memory(self):
+    def test_declared_but_unsent_bulk_strings_take_no_memory(self):
         before = self.leader.resident_bytes()
         held = []
         try:
@@ -241,7 +241,7 @@ class Hostile(ClusterTestCase):
             for connection in held:
                 connection.close()
 
-    def test_slow_readers_of_big_replies_are_held_back_and_lose_nothing(self):
+    def test_slow_readers_of_big_replies_get_back_pressure_and_lose_nothing(self):
         value = os.urandom(MIB // 2).hex().encode()
         self.assertEqual(self.leader.call("SET", "big", value), "OK")
         before = self.leader.resident_bytes()
@@ -266,7 +266,7 @@ class Hostile(ClusterTestCase):
                 connection.close()
         self.assertEqual(self.leader.call("DEL", "big"), 1)
 
-    def test_a_writer_that_never_reads_is_held_back(self):
+    def test_a_writer_that_never_reads_gets_back_pressure(self):
         before = self.leader.resident_bytes()
         with Bystander(self.leader) as bystander:
             raw = socket.create_connection(self.leader.address, timeout=5)

@@ -141,7 +141,7 @@ class Replies(ClusterTestCase):
             self.assertIn(demoted, [subscriber.read()[2:] for _ in self.followers])
 
 
-class Losses(unittest.TestCase):
+class NodeFailures(unittest.TestCase):
     def test_redis_py_goes_on_and_loses_nothing_until_the_quorum_is_lost(self):
         with Cluster(3, sentinel=True) as cluster:
             leader = wait_acquainted(cluster)

@@ -1,4 +1,4 @@
-"""TLS with clients: real clients, bad certificates, new files, and the way from plain text to TLS."""
+"""TLS with clients: real clients, bad certificates, new files, and the switch from plain text to TLS."""
 
 import os
 import selectors
@@ -262,7 +262,7 @@ class Files(unittest.TestCase):
             self.assertIn(error, text)
 
 
-class Moving(unittest.TestCase):
+class SwitchToTls(unittest.TestCase):
     def test_a_running_node_moves_from_plain_text_to_required_tls(self):
         with Cluster(1) as cluster, cluster.nodes[0].connect() as plain:
             node = cluster.nodes[0]
@@ -282,7 +282,7 @@ class Moving(unittest.TestCase):
             until(lambda: metric(node, "tls_plain_clients") == 0, 10, "no client has plain text")
 
 
-class Crowd(unittest.TestCase):
+class ManyHandshakes(unittest.TestCase):
     CLIENTS = 200  # more than a port accepts in a turn, or the proxy passes on at a time
 
     def test_many_tls_clients_come_at_once_and_the_leader_stays(self):
@@ -360,7 +360,7 @@ class Capture(unittest.TestCase):
         self.assertEqual(self.sent_words(CA.server_flags(NODE), CA.context(CLIENT)), [])
 
 
-class Trial(unittest.TestCase):
+class StartScript(unittest.TestCase):
     def test_start_cluster_makes_certificates_and_prints_a_line_that_works(self):
         home, port = os.path.join(HOME, "run"), free_port_base(1)
         more = {"env": {**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}}

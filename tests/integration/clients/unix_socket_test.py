@@ -1,4 +1,4 @@
-"""--unixsocket: a second way to the single port, and the life of its file."""
+"""--unixsocket: the standalone port as a Unix socket, and the lifecycle of its file."""
 
 import os
 import stat
@@ -27,7 +27,7 @@ class UnixSocket(unittest.TestCase):
             node.flags.append(f"--unixsocket={node.path}")
         return cluster
 
-    def test_each_node_is_one_redis_there_also_after_a_change_of_leaders(self):
+    def test_each_node_acts_as_a_standalone_redis_also_after_a_leader_change(self):
         with self.cluster(2, ["--unixsocketperm=640", *ONE_LEADER]) as cluster:
             for count, node in enumerate(cluster.nodes, 1):
                 client = redis.Redis(unix_socket_path=node.path)
@@ -45,7 +45,7 @@ class UnixSocket(unittest.TestCase):
                 self.assertTrue(before.closed_within(20 * TIME_FACTOR))
             self.assertEqual(redis.Redis(unix_socket_path=leader.path).get("n"), b"2")
 
-    def test_only_a_stale_socket_is_replaced_and_a_clean_end_removes_the_file(self):
+    def test_only_a_stale_socket_is_replaced_and_a_clean_shutdown_removes_the_file(self):
         with self.cluster(1) as cluster:
             node = cluster.nodes[0]
 

@@ -1,4 +1,4 @@
-"""Users on real nodes: equal on all, through failovers and restarts, and no way to a key that a user may not have."""
+"""Users on real nodes: equal on all, through failovers and restarts, and no access to a key without permission."""
 
 import base64
 import contextlib
@@ -59,7 +59,7 @@ def lock(cluster):
         cluster.wait_caught_up(node)
 
 
-class Locked(ClusterTestCase):
+class AccessControl(ClusterTestCase):
     NODES = 3
     SENTINEL = True
     FLAGS = [*ONE_LEADER, "--slowlog_log_slower_than=0"]
@@ -76,7 +76,7 @@ class Locked(ClusterTestCase):
         self.assertEqual(self.leader.call("ACL", "SETUSER", name, "reset", "on", f">{name}-sesame", *rules), "OK")
         return name, f"{name}-sesame"
 
-    def test_a_user_counts_at_once_on_all_ports_and_its_deletion_closes_them(self):
+    def test_a_user_takes_effect_at_once_on_all_ports_and_its_deletion_closes_its_connections(self):
         credentials = self.set_user("app", "~app:*", "+@all", "-@admin")
         addresses = [address for node in self.cluster.nodes for address in (node.address, (HOST, node.single_port))]
         with contextlib.ExitStack() as stack:
@@ -145,7 +145,7 @@ class Locked(ClusterTestCase):
         self.assertEqual(self.follower.call("CONFIG", "SET", "loglevel", "warning"), "OK")
         self.assertIn("has sent: CONFIG SET loglevel warning", self.follower.log_tail())
 
-    def test_a_locked_out_operator_has_a_way_in(self):
+    def test_a_locked_out_operator_can_regain_access(self):
         path = pathlib.Path(self.leader.data_dir, "operator_password")
         path.touch(0o600)
         path.write_text("way-in\n")
@@ -160,7 +160,7 @@ class Locked(ClusterTestCase):
             self.assertTrue(operator.closed_within(20 * TIME_FACTOR))
 
 
-class ReadyUsers(unittest.TestCase):
+class DocumentedUsers(unittest.TestCase):
     def test_the_users_of_the_page_on_security_can_do_their_work_and_a_backup_keeps_them(self):
         lines = re.findall(r"^ACL SETUSER .*", pathlib.Path(ROOT, "docs/operating/security.md").read_text(), re.MULTILINE)
         with Cluster(1) as cluster, tempfile.TemporaryDirectory() as home:
@@ -201,8 +201,8 @@ class ReadyUsers(unittest.TestCase):
             self.assertEqual(new.call("ACL", "LIST"), listed)
 
 
-class Lasting(unittest.TestCase):
-    def test_users_last_through_failovers_restarts_and_new_nodes(self):
+class Persistence(unittest.TestCase):
+    def test_users_persist_through_failovers_restarts_and_new_nodes(self):
         with Cluster(3, spare=1) as cluster:
             lock(cluster)
             listed = cluster.call("ACL", "LIST")
@@ -242,7 +242,7 @@ class Lasting(unittest.TestCase):
             obstacle.rmdir()
             until(lambda: b"off" in read_if_there(node, "users").partition(b"default")[2], 20, "the node has written its users")
 
-    def test_an_aclfile_counts_from_the_start_and_can_be_saved_and_loaded(self):
+    def test_an_aclfile_applies_from_the_start_and_can_be_saved_and_loaded(self):
         with tempfile.TemporaryDirectory() as home:
             path = pathlib.Path(home, "users.acl")
             path.write_text("user default off\nuser admin on >admin-sesame ~* &* +@all\nuser old on nopass (~a* +get) -@json\n")

@@ -1,4 +1,4 @@
-"""A node with wrong data must be found by the others, and must get theirs."""
+"""A replica whose data have diverged must be detected and repaired from the others."""
 
 import json
 import unittest

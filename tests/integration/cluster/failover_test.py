@@ -1,4 +1,4 @@
-"""Leaders die under load. No acknowledged write may be lost, and writes must go on within a second.
+"""Leaders crash under load. No acknowledged write may be lost, and writes must go on within a second.
 
 To measure more recovery times by hand:  failover_test.py --kills 20
 """
@@ -120,7 +120,7 @@ class PausedLeader:
 
     PAUSE_S = 5.0
 
-    def test_a_leader_that_was_paused_never_answers_from_the_past(self):
+    def test_a_leader_that_was_paused_never_serves_a_stale_read(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
         self.assertEqual(leader.call("SET", "paused", "old"), "OK")

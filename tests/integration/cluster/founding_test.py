@@ -158,7 +158,7 @@ class EditedFlags(unittest.TestCase):
             self.assertEqual(one.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
             self.assertIn("members replace --id 1", one.log_tail())
 
-    def test_settings_that_lock_out_the_stored_members_end_the_start(self):
+    def test_settings_that_lock_out_the_stored_members_fail_the_start(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, "198.51.100.2:7001", "198.51.100.2:17001"), "OK")

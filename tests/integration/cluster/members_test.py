@@ -175,7 +175,7 @@ class Members(unittest.TestCase):
         node.start()
         until(node.answers, 20, f"{node} answers")
 
-    def test_who_was_down_finds_the_others_whatever_became_of_them(self):
+    def test_a_node_that_was_down_finds_the_cluster_after_membership_changes(self):
         """While a node is down, one node is replaced by another one at its address, and one moves. Each of them
         leads for a while."""
         with Cluster(5, spare=1) as cluster:
@@ -333,7 +333,7 @@ class Members(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "after", "1"), "OK")
 
 
-class Handover(unittest.TestCase):
+class LeadershipTransfer(unittest.TestCase):
     def test_each_node_logs_who_leads_after_a_transfer(self):
         with Cluster(3, ONE_LEADER) as cluster:
             successor = cluster.followers()[0]
@@ -359,7 +359,7 @@ class Handover(unittest.TestCase):
                     outcomes.append(bench.check(self))
         self.report("RAFT.TRANSFER", outcomes)
 
-    def test_a_leader_that_is_told_to_end_hands_over_first(self):
+    def test_a_leader_transfers_leadership_before_it_shuts_down(self):
         outcomes = []
         with Cluster(3) as cluster:
             for _ in range(max(3, TRANSFERS // 3)):
@@ -428,7 +428,7 @@ class FollowerReads(unittest.TestCase):
             for reader in readers:
                 reader.close()
 
-    def test_a_follower_that_is_cut_off_answers_no_reads(self):
+    def test_a_partitioned_follower_answers_no_reads(self):
         with Cluster(3, flags=["--follower_reads=linearizable"]) as cluster:
             leader = cluster.wait_leader(agreed=True)
             lonely, other = cluster.followers()
@@ -446,5 +446,5 @@ if __name__ == "__main__":
         at = sys.argv.index("--transfers")
         TRANSFERS = int(sys.argv[at + 1])
         del sys.argv[at : at + 2]
-        sys.argv.append("Handover")
+        sys.argv.append("LeadershipTransfer")
     main()

@@ -1,4 +1,4 @@
-"""Nodes that have the same settings but for their name found, join and heal a cluster by themselves."""
+"""Nodes whose settings differ only in their name bootstrap, join and heal a cluster automatically."""
 
 import json
 import os

@@ -46,7 +46,7 @@ def find_command(node, flag):
 
 
 @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer does not bear a limit of the address space")
-class WayOut(unittest.TestCase):
+class PoisonCommandRecovery(unittest.TestCase):
     def keep_running(self, nodes, condition, what):
         """Restarts nodes that have ended, as a service manager does, until the condition holds."""
 

@@ -1,4 +1,4 @@
-"""The single port: unmodified clients that know one address, whichever node leads."""
+"""The standalone port: unmodified clients without cluster support, whichever node leads."""
 
 import contextlib
 import json
@@ -24,7 +24,7 @@ def single(node, timeout=10.0):
     return Connection((HOST, node.single_port), timeout * TIME_FACTOR)
 
 
-class OneRedis(ClusterTestCase):
+class StandalonePort(ClusterTestCase):
     NODES = 3
     SINGLE = True
 
@@ -77,7 +77,7 @@ class OneRedis(ClusterTestCase):
             client.call("PING")
         until(lambda: self.follower.info("clients")["relayed_clients"] == "0", 5, "the relay ends")
 
-    def test_who_sends_no_more_still_gets_all_replies(self):
+    def test_a_half_closed_connection_still_gets_all_replies(self):
         client = self.connect()
         client.send_raw(b"PING\r\n" * 1000)
         client.socket.shutdown(1)
@@ -85,7 +85,7 @@ class OneRedis(ClusterTestCase):
         with self.assertRaises(ConnectionLost):
             client.read()
 
-    def test_a_blocked_client_and_one_that_listens_are_served(self):
+    def test_a_blocked_client_and_a_subscriber_are_served(self):
         waiting, listening, other = self.connect(), self.connect(), self.connect()
         waiting.send("BLPOP", "queue", "0")
         self.assertEqual(listening.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])
@@ -100,7 +100,7 @@ class OneRedis(ClusterTestCase):
             with self.assertRaises(ConnectionLost):
                 connection.read()
 
-    def test_a_hand_over_answers_who_asked_for_it_and_never_sends_elsewhere(self):
+    def test_a_leadership_transfer_answers_its_caller_and_never_redirects(self):
         for node in self.cluster.nodes:
             self.cluster.wait_all()
             client = self.connect(node)
@@ -130,7 +130,7 @@ class OneRedis(ClusterTestCase):
         finally:
             victim.start()
 
-    def test_a_leader_that_stands_still_does_not_hold_its_clients(self):
+    def test_a_frozen_leader_does_not_leave_its_clients_hanging(self):
         clients = [self.connect() for _ in range(20)]
         self.assertEqual([client.call("PING") for client in clients], ["PONG"] * 20)
         self.leader.pause()
@@ -147,7 +147,7 @@ class OneRedis(ClusterTestCase):
         finally:
             self.leader.resume()
 
-    def test_a_node_that_stops_lets_replies_pass(self):
+    def test_a_stopping_node_still_forwards_replies(self):
         for stopping in (self.follower, self.leader):
             client = self.connect(stopping)
             client.call("DEL", "passing")
@@ -223,7 +223,7 @@ class SlowElections(unittest.TestCase):
                 client.call("PING")
             self.assertGreater(time.monotonic() - begin, 3.4)
 
-    def test_a_client_that_gives_up_waiting_frees_its_place(self):
+    def test_a_client_that_gives_up_waiting_frees_its_slot(self):
         with Cluster(3, flags=["--maxclients=5"], single=True) as cluster:
             cluster.wait_all()
             for node in cluster.nodes:
@@ -242,12 +242,12 @@ class SlowElections(unittest.TestCase):
             until(has_room, 10, "their places are free again")
 
 
-class Much(ClusterTestCase):
+class BulkTraffic(ClusterTestCase):
     NODES = 3
     SINGLE = True
     FLAGS = ONE_LEADER
 
-    def test_much_passes_both_ways_and_nothing_piles_up(self):
+    def test_bulk_traffic_passes_both_ways_with_bounded_buffers(self):
         follower = self.cluster.followers()[0]
         client = single(follower)
         self.addCleanup(client.close)
@@ -307,7 +307,7 @@ class PasswordOfOneNode(unittest.TestCase):
 
 
 class ProtectedMode(unittest.TestCase):
-    def test_both_nodes_judge_a_client_from_outside(self):
+    def test_proxy_and_leader_both_apply_protected_mode_to_a_remote_client(self):
         outside = address_from_outside()
         if outside is None:
             self.skipTest("this machine has no address but loopback")
@@ -332,8 +332,8 @@ class ProtectedMode(unittest.TestCase):
             self.assertEqual(answer(follower), "PONG")
 
 
-class OfALearner(unittest.TestCase):
-    def test_its_port_is_as_good_as_any(self):
+class LearnerPort(unittest.TestCase):
+    def test_a_learner_proxies_like_any_other_node(self):
         with Cluster(3, single=True, spare=1) as cluster:
             learner = cluster.new_node(4)
             until(learner.answers, 20, f"{learner} answers")
@@ -422,7 +422,7 @@ class ThroughFaults(ClusterTestCase):
             result = subprocess.run(command, cwd=self.home, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
             self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
-    def test_every_library_goes_on_through_kills_and_hand_overs(self):
+    def test_every_library_survives_kills_and_leadership_transfers(self):
         """The clients know the port of a node that always runs. The other nodes lead in turn."""
         home = self.cluster.followers()[0]
         port = home.single_port

@@ -1,4 +1,4 @@
-"""Consensus goes on while the main thread is away, and a leader whose main thread hangs is replaced."""
+"""Consensus goes on while the main thread is busy, and a leader whose main thread hangs is replaced."""
 
 import os
 import time
@@ -79,10 +79,10 @@ class StandbyTest(unittest.TestCase):
             self.assertEqual(new.call("APPEND", "k", "w"), 2)
             leader.kill()
 
-    def test_a_leader_that_is_blocked_for_good_is_replaced(self):
+    def test_a_leader_that_is_blocked_forever_is_replaced(self):
         self.check_is_replaced("BLOCK", "--main_thread_busy_ms=3600000")
 
-    def test_a_leader_that_spins_for_good_is_replaced(self):
+    def test_a_leader_that_spins_forever_is_replaced(self):
         self.check_is_replaced("SPIN", "--main_thread_busy_ms=2000", "--main_thread_stall_ms=3600000")
 
     def test_a_command_that_costs_the_leadership_is_undone_and_not_redirected(self):

@@ -89,7 +89,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "key", "value"), "OK")
             self.assertEqual(cluster.nodes[0].raft()["raft_voters"], "1")
 
-    def test_a_data_directory_from_before_the_first_release_is_refused_with_the_way_out(self):
+    def test_a_data_directory_from_before_the_first_release_is_refused_with_instructions(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             node.terminate()

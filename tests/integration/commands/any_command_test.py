@@ -10,7 +10,7 @@ SECONDS = 15
 
 
 class EveryCommand(unittest.TestCase):
-    def test_no_call_ends_a_node_or_parts_the_replicas(self):
+    def test_no_call_crashes_a_node_or_makes_the_replicas_diverge(self):
         rounds = [run_round(seed, SECONDS) for seed in SEEDS]
         for how in ("sent", "in scripts"):
             never = set.intersection(*(trial.never[how] for trial in rounds))

@@ -52,7 +52,7 @@ class Blocking(ClusterTestCase):
         self.assertEqual(results, [[("q", str(i))] for i in range(5)])
         self.assertEqual(self.client().exists("q"), 0)
 
-    def test_who_is_gone_gets_no_element(self):
+    def test_a_disconnected_client_gets_no_element(self):
         for how in ("closed", "reset"):
             with self.subTest(how):
                 worker = self.leader.connect()
@@ -104,13 +104,13 @@ class Blocking(ClusterTestCase):
                 self.assertEqual(result, [expected])
                 self.client().flushall()
 
-    def test_time_is_up(self):
+    def test_a_blocking_command_times_out(self):
         begin = time.monotonic()
         self.assertIsNone(self.client().blpop("q", 0.3))
         self.assertGreater(time.monotonic() - begin, 0.25)
         self.assertIsNone(self.client().bzpopmin("q", 0.01))
 
-    def test_mistakes_are_told_at_once(self):
+    def test_invalid_calls_fail_without_blocking(self):
         for words in (
             ["BLPOP", "q", "x"],
             ["BLPOP", "q", "-1"],
@@ -130,7 +130,7 @@ class Blocking(ClusterTestCase):
             pipeline.blpop("q", 0)
             self.assertEqual(pipeline.execute(), [None, 1, ("q", "a")])
 
-    def test_who_waits_when_leadership_is_lost_is_sent_to_the_next_leader(self):
+    def test_a_blocked_client_is_redirected_when_leadership_is_lost(self):
         result = self.later(lambda c: c.execute_command("BLPOP", "q", 0))
         follower = next(node for node in self.cluster.nodes if node is not self.leader)
         self.client().execute_command("RAFT.TRANSFER", follower.id)
@@ -138,7 +138,7 @@ class Blocking(ClusterTestCase):
         self.assertIsInstance(result[0], redis.ResponseError)
         self.assertIn("MOVED", str(result[0]) + type(result[0]).__name__.upper())
 
-    def test_producers_and_consumers_lose_and_double_nothing(self):
+    def test_producers_and_consumers_lose_and_duplicate_nothing(self):
         taken = [[] for _ in range(6)]
 
         def consume(found):

@@ -3,7 +3,7 @@ Clients ask for more memory than there is. No node may crash, the term must stay
 
 Which commands get OOM depends on timing, so that is not checked here.
 
-RAFTKV_CEILING_MINUTES=60 goes on for so long in each case, with all attacks in random orders.
+RAFTKV_CEILING_MINUTES=60 runs each case for 60 minutes, with all attacks in random orders.
 RAFTKV_CEILING_SEED=N chooses other orders and calls.
 RAFTKV_CEILING_CGROUP=FOLDER names a control group in which the test may make groups with a limit of memory."""
 

@@ -1,4 +1,4 @@
-"""A cluster as a cache. Memory is always full and leaders die, but all replicas must have the same keys."""
+"""A cluster as a cache. Memory is always full and leaders crash, but all replicas must have the same keys."""
 
 import threading
 import time
@@ -39,7 +39,7 @@ class Writer(threading.Thread):
 
 
 class Eviction(unittest.TestCase):
-    def test_replicas_hold_the_same_while_leaders_die_and_keys_go(self):
+    def test_replicas_agree_while_leaders_crash_and_keys_are_evicted(self):
         with Cluster(nodes=3, flags=[f"--maxmemory={LIMIT}", "--digest_interval=1"]) as cluster:
             self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "OK")
             writers = [Writer(cluster, f"w{i}") for i in range(3)]

@@ -1,4 +1,4 @@
-"""Deadlines across failovers. A key must disappear in time on every node, and must never return."""
+"""TTLs across failovers. A key must disappear in time on every node, and must never return."""
 
 import time
 
@@ -9,7 +9,7 @@ from tests.harness.wire import ConnectionLost, ErrorReply
 class Expiry(ClusterTestCase):
     NODES = 3
 
-    def test_a_key_seen_expired_never_returns_and_none_is_shown_past_its_time(self):
+    def test_an_expired_key_never_returns_and_none_is_visible_past_its_ttl(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
         # Deadlines before, during and after the next failover.
@@ -59,7 +59,7 @@ class Expiry(ClusterTestCase):
         leader.start()
         cluster.wait_all()
 
-    def test_the_time_to_live_goes_on_at_the_new_leader(self):
+    def test_a_ttl_keeps_running_on_the_new_leader(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
         before = time.monotonic()
@@ -103,10 +103,10 @@ class Expiry(ClusterTestCase):
         self.assertEqual(sizes, [100] * 3)
 
 
-class FarDeadlines(ClusterTestCase):
+class HugeTtls(ClusterTestCase):
     NODES = 1
 
-    def test_no_time_to_live_however_long_silences_the_node(self):
+    def test_a_huge_ttl_does_not_hang_the_node(self):
         node = self.cluster.wait_leader()
         with node.connect() as connection:
             # In microseconds, the first ones are just below and above the largest number of 64 bits.

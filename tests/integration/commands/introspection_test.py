@@ -55,7 +55,7 @@ def raw_reply(connection, *args):
     return data
 
 
-class Inside(BesideRedis):
+class Introspection(BesideRedis):
     maxDiff = 4000
     NODES = 3
     FLAGS = ("--enable_debug_command=local",)
@@ -121,7 +121,7 @@ class Inside(BesideRedis):
 
     # --- CLIENT -------------------------------------------------------------------------------------
 
-    def test_whoever_waits_is_unblocked(self):
+    def test_client_unblock_releases_a_blocked_client(self):
         def scenario(server):
             results = []
             for command in ("BLPOP q 0", "BZPOPMIN q 0", "BLMOVE q to LEFT LEFT 0", "XREAD BLOCK 0 STREAMS s $"):
@@ -179,7 +179,7 @@ class Inside(BesideRedis):
 
         self.same(scenario)
 
-    def test_the_list_says_what_clients_are_in(self):
+    def test_client_list_shows_the_state_of_each_client(self):
         def scenario(server):
             listener, waiter, watcher = (server.connect() for _ in range(3))
             numbers = [client.call("CLIENT", "ID") for client in (listener, waiter, watcher)]
@@ -199,7 +199,7 @@ class Inside(BesideRedis):
 
     # --- SLOWLOG, LATENCY, INFO ---------------------------------------------------------------------
 
-    def test_slow_commands_are_kept(self):
+    def test_slow_commands_are_recorded_in_the_slowlog(self):
         def scenario(server):
             client = server.connect()
             client.call("CLIENT", "SETNAME", "bob")
@@ -235,7 +235,7 @@ class Inside(BesideRedis):
 
         self.same(scenario)
 
-    def test_settings_of_what_is_slow_have_the_limits_of_redis(self):
+    def test_slowlog_settings_have_the_limits_of_redis(self):
         def scenario(server):
             results = []
             for name in ("slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold"):
@@ -281,7 +281,7 @@ class Inside(BesideRedis):
 
         self.same(scenario)
 
-    def test_latencies_of_commands_are_told(self):
+    def test_command_latencies_are_reported(self):
         def scenario(server):
             server.call("CONFIG", "RESETSTAT")
             for _ in range(10):
@@ -341,7 +341,7 @@ class Inside(BesideRedis):
         ]
         self.assertIn('[5 lua] "set" "a" "x"', self.same(lambda server: self.watch(server, sent)))
 
-    def test_who_monitors_does_little_else(self):
+    def test_a_monitor_client_is_restricted_to_few_commands(self):
         def scenario(server):
             client = server.connect()
             number = client.call("CLIENT", "ID")
@@ -353,7 +353,7 @@ class Inside(BesideRedis):
 
         self.same(scenario)
 
-    def test_within_a_transaction_nobody_monitors(self):
+    def test_monitor_is_refused_in_a_transaction(self):
         def scenario(server):
             return [server.call(*words.split()) for words in ("MULTI", "MONITOR", "EXEC")]
 
@@ -401,7 +401,7 @@ class Inside(BesideRedis):
 
         self.same(scenario)
 
-    def test_a_sleep_lets_clients_wait_and_the_cluster_live(self):
+    def test_debug_sleep_blocks_clients_but_not_the_cluster(self):
         leader = self.cluster.wait_leader(agreed=True)
         term = leader.info("raft")["raft_term"]
 

@@ -45,7 +45,7 @@ class LargeValues(OneNode):
     # Far less than the size of all replies in these tests.
     FLAGS = ("--client_output_hard_bytes=4194304",)
 
-    def test_no_value_that_is_taken_out_is_lost_on_its_way(self):
+    def test_the_reply_of_a_write_that_removes_a_large_value_is_delivered(self):
         for at in range(40):
             self.grow(f"job:{at}", MB)
         with self.node.connect(30) as connection:

@@ -91,7 +91,7 @@ class LongCommands(ClusterTestCase):
         self.assertEqual(self.run_beside_others(*transaction), [ELEMENTS] * 20)
         self.run_beside_others(*[("SSCAN", "numbers", "0", "COUNT", "1000000")] * 20)
 
-    def test_short_requests_that_once_held_the_loop(self):
+    def test_short_but_expensive_requests_do_not_block_the_event_loop(self):
         self.assertEqual(self.leader.call("MSET", "a", "ab" * 5_780, "b", "ba" * 5_780), "OK")
         self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
         self.assertEqual(self.leader.call("SETRANGE", "big", BIG_BYTES, "x"), BIG_BYTES + 1)

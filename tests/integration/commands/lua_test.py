@@ -80,7 +80,7 @@ class Lua(ClusterTestCase):
         with self.leader.connect() as connection:
             until(lambda: connection.call("SCRIPT", "KILL") == "OK", 30, "a script runs")
 
-    def test_endless_scripts_cost_nobody_the_leader(self):
+    def test_endless_scripts_cause_no_leader_change(self):
         term = self.leader.raft()["raft_term"]
         for script in (
             "while true do end",
@@ -138,7 +138,7 @@ class Lua(ClusterTestCase):
         self.assertEqual(len(values), 1)
 
 
-class UsualMemory(ClusterTestCase):
+class DefaultMemoryLimit(ClusterTestCase):
     NODES = 1
 
     def test_a_script_gets_long_strings_and_a_million_elements(self):
@@ -151,7 +151,7 @@ class UsualMemory(ClusterTestCase):
             self.assertEqual(client.call("EVAL", "return #redis.call('LRANGE', 'ids', 0, -1)", 0), 1_000_000)
 
 
-class GivenMemory(ClusterTestCase):
+class ConfiguredMemoryLimit(ClusterTestCase):
     NODES = 1
     FLAGS = ("--script_memory=2MiB",)
 

@@ -47,7 +47,7 @@ class Memory(unittest.TestCase):
             self.assertEqual(node.call("SETRANGE", "a", 300 * MIB, "x"), 300 * MIB + 1)
             self.assertIn(OUT_OF_MEMORY, str(node.call("SETRANGE", "k", 500 * MIB, "x")))
 
-    def test_the_leader_keeps_to_the_node_that_has_least(self):
+    def test_the_leader_applies_the_lowest_memory_limit_of_all_nodes(self):
         with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=1gb"]) as cluster:
             leader = cluster.wait_leader()
             small = cluster.followers()[0]

@@ -15,7 +15,7 @@ class Notifications(BesideRedis):
         super().setUp()
         self.leader = self.cluster.wait_leader(agreed=True)
 
-    def test_every_node_tells_what_redis_tells(self):
+    def test_every_node_sends_the_same_notifications_as_redis(self):
         others = [word for node in self.cluster.followers() for word in ("--other-port", node.port)]
         for seed in seeds():
             with self.subTest(seed=seed):

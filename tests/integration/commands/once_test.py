@@ -1,4 +1,4 @@
-"""Writes in sessions are executed exactly once. Leaders die and connections break, but all counters must be
+"""Writes in sessions are executed exactly once. Leaders crash and connections break, but all counters must be
 exact."""
 
 import json

@@ -222,7 +222,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
             self.assertTrue(disturbed.is_set())
         return commands, replies
 
-    def test_a_kill_in_the_middle_leaves_replies_that_tell_the_truth(self):
+    def test_replies_are_correct_after_a_kill_in_mid_pipeline(self):
         leader = self.cluster.wait_leader(agreed=True)
         commands, replies = self.run_pipeline(leader, "kill", leader.kill)
         self.assertLess(len(replies), len(commands))
@@ -230,7 +230,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
         leader.start()
         self.cluster.wait_all()
 
-    def test_a_clean_end_in_the_middle_leaves_replies_that_tell_the_truth(self):
+    def test_replies_are_correct_after_a_clean_shutdown_in_mid_pipeline(self):
         leader = self.cluster.wait_leader(agreed=True)
         commands, replies = self.run_pipeline(leader, "end", leader.terminate)
         self.assertEqual(leader.process.returncode, 0)
@@ -238,7 +238,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
         leader.start()
         self.cluster.wait_all()
 
-    def test_a_pause_in_the_middle_gives_one_true_reply_a_command(self):
+    def test_a_pause_in_mid_pipeline_gives_one_correct_reply_per_command(self):
         leader = self.cluster.wait_leader(agreed=True)
 
         def pause_until_replaced():
@@ -254,7 +254,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
         self.assertGreater(tally["done"], 0)
         self.assertGreater(tally["refused"], 0, "the deposed leader refuses the rest")
 
-    def test_a_leader_cut_from_its_majority_gives_one_true_reply_a_command(self):
+    def test_a_leader_without_a_quorum_gives_one_correct_reply_per_command(self):
         leader = self.cluster.wait_leader(agreed=True)
         others = [node for node in self.cluster.nodes if node is not leader]
 

@@ -1,4 +1,4 @@
-"""Clients that cache what they read (CLIENT TRACKING). They must be told about changes, whichever node they use."""
+"""Clients that cache what they read (CLIENT TRACKING). They must get invalidations, whichever node they use."""
 
 
 from tests.harness.beside_redis import BesideRedis, rounds, seeds
@@ -22,12 +22,12 @@ class Tracking(BesideRedis):
         self.assertEqual(connection.call("GET", key), self.cluster.call("GET", key))
         return connection
 
-    def test_clients_are_told_what_redis_tells_them(self):
+    def test_clients_get_the_same_invalidations_as_from_redis(self):
         for seed in seeds():
             with self.subTest(seed=seed):
                 self.compare("diff_tracking", self.leader, "--seed", seed, "--rounds", rounds(1000))
 
-    def test_each_node_tells_its_own_clients(self):
+    def test_each_node_notifies_its_own_clients(self):
         self.cluster.call("SET", "kept", "1")
         kept = [self.keep(node.port, "kept", ("READONLY",)) for node in self.cluster.nodes]
         kept += [self.keep(node.single_port, "kept") for node in self.cluster.nodes]
@@ -35,7 +35,7 @@ class Tracking(BesideRedis):
         for connection in kept:
             self.assertEqual(connection.read(), [b"invalidate", [b"kept"]])
 
-    def test_a_client_is_not_left_alone_with_what_it_keeps(self):
+    def test_a_client_is_never_left_with_a_stale_cache(self):
         """The client's node does not hear from the other nodes any more."""
         follower, other = self.cluster.followers()
         connection = self.keep(follower.port, "kept", ("READONLY",))
@@ -45,7 +45,7 @@ class Tracking(BesideRedis):
         self.addCleanup(self.leader.resume)
         self.assertEqual(connection.read(), [b"invalidate", None])
 
-    def test_the_memory_for_it_is_bounded(self):
+    def test_tracking_memory_is_bounded(self):
         limit = self.leader.call("CONFIG", "GET", "tracking-table-max-keys")
         self.assertEqual(limit, [b"tracking-table-max-keys", b"1000000"])
         self.assertEqual(self.leader.call("CONFIG", "SET", "tracking-table-max-keys", "100"), "OK")

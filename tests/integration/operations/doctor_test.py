@@ -204,7 +204,7 @@ class Doctor(unittest.TestCase):
                 end_tracer(node)
             self.await_peace(node)
 
-    def test_without_a_majority_the_last_resort_is_named(self):
+    def test_without_a_quorum_the_last_resort_is_named(self):
         with Cluster(nodes=3) as cluster:
             survivor = cluster.wait_leader()
             for node in cluster.followers():

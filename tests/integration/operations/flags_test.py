@@ -91,13 +91,13 @@ class Refusals(unittest.TestCase):
     def test_an_election_timeout_shorter_than_the_heartbeat(self):
         self.refused(self.single(heartbeat_ms="500", election_timeout_ms="100"), "election_timeout_ms")
 
-    def test_addresses_that_are_none(self):
+    def test_invalid_addresses(self):
         for name in ("listen", "peer_listen"):
             for value in ("nonsense", "127.0.0.1", "127.0.0.1:0x", "127.0.0.1:99999", ":"):
                 with self.subTest(flag=name, value=value):
                     self.refused(self.single(**{name: value}), name)
 
-    def test_member_lists_that_are_none(self):
+    def test_invalid_member_lists(self):
         one = "1@127.0.0.1:7001@127.0.0.1:17001"
         for value in (
             "nonsense",
@@ -149,7 +149,7 @@ class Refusals(unittest.TestCase):
         ):
             self.refused([*named, flag], words)
 
-    def test_a_dump_that_cannot_be_read_begins_no_cluster(self):
+    def test_an_unreadable_dump_bootstraps_no_cluster(self):
         dump = os.path.join(self.scratch.name, "no-dump.rdb")
         data = os.path.join(self.scratch.name, "import-data")
         single = self.single(data_dir=data)
@@ -159,7 +159,7 @@ class Refusals(unittest.TestCase):
         self.refused(single + [f"--import_rdb={dump}"], f"--import_rdb={dump}", code=1)
         self.assertFalse(os.path.exists(data))
 
-    def test_a_way_of_reading_on_followers_that_does_not_exist(self):
+    def test_an_unknown_follower_read_mode(self):
         self.refused(self.single() + ["--follower_reads=fast"], "follower_reads", "linearizable")
 
     def test_a_password_file_without_a_password(self):
@@ -249,7 +249,7 @@ class Refusals(unittest.TestCase):
             self.assertEqual(os.listdir(folder), ["holiday.jpg"])
             self.refused(self.single(data_dir=os.path.join(folder, "holiday.jpg")), folder, code=1)
 
-    def test_help_and_version_end_well(self):
+    def test_help_and_version_exit_with_zero(self):
         for flag, words in (
             ("--help", ("data_dir", "read_mode")),
             ("-h", ("data_dir", "read_mode")),
@@ -338,7 +338,7 @@ class SettingsFile(unittest.TestCase):
         until(lambda: not port_is_free(self.base), 10, "the server listens")
         return process, said
 
-    def test_a_password_in_it_counts(self):
+    def test_a_password_in_the_file_takes_effect(self):
         self.write("requirepass = first")
         os.chmod(self.path, 0o600)
         process, said = self.start()
@@ -355,7 +355,7 @@ class SettingsFile(unittest.TestCase):
             self.assertEqual(client.call("AUTH", "second"), "OK")
         self.assertNotIn("second", said())
 
-    def test_a_node_runs_by_it_and_reads_it_again(self):
+    def test_a_node_uses_the_file_and_reloads_it(self):
         self.write("maxclients = 77", "timeout = 100", "maxmemory = 64MiB", "heartbeat_ms = 40")
         process, said = self.start("--timeout=200")
         with Connection((HOST, self.base)) as client:
@@ -437,7 +437,7 @@ class SettingsFile(unittest.TestCase):
         with open(self.path) as file:
             self.assertNotIn("client_output", file.read())
 
-    def test_a_line_that_is_not_understood_ends_the_start(self):
+    def test_an_invalid_line_fails_the_start(self):
         for line, words in (
             ("requirepas_file = /etc/password", "did you mean requirepass_file?"),
             ("maxclients = 0", "out of range"),
@@ -452,8 +452,8 @@ class SettingsFile(unittest.TestCase):
         self.assertFalse(os.path.exists(os.path.join(self.folder, "data")))
 
 
-class Ends(unittest.TestCase):
-    def test_sigterm_ends_a_loaded_node_cleanly_and_soon(self):
+class Shutdown(unittest.TestCase):
+    def test_sigterm_stops_a_loaded_node_cleanly_and_soon(self):
         with Cluster(3) as cluster:
             for node in [cluster.followers()[0], cluster.wait_leader()]:
                 with node.connect() as connection:
@@ -465,7 +465,7 @@ class Ends(unittest.TestCase):
                 cluster.wait_all()
             self.assertEqual(cluster.call("GET", "k999"), b"x" * 100)
 
-    def test_sigint_ends_a_node_cleanly_too(self):
+    def test_sigint_stops_a_node_cleanly_too(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             node.expected_to_end = True

@@ -135,7 +135,7 @@ class Http(ClusterTestCase):
         self.assertEqual(metrics(self.follower)["raftkv_raft_is_leader",], 0)
         self.assertGreater(after["raftkv_disk_free_bytes",], 0)
 
-    def test_a_leader_that_is_killed_is_named_and_stands_in_the_events(self):
+    def test_a_killed_leader_is_reported_and_appears_in_the_events(self):
         for node in self.cluster.nodes:
             until(lambda node=node: "3 of 3 nodes answer" in sentence(node), 10, f"{node}: all is well")
         killed = self.leader
@@ -165,7 +165,7 @@ class Http(ClusterTestCase):
             self.assertEqual(self.leader.call("CONFIG", "SET", "slowlog-max-len", value), "OK")
         self.assertEqual(changes(), [f"slowlog-max-len is {value} from now on" for value in (77, 78)])
 
-    def test_without_a_majority_a_node_lives_and_is_not_ready(self):
+    def test_without_a_quorum_a_node_is_live_but_not_ready(self):
         for node in self.cluster.followers():
             node.kill()
         until(lambda: get(self.leader, "/readyz")[0] == 503, 10, "the node is not ready")
@@ -173,7 +173,7 @@ class Http(ClusterTestCase):
         until(lambda: sentence(self.leader).startswith("No quorum"), 5, "the sentence tells it")
         self.assertIn("[-] leader: it knows no leader", get(self.leader, "/readyz?verbose")[1])
 
-    def test_it_only_tells_and_changes_nothing(self):
+    def test_the_http_port_is_read_only(self):
         self.assertEqual(get(self.leader, "/", method="POST")[0], 405)
         self.assertIn(b" 413 ", raw(self.leader, b"GET / HTTP/1.1\r\nContent-Length: 9\r\n\r\n"))
         self.assertIn(b" 431 ", raw(self.leader, b"GET / HTTP/1.1\r\nX: " + b"x" * 9000))
@@ -181,7 +181,7 @@ class Http(ClusterTestCase):
         # The name of another site that leads to this node. A page of that site could otherwise read the answer.
         self.assertEqual(get(self.leader, "/metrics", Host="rebind.example")[0], 403)
 
-    def test_a_node_tells_its_health_while_strangers_take_all_connections(self):
+    def test_health_checks_are_answered_while_other_clients_take_all_connections(self):
         """Without an answer, a supervisor would end a healthy node."""
         address = (HOST, self.leader.http_port)
         page = http.client.HTTPConnection(*address, timeout=10 * TIME_FACTOR)
@@ -199,7 +199,7 @@ class Http(ClusterTestCase):
             self.assertEqual(page.getresponse().read(), b"ok\n")
             self.assertIs(page.sock, kept, "who takes one place keeps it")
 
-    def test_who_waits_too_long_is_cut_off(self):
+    def test_a_stalled_connection_times_out(self):
         with socket.create_connection((HOST, self.leader.http_port), 20 * TIME_FACTOR) as slow:
             slow.sendall(b"GET /live")
             began = time.monotonic()
@@ -250,7 +250,7 @@ class Password(ClusterTestCase):
     NODES = 1
     PASSWORD = "open sesame"
 
-    def test_the_password_of_the_data_holds_here_too(self):
+    def test_http_requires_the_client_password(self):
         node = self.cluster.nodes[0]
         right = {"Authorization": "Basic " + base64.b64encode(b"default:open sesame").decode()}
         wrong = {"Authorization": "Basic " + base64.b64encode(b"default:sesame").decode()}

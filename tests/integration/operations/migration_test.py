@@ -125,7 +125,7 @@ class Migrations(ClusterTestCase):
             self.assertEqual(cutover.exit_code(), 1, cutover.output())
             self.assertRegex(self.ours.call("INCR", "n"), "^READONLY")
 
-    def test_a_cutover_tells_of_the_fence_that_an_interrupted_one_has_left(self):
+    def test_a_cutover_reports_the_fence_that_an_interrupted_one_has_left(self):
         theirs = self.start_source()
         self.migrate().wait_following().kill()
         theirs.pipeline([("INCR", "n"), ("CONFIG", "SET", "min-replicas-to-write", 1234567)])
@@ -137,7 +137,7 @@ class Migrations(ClusterTestCase):
         self.fails("has run scripts", "migrate", "cutover")
         self.cut_over("--writers_stopped")
 
-    def test_the_ttls_of_redis_6_may_end_later_here_but_not_earlier(self):
+    def test_keys_from_redis_6_may_expire_later_but_not_earlier(self):
         self.start_redis_6().call("SET", "k", 1, "EX", 5000)
         self.ours.call("SET", "k", 1, "EX", 6000)
         self.assertIn("1 expire later", cli(self.cluster, "compare", "--from", self.source.address))
@@ -211,7 +211,7 @@ class Migrations(ClusterTestCase):
         self.start_source().call("REPLICAOF", HOST, free_port_base(1))
         self.fails("give its primary", "migrate", "--from", self.source.address)
 
-    def test_without_psync_the_cutover_repairs_what_no_notification_has_told(self):
+    def test_without_psync_the_cutover_repairs_changes_that_had_no_notification(self):
         theirs = self.start_source(NO_PSYNC)
         self.source.fill(keys=100, large_mb=1)
         self.migrate().wait_following()
@@ -221,7 +221,7 @@ class Migrations(ClusterTestCase):
         self.cut_over()
         self.assertEqual(self.ours.call("DBSIZE"), 0)
 
-    def test_a_source_that_cannot_be_fenced_needs_the_word_of_the_operator(self):
+    def test_a_source_that_cannot_be_fenced_needs_confirmation(self):
         self.start_source(NO_PSYNC + 'rename-command CONFIG ""\n').call("SET", "k", 1)
         self.migrate().wait_following()
         self.fails("--writers_stopped", "migrate", "cutover")

@@ -16,7 +16,7 @@ def single(node):
     return Connection((HOST, node.single_port), 10 * TIME_FACTOR)
 
 
-class AtNight(ClusterTestCase):
+class OperatorMistakes(ClusterTestCase):
     NODES = 3
     SINGLE = True
 
@@ -25,7 +25,7 @@ class AtNight(ClusterTestCase):
         self.assertEqual(result.returncode, 0, result)
         return result.stdout
 
-    def test_who_knows_one_address_ends_no_node(self):
+    def test_shutdown_on_the_standalone_port_stops_no_node(self):
         leader = self.cluster.wait_leader(agreed=True)
         for node in self.cluster.nodes:
             with single(node) as client:
@@ -36,7 +36,7 @@ class AtNight(ClusterTestCase):
                 self.assertEqual(client.call("CONFIG", "SET", "timeout", "0"), "OK")
         self.assertTrue(leader.answers())
 
-    def test_the_events_tell_who_has_deleted_all_keys(self):
+    def test_the_events_show_who_deleted_all_keys(self):
         with single(self.cluster.followers()[0]) as client:
             address = "%s:%d" % client.socket.getsockname()
             self.assertIn("ERR", client.call("FLUSHALL", "NOW"))
@@ -44,7 +44,7 @@ class AtNight(ClusterTestCase):
             self.assertEqual(client.call("EVAL", "return redis.call('FLUSHALL')", 0), "OK")
             until(lambda: f"All keys were deleted: FLUSHALL by the client {address}" in self.events(), 10, "the event", 0.2)
 
-    def test_a_client_that_takes_the_last_place_is_no_riddle(self):
+    def test_reaching_the_client_limit_is_reported_clearly(self):
         node = self.cluster.followers()[0]
         with node.connect() as last:
             self.assertEqual(last.call("CONFIG", "SET", "maxclients", "1"), "OK")
@@ -66,7 +66,7 @@ class AtNight(ClusterTestCase):
             finally:
                 last.call("CONFIG", "SET", "maxclients", "10000")
 
-    def test_a_client_that_is_passed_on_is_one_connection(self):
+    def test_a_proxied_client_counts_as_one_connection(self):
         node = self.cluster.followers()[0]
         clients = [single(node) for _ in range(5)]
         try:
@@ -80,7 +80,7 @@ class AtNight(ClusterTestCase):
             until(node.answers, 10, "there is room again")
             self.assertEqual(node.call("CONFIG", "SET", "maxclients", "10000"), "OK")
 
-    def test_output_that_nobody_can_have_is_no_success(self):
+    def test_the_cli_fails_if_it_cannot_write_its_output(self):
         command = [CLI, "status", "--nodes", self.cluster.node_list]
         with open("/dev/full", "w") as full:
             result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=30)
@@ -102,7 +102,7 @@ class AtNight(ClusterTestCase):
             self.assertEqual((result.returncode, result.stderr), (-signal.SIGPIPE, ""))
 
 
-class WhileItChanges(unittest.TestCase):
+class DuringClusterChanges(unittest.TestCase):
     def test_events_are_followed_through_restarts_and_to_new_members(self):
         with Cluster(3, spare=1) as cluster:
             path = os.path.join(cluster.home, "events")
@@ -145,7 +145,7 @@ class WhileItChanges(unittest.TestCase):
             self.assertIn(f"node {old.id} still runs: stop it, and start node 7 there", result.stderr)
             self.assertIn("removed", cluster.run_cli("status").stdout)
 
-    def test_without_a_majority_a_hand_over_says_so_and_ends_soon(self):
+    def test_without_a_quorum_a_leadership_transfer_fails_fast_and_says_why(self):
         with Cluster(3) as cluster:
             for node in cluster.nodes[1:]:
                 node.kill()
@@ -173,7 +173,7 @@ class FewDescriptors(unittest.TestCase):
         limit = self.RESERVED + self.CLIENTS
         resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
 
-    def test_a_leader_serves_as_many_at_the_port_that_is_one_redis(self):
+    def test_a_leader_serves_as_many_clients_on_the_standalone_port(self):
         cluster = Cluster(1, single=True)
         node = cluster.nodes[0]
         node.at_birth = self.at_birth

@@ -121,7 +121,7 @@ class Prometheus(ClusterTestCase):
             for metric in re.findall(r"raftkv_\w+", query):
                 self.assertTrue(has_result(metric), metric)
 
-    def test_it_scrapes_all_nodes_and_tells_when_they_fail(self):
+    def test_it_scrapes_all_nodes_and_alerts_when_they_fail(self):
         def scraped():
             return [target["health"] for target in self.ask("targets")["activeTargets"]] == ["up"] * 3
 
@@ -129,29 +129,29 @@ class Prometheus(ClusterTestCase):
         self.cluster.nodes[0].call("NONSENSE")  # errors have a metric once there was one
         named = set(re.findall(r"raftkv_\w+", " ".join(re.findall(r"expr: (.*)", read(RULES)))))
         self.assertGreater(len(named), 10)
-        until(lambda: named <= set(self.ask("label/__name__/values")), 30, "the nodes have all metrics of the alarms")
+        until(lambda: named <= set(self.ask("label/__name__/values")), 30, "the nodes have all metrics of the alerts")
 
         def judged():
             rules = self.ask("rules")["groups"][0]["rules"]
             self.assertEqual([rule["lastError"] for rule in rules if rule.get("lastError")], [])
             return all(rule["health"] == "ok" for rule in rules)
 
-        until(judged, 60, "each alarm was judged")
+        until(judged, 60, "each alert was judged")
         self.check_each_query_of_the_dashboard_has_a_result()
 
         first, second = self.cluster.followers()
-        without_first, without_leader = f"node {first.id} does not answer", "no node that answers knows a leader"
+        without_first, without_leader = f"node {first.id} does not respond", "no reachable node has a leader"
         until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "nothing is wrong")
         first.kill()
-        until(lambda: self.told(without_first), 60, "an alarm for the node that is down")
+        until(lambda: self.told(without_first), 60, "an alert for the node that is down")
         second.kill()
-        until(lambda: self.told(without_leader), 60, "an alarm for want of a leader")
+        until(lambda: self.told(without_leader), 60, "an alert for the missing leader")
         first.start()
         second.start()
-        until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "the alarms end")
+        until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "the alerts end")
 
 
-class Alarms(unittest.TestCase):
+class Alerts(unittest.TestCase):
     def test_each_fires_when_there_is_a_reason_and_only_then(self):
         told = subprocess.run(["promtool", "test", "rules", RULES.replace(".yml", ".test.yml")], capture_output=True, text=True)
         self.assertEqual(told.returncode, 0, told.stderr)

@@ -1,4 +1,4 @@
-"""A node as a service: what it tells systemd, its log, and the tools on its machine. This file plays systemd;
+"""A node as a service: its notifications to systemd, its log, and the tools on its machine. This file plays systemd;
 scripts/dev/debian.sh has the real one."""
 
 import datetime

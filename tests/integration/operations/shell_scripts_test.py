@@ -60,7 +60,7 @@ class Scripts(unittest.TestCase):
         except FileNotFoundError:
             return False
 
-    def test_its_sentinel_ports_lead_to_the_single_ports(self):
+    def test_its_sentinel_ports_announce_the_standalone_ports(self):
         single, sentinel = self.port + SINGLE_OFFSET, self.port + SENTINEL_OFFSET
         code, out, err = self.start("--nodes", 1, "--single", single, "--sentinel", sentinel)
         self.assertEqual((code, err), (0, ""), out)
@@ -104,7 +104,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.stop()[0], 0)
         self.assertIn("No cluster runs", self.stop()[1])
 
-    def test_each_node_has_a_port_that_is_one_redis_unless_that_is_in_use(self):
+    def test_each_node_has_a_standalone_port_unless_it_is_in_use(self):
         single = self.port + SINGLE_OFFSET
         with socket.create_server((HOST, single + 1)):
             code, out, err = self.start("--nodes", 3, "--single", single)
@@ -159,7 +159,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.stop()[0], 0)
         self.assertIn("left out now: --maxclients=123", self.start()[1])
 
-    def test_a_node_that_ends_at_start_shows_its_last_words(self):
+    def test_the_log_of_a_node_that_exits_at_start_is_shown(self):
         code, out, err = self.start("--nodes", 3, "--", "--no_such_flag")
         self.assertEqual(code, 1)
         self.assertIn("no_such_flag", err)
@@ -173,7 +173,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual(len(err.splitlines()), 1, err)
         self.assertFalse(os.path.exists(self.dir))
 
-    def test_stop_ends_the_node_and_leaves_a_stranger_alone_whatever_the_pid_file_says(self):
+    def test_stop_signals_the_node_and_no_other_process_whatever_the_pid_file_says(self):
         self.assertEqual(self.start("--nodes", 1)[0], 0)
         own = self.pids()[0]
         with subprocess.Popen(["sleep", "60"]) as stranger:
@@ -195,7 +195,7 @@ class Scripts(unittest.TestCase):
         self.assertIn(f"n1 (pid {self.pids()[0]}) belongs to the user root, who can stop it.", out)
         self.assertTrue(self.runs(self.pids()[0]))
 
-    def test_peers_do_not_use_ports_that_linux_may_give_away(self):
+    def test_peers_do_not_use_ephemeral_ports(self):
         self.port = 23_001  # 10000 above it, Linux takes ports for outgoing connections
         self.assertEqual(self.start("--nodes", 1)[0], 0)
         with open(os.path.join(self.dir, "cluster")) as cluster:
@@ -213,7 +213,7 @@ class Scripts(unittest.TestCase):
         self.assertIn("Stopped 1 node(s)", self.script("stop_cluster.sh", "--dir", link)[1])
         self.assertFalse(self.runs(own))
 
-    def test_start_brings_back_who_is_missing_and_leaves_the_others_alone(self):
+    def test_start_restarts_only_the_nodes_that_are_down(self):
         self.assertEqual(self.start("--nodes", 3, "--", "--maxclients=77")[0], 0)
         one, two, three = self.pids()
         os.kill(two, signal.SIGKILL)
@@ -226,7 +226,7 @@ class Scripts(unittest.TestCase):
         with Connection((HOST, self.port + 1)) as connection:
             self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"77"])
 
-    def test_start_follows_the_members_of_today(self):
+    def test_start_follows_the_current_membership(self):
         self.assertEqual(self.start("--nodes", 3)[0], 0)
         nodes = f"{HOST}:{self.port}"
         with Connection((HOST, self.port)) as connection:
@@ -323,7 +323,7 @@ class CommandLineClient(unittest.TestCase):
             with_a_dead_node = json.loads(cluster.run_cli("status", "--json").stdout)
             self.assertEqual(sorted(n["state"] for n in with_a_dead_node["nodes"]), ["unreachable", "up", "up"])
 
-    def test_it_survives_a_leader_change_and_ends_by_its_deadline(self):
+    def test_it_survives_a_leader_change_and_exits_by_its_deadline(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()
             leader.kill()

@@ -213,7 +213,7 @@ class PageTestCase(ClusterTestCase):
 
 
 class Page(PageTestCase):
-    def test_it_tells_what_is_wrong_while_nodes_fail_and_come_back(self):
+    def test_it_shows_what_is_wrong_while_nodes_fail_and_come_back(self):
         leader = self.cluster.wait_leader(agreed=True)
         watched, other = self.cluster.followers()
         traffic = Traffic(self.cluster)
@@ -372,5 +372,5 @@ if __name__ == "__main__":
     if "--docs" in sys.argv:
         sys.argv.remove("--docs")
         Page.FOR_DOCS = True
-        sys.argv.append("Page." + "test_it_tells_what_is_wrong_while_nodes_fail_and_come_back")
+        sys.argv.append("Page." + "test_it_shows_what_is_wrong_while_nodes_fail_and_come_back")
     main()

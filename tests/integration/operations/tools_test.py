@@ -29,7 +29,7 @@ class Tools(ClusterTestCase):
         self.assertIn(text, result.stdout + result.stderr)
         self.assertEqual(result.returncode, exit_code, result.stderr)
 
-    def test_import_brings_all_types_databases_deadlines_and_functions(self):
+    def test_import_brings_all_types_databases_ttls_and_functions(self):
         theirs = self.start_source()
         cases = CONTAINERS + [(("SET", key, value), ("GET", key)) for key, value in VALUES.items()]
         cases.append((("SADD", "unordered", *range(600)), ("SORT", "unordered")))

@@ -89,7 +89,7 @@ class Watch(ClusterTestCase):
         self.assertEqual(terminal.end(), 0)
         lost.start()
 
-    def test_ctrl_c_and_signals_end_it_cleanly(self):
+    def test_it_exits_cleanly_on_ctrl_c_and_signals(self):
         for end in (lambda t: t.press(b"\x03"), lambda t: t.process.send_signal(signal.SIGTERM)):
             terminal = self.watch()
             until(lambda terminal=terminal: terminal.lines(), 10, "a picture")

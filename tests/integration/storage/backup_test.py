@@ -70,7 +70,7 @@ class Case(unittest.TestCase):
         self.assertEqual(glob.glob(self.out + "*"), [self.out] * (self.out in before))
 
 
-class Following(Case):
+class Continuous(Case):
     def keep_writing(self, cluster, stopping):
         client = LeaderClient(cluster.addresses)
         script = "redis.call('SADD', 's', math.random(99), ARGV[1]) redis.call('SPOP', 's')"
@@ -153,7 +153,7 @@ class Following(Case):
         self.assertTrue(offline("backup", "list", self.archive)["ok"])
         self.assertEqual(self.restored(self.archive)["keys"], 10)
 
-    def test_it_ends_when_a_new_cluster_has_taken_the_place_of_its_own(self):
+    def test_the_archiver_exits_when_a_new_cluster_has_replaced_its_own(self):
         with Cluster(1) as cluster, Archiver(cluster, self.archive) as archiver:
             node = cluster.nodes[0]
             archiver.wait_for(write(node, *["SET a 1"] * 20))
@@ -163,7 +163,7 @@ class Following(Case):
             self.assertEqual(archiver.process.wait(30 * TIME_FACTOR), 1)
             self.assertIn("of another cluster", archiver.told())
 
-    def test_a_snapshot_that_fails_is_tried_less_and_less_often(self):
+    def test_a_failing_snapshot_is_retried_with_backoff(self):
         with Cluster(1) as cluster:
             write(cluster.nodes[0], "SET a 1", "ACL SETUSER default -raft.snapshot")
             archiver = Archiver(cluster, self.archive)
@@ -172,7 +172,7 @@ class Following(Case):
             until(lambda: "trying again in 2 s" in archiver.told(), 30, "the second pause is longer")
 
 
-class Once(Case):
+class OneShot(Case):
     def test_the_age_of_the_backup_outlasts_a_failover_a_snapshot_and_a_restart(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()

@@ -1,7 +1,7 @@
 """What a node does if its log on the disk is damaged. The state after a power failure must not count as
 damage.
 
-RAFTKV_POWER_CUTS=200 makes so many power failures in each case: first with each single page missing, then with
+RAFTKV_POWER_CUTS=200 simulates 200 power failures in each case: first with each single page missing, then with
 random subsets of the pages."""
 
 import os

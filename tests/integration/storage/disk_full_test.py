@@ -262,7 +262,7 @@ class DiskFull(unittest.TestCase):
         for node in cluster.nodes:
             until(lambda node=node: not says_full(node), 20, f"{node} notices that there is room")
 
-    def test_a_disk_ends_in_the_middle_of_a_table_file(self):
+    def test_a_disk_fills_up_in_the_middle_of_a_table_file(self):
         """RocksDB's flush fails after it has accepted the writes. From then on it refuses all writes."""
         with SmallDisks(3, ["--digest_interval=1", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
             written = {}

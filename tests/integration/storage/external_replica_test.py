@@ -100,7 +100,7 @@ class Redis7(Follows, Followed):
         self.assertNotEqual(self.leader.info("stats")["evicted_keys"], "0")
         self.assert_equal_data(replica)
 
-    def test_a_cut_link_resumes_at_its_offset(self):
+    def test_a_broken_link_resumes_at_its_offset(self):
         replica = self.start_replica()
         self.catch_up(replica)
         before = self.leader.info("stats")

@@ -87,7 +87,7 @@ class NewerServers(ClusterTestCase):
             self.assert_holds(self.ours, facts["contents"], name)
             self.assertEqual(self.ours.call("FCALL", "one", 0), 1)
 
-    def test_a_file_begins_a_new_cluster(self):
+    def test_a_file_bootstraps_a_new_cluster(self):
         for name, facts in self.fixtures():
             with Cluster(1, (*ONE_LEADER, "--import_rdb=" + path_of(name + ".rdb"))) as cluster:
                 with cluster.wait_leader().connect() as server:
@@ -169,7 +169,7 @@ class NewerServers(ClusterTestCase):
             self.assertCountEqual(self.ours.call("KEYS", "*"), [b"plain", *map(str.encode, held)])
             self.assert_holds_field_ttls(self.ours, name)
 
-    def test_a_file_with_what_we_cannot_hold_begins_no_cluster(self):
+    def test_a_file_with_unsupported_data_bootstraps_no_cluster(self):
         self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip_unsupported")
         self.assert_begins_no_cluster("valkey-9.1", "-ttls' needs a newer cluster version", "--max_cluster_version=1")
 

@@ -307,7 +307,7 @@ class Rdb(ClusterTestCase):
         redis.close()
         self.assertEqual(self.keys_in(path), expected)
 
-    def test_an_export_is_of_one_moment_and_has_all_that_was_acknowledged(self):
+    def test_an_export_is_point_in_time_and_has_all_acknowledged_writes(self):
         """Two keys change together. (The writer may lose some transactions when the leader is lost.)"""
         stop = threading.Event()
         totals = []
@@ -360,7 +360,7 @@ class Rdb(ClusterTestCase):
             self.assertEqual(facts["bytes"], os.path.getsize(file))
         self.assertIn(f"n{leader.id} ", self.cluster.run_cli("snapshot").stdout)
 
-    def test_a_dump_begins_a_new_cluster_that_others_join(self):
+    def test_a_dump_bootstraps_a_new_cluster_that_others_join(self):
         redis = self.redis()
         with redis.connect() as theirs:
             expected = self.fill(theirs)
@@ -396,7 +396,7 @@ class Rdb(ClusterTestCase):
                 reader.call("READONLY")
                 self.same_data(reader, expected)
 
-    def test_a_dump_with_what_has_no_place_here_begins_no_cluster(self):
+    def test_a_dump_with_unsupported_data_bootstraps_no_cluster(self):
         redis = self.redis()
         with redis.connect() as theirs:
             theirs.call("SET", "good", "v")

@@ -1,4 +1,4 @@
-"""Recovery after large losses: of a majority, of a directory, or of some bytes in a file."""
+"""Recovery after large losses: of the quorum, of a directory, or of some bytes in a file."""
 
 import glob
 import os
@@ -153,13 +153,13 @@ class Recovery(unittest.TestCase):
             cluster.nodes.remove(last)
             cluster.call("SET", "without", "it")
 
-    def test_a_lost_majority_is_overcome_by_log(self):
+    def test_a_lost_quorum_is_recovered_from_the_log(self):
         self.lose_the_majority([])
 
-    def test_a_lost_majority_is_overcome_by_snapshot(self):
+    def test_a_lost_quorum_is_recovered_from_a_snapshot(self):
         self.lose_the_majority(SNAPSHOTS)
 
-    def test_a_directory_that_is_none_is_not_forced(self):
+    def test_force_new_cluster_refuses_a_directory_without_data(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             node.terminate()
@@ -192,7 +192,7 @@ class Recovery(unittest.TestCase):
             self.assertEqual(int(wiped.raft()["raft_applied_index"]), 0)
             self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
 
-    def test_a_damaged_snapshot_is_noticed_and_made_good(self):
+    def test_a_damaged_snapshot_is_detected_and_repaired(self):
         with Cluster(3, SNAPSHOTS) as cluster:
             written = write(self, cluster, "a", 230)
             node = cluster.followers()[0]
@@ -224,7 +224,7 @@ class Recovery(unittest.TestCase):
             self.assertIn("raftkv-cli members replace", log_of(node))
             check_at(self, cluster.wait_leader(), written)
 
-    def test_who_is_behind_the_cut_gets_a_snapshot(self):
+    def test_a_follower_behind_the_compacted_log_gets_a_snapshot(self):
         with Cluster(3, [*SNAPSHOTS, "--snapshot_log_bytes=65536", "--log_tail_bytes=1000"]) as cluster:
             node = cluster.followers()[0]
             node.kill()
@@ -298,7 +298,7 @@ class DamagedLog(unittest.TestCase):
             self.check_all_agree(cluster, written)
             self.assertEqual(log_of(node).count("can't lead until the others have repaired it"), 1)
 
-    def test_a_leader_that_reads_damage_ends_and_is_repaired_by_its_next_start(self):
+    def test_a_leader_that_reads_a_damaged_entry_exits_and_is_repaired_at_its_next_start(self):
         # Entries are read from the disk only if they are needed and no longer in memory.
         with Cluster(3, ["--log_cache_bytes=1048576", "--digest_interval=1"]) as cluster:
             behind = cluster.followers()[0]
@@ -394,7 +394,7 @@ class DamagedLog(unittest.TestCase):
             until(node.answers, 20, f"{node} answers")
             check_everywhere(self, cluster, written)
 
-    def test_a_manifest_that_lost_its_end_brings_back_no_earlier_day(self):
+    def test_a_truncated_manifest_does_not_bring_back_an_older_state(self):
         with Cluster(3) as cluster:
             node = cluster.followers()[0]
             written = write(self, cluster, "early", 100)

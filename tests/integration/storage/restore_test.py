@@ -1,4 +1,4 @@
-"""A restore is one step: the same file and the usual settings on all nodes."""
+"""A restore is one step: the same file and their normal settings on all nodes."""
 
 import hashlib
 import os

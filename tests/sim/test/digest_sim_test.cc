@@ -207,7 +207,7 @@ TEST(DigestSim, WhereNobodyAgreesNobodyLeaves) {
 
 // A node whose data were discarded may vote for a node that has what was lost. So the cluster goes
 // on although the leader, which could repair the discarded node, is gone.
-TEST(DigestSim, WhoWasDiscardedVotesAndDoesNotLeadBeforeItHasItsLogAgain) {
+TEST(DigestSim, ANodeThatWasDiscardedVotesAndDoesNotLeadBeforeItHasItsLogAgain) {
   Group group(3, 10);
   group.write(0, 35);
   SimNode& wrong = group.follower();

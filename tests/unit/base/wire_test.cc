@@ -26,7 +26,7 @@ TEST(Wire, ReadsIntegersInTheOrderThatTheNameSays) {
   EXPECT_EQ(load_signed("\xfe\x7f"), 0x7ffe);
 }
 
-TEST(Wire, AReaderFailsAtAnIntegerThatIsCutOff) {
+TEST(Wire, AReaderFailsAtAnIntegerThatIsTruncated) {
   WireReader in("\x01\x02\x03\x04\x05\x06\x07\x08\x09");
   EXPECT_EQ(in.fixed64("the first"), 0x0807060504030201U);
   EXPECT_EQ(in.fixed64("the second"), 0U);

@@ -22,7 +22,7 @@ TEST(Address, ReadsIpV6WithAndWithoutBrackets) {
   EXPECT_EQ((Address{"::1", 7001}).to_string(), "[::1]:7001");
 }
 
-TEST(Address, RefusesWhatIsNone) {
+TEST(Address, RefusesInvalidInput) {
   for (const std::string_view text :
        {"", ":", "a", "a:", ":1", "a:0", "a:65536", "a:-1", "a:1x", "a: 1"}) {
     EXPECT_FALSE(parse_address(text)) << text;

@@ -102,7 +102,7 @@ TEST(ClientPipeline, ALostConnectionCostsNothingWhereTwiceIsSafe) {
   EXPECT_EQ(next.requests().size(), 60U);
 }
 
-TEST(ClientPipeline, TruthIsToldCommandByCommandWhenTheLeaderStepsDown) {
+TEST(ClientPipeline, EachCommandGetsItsTrueOutcomeWhenTheLeaderStepsDown) {
   FakeNode next(echo);
   FakeNode first([&](const Args& args) {
     const int n = std::stoi(args[1]);

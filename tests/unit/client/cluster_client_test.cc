@@ -197,7 +197,7 @@ TEST(ClusterClient, ARefusalForGoodIsNotRepeated) {
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
-TEST(ClusterClientUnknown, AnUnknownOutcomeIsToldAndNotRepeatedByItself) {
+TEST(ClusterClientUnknown, AnUnknownOutcomeIsReportedAndNotRepeatedByItself) {
   FakeNode node(in_turn({text("-UNKNOWN leadership was lost"), text(":1")}));
   ClusterClient client({node.address()}, quick());
   const Result result = client.command({"INCR", "k"}, Retry::kUnsafe);

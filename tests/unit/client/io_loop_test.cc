@@ -101,7 +101,7 @@ Task<void> read_and_send(IoLoop& loop, int fd, const Sockets& next, std::string&
   notes += 'w';
 }
 
-TEST(IoLoop, WhoIsNotReadyWaitsOn) {
+TEST(IoLoop, ATaskThatIsNotReadyKeepsWaiting) {
   IoLoop loop;
   const Sockets one;
   const Sockets two;
@@ -149,7 +149,7 @@ Task<int> sum_of(int count) {
   co_return sum;
 }
 
-TEST(Task, GivesWhatItAwaitedToWhoAwaitsIt) {
+TEST(Task, PassesAnAwaitedResultToItsAwaiter) {
   IoLoop loop;
   EXPECT_EQ(loop.run(sum_of(100)), 4950);
 }

@@ -67,7 +67,7 @@ TEST(Codec, WhatIsEncodedComesBack) {
   }
 }
 
-TEST(Codec, EveryFieldArrivesInItsPlace) {
+TEST(Codec, EveryFieldSurvivesARoundTrip) {
   const auto messages = one_of_each();
   const auto request = std::get<VoteRequest>(decode_message(encoded(messages[1]))->body);
   EXPECT_FALSE(request.pre);
@@ -98,7 +98,7 @@ TEST(Codec, EveryFieldArrivesInItsPlace) {
   EXPECT_EQ(note.bytes, std::string("\0\xff note", 7));
 }
 
-TEST(Codec, AMessageCutOffAnywhereIsAnError) {
+TEST(Codec, AMessageTruncatedAnywhereIsAnError) {
   for (const Message& message : one_of_each()) {
     const std::string bytes = encoded(message);
     for (size_t size = 0; size < bytes.size(); size++) {

@@ -108,7 +108,7 @@ TEST(Compaction, ASnapshotStandsForTheMembershipInForceAtIt) {
   EXPECT_EQ(host->membership().membership, next) << "although its entry is gone";
 }
 
-TEST(CompactionDeathTest, OfWhatIsNotAppliedOrBeyondTheSnapshotEndsTheProcess) {
+TEST(CompactionDeathTest, OfWhatIsNotAppliedOrBeyondTheSnapshotIsFatal) {
   Host host = caught_up();
   EXPECT_DEATH(host->compact(7, 1), "what is applied ends at 6");
   EXPECT_DEATH(host->compact(4, 6), "for a snapshot at 4");
@@ -143,14 +143,14 @@ TEST(Compaction, AnAppendThatEndsBeforeItIsAcceptedUpToWhatIsGone) {
   EXPECT_EQ(host->last_index(), 6U);
 }
 
-TEST(Compaction, AnAppendThatFitsAtTheCutIsTaken) {
+TEST(Compaction, AnAppendThatFitsAtTheCompactionPointIsTaken) {
   Host host = caught_up();
   host.compact();
   host.hears(2, 3, append(6, 3, {3, 3}));
   EXPECT_EQ(host.take<AppendReply>(2).at(0).match, 8U);
 }
 
-TEST(Compaction, ARefusalPointsNoFurtherBackThanTheCut) {
+TEST(Compaction, ARefusalPointsNoFurtherBackThanTheCompactionPoint) {
   Host host = caught_up();
   host.compact(5);
   host.hears(2, 3, append(5, 3, {3, 3, 3}));
@@ -162,7 +162,7 @@ TEST(Compaction, ARefusalPointsNoFurtherBackThanTheCut) {
   EXPECT_EQ(host.take<AppendReply>(3).at(0).hint_index, 4U);
 }
 
-TEST(CompactionDeathTest, ALeaderThatContradictsWhatWasCompactedEndsTheProcess) {
+TEST(CompactionDeathTest, ALeaderThatContradictsWhatWasCompactedIsFatal) {
   Host host = caught_up();
   host.compact();
   EXPECT_DEATH(host.hears(2, 3, append(6, 2, {})), "committed entry 6 with another term");
@@ -183,7 +183,7 @@ RecoveredState restored_with_snapshot() {
           .repair_until = 0};
 }
 
-TEST(CompactionDeathTest, ADiskThatContradictsItselfEndsTheProcess) {
+TEST(CompactionDeathTest, ADiskThatContradictsItselfIsFatal) {
   FakeDisk disk;
   const auto start = [&](const RecoveredState& restored) {
     Node node(options_for(1, {1}), restored, disk, kStart);

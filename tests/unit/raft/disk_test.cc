@@ -52,7 +52,7 @@ TEST(Disk, TheNewestCompletionSpeaksForAllBefore) {
   EXPECT_EQ(host->status().durable, 3U);
 }
 
-TEST(DiskDeathTest, ACompletionOfAWriteThatNeverWasEndsTheProcess) {
+TEST(DiskDeathTest, ACompletionOfAWriteThatNeverWasIsFatal) {
   Host host = host_with({}, 1);
   EXPECT_DEATH(host->persisted({.sequence = 1, .last_term = 0, .last_index = 0}), "never handed");
 }

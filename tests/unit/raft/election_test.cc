@@ -47,7 +47,7 @@ TEST(Election, NodesWithOneSeedDrawDifferentTimeouts) {
   EXPECT_NE(first.node().next_deadline(), second.node().next_deadline());
 }
 
-TEST(Election, ALeadersWordStartsTheTimerAnew) {
+TEST(Election, ALeadersMessageResetsTheTimer) {
   Host host(options_for(1, kThree), kStart);
   for (int i = 0; i < 100; i++) {
     host.advance(kTimeout - 1);
@@ -92,7 +92,7 @@ TEST(Election, APreCandidateForgetsItsLeader) {
   EXPECT_EQ(host->leader(), 0U);
 }
 
-TEST(Election, APreVoteIsRefusedByWhoeverHeardALeaderLately) {
+TEST(Election, APreVoteIsRefusedByANodeThatRecentlyHeardFromALeader) {
   Host host(options_for(1, kThree), kStart);
   host.hears(2, 1, Heartbeat{.round = 1});
   host.take_sent();
@@ -317,7 +317,7 @@ TEST(Vote, IsRefusedWithTheNewerTermToACandidateOfAnOldOne) {
   EXPECT_FALSE(std::get<VoteReply>(sent.back().body).granted);
 }
 
-TEST(Vote, IsGivenByNobodyWhoHeardALeaderLatelyNorIsTheTermTakenOver) {
+TEST(Vote, IsRefusedAndTheTermKeptAfterRecentLeaderContact) {
   Host host(options_for(1, kThree), kStart);
   host.hears(2, 1, Heartbeat{.round = 1});
   host.take_sent();
@@ -345,7 +345,7 @@ TEST(Vote, IsGivenByNobodyForOneTimeoutAfterAStart) {
   EXPECT_TRUE(host.take<VoteReply>().at(0).granted);
 }
 
-TEST(Vote, StartsTheVotersTimerAnew) {
+TEST(Vote, ResetsTheVotersTimer) {
   Host host(options_for(1, kThree), kStart);
   host.tick_to(host->next_deadline() - 1);
   host.hears(2, 1, vote_request(0, 0));
@@ -391,7 +391,7 @@ TEST(Term, MessagesOfADeposedLeaderAreAnsweredWithTheNewOne) {
   EXPECT_EQ(host->leader(), 0U) << "the old leader is not followed";
 }
 
-TEST(Term, IsNotToldToAnybodyBeforeItIsDurable) {
+TEST(Term, IsNotSentBeforeItIsDurable) {
   Host host(options_for(1, kThree), kStart);
   host.set_autosync(false);
   host.hears(2, 5, Heartbeat{.round = 1});
@@ -454,7 +454,7 @@ TEST(Stranger, IsFollowedAndVotedForLikeAnybody) {
   EXPECT_EQ(host.take<AppendReply>(4).at(0).match, 1U);
 }
 
-TEST(Stranger, DoesNotGetAVoteFromWhoHasALeader) {
+TEST(Stranger, DoesNotGetAVoteFromANodeThatHasALeader) {
   Host host(options_for(1, kThree), kStart);
   host.hears(2, 1, Heartbeat{.round = 1});
   host.take_sent();
@@ -471,7 +471,7 @@ TEST(Stranger, OurOwnNameAndSomebodyElsesMailAreIgnoredToo) {
   EXPECT_EQ(host->status().messages_ignored, 2U);
 }
 
-TEST(StrangerDeathTest, TwoLeadersInOneTermEndTheProcess) {
+TEST(StrangerDeathTest, TwoLeadersInOneTermAreFatal) {
   Host host(options_for(1, kThree), kStart);
   host.hears(2, 1, Heartbeat{.round = 1});
   EXPECT_DEATH(host.hears(3, 1, Heartbeat{.round = 1}), "has two leaders, 2 and 3");

@@ -115,7 +115,7 @@ TEST_F(Follower, RefusesWhatStandsBehindAnotherTerm) {
   EXPECT_THAT(terms(host), ElementsAre(1, 1, 2, 2, 2)) << "a refusal removes nothing";
 }
 
-TEST_F(Follower, CutsOffWhatContradictsTheLeader) {
+TEST_F(Follower, TruncatesEntriesThatConflictWithTheLeader) {
   Host host = with({1, 1, 2, 2, 2}, 3);
   append(host, 3, 2, 1, {3});
   EXPECT_THAT(terms(host), ElementsAre(1, 1, 3));
@@ -158,13 +158,13 @@ TEST_F(Follower, OverlapsAreKeptAndTheRestAppended) {
 
 using FollowerDeathTest = Follower;
 
-TEST_F(FollowerDeathTest, WillRatherDieThanCutOffWhatIsCommitted) {
+TEST_F(FollowerDeathTest, AbortsRatherThanTruncateCommittedEntries) {
   Host host = with({1, 1, 1}, 2, 3);
   EXPECT_DEATH(append(host, 2, 2, 1, {2}), "told to replace entry 3, but 3 is committed");
   EXPECT_DEATH(append(host, 2, 2, 2, {2}), "committed entry 2 with another term");
 }
 
-TEST_F(FollowerDeathTest, DiesWhenItsDiskLostWhatTheLeaderKnowsItSynced) {
+TEST_F(FollowerDeathTest, AbortsWhenItsDiskLostWhatTheLeaderKnowsItSynced) {
   Host host = with({1}, 1);
   EXPECT_DEATH(host.hears(2, 1, Heartbeat{.commit = 2, .round = 1}), "the disk lost it");
 }
@@ -252,7 +252,7 @@ TEST_F(Follower, RestoresTermVoteAndLogAndAppliesFromTheStart) {
   EXPECT_THAT(host.commands(), ElementsAre("1@1", "2@1"));
 }
 
-TEST_F(Follower, ACommitHintBeyondTheLogIsCutToIt) {
+TEST_F(Follower, ACommitHintBeyondTheLogIsClampedToIt) {
   Host host = with({1, 1}, 1, 9);
   EXPECT_EQ(host->commit_index(), 2U);
 }

@@ -88,7 +88,7 @@ TEST(Log, TrimsOnlyWhatMayGoAndIsTooMuch) {
   EXPECT_EQ(log.bytes_after(4), 0U);
 }
 
-TEST(Log, WhatIsCutOffBelowMemoryLeavesAnEmptyTail) {
+TEST(Log, WhatIsTruncatedBelowMemoryLeavesAnEmptyTail) {
   FakeDisk disk;
   disk.hold({1, 1, 2, 2}, {.term = 2, .vote = 0, .commit = 0});
   Log log(disk.restored(), disk);
@@ -133,7 +133,7 @@ TEST(Log, ThatIsCompactedWhollyGoesOnBehindIt) {
   EXPECT_THAT(read(log, 4, 5), ElementsAre(4, 5));
 }
 
-TEST(Log, BeginsAnewBehindASnapshot) {
+TEST(Log, RestartsAfterASnapshot) {
   FakeDisk disk;
   Log log({}, disk);
   append_entries(log, {1, 1, 1}, 1);

@@ -48,7 +48,7 @@ TEST(MembershipCodec, ASnapshotMayNameNobody) {
   EXPECT_EQ(decode_snapshot_meta(encoded(SnapshotMeta{})), SnapshotMeta{});
 }
 
-TEST(MembershipCodec, CutOffAnywhereOrTooLongIsAnError) {
+TEST(MembershipCodec, TruncatedAnywhereOrTooLongIsAnError) {
   for (const Membership& membership : some()) {
     const std::string bytes = encoded(membership);
     const std::string meta = encoded(snapshot_of(9, 3, membership));
@@ -63,7 +63,7 @@ TEST(MembershipCodec, CutOffAnywhereOrTooLongIsAnError) {
   }
 }
 
-TEST(MembershipCodec, WhatIsNotSoundIsAnError) {
+TEST(MembershipCodec, AnInvalidOneIsAnError) {
   struct Case {
     std::string bytes;
     const char* error;
@@ -97,7 +97,7 @@ TEST(MembershipCodec, AFalseNumberAllocatesNothing) {
   EXPECT_FALSE(decode_membership(std::string("\0\x01\x01\0", 4) + huge));
 }
 
-TEST(MembershipCodec, DamagedOnesAreErrorsOrSound) {
+TEST(MembershipCodec, DamagedOnesAreErrorsOrValid) {
   SplitMix random(3);
   size_t errors = 0;
   for (int round = 0; round < 50'000; round++) {
@@ -126,7 +126,7 @@ TEST(MembershipCodec, AnAppendWithABrokenMembershipIsIgnored) {
   EXPECT_EQ(host->status().messages_ignored, 1U);
 }
 
-TEST(MembershipCodecDeathTest, OnlySoundOnesAreEncoded) {
+TEST(MembershipCodecDeathTest, OnlyValidOnesAreEncoded) {
   std::string out;
   EXPECT_DEATH(encode_membership(Membership{}, out), "without voters");
 }

@@ -188,7 +188,7 @@ TEST(Change, WaitsForTheTermsFirstCommit) {
   EXPECT_TRUE(host.change({{Kind::kAddLearner, 4}}));
 }
 
-TEST(Change, IsRefusedWhileLeadershipIsHandedOver) {
+TEST(Change, IsRefusedWhileLeadershipIsTransferred) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host->transfer(2));
   EXPECT_EQ(host.change({{Kind::kAddLearner, 4}}).error(), ChangeError::kTransferring);
@@ -299,7 +299,7 @@ TEST(Membership, InTheJointPhaseAReadNeedsBothMajorities) {
   EXPECT_TRUE(host.granted(read));
 }
 
-TEST(Membership, InTheJointPhaseALeaderNeedsToHearBothMajorities) {
+TEST(Membership, InTheJointPhaseALeaderNeedsBothQuorums) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host.change({{Kind::kAddLearner, 4},
                            {Kind::kAddLearner, 5},
@@ -463,7 +463,7 @@ TEST(Removed, ALeaderDoesNotCountItself) {
   EXPECT_EQ(host->commit_index(), 3U);
 }
 
-TEST(Removed, ALeaderHandsOverAndStepsDown) {
+TEST(Removed, ALeaderTransfersLeadershipAndStepsDown) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host.change({{Kind::kRemove, 1}}));
   acknowledge(host, {2, 3});
@@ -485,7 +485,7 @@ TEST(Removed, ALeaderHandsOverAndStepsDown) {
   EXPECT_EQ(host->role(), Role::kFollower) << "it is not a voter";
 }
 
-TEST(Removed, ALeaderHandsOverOnlyToWhoStays) {
+TEST(Removed, ALeaderTransfersLeadershipOnlyToARemainingVoter) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host.change({{Kind::kRemove, 3}}));
   EXPECT_FALSE(host->transfer(3));
@@ -526,7 +526,7 @@ TEST(Removed, ANodeThatKnowsThatForCertainDoesNotCampaign) {
   EXPECT_EQ(host->role(), Role::kFollower);
 }
 
-TEST(Removed, AFollowerIsToldBeforeItIsForgotten) {
+TEST(Removed, AFollowerIsNotifiedBeforeItIsForgotten) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host.change({{Kind::kRemove, 3}}));
   acknowledge(host, {2});

@@ -41,7 +41,7 @@ TEST(PeerDown, AFollowerGrantsVotesOnceItsLeaderIsDown) {
   EXPECT_GE(host->next_deadline(), host.now() + kTimeout) << "it would disturb the election";
 }
 
-TEST(PeerDown, AReportDoesNotCutALeaseShort) {
+TEST(PeerDown, AReportDoesNotShortenALease) {
   Cluster cluster(3, [](Options& options) { options.lease_reads = options.id == 1; });
   cluster.make_leader(1).run(kHeartbeat).isolate(1);
   for (const NodeId id : {2U, 3U}) cluster[id]->peer_down(1, kLeases);

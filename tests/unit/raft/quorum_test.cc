@@ -108,7 +108,7 @@ TEST(Configuration, KnowsNobodyAtFirst) {
   EXPECT_FALSE(config.is_sole_voter(1));
 }
 
-TEST(Configuration, TellsTheVotersOfTheTwoSetsAndTheLearners) {
+TEST(Configuration, ReportsTheVotersOfTheTwoSetsAndTheLearners) {
   const Configuration config(members({1, 2}, {9}, {2, 3}));
   EXPECT_TRUE(config.joint());
   EXPECT_THAT(ids(config.all_voters()), ElementsAre(1, 2, 3));
@@ -120,7 +120,7 @@ TEST(Configuration, TellsTheVotersOfTheTwoSetsAndTheLearners) {
   EXPECT_FALSE(config.is_voter(9));
 }
 
-TEST(ConfigurationDeathTest, RefusesSenselessSets) {
+TEST(ConfigurationDeathTest, RefusesInvalidSets) {
   EXPECT_DEATH(Configuration(Membership{}), "without voters");
   EXPECT_DEATH(Configuration(members({0, 1})), "one is 0");
   EXPECT_DEATH(Configuration(members({1, 2, 1})), "not ascending");

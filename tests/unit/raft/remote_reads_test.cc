@@ -105,7 +105,7 @@ TEST(FollowerRead, ARefusalGrantsNothing) {
   EXPECT_FALSE(host.granted(asked.read));
 }
 
-TEST(FollowerRead, OnlySoManyQuestionsWait) {
+TEST(FollowerRead, PendingRequestsAreLimited) {
   Host host = follower();
   const Asked first = ask(host);
   Asked last = first;
@@ -168,7 +168,7 @@ TEST(FollowerRead, OfAllFollowersAndOurOwnShareARound) {
       << "the newest of each speaks for those before";
 }
 
-TEST(FollowerRead, IsRefusedByWhoDoesNotLead) {
+TEST(FollowerRead, IsRefusedByANonLeader) {
   Host host = follower();
   host.hears(3, 1, ReadRequest{.number = 9});
   EXPECT_TRUE(host.take<ReadReply>(3).at(0).refused);

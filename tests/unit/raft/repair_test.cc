@@ -135,7 +135,7 @@ TEST(Repair, GoesOnAfterARestart) {
   EXPECT_EQ(host->last_index(), 2U);
 }
 
-TEST(RepairDeathTest, WhoLostSomethingUnawaresEndsTheProcess) {
+TEST(RepairDeathTest, UndetectedLogLossIsFatal) {
   Host host(options_for(1, kThree), kStart, {1, 1}, {.term = 1, .vote = 0, .commit = 0});
   EXPECT_DEATH(host.hears(2, 1, Heartbeat{.commit = 3, .round = 1}), "the disk lost it");
 }

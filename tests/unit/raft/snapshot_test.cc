@@ -61,7 +61,7 @@ TEST(Restore, OfWhatIsCommittedAlreadyIsRefused) {
 }
 
 // The entries after the snapshot go to the disk in the same write.
-TEST(Restore, MayStandForWhatHasJustBeenHeard) {
+TEST(Restore, MayCoverEntriesJustReceived) {
   Host host = follower({1, 1}, 1);
   host.set_autosync(false);
   host->step({.from = 2, .to = 1, .term = 3, .body = append(2, 1, {3, 3, 3})});
@@ -152,7 +152,7 @@ TEST(Restore, BringsTheMembershipWithIt) {
   EXPECT_EQ(host->membership().membership, members({7, 8}, {1}));
 }
 
-TEST(Restore, BringsATermThatWasNotHeardOf) {
+TEST(Restore, BringsATermThatWasUnknown) {
   Host host = follower({1, 1}, 1);
   ASSERT_TRUE(host.restore(snapshot_of(10, 9, members(kThree))));
   EXPECT_EQ(host->term(), 9U);
@@ -288,7 +288,7 @@ TEST_F(SnapshotSender, OneThatTheFollowerDoesNotNeedIsNotForcedOnIt) {
   EXPECT_EQ(third().match, 6U);
 }
 
-TEST_F(SnapshotSender, AsksForNobodyWhoIsSilent) {
+TEST_F(SnapshotSender, RequestsNoSnapshotForASilentFollower) {
   host->snapshot_sent(3, 0);
   for (int i = 0; i < 20; i++) {
     host.advance(kHeartbeat);

@@ -103,7 +103,7 @@ TEST(Transfer, IsNotPossibleToOneselfToStrangersToTheSilentAndForFollowers) {
   EXPECT_FALSE(alone->transfer(0));
 }
 
-TEST(Transfer, IsDeclinedByWhoCantLead) {
+TEST(Transfer, IsDeclinedByANodeThatCannotLead) {
   Host host(options_for(1, {1, 2, 3}), kStart);
   host->set_electable(false);
   host.hears(2, 1, Heartbeat{.round = 1});
@@ -154,7 +154,7 @@ TEST(Transfer, MovesALeaderWithoutWaitingForTimeouts) {
   EXPECT_THAT(cluster[target].commands(), testing::ElementsAre("a", "b"));
 }
 
-TEST(Transfer, ToANodeThatDiesLeavesTheOldLeader) {
+TEST(Transfer, ToANodeThatCrashesLeavesTheOldLeader) {
   Cluster cluster(3);
   const NodeId first = cluster.elect();
   const NodeId target = first % 3 + 1;

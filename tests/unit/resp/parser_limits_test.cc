@@ -108,7 +108,7 @@ TEST(ParserLimitsTest, AWholeRequestIsMeasuredToTheByteAndTheErrorSaysWhatToDo) 
               ::testing::HasSubstr("smaller requests"));
 }
 
-TEST(ParserLimitsTest, TheSizeOfARequestStartsAnewWithEachOfAPipeline) {
+TEST(ParserLimitsTest, TheSizeOfARequestIsCountedPerRequestInAPipeline) {
   const std::string request = multibulk({"SET", "key", "value"});
   const Parsed parsed =
       parse_whole(request + request + request, {.request_bytes_max = request.size()});

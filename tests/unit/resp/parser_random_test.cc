@@ -89,7 +89,7 @@ void expect_same(const Parsed& cut, const Parsed& whole, const std::string& stre
   }
 }
 
-TEST(ParserRandom, WhatAClientWritesComesBackHoweverItIsCut) {
+TEST(ParserRandom, WhatAClientWritesComesBackHoweverItIsSplit) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     RandomStreams random(seed);
     std::vector<Request> written;
@@ -105,7 +105,7 @@ TEST(ParserRandom, WhatAClientWritesComesBackHoweverItIsCut) {
   }
 }
 
-TEST(ParserRandom, NoiseSaysTheSameHoweverItIsCut) {
+TEST(ParserRandom, NoiseParsesTheSameHoweverItIsSplit) {
   size_t requests = 0;
   size_t errors = 0;
   for (uint64_t seed = 1; seed <= 20'000; ++seed) {
@@ -121,7 +121,7 @@ TEST(ParserRandom, NoiseSaysTheSameHoweverItIsCut) {
   EXPECT_GT(errors, 1000U) << "the noise no longer reaches the errors";
 }
 
-TEST(ParserRandom, MutatedRequestsSayTheSameHoweverTheyAreCut) {
+TEST(ParserRandom, MutatedRequestsParseTheSameHoweverTheyAreSplit) {
   size_t whole_streams = 0;
   for (uint64_t seed = 1; seed <= 20'000; ++seed) {
     RandomStreams random(seed);

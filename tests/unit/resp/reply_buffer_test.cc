@@ -70,7 +70,7 @@ TEST(ReplyBuffer, ReleasesWhatItHeldAsSoonAsThatIsTaken) {
   EXPECT_EQ(value.use_count(), 1);
 }
 
-TEST(ReplyBuffer, CutBackUndoesWhatWasAppended) {
+TEST(ReplyBuffer, TruncatingUndoesWhatWasAppended) {
   const Value value = value_of("value");
   ReplyBuffer buffer;
   buffer.text() += "kept";

@@ -131,7 +131,7 @@ TEST(RequestParserSplits, ByteByByteGivesTheSameRequests) {
   EXPECT_EQ(parse_bytewise(stream), parse_whole(stream));
 }
 
-TEST(RequestParserSplits, AnErrorIsTheSameWhereverTheStreamIsCut) {
+TEST(RequestParserSplits, AnErrorIsTheSameWhereverTheStreamIsSplit) {
   const std::string good = multibulk({"PING"});
   for (const std::string_view bad : {"*a\r\n", "*1\r\n$-1\r\n", "*1\r\n+PING\r\n", "GET \"a\r\n",
                                      "*2\r\n$1\r\nx\r\n\r\n$1\r\n"}) {

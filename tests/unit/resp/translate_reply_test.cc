@@ -99,7 +99,7 @@ TEST(TranslateReply, HoldsWhatIsHeld) {
   }
 }
 
-TEST(TranslateReplyDeathTest, EndsTheProcessOnBytesThatAreNoReply) {
+TEST(TranslateReplyDeathTest, AbortsOnBytesThatAreNoReply) {
   for (const char* bytes : {"$5\r\nab\r\n", "?1\r\n", "+OK", "*x\r\n", "=3\r\ntxt\r\n"}) {
     EXPECT_DEATH(translated(bytes, Protocol::kResp3, Protocol::kResp2), "translate_reply") << bytes;
   }

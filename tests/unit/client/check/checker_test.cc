@@ -71,7 +71,7 @@ TEST(Checker, EventsAtOneInstantOverlap) {
   EXPECT_FALSE(linearizable(line(1, 0, 5, set("a")) + line(2, 6, 7, get(""))));
 }
 
-TEST(Checker, ALostWriteIsToldAsSuch) {
+TEST(Checker, ALostWriteIsReportedAsSuch) {
   const Told told = violation_of(line(1, 0, 1, set("a")) + line(2, 2, 3, get("")));
   EXPECT_EQ(told.core, 2);
   EXPECT_THAT(told.reason, HasSubstr("found no such key after client 1's write of 'a'"));
@@ -127,7 +127,7 @@ TEST(Checker, OfTwoSwapsFromOneValueOnlyOneCanSucceed) {
   EXPECT_THAT(told.reason, HasSubstr("client 2 and client 3 both swapped 'a'"));
 }
 
-TEST(Checker, ADeleteTellsWhetherSomethingWasThere) {
+TEST(Checker, ADeleteReportsWhetherSomethingWasThere) {
   const std::string del = R"("op":"del","result":)";
   EXPECT_TRUE(linearizable(line(1, 0, 1, set("a")) + line(1, 2, 3, del + "1") +
                            line(1, 4, 5, del + "0") + line(1, 6, 7, get(""))));

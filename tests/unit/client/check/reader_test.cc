@@ -17,7 +17,7 @@ ReadHistory read(const std::string& text) {
   return read_history(in);
 }
 
-TEST(Reader, EachMalformedLineIsToldWithItsNumberAndWhatIsWrong) {
+TEST(Reader, EachMalformedLineIsReportedWithItsNumberAndWhatIsWrong) {
   const std::pair<const char*, const char*> cases[] = {
       {"{", "no JSON"},
       {"[]", "must be a JSON object"},

@@ -77,7 +77,7 @@ TEST(CliBench, VerifyNoticesAnElementThatIsMissing) {
   }
 }
 
-TEST(CliBench, ASignalEndsItWithTheFiguresSoFar) {
+TEST(CliBench, ASignalStopsItWithTheFiguresSoFar) {
   for (const int signal : {SIGINT, SIGTERM}) {
     FakeNode node(serve);
     const std::jthread interrupter([&node, signal] {

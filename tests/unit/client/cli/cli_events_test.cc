@@ -59,7 +59,7 @@ TEST(CliEvents, ANodeThatDoesNotAnswerIsNamed) {
 
 // The clock of the node may have been set back between two processes. Two names may lead to one
 // node.
-TEST(CliEvents, AreFollowedByTheProcessThatTellsThem) {
+TEST(CliEvents, AreFollowedByTheProcessThatReportsThem) {
   FakeNode one(telling(1, "*2\r\n" + event_reply(5, "a") + event_reply(6, "b"), "first"));
   FakeNode same(telling(1, "*2\r\n" + event_reply(5, "a") + event_reply(6, "b"), "first"));
   ClusterProbe probe({one.address(), same.address()}, ClusterProbe::Events::kFollow);

@@ -51,7 +51,7 @@ class CliImport : public ::testing::Test {
   std::string path_;
 };
 
-TEST_F(CliImport, SendsEachKeyWithItsDeadlineAndSumsUp) {
+TEST_F(CliImport, SendsEachKeyWithItsTtlAndSumsUp) {
   write(key("a", "1") + "\xfc\x00\xd8\xc3,\xbb\x03\x00\x00"s + key("b", "two") +
         "\xfd\x01\x00\x00\x00"s + key("gone", "x"));
   FakeNode node([](const Args&) { return ok(); });
@@ -134,7 +134,7 @@ TEST_F(CliImport, ADatabaseThatTheClusterDoesNotHaveEndsIt) {
   EXPECT_THAT(node.requests_but_info(), ElementsAre(Args{"SELECT", "20"}));
 }
 
-TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
+TEST_F(CliImport, UnsupportedDataIsCountedAndCanBeLeftOut) {
   FakeNode node([](const Args&) { return ok(); });
   // Two keys of a module, of which the first has a field of each kind, and other data of the
   // module.
@@ -264,7 +264,7 @@ TEST_F(CliImport, AChangeOfLeadersIsSurvived) {
   EXPECT_THAT(run.out, HasSubstr("imported=100"));
 }
 
-TEST_F(CliImport, PatienceEndsAndSaysWhatHappened) {
+TEST_F(CliImport, TimesOutAndSaysWhatHappened) {
   write(key("a", "1"));
   FakeNode down([](const Args&) { return text("-CLUSTERDOWN no leader"); });
   CliRun run = import(down);

@@ -219,7 +219,7 @@ TEST(CliMembers, AddOfAnIdThatIsTakenIsRefused) {
   EXPECT_TRUE(cluster.changes().empty());
 }
 
-TEST(CliMembers, RemoveTellsWhatIsLeftToDo) {
+TEST(CliMembers, RemoveReportsWhatIsLeftToDo) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
@@ -282,7 +282,7 @@ TEST(CliMembers, UpdateGivesNewAddresses) {
   EXPECT_EQ(cluster.changes().size(), 1U);
 }
 
-TEST(CliMembers, WhatTheServerRefusesIsTold) {
+TEST(CliMembers, WhatTheServerRefusesIsReported) {
   FakeCluster cluster(3);
   cluster.run(
       {"members", "add", "--id", "9", "--client", "10.0.0.9:7001", "--peer", "10.0.0.9:17001"});

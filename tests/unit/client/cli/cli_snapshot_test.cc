@@ -139,7 +139,7 @@ class CliSnapshot : public ::testing::Test {
   std::string out_ = folder_ / "dump.rdb";
 };
 
-TEST_F(CliSnapshot, TheLeaderTakesOneAndTellsOfIt) {
+TEST_F(CliSnapshot, TheLeaderTakesOneAndReportsIt) {
   const CliRun text = run({"snapshot"});
   EXPECT_EQ(text.exit_code, kExitOk) << text.err;
   EXPECT_THAT(text.out, HasSubstr(fmt::format("n1 {}: snapshot_index=30 bytes={} elapsed=",
@@ -186,12 +186,12 @@ TEST_F(CliSnapshot, ALeaderThatIsDeposedMeanwhileIsLeftForItsSuccessor) {
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
 }
 
-TEST_F(CliSnapshot, ANamedNodeSavesWhatItHasThoughItIsCutOff) {
+TEST_F(CliSnapshot, ANamedNodeSavesWhatItHasThoughItIsPartitioned) {
   second_.dbsize = text("-CLUSTERDOWN no leader");
   EXPECT_EQ(run({"snapshot", "--node", "2"}).exit_code, kExitOk);
 }
 
-TEST_F(CliSnapshot, AFailureIsToldInTheNodesWords) {
+TEST_F(CliSnapshot, AFailureIsReportedWithTheNodesMessage) {
   first_.saved = text("-ERR the snapshot failed: no space left on device");
   CliRun failed = run({"snapshot"});
   EXPECT_EQ(failed.exit_code, kExitFailed);
@@ -216,7 +216,7 @@ TEST_F(CliSnapshot, ExportBringsTheWholeFile) {
   EXPECT_EQ(files(), 1u);
 }
 
-TEST_F(CliSnapshot, ExportOverwritesNothingUnlessToldTo) {
+TEST_F(CliSnapshot, ExportOverwritesNothingUnlessAskedTo) {
   std::ofstream(out_) << "precious";
   const CliRun refused = run({"export", "--out", out_});
   EXPECT_EQ(refused.exit_code, kExitFailed);

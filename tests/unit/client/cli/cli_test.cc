@@ -208,7 +208,7 @@ TEST_F(CliPassword, ComesFromTheEnvironmentOrAFile) {
   EXPECT_THAT(get({"--password_file", file}).err, HasSubstr("No such file"));
 }
 
-TEST_F(CliPassword, IsAskedForInWords) {
+TEST_F(CliPassword, IsAskedForWithAClearMessage) {
   const CliRun result = get();
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.err, HasSubstr("NOAUTH Authentication required.; give the password with"));
@@ -245,7 +245,7 @@ TEST(CliNodes, ComeFromTheEnvironmentUnlessGiven) {
   ASSERT_EQ(unsetenv("RAFTKV_NODES"), 0);
 }
 
-TEST(Cli, HelpsWhoComesFromAnotherTool) {
+TEST(Cli, HelpsUsersOfOtherTools) {
   EXPECT_THAT(cli({"set", "k", "v"}).err, HasSubstr("did you mean put?"));
   EXPECT_THAT(cli({"lpush", "k", "v"}).err, HasSubstr("use redis-cli"));
   EXPECT_THAT(cli({"statsu"}).err, HasSubstr("'statsu', did you mean status?"));

@@ -70,7 +70,7 @@ TEST_F(DiagnosisTest, IsOneSentenceIfAllIsWell) {
   EXPECT_THAT(diagnose(status)->findings, IsEmpty());
 }
 
-TEST_F(DiagnosisTest, BelievesTheLeaderAndEachNodeAboutItself) {
+TEST_F(DiagnosisTest, TrustsTheLeaderAndEachNodeAboutItself) {
   node(1).findings = {kWell, kEven, kSlow};
   node(2).findings = {{"error", "majority", 0, "No majority.", ""}, kSlow};
   node(3).findings = {kFull, {"warning", "silent", 2, "n2 is silent.", ""}};
@@ -78,7 +78,7 @@ TEST_F(DiagnosisTest, BelievesTheLeaderAndEachNodeAboutItself) {
   EXPECT_EQ(diagnose(status)->summary, "");
 }
 
-TEST_F(DiagnosisTest, WithoutALeaderWhoeverFollowsOneKnowsMost) {
+TEST_F(DiagnosisTest, WithoutALeaderANodeThatFollowsOneKnowsMost) {
   lose(1, "Connection refused");
   node(2).leader_id = 0;
   node(2).findings = {kEven};
@@ -110,7 +110,7 @@ TEST_F(DiagnosisTest, ANodeThatRunsIsNotToBeStarted) {
   EXPECT_THAT(rules(), ElementsAre("hangs"));
 }
 
-TEST_F(DiagnosisTest, ALearnerThatIsCutOffIsNotToBeAddedAgain) {
+TEST_F(DiagnosisTest, ALearnerThatIsPartitionedIsNotToBeAddedAgain) {
   node(1).findings = {kSilent};
   seen(2).active = false;
   node(2).findings = {{"warning", "waiting", 2, "n2 waits to be added.", "Run members add."}};
@@ -213,7 +213,7 @@ FakeNode::Handler judging(const std::vector<Finding>& findings) {
   };
 }
 
-TEST(CliDoctor, TellsScriptsByItsExitCode) {
+TEST(CliDoctor, ReportsToScriptsByItsExitCode) {
   FakeNode node(judging({kWell}));
   const std::string address = node.address().to_string();
   CliRun run = cli({"doctor", "--nodes", address});

@@ -35,7 +35,7 @@ class Logins : public testing::Test {
   data::UndoLog undo;
 };
 
-TEST_F(Logins, RequirepassTakesThePlaceOfNopass) {
+TEST_F(Logins, RequirepassReplacesNopass) {
   world.host.require_password("file");
   set_user("default", "on nopass +get");
   EXPECT_FALSE(logs_in("default", "any"));

@@ -52,7 +52,7 @@ TEST_F(PasswordsTest, EachLineIsAPassword) {
   }
 }
 
-TEST_F(PasswordsTest, AFileThatIsNoneIsRefusedInWords) {
+TEST_F(PasswordsTest, AnInvalidFileIsRefusedWithAReason) {
   EXPECT_THAT(error(""), HasSubstr("there is no password in it"));
   EXPECT_THAT(error("\n\r\n"), HasSubstr("there is no password in it"));
   EXPECT_THAT(error(std::string(513, 'x')), HasSubstr("more than 512 bytes"));

@@ -5,7 +5,7 @@ namespace raftkv::test {
 namespace {
 
 // Reading the set again each time would take hours.
-TEST(CombineSets, LooksAtASetOnceHoweverOftenItIsNamed) {
+TEST(CombineSets, ReadsASetOnceHoweverOftenItIsNamed) {
   DataWorld world;
   std::vector<std::string> add = {"SADD", "s"};
   for (int i = 0; i < 100'000; ++i) add.push_back(std::to_string(i));

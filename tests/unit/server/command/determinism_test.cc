@@ -252,7 +252,7 @@ std::map<std::string, std::string> contents(DataWorld& world) {
 }
 
 // Notifications and client-side caches depend on this.
-TEST(EveryWrite, TellsOfEachKeyThatItChanges) {
+TEST(EveryWrite, ReportsEachKeyThatItChanges) {
   const std::vector<Callable> commands = data_commands();
   // As in Redis, these do not count as changes of a key: what consumer groups remember, another
   // form of a HyperLogLog, and a BITFIELD that makes a string longer but writes nothing.
@@ -300,7 +300,7 @@ std::set<std::string, std::less<>> unnamed_keys(DataWorld& world,
 }
 
 // WATCH, and clients that wait for a key, depend on this.
-TEST(EveryDataCommand, NamesEachKeyThatItTellsOf) {
+TEST(EveryDataCommand, NamesEachKeyThatItReports) {
   const std::vector<Callable> commands = data_commands();
   Generator generator(8);
   DataWorld world;

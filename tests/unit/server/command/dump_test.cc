@@ -55,14 +55,14 @@ TEST_F(Dump, IsRestoredToTheSameValue) {
   }
 }
 
-TEST_F(Dump, LeavesTheDeadlineOut) {
+TEST_F(Dump, LeavesTheTtlOut) {
   world.run("SET dumped v PX 1000");
   const std::string reply = world.run("DUMP dumped");
   EXPECT_EQ(restore({}, reply.substr(1, reply.size() - 2)), "OK");
   EXPECT_EQ(world.run("PTTL k"), "-1");
 }
 
-TEST_F(Dump, RestoreTakesATimeToLiveOrADeadline) {
+TEST_F(Dump, RestoreTakesATtlOrAnExpireTime) {
   const std::string payload = dump("v");
   EXPECT_EQ(restore({}, payload, "1500"), "OK");
   EXPECT_EQ(world.run("PEXPIRETIME k"), std::to_string(world.now + 1500));
@@ -79,13 +79,13 @@ TEST_F(Dump, RestoreTakesATimeToLiveOrADeadline) {
             "-ERR DUMP payload version or checksum are wrong");
 }
 
-TEST_F(Dump, ADeadlineThatHasPassedRemovesWhatWasThere) {
+TEST_F(Dump, AnExpireTimeThatHasPassedRemovesWhatWasThere) {
   world.run("SET k old");
   EXPECT_EQ(restore({"REPLACE", "ABSTTL"}, dump("v"), std::to_string(world.now)), "OK");
   EXPECT_EQ(world.run("EXISTS k"), "0");
 }
 
-TEST_F(Dump, AKeyThatIsThereIsReplacedOnlyWhenTold) {
+TEST_F(Dump, AKeyThatIsThereIsReplacedOnlyOnRequest) {
   world.run("SET k old");
   EXPECT_EQ(restore({}, dump("v")), "-BUSYKEY Target key name already exists.");
   EXPECT_EQ(world.run("GET k"), "'old'");

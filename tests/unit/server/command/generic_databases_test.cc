@@ -31,7 +31,7 @@ TEST_F(GenericDatabases, EachHasKeysOfItsOwn) {
   EXPECT_EQ(in(1, "SCAN 0"), "['0', []]");
 }
 
-TEST_F(GenericDatabases, MoveTakesTheDeadlineAlongAndOverwritesNothing) {
+TEST_F(GenericDatabases, MoveTakesTheTtlAlongAndOverwritesNothing) {
   world.run("SET k v PX 5000");
   EXPECT_EQ(world.run("MOVE k 1"), "1");
   EXPECT_EQ(world.run("EXISTS k"), "0");

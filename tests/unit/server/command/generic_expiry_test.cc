@@ -28,7 +28,7 @@ TEST_F(Expiry, MayBeGivenAsATime) {
   EXPECT_EQ(world.run("EXPIRETIME k"), "2000000001") << "seconds are rounded";
 }
 
-TEST_F(Expiry, EndsAKeyOnTheMillisecond) {
+TEST_F(Expiry, ExpiresAKeyOnTheMillisecond) {
   world.run("PEXPIRE k 10");
   world.now += 9;
   EXPECT_EQ(world.run("GET k"), "'v'");
@@ -57,7 +57,7 @@ TEST_F(Expiry, InThePastStillObeysConditions) {
   EXPECT_EQ(world.run("EXISTS k"), "0");
 }
 
-TEST_F(Expiry, NxWantsNoDeadlineAndXxOne) {
+TEST_F(Expiry, NxWantsNoTtlAndXxOne) {
   EXPECT_EQ(world.run("EXPIRE k 100 XX"), "0");
   EXPECT_EQ(world.run("EXPIRE k 100 nx"), "1");
   EXPECT_EQ(world.run("EXPIRE k 200 NX"), "0");
@@ -65,7 +65,7 @@ TEST_F(Expiry, NxWantsNoDeadlineAndXxOne) {
   EXPECT_EQ(world.run("TTL k"), "300");
 }
 
-TEST_F(Expiry, NoDeadlineIsTheLatestOfAll) {
+TEST_F(Expiry, NoTtlIsTheLatestOfAll) {
   EXPECT_EQ(world.run("EXPIRE k 100 GT"), "0");
   EXPECT_EQ(world.run("EXPIRE k 100 LT"), "1");
   EXPECT_EQ(world.run("EXPIRE k 100 GT"), "0") << "equal is not greater";
@@ -101,7 +101,7 @@ TEST_F(Expiry, RefusesTimesThatOverflow) {
   EXPECT_EQ(world.run("EXPIRETIME k"), "9223372036854776");
 }
 
-TEST_F(Expiry, TtlTellsMissingKeysFromMissingDeadlines) {
+TEST_F(Expiry, TtlDistinguishesMissingKeysFromMissingTtls) {
   for (const std::string command : {"TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"}) {
     EXPECT_EQ(world.run(command + " absent"), "-2") << command;
     EXPECT_EQ(world.run(command + " k"), "-1") << command;
@@ -117,7 +117,7 @@ TEST_F(Expiry, TtlRoundsToTheNearestSecond) {
   EXPECT_EQ(world.run("TTL k"), "0");
 }
 
-TEST_F(Expiry, PersistTakesTheDeadlineAway) {
+TEST_F(Expiry, PersistTakesTheTtlAway) {
   world.run("EXPIRE k 10");
   EXPECT_EQ(world.run("PERSIST k"), "1");
   EXPECT_EQ(world.run("PERSIST k"), "0");

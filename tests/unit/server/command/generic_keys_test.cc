@@ -40,7 +40,7 @@ TEST_F(GenericKeys, TypeNamesTheTypeOrNone) {
   EXPECT_EQ(world.run_bytes({"TYPE", "absent"}), "+none\r\n");
 }
 
-TEST_F(GenericKeys, RenameMovesValueAndDeadline) {
+TEST_F(GenericKeys, RenameMovesValueAndTtl) {
   world.run("SET a 1 EX 10");
   world.run("SET b 2 EX 99");
   EXPECT_EQ(world.run("RENAME a b"), "OK");
@@ -85,7 +85,7 @@ TEST_F(GenericKeys, RenamenxMayReplaceWhatIsDue) {
   EXPECT_EQ(world.run("TTL b"), "-1");
 }
 
-TEST_F(GenericKeys, CopyTakesValueAndDeadlineAlong) {
+TEST_F(GenericKeys, CopyTakesValueAndTtlAlong) {
   world.run("SET a 1 EX 10");
   EXPECT_EQ(world.run("COPY a b"), "1");
   EXPECT_EQ(world.run("MGET a b"), "['1', '1']");
@@ -94,7 +94,7 @@ TEST_F(GenericKeys, CopyTakesValueAndDeadlineAlong) {
   EXPECT_EQ(world.run("GET b"), "'1'");
 }
 
-TEST_F(GenericKeys, CopyReplacesOnlyWhenTold) {
+TEST_F(GenericKeys, CopyReplacesOnlyOnRequest) {
   world.run("MSET a 1 b 2");
   EXPECT_EQ(world.run("COPY a b"), "0");
   EXPECT_EQ(world.run("GET b"), "'2'");
@@ -120,7 +120,7 @@ TEST_F(GenericKeys, ObjectAnswersNullWithoutTheKey) {
   }
 }
 
-TEST_F(GenericKeys, ObjectTellsWhatIsKept) {
+TEST_F(GenericKeys, ObjectReportsWhatIsKept) {
   world.run("SET k 1");
   EXPECT_EQ(world.run("OBJECT ENCODING k"), "'int'");
   EXPECT_EQ(world.run("OBJECT REFCOUNT k"), "1");

@@ -59,7 +59,7 @@ TEST_F(Walk, EmptyKeyIsFoundByTheStarAlone) {
 
 // Otherwise one call could keep a leader from sending heartbeats for longer than an election
 // timeout.
-TEST_F(Walk, LooksAtABoundedNumberOfKeysInOneCall) {
+TEST_F(Walk, VisitsABoundedNumberOfKeysInOneCall) {
   constexpr int kKeys = 130'000;
   for (int i = 0; i < kKeys; ++i) world.keyspace.set_integer(std::to_string(i), i);
   const std::string reply = world.run("SCAN 0 COUNT 1000000000");
@@ -128,7 +128,7 @@ TEST_F(Walk, RandomkeyFindsTheOneLiveKeyAmongManyThatAreDue) {
   EXPECT_EQ(world.run("RANDOMKEY"), "nil");
 }
 
-TEST_F(Walk, RandomkeyFindsWhoEndsLaterAmongManyThatAreDue) {
+TEST_F(Walk, RandomkeyFindsALiveKeyAmongManyExpiredOnes) {
   for (int i = 0; i < 50'000; ++i) world.call({"SET", "due" + std::to_string(i), "v", "PX", "10"});
   world.run("SET later v PX 1000");
   world.now += 10;

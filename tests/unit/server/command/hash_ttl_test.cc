@@ -87,7 +87,7 @@ TEST_F(FieldTtl, RepliesAndEvents) {
   for (const auto& [call, expected] : kCases) EXPECT_EQ(outcome(call), expected) << call;
 }
 
-TEST_F(FieldTtl, ANewValueEndsItAndAnIncrementKeepsIt) {
+TEST_F(FieldTtl, ANewValueClearsItAndAnIncrementKeepsIt) {
   for (const auto& [call, ttl] : {std::pair("HSET h t 9", "[-1]"),
                                   {"HSETEX h FIELDS 1 t 9", "[-1]"},
                                   {"HSETEX h KEEPTTL FIELDS 1 t 9", "[5]"},

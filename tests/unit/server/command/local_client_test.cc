@@ -34,7 +34,7 @@ struct ClientWorld : LocalWorld {
   }
 };
 
-TEST(Client, TellsItsNumber) {
+TEST(Client, ReturnsItsId) {
   LocalWorld world;
   EXPECT_EQ(world.run({"CLIENT", "ID"}), ":7\r\n");
 }
@@ -187,7 +187,7 @@ TEST(ClientKill, FiltersMustAllHold) {
   EXPECT_THAT(world.host.killed_field, ElementsAre(9, 3));
 }
 
-TEST(ClientKill, SparesTheCallerUnlessToldOtherwise) {
+TEST(ClientKill, SparesTheCallerByDefault) {
   ClientWorld world;
   EXPECT_EQ(world.run({"CLIENT", "KILL", "TYPE", "normal"}), ":2\r\n");
   EXPECT_FALSE(world.client.close_after_reply);

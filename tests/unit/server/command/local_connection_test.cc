@@ -113,7 +113,7 @@ TEST(Hello, LeavesTheProtocolAloneOnAnError) {
   EXPECT_EQ(world.client.protocol, resp::Protocol::kResp2);
 }
 
-TEST(Quit, SaysOkAndEndsTheConnection) {
+TEST(Quit, SaysOkAndClosesTheConnection) {
   LocalWorld world;
   EXPECT_EQ(world.run({"QUIT"}), "+OK\r\n");
   EXPECT_TRUE(world.client.close_after_reply);

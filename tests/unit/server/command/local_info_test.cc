@@ -180,7 +180,7 @@ TEST(InfoPersistence, CountsWhatNoSnapshotHas) {
   EXPECT_EQ(fields.at("aof_enabled"), "1");
 }
 
-TEST(InfoPersistence, TellsOfTheSnapshotInProgressAndTheLastOne) {
+TEST(InfoPersistence, ReportsTheSnapshotInProgressAndTheLastOne) {
   LocalWorld world;
   auto fields = info_of(world, {"persistence"}).fields;
   EXPECT_EQ(fields.at("rdb_bgsave_in_progress"), "0");
@@ -204,7 +204,7 @@ TEST(InfoPersistence, TellsOfTheSnapshotInProgressAndTheLastOne) {
   EXPECT_EQ(fields.at("rdb_saves"), "2");
 }
 
-TEST(InfoPersistence, TellsHowFarLoadingIs) {
+TEST(InfoPersistence, ReportsHowFarLoadingIs) {
   LocalWorld world;
   EXPECT_THAT(info_of(world, {"persistence"}).fields, Not(Contains(Key("loading_total_bytes"))));
   world.host.load_field = LoadStatus{.bytes = 250, .bytes_total = 1000, .elapsed_us = 4'000'000};
@@ -216,7 +216,7 @@ TEST(InfoPersistence, TellsHowFarLoadingIs) {
   EXPECT_EQ(fields.at("loading_eta_seconds"), "12");
 }
 
-TEST(InfoRaft, TellsWhatBecameOfSnapshots) {
+TEST(InfoRaft, ReportsWhatBecameOfSnapshots) {
   LocalWorld world;
   world.host.snapshots_field = {.saves = 4, .failures = 3, .installs = 2, .error = "two\r\nlines"};
   world.host.status_field.repairing = true;
@@ -228,7 +228,7 @@ TEST(InfoRaft, TellsWhatBecameOfSnapshots) {
   EXPECT_EQ(fields.at("raft_repairing"), "1");
 }
 
-TEST(InfoRaft, TellsWhatCameOfComparingDigests) {
+TEST(InfoRaft, ReportsWhatCameOfComparingDigests) {
   LocalWorld world;
   auto fields = info_of(world, {"raft"}).fields;
   EXPECT_EQ(fields.at("raft_digest_checks"), "0");
@@ -345,7 +345,7 @@ TEST(InfoReplication, NamesTheLeaderOnAFollower) {
   EXPECT_THAT(fields, Not(Contains(Key("master_host")))) << "an empty host would be dialled";
 }
 
-TEST(InfoRaft, TellsTheLeaderAboutItsPeers) {
+TEST(InfoRaft, ReportsThePeersOnTheLeader) {
   LocalWorld world;
   world.host.status_field.commit = 90;
   world.host.status_field.last = 100;
@@ -388,7 +388,7 @@ TEST(InfoRaft, TellsTheLeaderAboutItsPeers) {
   EXPECT_THAT(fields, Contains(Key("raft_peer1")));
 }
 
-TEST(InfoRaft, TellsEveryRoleAndAnUnknownLeader) {
+TEST(InfoRaft, ReportsEveryRoleAndAnUnknownLeader) {
   LocalWorld world;
   world.host.lead(0);
   const std::pair<raft::Role, const char*> roles[] = {{raft::Role::kFollower, "follower"},

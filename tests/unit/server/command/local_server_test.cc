@@ -80,7 +80,7 @@ TEST(Lastsave, IsTheLastSnapshotOrTheStart) {
   EXPECT_EQ(world.run({"LASTSAVE"}), ":1699999900\r\n");
 }
 
-TEST(Shutdown, EndsTheNodeWithoutAReply) {
+TEST(Shutdown, StopsTheNodeWithoutAReply) {
   for (const std::vector<std::string_view>& words : {std::vector<std::string_view>{"SHUTDOWN"},
                                                      {"SHUTDOWN", "NOSAVE"},
                                                      {"shutdown", "save", "now", "force"}}) {
@@ -198,7 +198,7 @@ TEST(ParseBytes, TakesTheUnitsOfRedis) {
   }
 }
 
-TEST(SplitAddress, CutsAtTheLastColon) {
+TEST(SplitAddress, SplitsAtTheLastColon) {
   EXPECT_EQ(split_address("127.0.0.1:7001").host, "127.0.0.1");
   EXPECT_EQ(split_address("[::1]:7001").host, "::1");
   EXPECT_EQ(split_address("::1:7001").port, "7001");

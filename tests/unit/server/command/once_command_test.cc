@@ -25,7 +25,7 @@ TEST(OnceAdmission, TakesWritesWithAndWithoutAck) {
   EXPECT_EQ(error_of("RAFT.ONCE 17 5 ACK 5 FLUSHALL"), "");
 }
 
-TEST(OnceAdmission, RefusesNumbersThatAreNone) {
+TEST(OnceAdmission, RefusesInvalidNumbers) {
   EXPECT_THAT(error_of("RAFT.ONCE x 1 INCR k"), testing::HasSubstr("RAFT.SESSION OPEN"));
   EXPECT_THAT(error_of("RAFT.ONCE 0 1 INCR k"), testing::StartsWith("ERR the session"));
   for (const char* sequence : {"0", "-1", "x", "1.5", "9223372036854775808"}) {
@@ -88,7 +88,7 @@ TEST(OnceKeys, AreThoseOfTheCarriedCommand) {
   EXPECT_THAT(keys, testing::ElementsAre("foo", "b"));
 }
 
-TEST(OnceKeys, AreToldByCommandGetkeys) {
+TEST(OnceKeys, AreListedByCommandGetkeys) {
   LocalWorld world;
   const auto run = [&world](std::string_view line) {
     const std::vector<std::string> words = split_words(line);

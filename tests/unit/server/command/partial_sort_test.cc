@@ -8,7 +8,7 @@
 namespace raftkv::test {
 namespace {
 
-TEST(PartialSort, PutsTheWantedItemsIntoTheirPlaces) {
+TEST(PartialSort, PutsTheWantedItemsIntoTheirPositions) {
   std::mt19937 random(1);
   for (int round = 0; round < 500; ++round) {
     std::vector<int> items(random() % 300);

@@ -20,7 +20,7 @@ std::string field(const std::string& name, int64_t value) {
          "\r\n";
 }
 
-TEST(RaftMembersList, TellsRolesAddressesAndLag) {
+TEST(RaftMembersList, ReportsRolesAddressesAndLag) {
   LocalWorld world;
   world.host.status_field.last = 100;
   world.host.status_field.durable = 100;
@@ -45,7 +45,7 @@ TEST(RaftMembersList, AFollowerKnowsNoLag) {
   EXPECT_THAT(reply, Not(HasSubstr(field("active", 1))));
 }
 
-TEST(RaftMembersList, TellsThePhase) {
+TEST(RaftMembersList, ReportsThePhase) {
   LocalWorld world;
   world.host.membership_field = {.index = 7, .joint = true, .committed = true};
   EXPECT_THAT(world.run({"RAFT.MEMBERS", "LIST"}), HasSubstr("$5\r\nphase\r\n$5\r\njoint\r\n"));
@@ -53,7 +53,7 @@ TEST(RaftMembersList, TellsThePhase) {
   EXPECT_THAT(world.run({"RAFT.MEMBERS", "LIST"}), HasSubstr("$8\r\nchanging\r\n"));
 }
 
-TEST(RaftSnapshot, TellsTheNewestFile) {
+TEST(RaftSnapshot, ReportsTheNewestFile) {
   LocalWorld world;
   EXPECT_EQ(world.run({"RAFT.SNAPSHOT", "INFO"}), "*10\r\n" + field("node", 1) + field("index", 0) +
                                                       field("term", 0) + field("time_ms", 0) +
@@ -97,7 +97,7 @@ TEST(InfoRaft, CountsVotersAndNamesMembers) {
                               "peer_addr=127.0.0.1:17003\r\n"));
 }
 
-TEST(ClusterView, WhoIsNoMemberKnowsNoLeader) {
+TEST(ClusterView, ANonMemberKnowsNoLeader) {
   for (const MembershipState self : {MembershipState::kWaiting, MembershipState::kRemoved}) {
     LocalWorld world;
     world.host.lead(2);
@@ -129,7 +129,7 @@ TEST(ClusterAdministration, NamesWhatToUse) {
   EXPECT_THAT(world.run({"CLUSTER", "FAILOVER"}), StartsWith("-CLUSTERDOWN "));
 }
 
-TEST(RaftEvents, TellsWhatIsNewToTheClient) {
+TEST(RaftEvents, ReturnsWhatIsNewToTheClient) {
   LocalWorld world;
   world.host.events_field.add(100, Severity::kNote, "members", "one");
   world.host.events_field.add(200, Severity::kWarning, "slow", "two");
@@ -143,7 +143,7 @@ TEST(RaftEvents, TellsWhatIsNewToTheClient) {
   EXPECT_THAT(world.run({"RAFT.EVENTS", "SINCE", "-1"}), StartsWith("-ERR value"));
 }
 
-TEST(RaftFindings, TellsRuleNodeAndAdvice) {
+TEST(RaftFindings, ReportsRuleNodeAndAdvice) {
   LocalWorld world;
   world.host.findings_field = {{Severity::kWarning, "silent", 3, "n3 is silent.", "Start it."}};
   EXPECT_EQ(world.run({"RAFT.FINDINGS"}),

@@ -48,7 +48,7 @@ TEST(SlowLog, KeepsNothingWhenItIsOff) {
   EXPECT_EQ(world.host.timing_field.latency().events().at("fast-command").worst_ms, 5);
 }
 
-TEST(SlowLog, CutsLongCommandsShort) {
+TEST(SlowLog, TruncatesLongCommands) {
   WatchWorld world;
   world.host.timing_field.configure({.slower_than_us = 0});
   const std::string value(129, 'x');
@@ -110,7 +110,7 @@ TEST(LatencyGraph, IsDrawnAsRedisDrawsIt) {
                 "   ss\n");
 }
 
-TEST(LatencyReport, TellsWhatToDo) {
+TEST(LatencyReport, ReportsWhatToDo) {
   CommandTiming timing;
   EXPECT_THAT(latency_report(timing, 1), HasSubstr("CONFIG SET latency-monitor-threshold"));
   timing.configure({.latency_threshold_ms = 5});

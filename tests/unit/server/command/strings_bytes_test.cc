@@ -44,7 +44,7 @@ TEST_F(Strings, AppendCreatesAndExtends) {
   EXPECT_EQ(world.run("EXISTS empty"), "1");
 }
 
-TEST_F(Strings, AppendKeepsTheDeadline) {
+TEST_F(Strings, AppendKeepsTheTtl) {
   world.run("SET k v EX 10");
   world.run("APPEND k w");
   EXPECT_EQ(world.run("TTL k"), "10");
@@ -96,7 +96,7 @@ TEST_F(Strings, SetrangeRefusesWhatGoesBeyondTheLargestString) {
   EXPECT_EQ(world.run("EXISTS k"), "0");
 }
 
-TEST_F(Strings, GetrangeCountsNegativePlacesFromTheEnd) {
+TEST_F(Strings, GetrangeCountsNegativeOffsetsFromTheEnd) {
   world.call({"SET", "k", "This is a string"});
   EXPECT_EQ(world.run("GETRANGE k 0 3"), "'This'");
   EXPECT_EQ(world.run("GETRANGE k -3 -1"), "'ing'");

@@ -35,7 +35,7 @@ TEST_F(Lcs, OfAKeyThatDoesNotExistIsEmpty) {
   EXPECT_EQ(world.run("LCS a absent IDX"), "['matches', [], 'len', 0]");
 }
 
-TEST_F(Lcs, TellsWhereTheMatchesAreFromTheLastToTheFirst) {
+TEST_F(Lcs, ReportsWhereTheMatchesAreFromTheLastToTheFirst) {
   EXPECT_EQ(world.run("LCS a b IDX"),
             "['matches', [[[4, 7], [5, 8]], [[2, 3], [0, 1]]], 'len', 6]");
   EXPECT_EQ(world.run("LCS a b IDX WITHMATCHLEN"),

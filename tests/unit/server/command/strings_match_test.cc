@@ -6,7 +6,7 @@
 namespace raftkv::test {
 namespace {
 
-TEST(SetIfEqual, LooksAtThePresentValueFirstIfAsked) {
+TEST(SetIfEqual, ChecksTheCurrentValueFirstIfAsked) {
   DataWorld world;
   EXPECT_EQ(world.run("SET lock mine IFEQ x"), "nil");
   EXPECT_EQ(world.run("SET lock mine IFNE x"), "OK");
@@ -61,7 +61,7 @@ TEST(Delex, DeletesOnlyTheValueThatWasMeant) {
   EXPECT_EQ(world.run("DELIFEQ k a"), "1");
 }
 
-TEST(Msetex, SetsAllOrNoneWithOneDeadline) {
+TEST(Msetex, SetsAllOrNoneWithOneTtl) {
   DataWorld world;
   EXPECT_EQ(world.run("MSETEX 2 a 1 b 2 EX 10"), "1");
   EXPECT_EQ(world.run("TTL a"), "10");

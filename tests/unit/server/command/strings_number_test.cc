@@ -21,7 +21,7 @@ TEST_F(Numbers, BeginAtZero) {
   EXPECT_EQ(world.run("INCRBYFLOAT e 0.5"), "'0.5'");
 }
 
-TEST_F(Numbers, KeepTheDeadline) {
+TEST_F(Numbers, KeepTheTtl) {
   world.run("SET k 1 EX 10");
   EXPECT_EQ(world.run("INCR k"), "2");
   EXPECT_EQ(world.run("TTL k"), "10");
@@ -77,7 +77,7 @@ TEST_F(Numbers, WithFractionsAreDecimal) {
   EXPECT_EQ(world.run("INCRBYFLOAT k -0.000000000000000001"), "'0'");
 }
 
-TEST_F(Numbers, WithFractionsRefuseWhatIsNone) {
+TEST_F(Numbers, WithFractionsRefuseInvalidInput) {
   EXPECT_EQ(world.run("INCRBYFLOAT k x"), kNotAFloat);
   EXPECT_EQ(world.run("INCRBYFLOAT k nan"), kNotAFloat);
   EXPECT_EQ(world.call({"INCRBYFLOAT", "k", " 1"}), kNotAFloat);

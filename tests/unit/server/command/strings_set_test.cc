@@ -25,7 +25,7 @@ TEST_F(Set, KeepsAnyBytes) {
   EXPECT_EQ(world.call({"GET", ""}), "''");
 }
 
-TEST_F(Set, DropsTheDeadlineUnlessToldToKeepIt) {
+TEST_F(Set, DropsTheTtlUnlessAskedToKeepIt) {
   world.run("SET k v EX 100");
   EXPECT_EQ(world.run("SET k v KEEPTTL"), "OK");
   EXPECT_EQ(world.run("TTL k"), "100");
@@ -35,7 +35,7 @@ TEST_F(Set, DropsTheDeadlineUnlessToldToKeepIt) {
   EXPECT_EQ(world.run("TTL fresh"), "-1");
 }
 
-TEST_F(Set, TakesADeadlineInFourForms) {
+TEST_F(Set, TakesAnExpiryInFourForms) {
   const auto until = [&](const std::string& options) {
     EXPECT_EQ(world.run("SET k v " + options), "OK");
     return world.run("PEXPIRETIME k");
@@ -47,7 +47,7 @@ TEST_F(Set, TakesADeadlineInFourForms) {
   EXPECT_EQ(until("EX 10 EX 20"), std::to_string(world.now + 20'000)) << "the last one counts";
 }
 
-TEST_F(Set, RefusesTwoKindsOfDeadline) {
+TEST_F(Set, RefusesTwoKindsOfExpiry) {
   for (const std::string_view options : {"EX 10 PX 10", "KEEPTTL EX 10", "EX 10 KEEPTTL",
                                          "PXAT 10 EXAT 10", "PX 10 EXAT 99999999999"}) {
     EXPECT_EQ(world.run("SET k v " + std::string(options)), "-ERR syntax error") << options;
@@ -132,7 +132,7 @@ TEST_F(Set, RepliesWithRespThreesNull) {
   EXPECT_EQ(world.run_bytes({"SET", "k", "v", "NX"}), "_\r\n");
 }
 
-TEST_F(Set, RelativesSetADeadline) {
+TEST_F(Set, RelativesSetATtl) {
   EXPECT_EQ(world.run("SETEX k 10 v"), "OK");
   EXPECT_EQ(world.run("PTTL k"), "10000");
   EXPECT_EQ(world.run("PSETEX k 10 v"), "OK");
@@ -142,13 +142,13 @@ TEST_F(Set, RelativesSetADeadline) {
   EXPECT_EQ(world.run("SETEX k x v"), "-ERR value is not an integer or out of range");
 }
 
-TEST_F(Set, SetnxTellsWhetherItStored) {
+TEST_F(Set, SetnxReportsWhetherItStored) {
   EXPECT_EQ(world.run("SETNX k one"), "1");
   EXPECT_EQ(world.run("SETNX k two"), "0");
   EXPECT_EQ(world.run("GET k"), "'one'");
 }
 
-TEST_F(Set, GetsetReturnsTheOldValueAndDropsTheDeadline) {
+TEST_F(Set, GetsetReturnsTheOldValueAndDropsTheTtl) {
   EXPECT_EQ(world.run("GETSET k one"), "nil");
   world.run("EXPIRE k 10");
   EXPECT_EQ(world.run("GETSET k two"), "'one'");
@@ -174,7 +174,7 @@ TEST_F(Set, MsetnxStoresAllOrNothing) {
 
 class Getex : public Set {};
 
-TEST_F(Getex, ReturnsTheValueAndChangesTheDeadline) {
+TEST_F(Getex, ReturnsTheValueAndChangesTheTtl) {
   world.run("SET k v");
   EXPECT_EQ(world.run("GETEX k EX 10"), "'v'");
   EXPECT_EQ(world.run("PTTL k"), "10000");

@@ -149,7 +149,7 @@ void visit_all(const std::function<void(const CommandSpec&)>& visit) {
   }
 }
 
-TEST(Declarations, TellEverythingThatDocumentationNeeds) {
+TEST(Declarations, ProvideEverythingThatDocumentationNeeds) {
   visit_all([](const CommandSpec& spec) {
     for (const char* text : {spec.summary, spec.since, spec.complexity, spec.group}) {
       EXPECT_NE(std::string_view(text), "") << spec.name;

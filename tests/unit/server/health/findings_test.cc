@@ -32,7 +32,7 @@ Finding first(const ClusterStatus& facts) {
   return findings(facts).front();
 }
 
-TEST(Findings, AQuietClusterIsToldInOneSentence) {
+TEST(Findings, AQuietClusterIsReportedInOneSentence) {
   EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
   EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);
   EXPECT_EQ(first(cluster_of(3)).what,
@@ -307,7 +307,7 @@ TEST(Findings, ANodeThatLoadsIsNotElecting) {
   EXPECT_EQ(first(facts).rule, "leader") << "the others can be elected";
 }
 
-TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
+TEST(Findings, ANonMemberGetsOnlyThatFinding) {
   ClusterStatus facts = cluster_of(0);
   facts.own_state = MembershipState::kWaiting;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
@@ -327,7 +327,7 @@ TEST(Findings, TheGravestComesFirst) {
   EXPECT_THAT(all[2].what, HasSubstr("n3 is loading"));
 }
 
-TEST(Findings, NotesDoNotDisturbThePeace) {
+TEST(Findings, NotesLeaveTheClusterHealthy) {
   ClusterStatus facts = cluster_of(4);
   facts.members[0].report->release = "0.1.0";
   facts.members[1].report->release = "0.2.0";
@@ -393,7 +393,7 @@ TEST_F(FindingsOfThree, TheClustersTimeIsWrongIfAQuorumOfClocksSaysSo) {
   EXPECT_EQ(only().what, "The clock of n1 is 60.0 s behind that of n2.");
 }
 
-TEST_F(FindingsOfThree, SettingsThatDifferAreToldWithTheirValues) {
+TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).settings = {{"maxclients", "10000"}};
   EXPECT_THAT(findings(facts), SizeIs(1));
   told(2).settings["maxclients"] = "500";
@@ -459,7 +459,7 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
   EXPECT_EQ(only().rule, "one-machine");
 }
 
-TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreToldInOneSentence) {
+TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreReportedInOneSentence) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).open_to_network = true;
   EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 let everybody in their network read"));
   EXPECT_EQ(only().severity, Severity::kWarning);
@@ -515,7 +515,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   EXPECT_THAT(findings(facts), SizeIs(1)) << "that is long ago";
 }
 
-TEST(Findings, WhyANodeIsSilentIsToldIfItIsKnown) {
+TEST(Findings, WhyANodeIsSilentIsReportedIfItIsKnown) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].last_error = "connection refused";

@@ -35,7 +35,7 @@ struct MonitorTest : testing::Test {
                   }};
 };
 
-TEST_F(MonitorTest, TellsEachOtherMemberTwiceASecond) {
+TEST_F(MonitorTest, ReportsToEachOtherMemberTwiceASecond) {
   pass(kSecond / 2);
   sent.clear();
   for (int i = 0; i < 4; ++i) pass(kSecond / 2);
@@ -93,7 +93,7 @@ TEST_F(MonitorTest, AFollowerShowsWhatTheLeaderMeasures) {
   EXPECT_EQ(monitor.cluster().members[2].behind, 44);
 }
 
-TEST_F(MonitorTest, WhoSaysNothingIsSilent) {
+TEST_F(MonitorTest, AMemberThatSendsNoReportIsSilent) {
   host.lead(2);
   pass(kSecond);
   hear(3, {});
@@ -128,7 +128,7 @@ TEST_F(MonitorTest, KnowsForHowLongItsDiskHasFinishedNoWrite) {
   EXPECT_EQ(monitor.own().disk_wait_us, 0) << "it is busy, but makes progress";
 }
 
-TEST_F(MonitorTest, ALateNoteDoesNotPutAClockBack) {
+TEST_F(MonitorTest, ALateReportDoesNotPutAClockBack) {
   pass(kSecond);
   const uint64_t now_us = host.wall_us_field;
   hear(2, {.wall_us = now_us + 3 * kSecond});
@@ -150,7 +150,7 @@ TEST_F(MonitorTest, KnowsForHowLongAMemberHasBeenBehind) {
   EXPECT_EQ(monitor.cluster().members[2].behind_s, 14);
 }
 
-TEST_F(MonitorTest, TellsOfTheLastMinutesSyncs) {
+TEST_F(MonitorTest, ReportsTheLastMinutesSyncs) {
   host.disk_field.sync_histogram = std::vector<uint64_t>(18);
   host.disk_field.sync_histogram[10] = 99;  // up to 102 ms
   pass(kSecond);
@@ -162,14 +162,14 @@ TEST_F(MonitorTest, TellsOfTheLastMinutesSyncs) {
   EXPECT_EQ(monitor.own().sync_minute_p99_us, 0);
 }
 
-TEST_F(MonitorTest, TellsTheSettingsThatOthersShouldHaveToo) {
+TEST_F(MonitorTest, ReportsTheSettingsThatOthersShouldHaveToo) {
   host.settings_field = {{"maxclients", "77"}, {"dir", "/data"}, {"maxmemory", "5000"}};
   pass(kSecond);
   EXPECT_EQ(monitor.own().settings, (NodeReport::Settings{{"maxclients", "77"}}));
   EXPECT_EQ(monitor.own().memory_max_bytes, 5000);
 }
 
-TEST_F(MonitorTest, OnlyThoseWhoAnswerAreBehind) {
+TEST_F(MonitorTest, OnlyRespondingMembersCountAsLagging) {
   host.status_field.last = 1000;
   host.status_field.peers[0].match = 990;
   host.status_field.peers[1].active = false;
@@ -179,7 +179,7 @@ TEST_F(MonitorTest, OnlyThoseWhoAnswerAreBehind) {
   EXPECT_EQ(monitor.cluster().members[2].behind, std::nullopt);
 }
 
-TEST_F(MonitorTest, ALeaderAsksItsOwnBook) {
+TEST_F(MonitorTest, ALeaderUsesItsOwnViewOfWhoResponds) {
   pass(kSecond);
   host.status_field.peers[0].active = false;
   hear(2, {});
@@ -187,7 +187,7 @@ TEST_F(MonitorTest, ALeaderAsksItsOwnBook) {
   EXPECT_TRUE(monitor.cluster().members[2].answers);
 }
 
-TEST_F(MonitorTest, AFollowerAsksTheLeadersBookWhoAnswers) {
+TEST_F(MonitorTest, AFollowerUsesTheLeadersViewOfWhoResponds) {
   host.lead(2);
   pass(kSecond);
   hear(3, {});
@@ -222,7 +222,7 @@ TEST_F(MonitorTest, AMemberThatOnlyThisNodeMissesAnswersAndIsNamedToTheOthers) {
   EXPECT_THAT(unheard_after(1), IsEmpty());
 }
 
-TEST_F(MonitorTest, ALeaderTellsForHowLongItsOldestWriteHasWaited) {
+TEST_F(MonitorTest, ALeaderReportsForHowLongItsOldestWriteHasWaited) {
   // Under load there always is an entry that is not applied yet.
   for (uint64_t index = 1; index <= 10; ++index) {
     host.status_field.last = index;
@@ -238,7 +238,7 @@ TEST_F(MonitorTest, ALeaderTellsForHowLongItsOldestWriteHasWaited) {
   EXPECT_EQ(monitor.own().leader, 2);
 }
 
-TEST_F(MonitorTest, TellsThatWritesAreHeldBackOrRefused) {
+TEST_F(MonitorTest, ReportsThatWritesAreHeldBackOrRefused) {
   pass(kSecond);
   EXPECT_FALSE(monitor.own().pauses_writes || monitor.own().lacks_memory);
   host.pause_field.hold_writes(host.monotonic_us_field + 5 * kSecond);
@@ -266,7 +266,7 @@ TEST_F(MonitorTest, AFollowerHasCaughtUpOnceItHasWhatItsLeaderHad) {
   EXPECT_TRUE(monitor.caught_up()) << "it stays so";
 }
 
-TEST_F(MonitorTest, StrangersAreNotBelieved) {
+TEST_F(MonitorTest, ReportsOfNonMembersAreIgnored) {
   hear(9, {.commands = 5});
   pass(kSecond);
   EXPECT_EQ(monitor.history().samples().back().commands, 0);
@@ -288,7 +288,7 @@ struct EventWatchTest : testing::Test {
       [this](Severity, std::string_view, const std::string& text) { told.push_back(text); }};
 };
 
-TEST_F(EventWatchTest, TellsWhoLeadsAndWhyNot) {
+TEST_F(EventWatchTest, ReportsWhoLeadsAndWhyNot) {
   lead(2, 5);
   lead(2, 5);
   lead(0, 5);
@@ -313,7 +313,7 @@ TEST_F(EventWatchTest, TellsWhoLeadsAndWhyNot) {
                                 "n3 leads in term 9."));
 }
 
-TEST_F(EventWatchTest, TellsThatAnElectionIsAHandover) {
+TEST_F(EventWatchTest, ReportsThatAnElectionIsALeadershipTransfer) {
   const auto told_in = [this](uint64_t term, uint64_t next_leader) {
     told.clear();
     lead(0, term);
@@ -358,7 +358,7 @@ TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
   EXPECT_THAT(told, ElementsAre(HasSubstr("For 250 ms")));
 }
 
-TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
+TEST_F(EventWatchTest, ReportsOnceWhoseDataDiffered) {
   ClusterStatus cluster{.self = 1};
   for (uint64_t id = 1; id <= 3; ++id) cluster.members.push_back({.id = id});
   watch.on_members(cluster);
@@ -378,7 +378,7 @@ TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
   EXPECT_THAT(told, SizeIs(2)) << "it has happened again";
 }
 
-TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
+TEST_F(EventWatchTest, ReportsWhoHasDeletedAllKeys) {
   watch.on_flush("FLUSHALL", "10.0.0.7:51234", 17, now_us);
   EXPECT_THAT(
       told,
@@ -392,7 +392,7 @@ TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
                                 "10.0.0.8:1 at log index 20, the first of 3."));
 }
 
-TEST(EventLog, CutsALongText) {
+TEST(EventLog, TruncatesALongText) {
   EventLog log;
   log.add(7, Severity::kNote, "x", std::string(1 << 20, 'y'));
   EXPECT_THAT(log.all().back().text, SizeIs(EventLog::kTextBytesMax));

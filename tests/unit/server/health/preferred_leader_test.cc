@@ -69,7 +69,7 @@ TEST_F(LeaderPriority, VotersThatComeAndGoAreNeverChosen) {
   EXPECT_EQ(next_choice(flap), Choice());
 }
 
-TEST_F(LeaderPriority, OnlyAnUndisturbedLeaderHandsOver) {
+TEST_F(LeaderPriority, OnlyAnUndisturbedLeaderTransfersLeadership) {
   facts_.leader = 2;
   EXPECT_EQ(next_choice(), Choice());
   facts_.leader = 1;

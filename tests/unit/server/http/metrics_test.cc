@@ -96,7 +96,7 @@ TEST(Metrics, AreWrittenAsPrometheusReadsThem) {
   }
 }
 
-TEST(Metrics, StandTogetherAndAreToldOnce) {
+TEST(Metrics, StandTogetherAndAreReportedOnce) {
   BusyHost host;
   std::istringstream lines(metrics_text(host, host.process));
   std::set<std::string> described;

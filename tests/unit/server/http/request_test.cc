@@ -30,7 +30,7 @@ int refusal_of(std::string_view text) {
   return parse_in_parts(parser, text, text.size()) == Status::kError ? parser.error() : 0;
 }
 
-TEST(HttpRequestParser, ReadsARequestHoweverItIsCut) {
+TEST(HttpRequestParser, ReadsARequestHoweverItIsSplit) {
   constexpr std::string_view kText =
       "GET /api/status?since=12&x HTTP/1.1\r\nHOST: localhost:8001\r\nAccept: */*\r\n"
       "authorization: Basic abcd\r\n\r\n";

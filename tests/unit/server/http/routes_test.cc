@@ -57,7 +57,7 @@ TEST_F(RoutesTest, ANodeIsReadyUnlessSomethingSpeaksAgainstIt) {
   not_ready_for("[-] member");
 }
 
-TEST_F(RoutesTest, ALeaderThatHandsOverTakesNoMoreWrites) {
+TEST_F(RoutesTest, ALeaderThatTransfersLeadershipTakesNoMoreWrites) {
   host.status_field.transfer_target = 2;
   EXPECT_EQ(get("/leader").status, 503);
 }

@@ -69,7 +69,7 @@ TEST_F(ListenerLimitsTest, AClientMaySendItsWholePipelineBeforeItReads) {
   EXPECT_EQ(world_.executed.size(), kCount);
 }
 
-TEST(FdLimit, AClientThatIsPassedOnNeedsTwoDescriptors) {
+TEST(FdLimit, AClientThatIsProxiedNeedsTwoDescriptors) {
   EXPECT_EQ(clients_that_fit(kReservedDescriptors + 100, false), 100u);
   EXPECT_EQ(clients_that_fit(kReservedDescriptors + 100, true), 50u);
   EXPECT_EQ(clients_that_fit(10, false), 1u);
@@ -205,7 +205,7 @@ TEST_F(ListenerLimitsTest, AProtocolErrorWaitsForTheOutstandingReplies) {
   EXPECT_THAT(client.incoming, StartsWith(bulk("first") + "-ERR Protocol error"));
 }
 
-TEST_F(ListenerLimitsTest, ABrowserIsCutOffWithoutAnAnswer) {
+TEST_F(ListenerLimitsTest, ABrowserIsDisconnectedWithoutAnAnswer) {
   start();
   Socket& browser = connect();
   browser.send("ECHO before\r\nPOST / HTTP/1.1\r\nECHO after\r\n");
@@ -215,7 +215,7 @@ TEST_F(ListenerLimitsTest, ABrowserIsCutOffWithoutAnAnswer) {
   EXPECT_TRUE(until([&] { return listener_->size() == 0; }));
 }
 
-TEST_F(ListenerLimitsTest, ABrowserThatHadToWaitIsCutOffToo) {
+TEST_F(ListenerLimitsTest, ABrowserThatHadToWaitIsDisconnectedToo) {
   start();
   Socket& browser = connect();
   browser.send("WAIT\r\nPOST / HTTP/1.1\r\nECHO after\r\n");
@@ -316,7 +316,7 @@ TEST_F(ListenerLimitsTest, ARequestBeyondTheQueryBufferClosesTheConnection) {
 
 // --- limits on connections --------------------------------------------------------------------
 
-TEST_F(ListenerLimitsTest, BeyondMaxclientsAClientIsToldAndClosed) {
+TEST_F(ListenerLimitsTest, BeyondMaxclientsAClientGetsAnErrorAndIsClosed) {
   options_.clients_max = 2;
   start();
   Socket& first = connect();
@@ -392,7 +392,7 @@ TEST(DescriptorLimit, SaysHowManyClientsFit) {
 
 // --- the end of a connection ------------------------------------------------------------------
 
-TEST_F(ListenerLimitsTest, QuitIsAnsweredThenTheConnectionEnds) {
+TEST_F(ListenerLimitsTest, QuitIsAnsweredThenTheConnectionCloses) {
   start();
   Socket& client = connect();
   client.send(request({"QUIT"}) + request({"ECHO", "never"}));
@@ -514,7 +514,7 @@ TEST_F(ListenerLimitsTest, StopWaitsForOutstandingRepliesWithinItsGrace) {
   listener_.reset();
 }
 
-TEST_F(ListenerLimitsTest, StopCutsOffWhoTakesLongerThanTheGrace) {
+TEST_F(ListenerLimitsTest, StopDisconnectsClientsThatOutlastTheGracePeriod) {
   start();
   Socket& stuck = connect();
   stuck.send(request({"HOLD", "x"}));

@@ -20,7 +20,7 @@ using testing::StartsWith;
 
 // --- requests and replies ---------------------------------------------------------------------
 
-TEST_F(ListenerTest, APipelineCutAnywhereIsExecutedInOrder) {
+TEST_F(ListenerTest, APipelineSplitAnywhereIsExecutedInOrder) {
   start();
   Socket& client = connect();
   std::string sent;
@@ -113,7 +113,7 @@ TEST_F(ListenerTest, ManyClientsAreServedSideBySide) {
 
 // --- waiting ----------------------------------------------------------------------------------
 
-TEST_F(ListenerTest, ACommandThatWaitsKeepsItsPlaceAndItsArguments) {
+TEST_F(ListenerTest, ACommandThatWaitsKeepsItsPositionAndItsArguments) {
   start();
   Socket& client = connect();
   Socket& other = connect();

@@ -109,7 +109,7 @@ TEST_F(TlsStream, PiecesOfAllSizesArriveInOrder) {
   EXPECT_TRUE(loop_.until([&] { return client.input == text && !server.written.empty(); }));
 }
 
-TEST_F(TlsStream, AClientThatHasEndedItsOutputStillGetsReplies) {
+TEST_F(TlsStream, AClientThatHasHalfClosedStillGetsReplies) {
   for (const bool notifies : {true, false}) {
     auto [client, server] = connect();
     client.send("ask");
@@ -174,7 +174,7 @@ TEST_F(TlsStream, ManyHandshakesAreSpreadOverTurns) {
   EXPECT_TRUE(loop_.until([&] { return count() == clients.size(); }));
 }
 
-TEST_F(TlsStream, StrangersLoseTheirPlacesAndNobodyElse) {
+TEST_F(TlsStream, StrangersLoseTheirSlotsAndNobodyElse) {
   policy_.handshakes_max = [] { return 0; };
   Socket slow = Socket::connect(port_.port(), 0, 2);
   std::deque<Socket> strangers;
@@ -188,7 +188,7 @@ TEST_F(TlsStream, StrangersLoseTheirPlacesAndNobodyElse) {
   EXPECT_FALSE(slow.ended);
 }
 
-TEST_F(TlsStream, AnUnfinishedHandshakeEnds) {
+TEST_F(TlsStream, AnUnfinishedHandshakeTimesOut) {
   policy_.handshake_timeout_ms = 20;
   Socket client = Socket::connect(port_.port());
   client.send(client_hello());

@@ -77,7 +77,7 @@ TEST_F(SnapshotReadsTest, ASilentReaderKeepsNoFileOpen) {
   EXPECT_EQ(reads_.open_files(), 0u);
 }
 
-TEST_F(SnapshotReadsTest, OnlySoManyFilesAreOpenAtATime) {
+TEST_F(SnapshotReadsTest, TheNumberOfOpenFilesIsLimited) {
   for (raft::Index i = 1; i <= SnapshotReads::kFilesMax; ++i) {
     EXPECT_EQ(error(add(i, "more than one read")), "");
   }

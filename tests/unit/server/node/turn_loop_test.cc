@@ -36,7 +36,7 @@ class TurnLoops : public testing::Test {
   std::optional<TurnLoop> turns_;
 };
 
-TEST_F(TurnLoops, SocketsAreLookedAtThoughADeadlineHasLongPassed) {
+TEST_F(TurnLoops, SocketsArePolledThoughADeadlineHasLongPassed) {
   int ends[2];
   ASSERT_EQ(pipe(ends), 0);
   uv_poll_t readable;
@@ -68,7 +68,7 @@ TEST_F(TurnLoops, ATurnComesAtItsDeadlineAndNotBefore) {
   EXPECT_LE(turns, 4) << "it should sleep in between";
 }
 
-TEST_F(TurnLoops, ADeadlineThatNeverComesIsNone) {
+TEST_F(TurnLoops, ADeadlineThatNeverComesMeansNoTimeout) {
   int turns = 0;
   uv_timer_t other;
   uv_timer_init(&loop_, &other);

@@ -37,7 +37,7 @@ struct Meeting {
   IncomingHandshake acceptor;
 };
 
-TEST(Greeting, WhoSharesASecretBelievesTheOther) {
+TEST(Handshake, PeersThatShareASecretAuthenticateEachOther) {
   Meeting meeting({kNew}, {kNew});
   const auto hello = meeting.acceptor.check(meeting.proof());
   ASSERT_TRUE(hello) << hello.error();
@@ -50,7 +50,7 @@ TEST(Greeting, WhoSharesASecretBelievesTheOther) {
 }
 
 // While a secret is being changed, the nodes have different lists of secrets.
-TEST(Greeting, TheFirstSecretIsUsedAndAllAreAccepted) {
+TEST(Handshake, TheFirstSecretIsUsedAndAllAreAccepted) {
   const std::vector<Secrets> steps = {{kOld}, {kOld, kNew}, {kNew, kOld}, {kNew}};
   for (size_t i = 0; i + 1 < steps.size(); ++i) {
     for (const auto& [one, other] : {std::pair(steps[i], steps[i + 1]), {steps[i + 1], steps[i]}}) {
@@ -62,7 +62,7 @@ TEST(Greeting, TheFirstSecretIsUsedAndAllAreAccepted) {
   }
 }
 
-TEST(Greeting, WhoHasNoSecretOrAnotherOneIsNotBelieved) {
+TEST(Handshake, APeerWithAMissingOrWrongSecretIsRejected) {
   const std::vector<std::pair<Secrets, Secrets>> strangers = {
       {{}, {kNew}}, {{kOld}, {kNew}}, {{kNew}, {}}, {{kNew}, {kOld}}, {{}, {}}, {{""}, {}}};
   for (const auto& [dialler, acceptor] : strangers) {
@@ -78,7 +78,7 @@ TEST(Greeting, WhoHasNoSecretOrAnotherOneIsNotBelieved) {
   EXPECT_FALSE(IncomingHandshake({kNew}).check(""));
 }
 
-TEST(Greeting, AProofIsGoodForOneMeeting) {
+TEST(Handshake, AProofIsValidForOneHandshake) {
   Meeting first({kNew}, {kNew});
   const std::string proof = first.proof();
   ASSERT_TRUE(first.acceptor.check(proof));
@@ -92,7 +92,7 @@ TEST(Greeting, AProofIsGoodForOneMeeting) {
 }
 
 // An acceptor that does not know the secret can only repeat what the dialler has sent.
-TEST(Greeting, WhoOnlyRepeatsOrRenamesAProofIsNoMember) {
+TEST(Handshake, AReplayedOrRelabelledProofIsRejected) {
   Meeting meeting({kNew}, {kNew});
   const std::string proof = meeting.proof();
   std::string own;
@@ -116,7 +116,7 @@ TEST(Greeting, WhoOnlyRepeatsOrRenamesAProofIsNoMember) {
               HasSubstr("somebody else answers"));
 }
 
-TEST(Greeting, NobodyIsWelcomedBeforeAChallenge) {
+TEST(Handshake, NoPeerIsAcceptedBeforeAChallenge) {
   OutgoingHandshake dialler(hello_of(1, 2), {});
   EXPECT_FALSE(dialler.on_frame({FrameType::kWelcome, std::string(200, 'w')}));
   EXPECT_THAT(dialler.on_frame({FrameType::kPong, "12345678"}).error().text,

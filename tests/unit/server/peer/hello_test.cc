@@ -60,7 +60,7 @@ TEST(Hello, IsReadBackAsItWasSaid) {
   EXPECT_FALSE(read->client);
 }
 
-TEST(Hello, TellsWhoseBytesFollow) {
+TEST(Hello, ReportsWhoseBytesFollow) {
   Hello hello = full_hello();
   hello.client = {
       .address = "10.0.0.7:51234", .local_address = "10.0.0.1:6379", .from_loopback = true};
@@ -71,7 +71,7 @@ TEST(Hello, TellsWhoseBytesFollow) {
   EXPECT_TRUE(read->client->from_loopback);
 }
 
-TEST(Hello, WhoIsNoMemberHasNoSeat) {
+TEST(Hello, ANonMemberClaimsNoMembership) {
   Hello hello = full_hello();
   hello.claim.reset();
   const auto read = decode_hello(bytes_of(hello));
@@ -114,7 +114,7 @@ TEST(Hello, TheFieldsOfFoundersFitAtTheirLongest) {
   EXPECT_EQ(read->target_address, "a:1@b:2");
 }
 
-TEST(Hello, AHelloCutAnywhereIsRefused) {
+TEST(Hello, AHelloTruncatedAnywhereIsRefused) {
   const std::string bytes = bytes_of(full_hello());
   for (size_t length = 0; length < bytes.size(); ++length) {
     EXPECT_FALSE(decode_hello(std::string_view(bytes).substr(0, length))) << length;

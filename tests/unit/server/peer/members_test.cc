@@ -208,7 +208,7 @@ TEST_F(PeerMembersTest, ANodeThatLearnsAnOldMembershipGoesOnListeningToItsLeader
   ASSERT_TRUE(until(leader, [&] { return leader.ended; }));
 }
 
-TEST_F(PeerMembersTest, AJoiningNodeRefusesOtherClustersAndKnowsStrangersNoMoreOnceItIsTold) {
+TEST_F(PeerMembersTest, AJoiningNodeRefusesOtherClustersAndForgetsStrangersOnceItLearnsTheMembers) {
   const auto four = start_joining(4);
   Hello foreign = newer_hello(1, 4, 3);
   foreign.cluster_id = "another";
@@ -233,7 +233,7 @@ TEST_F(PeerMembersTest, ALaggingNodeListensToALeaderThatWasAddedMeanwhile) {
   ASSERT_TRUE(until([&] { return four->received.size() == 1; }));
 }
 
-TEST_F(PeerMembersTest, WhoIsNoMemberIsTalkedToWhileItTalks) {
+TEST_F(PeerMembersTest, ANonMemberGetsMessagesWhileItSendsAny) {
   const auto two = start(2);
   {
     Socket socket = dial(2, newer_hello(5, 2, 7));
@@ -290,7 +290,7 @@ TEST_F(PeerMembersTest, AWipedNodeIsToldWhatToDoAndComesBackOnceItsOldSelfIsForg
 }
 
 // Node 2 was removed and a new node got its id, while node 1 was still connected to the old one.
-TEST_F(PeerMembersTest, WhoeverHadAnIdBeforeLosesItsConnections) {
+TEST_F(PeerMembersTest, ThePreviousOwnerOfAnIdLosesItsConnections) {
   const auto one = start(1);
   auto two = start(2);
   ASSERT_TRUE(until([&] { return linked(*one, 2) && linked(*two, 1); }));
@@ -311,7 +311,7 @@ TEST_F(PeerMembersTest, WhoeverHadAnIdBeforeLosesItsConnections) {
 }
 
 // Node 3 was down while node 2 moved, so its log has the old address.
-TEST_F(PeerMembersTest, WhoMissedAMoveAnswersAtTheNewAddress) {
+TEST_F(PeerMembersTest, ANodeThatMissedAMoveAnswersAtTheNewAddress) {
   const auto three = start(3);
   std::vector<Member> moved = members({1, 2, 3});
   moved[1].peer_port = free_port();

@@ -47,7 +47,7 @@ class PeerDownTest : public PeerTransportTest {
   std::vector<Report> reports_;
 };
 
-TEST_F(PeerDownTest, EachProcessThatEndsIsReportedWithWhatItHasDeclared) {
+TEST_F(PeerDownTest, EachProcessThatExitsIsReportedWithWhatItHasDeclared) {
   const auto one = start_observer(options(1));
   std::vector<Report> expected;
   for (const bool uses_leases : {false, true, false}) {

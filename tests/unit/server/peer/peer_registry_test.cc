@@ -78,7 +78,7 @@ Hello hello_of_two() {
 
 // --- what each node says of itself ------------------------------------------------------------
 
-TEST(PeerRegistry, AHelloTellsWhereItsSenderIsAndWhatItKnows) {
+TEST(PeerRegistry, AHelloReportsWhereItsSenderIsAndWhatItKnows) {
   BookKeeper one(1);
   one.registry.set_members({member(1, "4.2", 99), member(2)}, at(10, false));
   const Hello hello = one.registry.hello(9, Purpose::kSnapshot);
@@ -128,7 +128,7 @@ TEST(PeerRegistry, NodesThatCalculateDifferentlyAreKeptApart) {
   EXPECT_FALSE(one.registry.validate_welcome(hello, 2));
 }
 
-TEST(PeerRegistry, WhoAnswersMustBeWhoWasDialled) {
+TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {
   BookKeeper one(1);
   EXPECT_TRUE(one.registry.validate_welcome(hello_of_two(), 2));
   const auto verdict = one.registry.validate_welcome(hello_of_two(), 3);
@@ -164,7 +164,7 @@ TEST(PeerRegistry, ARefusedHelloTeachesNothing) {
 
 // Node 3 lost its disk, was removed, and was added again with the same id. Node 1 learned of both
 // changes at once, so it never saw a membership without node 3.
-TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeWhoeverWatched) {
+TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeForEveryObserver) {
   BookKeeper one(1);
   EXPECT_EQ(one.refuses(BookKeeper(3)), "");
   BookKeeper anew(3, {}, 4711);
@@ -179,7 +179,7 @@ TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeWhoeverWatched) {
 }
 
 // The old node 3 was down while it was removed. It returns before the new node 3 has been met.
-TEST(PeerRegistry, WhoWasRemovedDoesNotPassForItsSuccessor) {
+TEST(PeerRegistry, ARemovedNodeDoesNotPassForItsSuccessor) {
   BookKeeper one(1);
   one.registry.set_members({member(1), member(2), member(3, "2.50")}, at(52));
   EXPECT_THAT(one.refuses(BookKeeper(3)),
@@ -200,7 +200,7 @@ TEST(PeerRegistry, ANodeThatWasAddedTwiceIsStillTheSame) {
 }
 
 // Node 5 was replaced while node 4 was down. The new node 5 leads now.
-TEST(PeerRegistry, WhoMissedAReplacementListensToTheNewNode) {
+TEST(PeerRegistry, ANodeThatMissedAReplacementListensToTheNewNode) {
   BookKeeper four(4, {member(3), member(4), member(5)});
   EXPECT_EQ(four.refuses(BookKeeper(5, {member(3), member(4), member(5)})), "");
   BookKeeper anew(5, {}, 4711);
@@ -214,7 +214,7 @@ TEST(PeerRegistry, WhoMissedAReplacementListensToTheNewNode) {
   EXPECT_EQ(four.peer_file.at(5).incarnation, 4711u);
 }
 
-TEST(PeerRegistry, WhoIsNoMemberAnyMoreIsForgottenOnceThatIsCommitted) {
+TEST(PeerRegistry, AFormerMemberIsForgottenOnceThatIsCommitted) {
   BookKeeper one(1);
   EXPECT_EQ(one.refuses(BookKeeper(3)), "");
   one.registry.set_members({member(1), member(2)}, at(5, false));
@@ -263,7 +263,7 @@ TEST(PeerRegistry, ARemovedNodeIsToldSo) {
               HasSubstr("node 3 is not a member of this cluster any more;"));
 }
 
-TEST(PeerRegistry, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
+TEST(PeerRegistry, AJoiningNodeAcceptsItsWholeClusterUntilItLearnsTheMembers) {
   BookKeeper four(4, {});
   four.hears(BookKeeper(1));
   EXPECT_EQ(four.state(1), PeerState::kGuest);
@@ -347,7 +347,7 @@ TEST(PeerRegistry, AMemberWithoutAUsableAddressIsReachedWhereTheLogHasIt) {
 
 // --- which nodes this one talks to ------------------------------------------------------------
 
-TEST(PeerRegistry, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
+TEST(PeerRegistry, ALeavingMemberStaysConnectedAsLongAsNeeded) {
   BookKeeper one(1);
   one.hears(BookKeeper(3));
   one.registry.set_members({member(1), member(2)}, at(5));
@@ -359,7 +359,7 @@ TEST(PeerRegistry, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
   EXPECT_FALSE(one.talks_to(3));
 }
 
-TEST(PeerRegistry, ARemovedNodeSpeaksOnlyToWhoSpeaksToIt) {
+TEST(PeerRegistry, ARemovedNodeOnlyAnswersPeersThatContactIt) {
   BookKeeper three(3);
   three.hears(BookKeeper(1));
   three.registry.set_members({member(1), member(2)}, at(5));
@@ -371,7 +371,7 @@ TEST(PeerRegistry, ARemovedNodeSpeaksOnlyToWhoSpeaksToIt) {
   EXPECT_TRUE(three.talks_to(2));
 }
 
-TEST(PeerRegistry, AGuestIsTalkedToWhileItTalks) {
+TEST(PeerRegistry, AGuestGetsMessagesWhileItSendsAny) {
   BookKeeper one(1);
   BookKeeper five(5, {});
   five.registry.set_members({member(1), member(5, "1.6")}, at(7));

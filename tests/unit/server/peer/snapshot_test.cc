@@ -143,7 +143,7 @@ TEST_F(PeerSnapshotTest, AReceiverThatDoesNotWriteCostsAWindowAndIsWaitedFor) {
   EXPECT_EQ(store.bytes, bytes);
 }
 
-TEST_F(PeerSnapshotTest, ARefusedOfferEndsTheTransferInWords) {
+TEST_F(PeerSnapshotTest, ARefusedOfferEndsTheTransferWithAReason) {
   Store store;
   refusal_ = "it has index 90 already";
   const auto one = start(sending_options(1));
@@ -167,7 +167,7 @@ TEST_F(PeerSnapshotTest, ASnapshotAboveTheLimitIsRefused) {
   EXPECT_THAT((*result)->error(), HasSubstr("a snapshot of 1001 bytes, more than the 1000"));
 }
 
-TEST_F(PeerSnapshotTest, AFullDiskIsToldAndGetsItsRoomBack) {
+TEST_F(PeerSnapshotTest, AFullDiskIsReportedAndGetsItsSpaceBack) {
   Store store;
   store.append_error = "no space left";
   const auto one = start(sending_options(1));
@@ -248,7 +248,7 @@ TEST_F(PeerSnapshotTest, AConnectionLostDuringLoadingFindsItsResultAgain) {
   EXPECT_EQ(installations, 1);
 }
 
-TEST_F(PeerSnapshotTest, OneSenderAtATimeAndItsDeathMakesRoomForTheNext) {
+TEST_F(PeerSnapshotTest, OneSenderAtATimeAndItsCrashMakesRoomForTheNext) {
   Store store;
   store.stuck = true;
   auto one = start(sending_options(1));
@@ -313,7 +313,7 @@ TEST_F(PeerSnapshotTest, TheRateHolds) {
   EXPECT_GE(uv_hrtime() - begin, 350'000'000u);
 }
 
-TEST_F(PeerSnapshotTest, WhoIsNoMemberGetsNothingAndWhoLeavesGetsNoMore) {
+TEST_F(PeerSnapshotTest, ANonMemberGetsNothingAndALeavingMemberNoMore) {
   Store store;
   store.stuck = true;
   const auto one = start(sending_options(1));
@@ -406,7 +406,7 @@ TEST_F(FakeSenderTest, WrongFramesCostTheConnection) {
   ASSERT_TRUE(until(beyond, [&] { return beyond.ended; }));
 }
 
-TEST_F(FakeSenderTest, WhoOffersNothingOrSendsNothingIsClosedInTime) {
+TEST_F(FakeSenderTest, ASenderThatOffersNothingOrSendsNothingIsClosedInTime) {
   Store store;
   PeerOptions to = receiving_options(2, store);
   to.snapshots.stall_max_ms = 200;

@@ -205,7 +205,7 @@ TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
   EXPECT_FALSE(one->status(2).connected);
 }
 
-TEST_F(PeerTransportTest, IncarnationsAreToldOnceToWhoeverKeepsThem) {
+TEST_F(PeerTransportTest, IncarnationsAreReportedOnceForStoring) {
   std::vector<std::pair<uint64_t, uint64_t>> learnt;
   PeerOptions keeping = options(1);
   keeping.on_known = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
@@ -217,7 +217,7 @@ TEST_F(PeerTransportTest, IncarnationsAreToldOnceToWhoeverKeepsThem) {
   EXPECT_EQ(learnt, (std::vector<std::pair<uint64_t, uint64_t>>{{2, 1002}}));
 }
 
-TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedInWords) {
+TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedWithAReason) {
   const auto one = start(1);
   Hello future = hello_from(2, 1);
   future.lowest_version = future.highest_version = 9;
@@ -312,7 +312,7 @@ TEST_F(PeerTransportTest, ASecondConnectionOfAPeerReplacesTheFirst) {
   EXPECT_FALSE(second.ended);
 }
 
-TEST_F(PeerTransportTest, WhoDoesNotShakeHandsIsClosedInTime) {
+TEST_F(PeerTransportTest, APeerWithoutAHandshakeIsClosedInTime) {
   const auto one = start(1);
   Socket silent = Socket::connect(port(1));
   Socket half = Socket::connect(port(1));
@@ -326,7 +326,7 @@ TEST_F(PeerTransportTest, WhoDoesNotShakeHandsIsClosedInTime) {
   }));
 }
 
-TEST_F(PeerTransportTest, StrangersThatTakeAllPlacesKeepNoMemberOut) {
+TEST_F(PeerTransportTest, StrangersThatTakeAllSlotsKeepNoMemberOut) {
   PeerOptions patient = options(1);
   patient.handshake_timeout_ms = 600'000;
   const auto one = start(std::move(patient));
@@ -421,7 +421,7 @@ TEST_F(PeerSecretTest, AStrangerLearnsNothingAndDoesNothing) {
   EXPECT_TRUE(one->received.empty());
 }
 
-TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsCutOff) {
+TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsDisconnected) {
   PeerOptions patient = knowing(1, {secret_});
   patient.handshake_timeout_ms = 600'000;
   const auto one = start(std::move(patient));

@@ -25,9 +25,9 @@ struct Place {
   std::unique_ptr<StandalonePort> single;
 };
 
-class RelayTest : public PeerTransportTest {
+class ProxyTest : public PeerTransportTest {
  protected:
-  RelayTest() {
+  ProxyTest() {
     loop_.end_of_turn = [this] {
       for (Node* node : nodes_) node->transport.flush();
       for (auto& [id, place] : places_) place.clients->flush();
@@ -37,7 +37,7 @@ class RelayTest : public PeerTransportTest {
       return places_[2].node->status(1).connected && places_[2].node->status(3).connected;
     }));
   }
-  ~RelayTest() override {
+  ~ProxyTest() override {
     sockets_.clear();
     for (auto& [id, place] : places_) {
       int open = 2;
@@ -101,7 +101,7 @@ class RelayTest : public PeerTransportTest {
   std::vector<std::unique_ptr<Socket>> sockets_;
 };
 
-TEST_F(RelayTest, AClientOfAnyNodeIsOneOfTheLeader) {
+TEST_F(ProxyTest, AClientOfAnyNodeIsOneOfTheLeader) {
   lead(1, 5);
   for (const uint64_t id : {1, 2, 3}) {
     Socket& client = connect(id);
@@ -114,7 +114,7 @@ TEST_F(RelayTest, AClientOfAnyNodeIsOneOfTheLeader) {
   EXPECT_EQ(places_[1].world.sinks.size(), 3u);
 }
 
-TEST_F(RelayTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
+TEST_F(ProxyTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
   lead(1, 5);
   const auto error = [this] { return places_[2].single->proxy_error(); };
   places_[1].secrets = {std::string(32, 'x')};
@@ -125,7 +125,7 @@ TEST_F(RelayTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
   EXPECT_EQ(places_[1].stats.connections_received, 0u) << "a probe is not a client";
 }
 
-TEST_F(RelayTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
+TEST_F(ProxyTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
   lead(1, 5);
   places_[1].node->stop();
   ASSERT_TRUE(until([&] { return !places_[2].single->proxy_error().empty(); }));
@@ -133,7 +133,7 @@ TEST_F(RelayTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
   EXPECT_EQ(places_[2].single->proxy_error(), "");
 }
 
-TEST_F(RelayTest, RepliesThatNobodyTakesStayWithTheLeader) {
+TEST_F(ProxyTest, RepliesThatNobodyTakesStayWithTheLeader) {
   constexpr size_t kBytes = size_t{64} << 20;
   lead(1, 5);
   Socket& client = connect(2);
@@ -146,7 +146,7 @@ TEST_F(RelayTest, RepliesThatNobodyTakesStayWithTheLeader) {
   EXPECT_TRUE(until([&] { return client.incoming.size() > kBytes; }));
 }
 
-TEST_F(RelayTest, ALeaderThatIsReplacedAnswersBeforeItEndsTheConversation) {
+TEST_F(ProxyTest, ALeaderThatIsReplacedAnswersBeforeItClosesTheConnection) {
   lead(1, 5);
   Socket& client = connect(2);
   client.send(request({"HOLD", "late"}));
@@ -161,7 +161,7 @@ TEST_F(RelayTest, ALeaderThatIsReplacedAnswersBeforeItEndsTheConversation) {
   EXPECT_FALSE(client.was_reset);
 }
 
-TEST_F(RelayTest, ASilentLeaderIsNotWaitedForWhenThereIsAnother) {
+TEST_F(ProxyTest, ASilentLeaderIsNotWaitedForWhenThereIsAnother) {
   lead(1, 5);
   Socket& client = connect(2);
   client.send(request({"HOLD", "never"}));
@@ -176,7 +176,7 @@ TEST_F(RelayTest, ASilentLeaderIsNotWaitedForWhenThereIsAnother) {
   EXPECT_EQ(places_[3].world.executed.size(), 1u);
 }
 
-TEST_F(RelayTest, WhoComesWithoutALeaderWaitsForTheNext) {
+TEST_F(ProxyTest, AClientThatConnectsWithoutALeaderWaitsForTheNext) {
   Socket& elsewhere = connect(2);
   Socket& here = connect(3);
   for (Socket* client : {&elsewhere, &here}) client->send(request({"ECHO", "hello"}));
@@ -187,7 +187,7 @@ TEST_F(RelayTest, WhoComesWithoutALeaderWaitsForTheNext) {
   EXPECT_EQ(places_[2].single->proxied(), 1u);
 }
 
-TEST_F(RelayTest, WithoutAnyLeaderTheConnectionEndsWithoutWords) {
+TEST_F(ProxyTest, WithoutAnyLeaderTheConnectionClosesWithoutAReply) {
   Socket& client = connect(2);
   client.send(request({"ECHO", "hello"}));
   EXPECT_TRUE(until([&] { return client.ended; }));
@@ -195,7 +195,7 @@ TEST_F(RelayTest, WithoutAnyLeaderTheConnectionEndsWithoutWords) {
   EXPECT_FALSE(client.was_reset);
 }
 
-TEST_F(RelayTest, WhoStaysWhenTheLeaderHasClosedIsLeftAfterAWhile) {
+TEST_F(ProxyTest, AClientThatLingersAfterTheLeaderClosedTimesOut) {
   lead(1, 5);
   Socket& client = connect(2);
   client.send(request({"ECHO", "hello"}));
@@ -206,7 +206,7 @@ TEST_F(RelayTest, WhoStaysWhenTheLeaderHasClosedIsLeftAfterAWhile) {
   EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
 }
 
-TEST_F(RelayTest, AClientThatDoesNotReadKeepsNoPlaceOnceTheLeaderHasClosed) {
+TEST_F(ProxyTest, AClientThatDoesNotReadHoldsNoSlotOnceTheLeaderHasClosed) {
   lead(1, 5);
   Socket& client = connect(2);
   client.reading = false;
@@ -218,7 +218,7 @@ TEST_F(RelayTest, AClientThatDoesNotReadKeepsNoPlaceOnceTheLeaderHasClosed) {
 }
 
 // A leader gives a client that sends no more one second. This reply takes longer.
-TEST_F(RelayTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
+TEST_F(ProxyTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
   lead(1, 5);
   Socket& client = connect(2);
   client.send(request({"HOLD", "late"}));
@@ -238,7 +238,7 @@ TEST_F(RelayTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
   EXPECT_TRUE(place.single->start("127.0.0.1", 0));
 }
 
-TEST_F(RelayTest, AClientThatIsPassedOnCountsOnceForMaxclients) {
+TEST_F(ProxyTest, AClientThatIsProxiedCountsOnceForMaxclients) {
   lead(1, 5);
   places_[2].clients->options().clients_max = 3;
   for (int i = 0; i < 3; ++i) {
@@ -264,7 +264,7 @@ size_t connections_to(uint16_t port) {
   return count;
 }
 
-TEST_F(RelayTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
+TEST_F(ProxyTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
   constexpr size_t kClients = 40;
   lead(1, 5);
   const size_t before = connections_to(port(1));
@@ -280,7 +280,7 @@ TEST_F(RelayTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
 
 // The leader closes its connection while the end of the reply waits in the socket of the node, or
 // in its own. Which one depends on the size.
-TEST_F(RelayTest, WhoSendsNoMoreAndReadsLateGetsAllReplies) {
+TEST_F(ProxyTest, AHalfClosedClientThatReadsLateGetsAllReplies) {
   lead(1, 5);
   for (size_t bytes = 1'000'000; bytes < 16'000'000; bytes += bytes / 5) {
     sockets_.clear();
@@ -299,7 +299,7 @@ TEST_F(RelayTest, WhoSendsNoMoreAndReadsLateGetsAllReplies) {
   }
 }
 
-TEST_F(RelayTest, WhoSendsNoMoreGetsAllReplies) {
+TEST_F(ProxyTest, AHalfClosedClientGetsAllReplies) {
   lead(1, 5);
   Socket& client = connect(2);
   client.send(request({"BIG", "3000000"}) + request({"ECHO", "last"}));

@@ -35,9 +35,9 @@ class TwoEntries final : public raft::LogReader {
   }
 };
 
-class ApplyRecords : public testing::Test {
+class CrashMarkers : public testing::Test {
  protected:
-  ApplyRecords() { restored.last_index = 20; }
+  CrashMarkers() { restored.last_index = 20; }
 
   std::optional<CrashMarker::Crash> start() { return CrashMarker::open(dir.path())->crash(); }
   // Runs a process that is killed while it applies this command.
@@ -59,7 +59,7 @@ class ApplyRecords : public testing::Test {
   raft::RecoveredState restored;
 };
 
-TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {
+TEST_F(CrashMarkers, NameTheCommandDuringWhichAProcessCrashedWhateverTheCause) {
   EXPECT_FALSE(start());
   EXPECT_FALSE(start());
   die_within({.index = 12, .ordinal = 3});
@@ -68,11 +68,11 @@ TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {
   EXPECT_EQ(crash->command, (CommandPosition{12, 3}));
   EXPECT_EQ(crash->times, 1u);
   EXPECT_THAT(describe(*crash, log, restored),
-              HasSubstr("ended while it applied command 3 of entry 12 (append)"));
+              HasSubstr("crashed while it applied command 3 of entry 12 (append)"));
   EXPECT_FALSE(start()) << "the start before this one ended well";
 }
 
-TEST_F(ApplyRecords, CountHowManyEndedThereInARow) {
+TEST_F(CrashMarkers, CountConsecutiveCrashesAtOneCommand) {
   for (int i = 0; i < 3; ++i) die_within({.index = 12, .ordinal = 2});
   const auto crash = start();
   EXPECT_EQ(crash->times, 3u);
@@ -83,7 +83,7 @@ TEST_F(ApplyRecords, CountHowManyEndedThereInARow) {
   EXPECT_EQ(start()->times, 1u);
 }
 
-TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
+TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
   die_within({.index = 12, .ordinal = 3});
   auto record = CrashMarker::open(dir.path());
   std::string notice;
@@ -107,7 +107,7 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   EXPECT_THAT(notice, HasSubstr("leave the flag out"));
 }
 
-TEST_F(ApplyRecords, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatEndedTheNode) {
+TEST_F(CrashMarkers, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatCrashedTheNode) {
   die_within({.index = 12, .ordinal = 2});
   auto record = CrashMarker::open(dir.path());
   std::string notice;

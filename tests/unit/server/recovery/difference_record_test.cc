@@ -118,7 +118,7 @@ TEST_F(DifferenceRecordTest, WhatDiffersIsDiscardedAndTheVoteIsKept) {
   EXPECT_EQ(read_differences(folder), *record) << "once is enough";
 }
 
-TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
+TEST_F(DifferenceRecordTest, ANodeWithNoPeerToResyncFromKeepsItsData) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .opening = {}};
@@ -130,7 +130,7 @@ TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
   EXPECT_EQ(read_differences(folder), different);
 }
 
-TEST_F(DifferenceRecordTest, ACrashBeforeItIsNotedDiscardsOnceMore) {
+TEST_F(DifferenceRecordTest, ACrashBeforeItIsRecordedDiscardsOnceMore) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   ASSERT_TRUE(discard_diverged_data(folder, log, options, restored));

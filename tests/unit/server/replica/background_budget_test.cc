@@ -46,7 +46,7 @@ TEST(SnapshotRate, ALargerOneInAMinuteIfThatIsAllowed) {
   EXPECT_EQ(SnapshotManager::write_rate(60 * 400 * kMiB, 64 * kMiB), 64 * kMiB);
 }
 
-TEST(SnapshotRate, WhatIsAllowedIsNeverExceededAndNoLimitIsNone) {
+TEST(SnapshotRate, WhatIsAllowedIsNeverExceededAndNoLimitMeansUnthrottled) {
   EXPECT_EQ(SnapshotManager::write_rate(100 * kMiB, kMiB), kMiB);
   EXPECT_EQ(SnapshotManager::write_rate(60 * 400 * kMiB, 0), 0U);
 }

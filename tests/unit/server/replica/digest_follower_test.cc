@@ -199,7 +199,7 @@ TEST_F(DigestFollower, AReportIsRepeatedEverMoreRarelyUntilTheVerdict) {
   EXPECT_EQ(reports().size(), 3U);
 }
 
-TEST_F(DigestFollower, ANewLeaderIsToldAtOnce) {
+TEST_F(DigestFollower, ANewLeaderIsNotifiedAtOnce) {
   check();
   const auto lead = [this](raft::NodeId leader) {
     const raft::Term term = node.replica().node().term() + 1;
@@ -234,7 +234,7 @@ TEST_F(DigestFollower, AgreementIsRemembered) {
   EXPECT_FALSE(node.replica().dataset().diverged());
 }
 
-TEST_F(DigestFollower, WhoDiffersFromTheMajorityTakesItselfOut) {
+TEST_F(DigestFollower, ANodeThatDiffersFromTheMajorityTakesItselfOut) {
   Client client(node);
   client.call("READONLY");
   const DigestReport report = check();
@@ -313,7 +313,7 @@ class DigestFollowerBeforeASnapshot : public DigestFollower {
   }
 };
 
-TEST_F(DigestFollowerBeforeASnapshot, WhoAgreesTakesIt) {
+TEST_F(DigestFollowerBeforeASnapshot, ANodeThatAgreesTakesIt) {
   const DigestReport report = check();
   EXPECT_EQ(node.replica().snapshot_status().index, 0U);
   tell(DigestVerdict{.index = report.index, .digest = report.digest});
@@ -321,7 +321,7 @@ TEST_F(DigestFollowerBeforeASnapshot, WhoAgreesTakesIt) {
   EXPECT_EQ(node.replica().snapshot_status().index, last());
 }
 
-TEST_F(DigestFollowerBeforeASnapshot, WhoDiffersTakesNone) {
+TEST_F(DigestFollowerBeforeASnapshot, ANodeThatDiffersTakesNone) {
   const DigestReport report = check();
   tell(DigestVerdict{.index = report.index, .digest = Digest{.low = 1, .high = 1}});
   node.settle();
@@ -386,7 +386,7 @@ TEST_F(DigestFollowerInSlices, ANewStateMayBeCheckedWhenTheCheckOfTheOldOneWasNo
   EXPECT_EQ(status().skipped, 0U);
 }
 
-TEST_F(DigestFollower, WhoGetsAnotherStateComparesNothing) {
+TEST_F(DigestFollower, ANodeThatGetsAnotherStateComparesNothing) {
   const DigestReport report = check();
   ASSERT_TRUE(node.install(another_state()));
   node.settle();
@@ -399,7 +399,7 @@ TEST_F(DigestFollower, WhoGetsAnotherStateComparesNothing) {
   EXPECT_EQ(reports().size(), 1U) << "there is nothing to report any more";
 }
 
-TEST_F(DigestFollower, WhoeverLeadsNextGoesOnWithTheCheck) {
+TEST_F(DigestFollower, TheNextLeaderContinuesTheCheck) {
   const DigestReport report = check();
   node.become_leader();
   EXPECT_EQ(status().checks, 0U);

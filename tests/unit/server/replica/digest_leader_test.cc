@@ -70,7 +70,7 @@ TEST_F(DigestLeader, WithoutAnIntervalThereIsNoCheck) {
   EXPECT_EQ(off.replica().node().last_index(), before);
 }
 
-TEST_F(DigestLeader, WhoIsAloneChecksNothing) {
+TEST_F(DigestLeader, ASingleNodeChecksNothing) {
   OneNode alone(digest_options(), 1);
   Client there(alone);
   there.call("SET a 1");
@@ -146,7 +146,7 @@ TEST_F(DigestLeaderBeforeACheck, ItWaitsForRoomOnTheDisk) {
   EXPECT_EQ(last(), before + 1);
 }
 
-TEST_F(DigestLeaderBeforeACheck, NoHandOverWaitsForIt) {
+TEST_F(DigestLeaderBeforeACheck, NoLeadershipTransferWaitsForIt) {
   node.stop_followers_disks();
   client.send("SET a 3");
   node.settle();
@@ -220,7 +220,7 @@ TEST_F(DigestLeader, WhenAllDifferItSaysSoAndLeadsOn) {
   EXPECT_EQ(client.call("SET a 2"), "+OK\r\n");
 }
 
-TEST_F(DigestLeader, ALeaderInTheMinorityServesNothingAndHandsOver) {
+TEST_F(DigestLeader, ALeaderInTheMinorityServesNothingAndTransfersLeadership) {
   pass_interval();
   Client reader(node);
   report(2, other());

@@ -46,7 +46,7 @@ TEST_F(DigestPollTest, TheDigestOfAMajorityOfTheVotersIsTheVerdict) {
   EXPECT_EQ(poll.verdict(members({1, 2, 3})), std::nullopt);
 }
 
-TEST_F(DigestPollTest, AMajorityOfThoseWhoAnswerIsNone) {
+TEST_F(DigestPollTest, AMajorityOfRespondersIsNotAQuorum) {
   poll.begin(7, 0);
   report(1, kRight);
   report(2, kRight);
@@ -154,7 +154,7 @@ TEST(DigestCodec, WhatIsEncodedComesBack) {
   EXPECT_EQ(*decoded, report);
 }
 
-TEST(DigestCodec, ANoteThatIsNoReportIsAnError) {
+TEST(DigestCodec, ASideMessageThatIsNotAReportIsAnError) {
   const std::string bytes = encode_digest_report({.index = 300, .digest = kRight});
   for (size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(decode_digest_report(bytes.substr(0, size))) << size;
@@ -165,7 +165,7 @@ TEST(DigestCodec, ANoteThatIsNoReportIsAnError) {
   EXPECT_THAT(decode_digest_report(later).error(), testing::HasSubstr("unknown type"));
 }
 
-TEST(DigestCodecDeathTest, AnEntryThatIsNotKnownEndsTheProcess) {
+TEST(DigestCodecDeathTest, AnEntryThatIsNotKnownIsFatal) {
   const std::string bytes = encode_internal_entry(DigestVerdict{.index = 300, .digest = kRight});
   EXPECT_DEATH(decode_internal_entry(bytes.substr(0, bytes.size() - 1)), "upgrade this node");
   EXPECT_DEATH(decode_internal_entry(bytes + "x"), "upgrade this node");

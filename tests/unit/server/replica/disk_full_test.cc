@@ -80,7 +80,7 @@ TEST(DiskFull, AKeyExpiresForReadersAndNothingIsProposedForIt) {
   EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
-TEST(DiskFull, ALeaderHandsOverAndDoesNotHurryIfThatChangesNothing) {
+TEST(DiskFull, ALeaderTransfersLeadershipAndDoesNotHurryIfThatChangesNothing) {
   OneNode node({}, 3);
   node.pass_ms(100);
   node.fill_disk(true);

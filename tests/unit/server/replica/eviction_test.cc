@@ -107,7 +107,7 @@ TEST_F(Eviction, OfVolatileKeysTakesNoOthersAndRefusesWritesWithoutThem) {
   }
 }
 
-TEST_F(Eviction, LetsGoWhoseDeadlineComesFirst) {
+TEST_F(Eviction, EvictsTheKeyThatExpiresFirst) {
   choose("volatile-ttl");
   write("k", 0, 36);
   for (int i = 0; i < 36; ++i) {
@@ -164,7 +164,7 @@ TEST_F(Eviction, IsTheLeadersAlone) {
   EXPECT_LE(three_used(), kLimit / 2) << "the new leader has not";
 }
 
-TEST_F(Eviction, SavesAKeyThatHasLostItsDeadlineBefore) {
+TEST_F(Eviction, SavesAKeyThatHasLostItsTtlBefore) {
   client.call("SET k v");
   EXPECT_THAT(client.call("RAFT.EVICT VOLATILE k"), StartsWith("-ERR the key is gone, or has no"));
   client.call("EXPIRE k 1000");
@@ -308,7 +308,7 @@ TEST_F(Eviction, DoesNotOvertakeATransactionThatHasWatchedTheKey) {
   EXPECT_FALSE(has("k0"));
 }
 
-TEST_F(Eviction, IsToldToWhoeverWatchesTheKey) {
+TEST_F(Eviction, NotifiesClientsThatWatchTheKey) {
   choose("allkeys-lru");
   client.call("CONFIG SET notify-keyspace-events Ee");
   Client listener(node);
@@ -337,7 +337,7 @@ TEST_F(Eviction, FollowsALimitThatIsLowered) {
 
 // --- what clients can see -----------------------------------------------------------------------
 
-TEST_F(Eviction, UsageIsWhatObjectTells) {
+TEST_F(Eviction, UsageIsWhatObjectReports) {
   client.call("SET k v");
   node.pass_ms(20'000);
   EXPECT_EQ(client.call("OBJECT IDLETIME k"), ":20\r\n");

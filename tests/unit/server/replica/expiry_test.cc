@@ -83,7 +83,7 @@ TEST(Expiry, ManyFieldsThatAreDueAtOnceAreDeletedInSmallEntries) {
 
 // A product that exceeds 64 bits may give any value, also one in the past. So this tries more than
 // the largest times.
-TEST(Expiry, NoDeadlineIsSoFarAheadThatItIsTakenForOneThatHasPassed) {
+TEST(Expiry, NoExpireTimeIsSoFarAheadThatItIsTakenForOneThatHasPassed) {
   OneNode node;
   Client client(node);
   const auto expect_rest = [&](uint64_t ttl_ms) {
@@ -118,7 +118,7 @@ TEST(Expiry, SettingTheWallClockBackDoesNotProlongIt) {
   EXPECT_EQ(client.call("GET x"), "$-1\r\n");
 }
 
-TEST(Expiry, AWallClockThatIsWrongAtAStartEndsNoLock) {
+TEST(Expiry, AWallClockThatIsWrongAtAStartExpiresNoLock) {
   OneNode node({}, 3);
   {
     Client client(node);

@@ -149,7 +149,7 @@ TEST_F(StaleFollowerReads, AskNobody) {
 }
 
 // Without new entries the log's time stands still. If this node is cut off, that may last for ever.
-TEST_F(StaleFollowerReads, JudgeDeadlinesByTheNodesOwnClock) {
+TEST_F(StaleFollowerReads, JudgeExpiryByTheNodesOwnClock) {
   EXPECT_EQ(client_.call("GET short"), "$1\r\n1\r\n");
   const auto left = [&] { return std::stoi(client_.call("PTTL short").substr(1)); };
   const int before = left();

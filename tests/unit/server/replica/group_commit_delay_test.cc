@@ -63,7 +63,7 @@ TEST(GroupCommitDelay, AStalledCommitCountsAsTheLongest) {
   EXPECT_EQ(gathering.until_us(), 2U * (7 * 80 + kLongest) / 8);
 }
 
-TEST(GroupCommitDelay, ClientsOfWhomAThirdWaitKeepNobodyWaiting) {
+TEST(GroupCommitDelay, ThereIsNoDelayWhenAThirdOfTheClientsWait) {
   GroupCommitDelay gathering = after_even_load(21, 100);
   EXPECT_TRUE(gathering.waits(kNow, 6));
   EXPECT_FALSE(gathering.waits(kNow, 7));
@@ -74,12 +74,12 @@ TEST(GroupCommitDelay, ALoneClientNeverWaits) {
 }
 
 // A pause is 800 us long. Four writes are expected in it if 50 arrive in 10 ms.
-TEST(GroupCommitDelay, FewWhoWriteSeldomAreNotWaitedFor) {
+TEST(GroupCommitDelay, AFewInfrequentWritersAreNotWaitedFor) {
   EXPECT_TRUE(after_even_load(25, 200).waits(kNow, 1));
   EXPECT_FALSE(after_even_load(25, 250).waits(kNow, 1));
 }
 
-TEST(GroupCommitDelay, WhoWroteLongAgoIsNotExpected) {
+TEST(GroupCommitDelay, AClientThatWroteLongAgoIsNotExpected) {
   GroupCommitDelay gathering = after_even_load(50, 100);
   constexpr uint64_t kLater = kNow + 20'000;
   gathering.proposed(kLater);
@@ -141,7 +141,7 @@ struct GatheringWorld {
   size_t next = 0;
 };
 
-TEST(GatheringReplica, NoneIfNoneIsAllowed) {
+TEST(GroupCommitReplica, NoneIfNoneIsAllowed) {
   server::ReplicaOptions options;
   options.commit_delay_us_max = 0;
   GatheringWorld world({.options = options});
@@ -152,7 +152,7 @@ TEST(GatheringReplica, NoneIfNoneIsAllowed) {
   EXPECT_EQ(world.last(), before + 2);
 }
 
-TEST(GatheringReplica, WritesOfSeveralTurnsShareAnEntry) {
+TEST(GroupCommitReplica, WritesOfSeveralTurnsShareAnEntry) {
   GatheringWorld world;
   world.finish();
   const raft::Index before = world.last();
@@ -173,7 +173,7 @@ TEST(GatheringReplica, WritesOfSeveralTurnsShareAnEntry) {
   }
 }
 
-TEST(GatheringReplica, ButNotWhenAThirdOfTheClientsWaits) {
+TEST(GroupCommitReplica, ButNotWhenAThirdOfTheClientsWaits) {
   GatheringWorld world;
   const raft::Index before = world.last();  // one client waits already
   for (int i = 0; i < 5; ++i) {
@@ -184,7 +184,7 @@ TEST(GatheringReplica, ButNotWhenAThirdOfTheClientsWaits) {
   EXPECT_EQ(world.last(), before + 1);
 }
 
-TEST(GatheringReplica, APipelineIsOneClient) {
+TEST(GroupCommitReplica, APipelineIsOneClient) {
   GatheringWorld world;
   world.finish();
   const raft::Index before = world.last();
@@ -193,7 +193,7 @@ TEST(GatheringReplica, APipelineIsOneClient) {
   EXPECT_EQ(world.last(), before);
 }
 
-TEST(GatheringReplica, NobodyWaitsForReaders) {
+TEST(GroupCommitReplica, NobodyWaitsForReaders) {
   GatheringWorld world({.writers = 1});
   world.finish();
   const raft::Index before = world.last();
@@ -201,7 +201,7 @@ TEST(GatheringReplica, NobodyWaitsForReaders) {
   EXPECT_EQ(world.last(), before + 1);
 }
 
-TEST(GatheringReplica, AReadOfAnotherKeyDoesNotWaitForTheWritesThatGather) {
+TEST(GroupCommitReplica, AReadOfAnotherKeyDoesNotWaitForTheWritesThatGather) {
   GatheringWorld world;
   world.finish();
   world.send_one();
@@ -211,7 +211,7 @@ TEST(GatheringReplica, AReadOfAnotherKeyDoesNotWaitForTheWritesThatGather) {
   EXPECT_EQ(world.last(), before);
 }
 
-TEST(GatheringReplica, WhoIsDeposedTellsThoseWhoWaitAndLeavesNoDeadline) {
+TEST(GroupCommitReplica, ADeposedLeaderNotifiesWaitingClientsAndLeavesNoDeadline) {
   GatheringWorld world({.voters = 3});
   world.finish();
   const raft::Index before = world.last();

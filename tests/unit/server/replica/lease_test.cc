@@ -281,7 +281,7 @@ TEST(Absence, NoElectionStartsUntilTheMainThreadIsBack) {
   EXPECT_TRUE(member.replica().is_leader());
 }
 
-TEST(Absence, ALeaderThatHangsHandsOverAndStepsDownIfNobodyTakesOver) {
+TEST(Absence, ALeaderThatHangsTransfersLeadershipAndStepsDownIfNobodyTakesOver) {
   for (const bool uses_processor : {false, true}) {
     Member leader;
     leader.win();

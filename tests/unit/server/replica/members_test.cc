@@ -394,7 +394,7 @@ TEST(Transfer, ThatNobodyTakesLeavesLeadershipHere) {
   EXPECT_THAT(client.take(), StartsWith("-ERR leadership was not taken over"));
 }
 
-TEST(Transfer, AnElectionThatIsUnderWayIsRedirectedToTheTarget) {
+TEST(Transfer, AnElectionThatIsInProgressIsRedirectedToTheTarget) {
   test::OneNode node({}, 3);
   test::Client client(node);
   EXPECT_FALSE(client.send("RAFT.TRANSFER 3"));
@@ -412,7 +412,7 @@ TEST(Transfer, AnElectionThatIsUnderWayIsRedirectedToTheTarget) {
   EXPECT_THAT(writer.call("SET a 1"), StartsWith("-CLUSTERDOWN "));
 }
 
-TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfHandsOverFirst) {
+TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfTransfersLeadershipFirst) {
   for (const std::string change :
        {"RAFT.MEMBERS REMOVE 1", "RAFT.MEMBERS UPDATE 1 127.0.0.1:8001 127.0.0.1:18001"}) {
     test::OneNode node({}, 3);

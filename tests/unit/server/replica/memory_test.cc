@@ -576,7 +576,7 @@ TEST(MemoryLimits, TheSmallestOfAllMembersCounts) {
   EXPECT_EQ(limits.smallest(), 100u);
 }
 
-TEST(MemoryLimits, AreToldAtOnceAndAgain) {
+TEST(MemoryLimits, AreReportedAtOnceAndAgain) {
   MemoryLimits limits(500);
   const auto note = limits.take_due_message(1000, 1);
   ASSERT_TRUE(note);
@@ -596,19 +596,19 @@ TEST(MemoryLimits, AreToldAtOnceAndAgain) {
 }
 
 // The process had a limit before it was started again, and the others remember that.
-TEST(MemoryLimits, AreToldAfterAStartEvenIfThereIsNone) {
+TEST(MemoryLimits, AreReportedAfterAStartEvenIfThereIsNone) {
   MemoryLimits limits(0);
   EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(1000, 0).value()), 0u);
 }
 
-TEST(MemoryLimits, OtherNotesAndDamagedOnesAreNone) {
+TEST(MemoryLimits, OtherAndDamagedSideMessagesAreIgnored) {
   EXPECT_EQ(MemoryLimits::decode(""), std::nullopt);
   EXPECT_EQ(MemoryLimits::decode("\x01\x05"), std::nullopt);
   EXPECT_EQ(MemoryLimits::decode("\x02"), std::nullopt);
   EXPECT_EQ(MemoryLimits::decode("\x02\x05\x05"), std::nullopt);
 }
 
-TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
+TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndReportsItsOwn) {
   OneNode node(limited(10'000'000), 3);
   Client client(node);
   const auto told = [&node](uint64_t to) {

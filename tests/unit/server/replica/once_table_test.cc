@@ -102,7 +102,7 @@ TEST_F(Once, TheLastRepliesAreKeptByBytes) {
   EXPECT_EQ(ask(id, 2), Verdict::kKept);
 }
 
-TEST_F(Once, AReplyThatIsLargerThanTheLimitIsNotKeptAndCostsNoOtherItsPlace) {
+TEST_F(Once, AReplyThatIsLargerThanTheLimitIsNotKeptAndEvictsNoOther) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 1));
   EXPECT_TRUE(execute(id, 2, std::string(101, 'x')));
@@ -217,7 +217,7 @@ TEST_F(Once, LimitsAreThoseOfTheOpening) {
   EXPECT_EQ(ask(two, 1), Verdict::kReplyGone);
 }
 
-TEST_F(Once, ListTellsOfSessionsFromANumberOn) {
+TEST_F(Once, ListReportsSessionsFromANumberOn) {
   const uint64_t one = open();
   now += kSecondUs;
   const uint64_t two = open();
@@ -235,9 +235,9 @@ TEST_F(Once, ListTellsOfSessionsFromANumberOn) {
 
 // --- the limit of the table's bytes --------------------------------------------------------------
 
-class OnceInLittleRoom : public Once {
+class OnceUnderMemoryLimit : public Once {
  protected:
-  OnceInLittleRoom() {
+  OnceUnderMemoryLimit() {
     opening.sessions_max = 1000;
     opening.replies_max = 1000;
     opening.reply_bytes_max = 1 << 20;
@@ -248,7 +248,7 @@ class OnceInLittleRoom : public Once {
   size_t kept(uint64_t id) { return table.list(id, 1, now)[0].replies; }
 };
 
-TEST_F(OnceInLittleRoom, TheSessionsThatExpireFirstLoseTheRepliesThatWereExecutedFirst) {
+TEST_F(OnceUnderMemoryLimit, TheSessionsThatExpireFirstLoseTheRepliesThatWereExecutedFirst) {
   const uint64_t idle = open();
   const uint64_t busy = open();
   for (uint64_t sequence = 1; sequence <= 40; ++sequence) execute(idle, sequence, reply_of(1000));
@@ -267,7 +267,7 @@ TEST_F(OnceInLittleRoom, TheSessionsThatExpireFirstLoseTheRepliesThatWereExecute
   EXPECT_EQ(ask(busy, 200), Verdict::kKept);
 }
 
-TEST_F(OnceInLittleRoom, AReplyThatCouldNeverFitPushesNoOtherOut) {
+TEST_F(OnceUnderMemoryLimit, AReplyThatCouldNeverFitPushesNoOtherOut) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 1));
   EXPECT_TRUE(execute(id, 2, reply_of(100'000)));
@@ -275,7 +275,7 @@ TEST_F(OnceInLittleRoom, AReplyThatCouldNeverFitPushesNoOtherOut) {
   EXPECT_EQ(ask(id, 2), Verdict::kReplyGone);
 }
 
-TEST_F(OnceInLittleRoom, NoSessionIsOpenedWhereNoReplyIsLeftToMakeRoom) {
+TEST_F(OnceUnderMemoryLimit, NoSessionIsOpenedWhereNoReplyIsLeftToMakeRoom) {
   uint64_t last = open();
   execute(last, 1, reply_of(50'000));
   size_t opened = 1;
@@ -293,7 +293,7 @@ TEST_F(OnceInLittleRoom, NoSessionIsOpenedWhereNoReplyIsLeftToMakeRoom) {
   EXPECT_TRUE(table.open(opening, now));
 }
 
-TEST_F(OnceInLittleRoom, NumbersAreLeftOutOnlyAsLongAsThatCanBeRemembered) {
+TEST_F(OnceUnderMemoryLimit, NumbersAreLeftOutOnlyAsLongAsThatCanBeRemembered) {
   opening.table_bytes_max = 20'000;
   const uint64_t id = open();
   uint64_t sequence = 0;
@@ -305,7 +305,7 @@ TEST_F(OnceInLittleRoom, NumbersAreLeftOutOnlyAsLongAsThatCanBeRemembered) {
   EXPECT_TRUE(execute(id, 1)) << "which leaves none";
 }
 
-TEST_F(OnceInLittleRoom, ALoweredLimitIsReachedStepByStepAndNewRepliesAreKeptMeanwhile) {
+TEST_F(OnceUnderMemoryLimit, ALoweredLimitIsReachedStepByStepAndNewRepliesAreKeptMeanwhile) {
   opening.table_bytes_max = 10 << 20;
   opening.replies_max = 100'000;
   const uint64_t id = open();
@@ -379,7 +379,7 @@ TEST_F(Once, WithoutALimitTheEncodingIsWhatItWasBeforeThereWasOne) {
 }
 
 // Random commands run, and sessions are opened and closed, between the steps of the cut.
-TEST_F(Once, ACutIsTheTableOfTheMomentAtWhichItBegan) {
+TEST_F(Once, ASnapshotScanIsTheTableOfTheMomentAtWhichItBegan) {
   opening.sessions_max = 200;
   opening.replies_max = 20;
   opening.reply_bytes_max = 1000;
@@ -419,7 +419,7 @@ TEST_F(Once, ACutIsTheTableOfTheMomentAtWhichItBegan) {
   }
 }
 
-TEST_F(Once, ACutGoesOnInStepsAndMayBeEndedEarly) {
+TEST_F(Once, ASnapshotScanGoesOnInStepsAndMayBeEndedEarly) {
   opening.sessions_max = 100;
   for (int i = 0; i < 100; ++i) execute(open(), 1);
   size_t pieces = 0;
@@ -437,7 +437,7 @@ TEST_F(Once, ACutGoesOnInStepsAndMayBeEndedEarly) {
   EXPECT_EQ(pieces, 100u) << "the head, and 99 sessions";
 }
 
-TEST_F(Once, RefusesEveryCutAndStrangeBytes) {
+TEST_F(Once, RefusesTruncatedAndMalformedBytes) {
   const uint64_t id = open();
   for (const uint64_t sequence : {1, 5, 300}) execute(id, sequence);
   const std::string bytes = table.encode();
@@ -472,7 +472,7 @@ TEST_F(Once, NoDamageOfOneByteIsTakenForATableThatCanNotGoOn) {
   }
 }
 
-TEST_F(Once, TheDigestTellsTablesApart) {
+TEST_F(Once, TheDigestDistinguishesTables) {
   const uint64_t id = open();
   execute(id, 1, ":1\r\n");
   auto other = OnceTable::decode(table.encode());

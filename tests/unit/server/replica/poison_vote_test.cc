@@ -18,7 +18,7 @@ using testing::IsEmpty;
 using testing::StartsWith;
 using Kind = PoisonVote::Message::Kind;
 
-TEST(SkipNotes, SurviveTheirEncodingAndOthersAreNone) {
+TEST(PoisonVotes, SurviveTheirEncodingAndOtherMessagesAreIgnored) {
   for (const Kind kind : {Kind::kWaits, Kind::kApplied, Kind::kResync}) {
     const PoisonVote::Message note{.kind = kind, .command = {.index = 1207, .ordinal = 3}};
     const std::string bytes = PoisonVote::encode(note);
@@ -124,12 +124,12 @@ TEST_F(PoisonRecovery, WhatTheLogSaysHoldsInALaterLifeToo) {
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
-class SkippingOfThree : public PoisonRecovery {
+class PoisonRecoveryOfThree : public PoisonRecovery {
  protected:
-  SkippingOfThree() : PoisonRecovery(3) {}
+  PoisonRecoveryOfThree() : PoisonRecovery(3) {}
 };
 
-TEST_F(SkippingOfThree, EverybodyWhoIsHeardFromMustWaitForIt) {
+TEST_F(PoisonRecoveryOfThree, EveryReachableMemberMustWaitForIt) {
   restart();
   pass_s(4);
   EXPECT_EQ(notes_to(2).back(), Kind::kWaits);
@@ -143,7 +143,7 @@ TEST_F(SkippingOfThree, EverybodyWhoIsHeardFromMustWaitForIt) {
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
-TEST_F(SkippingOfThree, WhoeverIsDownIsNotWaitedForAsLongAsThereIsAMajority) {
+TEST_F(PoisonRecoveryOfThree, AMemberThatIsDownIsNotWaitedForAsLongAsThereIsAMajority) {
   restart();
   node.silence_follower(3);
   pass_s(4);
@@ -153,7 +153,7 @@ TEST_F(SkippingOfThree, WhoeverIsDownIsNotWaitedForAsLongAsThereIsAMajority) {
   EXPECT_GT(node.replica().state().applied_index(), command.index);
 }
 
-TEST_F(SkippingOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
+TEST_F(PoisonRecoveryOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
   node.options().skip_commands = {command};
   node.restart();
   node.depose();
@@ -172,7 +172,7 @@ TEST_F(SkippingOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
   EXPECT_EQ(node.replica().state().applied_index(), node.replica().node().last_index());
 }
 
-TEST_F(SkippingOfThree, WhoeverHasAppliedItLeadsAndGivesItsDataToTheOthers) {
+TEST_F(PoisonRecoveryOfThree, AMemberThatAppliedItLeadsAndGivesItsDataToTheOthers) {
   restart();
   pass_s(4);
   hear(2, Kind::kApplied);
@@ -188,7 +188,7 @@ TEST_F(SkippingOfThree, WhoeverHasAppliedItLeadsAndGivesItsDataToTheOthers) {
 }
 
 // This node has applied the command, and hears that others can't.
-TEST_F(SkippingOfThree, AMemberThatHasAppliedItOffersItsDataOnceItsLogBeginsBehindIt) {
+TEST_F(PoisonRecoveryOfThree, AMemberThatHasAppliedItOffersItsDataOnceItsLogBeginsBehindIt) {
   EXPECT_LE(node.replica().node().first_index(), command.index);
   hear(2, Kind::kWaits);
   node.settle();
@@ -200,7 +200,7 @@ TEST_F(SkippingOfThree, AMemberThatHasAppliedItOffersItsDataOnceItsLogBeginsBehi
   EXPECT_EQ(get("a"), "$4\r\n1xyz\r\n") << "and serves meanwhile";
 }
 
-TEST_F(SkippingOfThree, ANodeSaysOnceThatAnotherWaitsForAnotherCommand) {
+TEST_F(PoisonRecoveryOfThree, ANodeSaysOnceThatAnotherWaitsForAnotherCommand) {
   restart();
   command.ordinal = 3;
   for (int i = 0; i < 3; ++i) hear(2, Kind::kWaits);
@@ -210,7 +210,7 @@ TEST_F(SkippingOfThree, ANodeSaysOnceThatAnotherWaitsForAnotherCommand) {
                   "node 2 waits to skip [0-9]+:3, and this node waits to skip [0-9]+:2"));
 }
 
-TEST_F(SkippingOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {
+TEST_F(PoisonRecoveryOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {
   node.options().skip_commands = {{command.index + 1, 1}};
   node.restart();
   node.become_leader();
@@ -222,15 +222,15 @@ TEST_F(SkippingOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {
   EXPECT_THAT(notes_to(2), testing::Contains(Kind::kResync));
 }
 
-class SkippingWithALearner : public SkippingOfThree {
+class PoisonRecoveryWithALearner : public PoisonRecoveryOfThree {
  protected:
-  SkippingWithALearner() {
+  PoisonRecoveryWithALearner() {
     EXPECT_EQ(Client(node).call("RAFT.MEMBERS ADD 4 127.0.0.1:7004 127.0.0.1:17004 NOPROMOTE"),
               "+OK\r\n");
   }
 };
 
-TEST_F(SkippingWithALearner, TheVotersSkipWhatOnlyTheLearnerHasApplied) {
+TEST_F(PoisonRecoveryWithALearner, TheVotersSkipWhatOnlyTheLearnerHasApplied) {
   restart();
   pass_s(4);
   hear(4, Kind::kApplied);
@@ -241,7 +241,7 @@ TEST_F(SkippingWithALearner, TheVotersSkipWhatOnlyTheLearnerHasApplied) {
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
-TEST_F(SkippingWithALearner, DataAreOfferedWhileTheLearnerIsDown) {
+TEST_F(PoisonRecoveryWithALearner, DataAreOfferedWhileTheLearnerIsDown) {
   node.silence_follower(4);
   node.restart();
   node.become_leader();

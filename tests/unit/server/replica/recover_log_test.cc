@@ -100,7 +100,7 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsADamagedOneWhereverItIsDamaged) {
   expect_kept(start_with_damaged(2, voters({1})));
 }
 
-TEST_F(RecoverLog, WhoVotesIsSaidByTheNewestMembershipThatCanBeRead) {
+TEST_F(RecoverLog, TheVotersComeFromTheNewestMembershipThatCanBeRead) {
   append();
   append(voters({1, 2}));
   append();
@@ -117,7 +117,7 @@ TEST_F(RecoverLog, ANodeThatMayHaveLostItsNewestMembershipNamesBothWaysOut) {
               AllOf(HasSubstr("--force_new_cluster"), HasSubstr("members replace")));
 }
 
-TEST_F(RecoverLog, WhoVotesIsSaidByTheSnapshotIfNotByTheLog) {
+TEST_F(RecoverLog, TheVotersComeFromTheSnapshotIfNotFromTheLog) {
   append();
   append();
   snapshot(1, voters({1}));
@@ -142,7 +142,7 @@ TEST_F(RecoverLog, VotersOnTheirWayOutStillHaveIt) {
   expect_left_to_others(start_with_damaged(2, {}));
 }
 
-TEST_F(RecoverLog, WhoWasToldOfNoMembersYetHasOthers) {
+TEST_F(RecoverLog, ANodeThatKnowsNoMembersYetAssumesItHasPeers) {
   append();
   expect_left_to_others(start_with_damaged(1, {}));
 }

@@ -52,7 +52,7 @@ TEST(Order, ALeaseIsJudgedByTheTimeAtWhichItsReadsHadCome) {
   EXPECT_FALSE(client.take().starts_with("$")) << "another node may lead and have changed x";
 }
 
-TEST(Order, LosingLeadershipAnswersEachCommandInItsPlaceWithTheTruth) {
+TEST(Order, LosingLeadershipAnswersEachCommandInOrderWithItsTrueOutcome) {
   server::ReplicaOptions options;
   options.entries_inflight_max = 1;
   OneNode node(options, 3);
@@ -186,7 +186,7 @@ TEST(Order, AHeldReadIsRefusedWithTheRestWhenLeadershipEnds) {
   EXPECT_EQ(client.session().state().outstanding, 0u);
 }
 
-TEST(Order, BatchesThatWaitForAPlaceInTheLogSurelyHaveNoEffect) {
+TEST(Order, BatchesThatWaitForALogIndexSurelyHaveNoEffect) {
   server::ReplicaOptions options;
   options.batch_bytes = 1;  // each write is a batch of its own
   options.entries_inflight_max = 1;

@@ -60,7 +60,7 @@ TEST(WakeUp, ACommandThatWaitsForRepliesIsNotTriedAgainBeforeTheyAreThere) {
   EXPECT_EQ(client.call("CLIENT SETNAME me"), "$1\r\n1\r\n+OK\r\n");
 }
 
-TEST(WakeUp, TheConnectionHearsThatSilentCommandsAreDone) {
+TEST(WakeUp, TheConnectionIsNotifiedThatSilentCommandsAreDone) {
   OneNode node;
   Client client(node);
   client.call("CLIENT REPLY OFF");

@@ -36,7 +36,7 @@ void expect_there(OneNode& node, int from, int to) {
   }
 }
 
-TEST(SnapshotLife, OneIsTakenOfExactlyTheEntryAtWhichItIsDue) {
+TEST(SnapshotLifecycle, OneIsTakenOfExactlyTheEntryAtWhichItIsDue) {
   OneNode node(every(30));
   write_range(node, 0, 28);  // 28 entries, after the no-op as entry 1
   EXPECT_EQ(node.replica().snapshot_status().index, 0u);
@@ -48,7 +48,7 @@ TEST(SnapshotLife, OneIsTakenOfExactlyTheEntryAtWhichItIsDue) {
   EXPECT_EQ(snapshot->databases.size(), 29u);
 }
 
-TEST(SnapshotLife, AFollowerThatAppliesManyEntriesAtOnceTakesItOfTheSameOne) {
+TEST(SnapshotLifecycle, AFollowerThatAppliesManyEntriesAtOnceTakesItOfTheSameOne) {
   OneNode node(every(30), 3);
   node.depose();
   node.settle();
@@ -59,14 +59,14 @@ TEST(SnapshotLife, AFollowerThatAppliesManyEntriesAtOnceTakesItOfTheSameOne) {
   EXPECT_EQ(node.replica().snapshot_status().index, 30u);
 }
 
-TEST(SnapshotLife, TheLogIsCutBehindItButForATail) {
+TEST(SnapshotLifecycle, TheLogIsCompactedBehindItExceptForATail) {
   OneNode node(every(30, 10));
   write_range(node, 0, 40);
   EXPECT_EQ(node.replica().node().first_index(), 21u);
   EXPECT_EQ(node.log_store().stats().first_index, 21u);
 }
 
-TEST(SnapshotLife, ASnapshotByBytesIsDueWhenSoManyWereApplied) {
+TEST(SnapshotLifecycle, ASnapshotByBytesIsDueWhenTheThresholdIsReached) {
   server::ReplicaOptions options;
   options.snapshots.limits.log_bytes = 2000;
   OneNode node(options);
@@ -76,7 +76,7 @@ TEST(SnapshotLife, ASnapshotByBytesIsDueWhenSoManyWereApplied) {
   EXPECT_GT(node.replica().snapshot_status().index, 0u);
 }
 
-TEST(SnapshotLife, ARestartedNodeHasTheSnapshotAndTheLogBehindIt) {
+TEST(SnapshotLifecycle, ARestartedNodeHasTheSnapshotAndTheLogBehindIt) {
   OneNode node(every(30));
   write_range(node, 0, 50);
   const auto digest = node.replica().state().digest();
@@ -92,7 +92,7 @@ TEST(SnapshotLife, ARestartedNodeHasTheSnapshotAndTheLogBehindIt) {
   expect_there(node, 0, 50);
 }
 
-TEST(SnapshotLife, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
+TEST(SnapshotLifecycle, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
   OneNode node(every(30));
   write_range(node, 0, 50);
   const server::StartPoint start = node.restart();
@@ -111,7 +111,7 @@ TEST(SnapshotLife, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
   expect_there(node, 0, 50);
 }
 
-TEST(SnapshotLife, WithoutTheNewestFileTheOlderOneAndTheLogDo) {
+TEST(SnapshotLifecycle, WithoutTheNewestFileTheOlderOneAndTheLogDo) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 70);
   const raft::Term term = node.replica().node().term();
@@ -126,7 +126,7 @@ TEST(SnapshotLife, WithoutTheNewestFileTheOlderOneAndTheLogDo) {
 }
 
 // The log names the lost snapshot as the newest one, and must not name an older one instead.
-TEST(SnapshotLife, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
+TEST(SnapshotLifecycle, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 40);
   ASSERT_EQ(node.replica().snapshot_status().recorded_index, 30u);
@@ -148,7 +148,7 @@ TEST(SnapshotLife, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
   EXPECT_EQ(again.notice, "");
 }
 
-TEST(SnapshotLife, TheLogIsNotCutAtAnOlderOneThanTheLostOne) {
+TEST(SnapshotLifecycle, TheLogIsNotCompactedAtAnOlderOneThanTheLostOne) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 70);
   const raft::Term term = node.replica().node().term();
@@ -162,7 +162,7 @@ TEST(SnapshotLife, TheLogIsNotCutAtAnOlderOneThanTheLostOne) {
   expect_there(node, 0, 70);
 }
 
-TEST(SnapshotLife, WithoutAnyFileANodeNeitherVotesNorGuesses) {
+TEST(SnapshotLifecycle, WithoutAnyFileANodeNeitherVotesNorGuesses) {
   OneNode node(every(30), 3);
   write_range(node, 0, 40);
   const raft::Index last = node.replica().node().last_index();
@@ -182,7 +182,7 @@ TEST(SnapshotLife, WithoutAnyFileANodeNeitherVotesNorGuesses) {
   EXPECT_LT(node.replica().node().last_index(), last);
 }
 
-TEST(SnapshotLife, OnlyTheNewestFileAndTheOneBeforeAreKept) {
+TEST(SnapshotLifecycle, OnlyTheNewestFileAndTheOneBeforeAreKept) {
   OneNode node(every(10));
   write_range(node, 0, 60);
   const std::vector<storage::SnapshotInfo> files = *node.snapshot_files().list();
@@ -191,7 +191,7 @@ TEST(SnapshotLife, OnlyTheNewestFileAndTheOneBeforeAreKept) {
   EXPECT_EQ(files[1].id.index, 50u);
 }
 
-TEST(SnapshotLife, TheOldFileStaysUntilTheNewOneIsRecorded) {
+TEST(SnapshotLifecycle, TheOldFileStaysUntilTheNewOneIsRecorded) {
   OneNode node(every(10));
   write_range(node, 0, 28);
   ASSERT_EQ(node.replica().snapshot_status().index, 20u);
@@ -207,7 +207,7 @@ TEST(SnapshotLife, TheOldFileStaysUntilTheNewOneIsRecorded) {
   EXPECT_EQ(start.snapshot.index, 20u) << "the record of the newer one was lost with the process";
 }
 
-TEST(SnapshotLife, AFailedOneIsTriedAgainLater) {
+TEST(SnapshotLifecycle, AFailedOneIsTriedAgainLater) {
   OneNode node(every(30));
   node.snapshot_files().fail_next_write("no space left on device");
   write_range(node, 0, 40);
@@ -223,7 +223,7 @@ TEST(SnapshotLife, AFailedOneIsTriedAgainLater) {
   EXPECT_EQ(node.replica().snapshot_status().error, "");
 }
 
-TEST(SnapshotLife, SessionsThatExecuteOnceComeBackToo) {
+TEST(SnapshotLifecycle, SessionsThatExecuteOnceComeBackToo) {
   OneNode node(every(0));
   std::string id;
   {
@@ -243,7 +243,7 @@ TEST(SnapshotLife, SessionsThatExecuteOnceComeBackToo) {
   EXPECT_EQ(client.call("GET n"), "$1\r\n1\r\n");
 }
 
-TEST(SnapshotLife, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
+TEST(SnapshotLifecycle, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
   server::ReplicaOptions options = every(0);
   options.once.reply_bytes_max = size_t{1} << 20;
   options.snapshots.slice_us = 0;  // one small step in each turn
@@ -274,7 +274,7 @@ TEST(SnapshotLife, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
   EXPECT_TRUE(state->once.encode() == before);
 }
 
-TEST(SnapshotLife, AFollowerTakesOverTheLeadersState) {
+TEST(SnapshotLifecycle, AFollowerTakesOverTheLeadersState) {
   OneNode leader(every(0));
   write_range(leader, 0, 50);
   ASSERT_TRUE(leader.replica().dataset().request_snapshot());
@@ -297,7 +297,7 @@ TEST(SnapshotLife, AFollowerTakesOverTheLeadersState) {
   EXPECT_EQ(follower.replica().snapshot_status().installs, 1u);
 }
 
-TEST(SnapshotLife, WhatWasNotDurableWhenItWasTakenIsCutWhenItIs) {
+TEST(SnapshotLifecycle, WhatWasNotDurableWhenItWasTakenIsCompactedWhenItIs) {
   OneNode node(every(0, 3), 3);
   node.depose();
   node.settle();
@@ -318,7 +318,7 @@ TEST(SnapshotLife, WhatWasNotDurableWhenItWasTakenIsCutWhenItIs) {
   EXPECT_EQ(node.log_store().stats().last_index, last);
 }
 
-TEST(SnapshotLife, WhatAnInstalledOneHoldsIsCutFromALogThatAgreesWithIt) {
+TEST(SnapshotLifecycle, WhatAnInstalledOneHoldsIsCompactedFromALogThatAgreesWithIt) {
   OneNode leader(every(0));
   write_range(leader, 0, 5);
   ASSERT_TRUE(leader.replica().dataset().request_snapshot());

@@ -98,7 +98,7 @@ TEST(Stagger, ConsecutiveIdsLieApart) {
   }
 }
 
-TEST(Stagger, WorksAtTheEnds) {
+TEST(Stagger, WorksAtTheBoundaries) {
   EXPECT_EQ(staggered(1, 0), 0u);
   EXPECT_LT(staggered(~raft::NodeId{0}, ~uint64_t{0}), ~uint64_t{0});
 }

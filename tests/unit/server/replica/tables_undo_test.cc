@@ -79,7 +79,7 @@ void change_sessions(OnceTable& table, std::minstd_rand random) {
   }
 }
 
-TEST_F(TablesUndo, SessionsAlsoWhileACutRuns) {
+TEST_F(TablesUndo, SessionsAlsoWhileASnapshotScanRuns) {
   OnceTable table;
   std::string at_cut;  // empty: none runs
   std::string written;

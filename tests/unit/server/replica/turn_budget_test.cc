@@ -14,7 +14,7 @@ server::ReplicaOptions one_entry_a_turn() {
   return options;
 }
 
-class TurnShares : public testing::Test {
+class TurnBudgets : public testing::Test {
  protected:
   // Five committed entries arrive, each with 100 increments.
   void receive_backlog() {
@@ -28,7 +28,7 @@ class TurnShares : public testing::Test {
   test::OneNode& node = follower.node;
 };
 
-TEST_F(TurnShares, EachEntryIsReplayedAsAWholeAndReadsRunInBetween) {
+TEST_F(TurnBudgets, EachEntryIsReplayedAsAWholeAndReadsRunInBetween) {
   test::Client client(node);
   receive_backlog();
   for (int entry = 1; entry <= 5; ++entry) {
@@ -38,7 +38,7 @@ TEST_F(TurnShares, EachEntryIsReplayedAsAWholeAndReadsRunInBetween) {
   }
 }
 
-TEST_F(TurnShares, ASnapshotInTheMiddleOfABacklogHasTheDataOfItsIndex) {
+TEST_F(TurnBudgets, ASnapshotInTheMiddleOfABacklogHasTheDataOfItsIndex) {
   const raft::Index before = follower.state().applied_index();
   receive_backlog();
   node.turn();
@@ -55,7 +55,7 @@ TEST_F(TurnShares, ASnapshotInTheMiddleOfABacklogHasTheDataOfItsIndex) {
 }
 
 // Their commit takes no time worth sharing, and their clients must not get UNKNOWN for it.
-TEST(TurnSharesOfALeader, AllCommittedBatchesAreAnsweredInTheTurnOfItsDeposition) {
+TEST(TurnBudgetsOfALeader, AllCommittedBatchesAreAnsweredInTheTurnOfItsDeposition) {
   server::ReplicaOptions options = one_entry_a_turn();
   options.batch_bytes = 1;
   test::OneNode node(options, 3);

@@ -154,7 +154,7 @@ TEST_F(SentinelTest, ABusyLeaderKeepsNoClientWaitingAndIsNoReasonForAFailover) {
   EXPECT_THAT(subscriber.take(), testing::Not(HasSubstr("master")));
 }
 
-TEST_F(SentinelTest, TheWordsOfValkeyAreKnown) {
+TEST_F(SentinelTest, ValkeysTermsAreKnown) {
   SentinelClient& client = client_of(1);
   EXPECT_EQ(client.call({"SENTINEL", "GET-PRIMARY-ADDR-BY-NAME", "m"}), address_of(1));
   EXPECT_EQ(client.call({"SENTINEL", "PRIMARIES"}), client.call({"SENTINEL", "MASTERS"}));

@@ -45,7 +45,7 @@ using LoadingFollower = Loading;
 INSTANTIATE_TEST_SUITE_P(One, LoadingAlone, ::testing::Values(1));
 INSTANTIATE_TEST_SUITE_P(Three, LoadingFollower, ::testing::Values(3));
 
-TEST_P(LoadingAlone, ADiskWithoutRoomIsToldFirst) {
+TEST_P(LoadingAlone, ADiskWithoutRoomIsReportedFirst) {
   ASSERT_TRUE(node_.replica().dataset().loading());
   Client client(node_);
   EXPECT_THAT(client.call("SET x 1"), StartsWith("-LOADING "));

@@ -306,7 +306,7 @@ TEST(BlockingRead, GetsAnEntryThatIsAddedInTheTurnOfItsFirstTry) {
   EXPECT_THAT(reply, testing::Not(HasSubstr("old")));
 }
 
-TEST(BlockingRead, OnAFollowerThatIsCutOffEndsWithAnError) {
+TEST(BlockingRead, OnAFollowerThatIsPartitionedEndsWithAnError) {
   OneNode node({}, 3);
   Client reader(node);
   node.depose();

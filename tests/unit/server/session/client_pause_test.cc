@@ -99,7 +99,7 @@ TEST(ClientPause, OfWritesHoldsOnlyScriptsAndTransactionsThatMayWrite) {
   expect(false, load);
 }
 
-TEST(ClientUnblock, LeavesAloneWhoeverDoesNotWaitForOthers) {
+TEST(ClientUnblock, IgnoresAClientThatIsNotBlockedOnOthers) {
   OneNode node;
   Client client(node);
   EXPECT_FALSE(client.session().unblock(false));

@@ -264,7 +264,7 @@ TEST_F(Gates, NotificationsAndMessagesOfScriptsWaitForTheCommit) {
   EXPECT_THAT(of_script.take(), HasSubstr("value"));
 }
 
-TEST_F(Gates, TheConnectionIsToldWhenHeldOutputIsReady) {
+TEST_F(Gates, TheConnectionIsNotifiedWhenHeldOutputIsReady) {
   ASSERT_TRUE(client.send("SET k 1"));
   client.output_ready_called();
   node.settle();

@@ -88,7 +88,7 @@ TEST(LocalCommandsInATransaction, AreStoppedByTheMemoryCeiling) {
 
 // The writes of the transaction would be refused, and a client that follows the redirect would
 // change the leader again.
-TEST_F(LocalCommands, ThatHandOverLeadershipAreRefusedInATransaction) {
+TEST_F(LocalCommands, ThatTransferLeadershipAreRefusedInATransaction) {
   client.call("MULTI");
   EXPECT_EQ(client.call("FAILOVER"), "-ERR Command not allowed inside a transaction\r\n");
 }

@@ -18,7 +18,7 @@ struct MonitoredNode {
   MonitoredNode() { node.replica().monitors().add(monitor.session()); }
 };
 
-TEST(Monitors, AreToldOnceOfACommandThatHasToWait) {
+TEST(Monitors, AreNotifiedOnceOfACommandThatHasToWait) {
   MonitoredNode world;
   world.node.replica().pause().hold_writes(world.node.replica().monotonic_us() + 100'000);
   EXPECT_FALSE(world.client.send("SET k v"));

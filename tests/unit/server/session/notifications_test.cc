@@ -59,7 +59,7 @@ TEST_F(Notifications, AreOffUntilTheSettingAsksForThem) {
   EXPECT_EQ(listener.take(), told("del", "k"));
 }
 
-TEST_F(Notifications, CountFromTheirPlaceInAPipeline) {
+TEST_F(Notifications, CountFromTheirPositionInAPipeline) {
   listen(listener, "__keyevent*");
   for (const char* command : {"SET a 1", kTellAll, "SET b 1"}) ASSERT_TRUE(writer.send(command));
   EXPECT_EQ(settled(writer), "+OK\r\n+OK\r\n+OK\r\n");
@@ -77,7 +77,7 @@ TEST_F(Notifications, NeverFallIntoAReply) {
                 told("set", "k") + told("del", "k") + "+OK\r\n" + told("set", "k"));
 }
 
-TEST_F(Notifications, TellOfAKeyThatEndsByItself) {
+TEST_F(Notifications, AnnounceAKeyThatExpires) {
   writer.call(kTellAll);
   writer.call("SET k 1 PX 50");
   listen(listener, "__keyevent*");
@@ -85,7 +85,7 @@ TEST_F(Notifications, TellOfAKeyThatEndsByItself) {
   EXPECT_EQ(settled(listener), told("expired", "k"));
 }
 
-TEST_F(Notifications, TellOfAnEndBeforeWhatFollowsOnIt) {
+TEST_F(Notifications, AnnounceAnExpiryBeforeLaterEvents) {
   writer.call(kTellAll);
   writer.call("SET k 1 PX 50");
   listen(listener, "__keyevent*");

@@ -136,7 +136,7 @@ TEST_F(OnceSession, CloseForgetsASession) {
   EXPECT_THAT(once(1, "INCR k"), StartsWith("-NOSESSION "));
 }
 
-TEST_F(OnceSession, ADroppedReplyIsToldFromAnUnknownSession) {
+TEST_F(OnceSession, ADroppedReplyIsDistinguishedFromAnUnknownSession) {
   server::ReplicaOptions options;
   options.once.replies_max = 2;
   OneNode small(options);
@@ -154,7 +154,7 @@ TEST_F(OnceSession, ADroppedReplyIsToldFromAnUnknownSession) {
   EXPECT_EQ(other.call("GET k"), "$1\r\n4\r\n");
 }
 
-TEST_F(OnceSession, TooManyGapsAreRefusedInWords) {
+TEST_F(OnceSession, TooManyGapsAreRefusedWithAReason) {
   for (int i = 1; i <= 1024; ++i) once(2 * i, "INCR k");
   EXPECT_THAT(once(3000, "INCR k"), StartsWith("-SEQGAPS "));
   EXPECT_EQ(client.call("GET k"), "$4\r\n1024\r\n");
@@ -183,7 +183,7 @@ TEST_F(OnceSession, SessionsAreLimitedByTheirBytesToo) {
                          "--sessions_bytes_max allows"));
 }
 
-TEST_F(OnceSession, RepliesAreThoseOfTheSessionsProtocolTranslatedForWhoAsks) {
+TEST_F(OnceSession, RepliesAreThoseOfTheSessionsProtocolTranslatedForTheCaller) {
   server::ClientState resp3;
   resp3.protocol = resp::Protocol::kResp3;
   Client three(node, resp3);
@@ -253,7 +253,7 @@ TEST_F(OnceSession, CountsTheCarriedCommandAndItself) {
   EXPECT_EQ(node.replica().stats().errors.at("ERR"), 2u);  // one for each error that the client got
 }
 
-TEST_F(OnceSession, ListTellsOfOpenSessions) {
+TEST_F(OnceSession, ListReportsOpenSessions) {
   once(1, "INCR k");
   const std::string list = client.call("RAFT.SESSION LIST");
   EXPECT_THAT(list, StartsWith("*1\r\n*18\r\n$7\r\nsession\r\n:" + id + "\r\n"));

@@ -93,7 +93,7 @@ TEST(Save, MovesLastsaveEvenIfNothingIsNew) {
   EXPECT_FALSE(status.requested);
 }
 
-TEST(Save, AFailureIsToldWithItsCause) {
+TEST(Save, AFailureIsReportedWithItsCause) {
   OneNode node(only_when_asked());
   fill(node, 5);
   node.snapshot_files().fail_next_write("no space left on device");
@@ -102,7 +102,7 @@ TEST(Save, AFailureIsToldWithItsCause) {
   EXPECT_EQ(client.call("SAVE"), "+OK\r\n");
 }
 
-TEST(Save, AnOlderSnapshotUnderWayIsNotItsAnswer) {
+TEST(Save, AnOlderSnapshotInProgressIsNotItsAnswer) {
   OneNode node(slowly());
   fill(node, 2000);
   ASSERT_TRUE(node.replica().dataset().request_snapshot());
@@ -178,7 +178,7 @@ TEST(Save, IsRefusedWhileTheDatasetIsLoaded) {
   EXPECT_TRUE(client.call("SAVE").starts_with("-LOADING"));
 }
 
-TEST(Save, HasNoPlaceInATransaction) {
+TEST(Save, IsNotAllowedInATransaction) {
   OneNode node(only_when_asked());
   Client client(node);
   EXPECT_EQ(client.call("MULTI"), "+OK\r\n");

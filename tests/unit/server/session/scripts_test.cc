@@ -121,7 +121,7 @@ TEST(ScriptsWhereReadsMayBeStale, Run) {
   EXPECT_EQ(client.take(), ":7\r\n");
 }
 
-TEST_F(ScriptsInTheLog, KeepTheirPlaceInAPipeline) {
+TEST_F(ScriptsInTheLog, KeepTheirPositionInAPipeline) {
   for (const Words& words :
        {Words{"SET", "k", "5"}, Words{"EVAL", kIncrement, "1", "k"}, Words{"GET", "k"},
         Words{"INCR", "k"}, Words{"EVAL", kIncrement, "1", "k"}, Words{"GET", "k"}}) {
@@ -267,7 +267,7 @@ TEST_F(ScriptsInTheLog, ThatAreLoadedMayFollowAtOnce) {
   EXPECT_THAT(client.take(), testing::MatchesRegex("\\$40\r\n.*\r\n:5\r\n\\+OK\r\n-NOSCRIPT .*"));
 }
 
-TEST_F(ScriptsInTheLog, AreNoticedByWhoWatches) {
+TEST_F(ScriptsInTheLog, AreNoticedByWatchingClients) {
   Client other(node);
   call({"WATCH", "k"});
   call_by(other, {"EVAL", kIncrement, "1", "k"});
@@ -342,7 +342,7 @@ TEST_F(ScriptsInTheLog, AreRefusedByAFullDiskOnlyWhenTheyArrive) {
   EXPECT_THAT(eval(kIncrement, {"1", "k"}), StartsWith("-MISCONF "));
 }
 
-TEST_F(ScriptsInTheLog, ThatOnlyReadSeeDeadlinesPass) {
+TEST_F(ScriptsInTheLog, ThatOnlyReadSeeKeysExpire) {
   call({"SET", "k", "v", "PX", "1000"});
   EXPECT_EQ(eval("return redis.call('EXISTS', 'k')"), ":1\r\n");
   for (int i = 0; i < 21; ++i) {

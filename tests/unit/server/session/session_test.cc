@@ -276,7 +276,7 @@ TEST(Session, ACallThatOnlyReadsTakesNoEntry) {
   EXPECT_EQ(node.replica().node().last_index(), last + 5);
 }
 
-TEST(Session, WaitTellsHowManyFollowersHaveTheLastWrite) {
+TEST(Session, WaitReportsHowManyFollowersHaveTheLastWrite) {
   OneNode node;
   Client client(node);
   EXPECT_EQ(client.call("SET x 1"), "+OK\r\n");
@@ -296,7 +296,7 @@ TEST(Session, WaitTellsHowManyFollowersHaveTheLastWrite) {
   EXPECT_EQ(client.call("WAIT 1 50"), ":0\r\n");
 }
 
-TEST(Session, WaitaofTellsOfThisNodesSyncAsWell) {
+TEST(Session, WaitaofReportsThisNodesSyncAsWell) {
   OneNode node;
   Client client(node);
   EXPECT_EQ(client.call("SET x 1"), "+OK\r\n");

@@ -159,7 +159,7 @@ TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
   EXPECT_EQ(sink.last, changed({"0", "2", "3"}));
 }
 
-TEST_F(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
+TEST_F(ClientTracking, ReportsThatTheReceiverOfItsMessagesHasQuit) {
   Client receiver{node, client_state(3)};
   TrackingOptions redirected;
   redirected.redirect = 3;
@@ -187,7 +187,7 @@ TEST_F(ClientTracking, UsesTheNewProtocolAfterATransactionWithHello) {
   EXPECT_EQ(writer.take(), changed({"l"}));
 }
 
-TEST_F(ClientTracking, TellsOnceOfAKeyThatWasRead) {
+TEST_F(ClientTracking, InvalidatesOnceAKeyThatWasRead) {
   track(reader, 2);
   reader.call("GET k");
   writer.call("SET other 1");
@@ -198,7 +198,7 @@ TEST_F(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   EXPECT_EQ(reader.take(), "");
 }
 
-TEST_F(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
+TEST_F(ClientTracking, InvalidatesAStreamThatWasReadWithBlock) {
   track(reader, 2);
   writer.call("XADD s 1 f v");
   while (!reader.send("XREAD BLOCK 0 STREAMS s 0")) node.settle();
@@ -207,7 +207,7 @@ TEST_F(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
   EXPECT_EQ(reader.take(), changed({"s"}));
 }
 
-TEST_F(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
+TEST_F(ClientTracking, InvalidatesOnEachWayInWhichAKeyChanges) {
   track(reader, 2);
   writer.call("SET k 1 PX 50");
   reader.call("MGET a k");
@@ -224,7 +224,7 @@ TEST_F(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
   EXPECT_EQ(reader.take(), kForgetAll);
 }
 
-TEST_F(ClientTracking, TellsBehindTheReplyThatTheClientGetsMeanwhile) {
+TEST_F(ClientTracking, InvalidatesAfterTheReplyThatTheClientGetsMeanwhile) {
   track(reader, 2);
   for (const char* command : {"MULTI", "GET k", "SET k 1", "GET l", "EXEC", "GET k"}) {
     ASSERT_TRUE(reader.send(command));
@@ -237,7 +237,7 @@ TEST_F(ClientTracking, TellsBehindTheReplyThatTheClientGetsMeanwhile) {
 }
 
 // The reply contains the value, so the client must be told when the key changes.
-TEST_F(ClientTracking, RemembersWhatAScriptReadsInItsPlace) {
+TEST_F(ClientTracking, RemembersWhatAScriptReadsOnItsBehalf) {
   track(reader, 2);
   ASSERT_TRUE(writer.send("SET k 1"));
   ASSERT_TRUE(reader.send("EVAL return(redis.call('GET',KEYS[1])) 1 k"));
@@ -271,7 +271,7 @@ TEST_F(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
   EXPECT_EQ(reader.take(), changed({"m"}));
 }
 
-TEST_F(ClientTracking, TellsOfWhatATransactionReadBeforeCachingSaidNo) {
+TEST_F(ClientTracking, InvalidatesWhatATransactionReadBeforeCachingSaidNo) {
   track(reader, 2, {.opt_out = true});
   for (const char* command : {"MULTI", "GET k", "CLIENT CACHING NO", "GET l", "EXEC"}) {
     reader.call(command);
@@ -293,7 +293,7 @@ TEST_F(ClientTracking, DoesNotCountALongReplyAsUnreadMessages) {
   EXPECT_FALSE(reader.session().overrun());
 }
 
-TEST_F(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
+TEST_F(ClientTracking, SkipsInvalidationOfOwnChangesWithNoLoop) {
   track(reader, 2, {.no_loop = true});
   Client other(node, client_state(3, resp::Protocol::kResp3));
   track(other, 3);
@@ -303,7 +303,7 @@ TEST_F(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
   EXPECT_EQ(other.take(), changed({"k"}));
 }
 
-TEST_F(ClientTracking, TellsOfPrefixesOnceATurn) {
+TEST_F(ClientTracking, InvalidatesPrefixesOnceATurn) {
   track(reader, 2, {.broadcast = true}, {"user:", "b"});
   for (const char* command : {"SET user:2 1", "SET user:1 1", "SET user:2 2", "SET a 1", "SET b 1"})
     ASSERT_TRUE(writer.send(command));
@@ -334,7 +334,7 @@ TEST_F(ClientTracking, SaysThatARedirectIsGone) {
   EXPECT_TRUE(reader.session().state().tracker->redirect_broken);
 }
 
-TEST_F(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
+TEST_F(ClientTracking, InvalidatesTheOldestKeysBeyondTheLimit) {
   track(reader, 2);
   node.replica().observers().tracking().set_keys_max(2);
   reader.call("GET a");
@@ -346,7 +346,7 @@ TEST_F(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
 }
 
 // The followers may have another leader by now, and this node does not hear of its writes.
-TEST_F(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
+TEST_F(ClientTracking, InvalidatesAllKeysWhenNobodyLeads) {
   track(reader, 2);
   reader.call("GET k");
   node.silence_followers();
@@ -358,7 +358,7 @@ TEST_F(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
   EXPECT_EQ(node.replica().observers().tracking().stats().keys, 0u);
 }
 
-TEST_F(ClientTracking, TellsOnFollowersWhatTheyApply) {
+TEST_F(ClientTracking, InvalidatesOnFollowersWhatTheyApply) {
   track(reader, 2);
   reader.session().state().readonly = true;
   node.depose();
@@ -369,7 +369,7 @@ TEST_F(ClientTracking, TellsOnFollowersWhatTheyApply) {
   EXPECT_EQ(settled(reader), changed({"k"}));
 }
 
-TEST_F(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
+TEST_F(ClientTracking, InvalidatesAllKeysWhenASnapshotIsInstalled) {
   OneNode leader;
   Client other(leader);
   for (int i = 0; i < 20; ++i) other.call("SET k 1");
@@ -385,7 +385,7 @@ TEST_F(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
   EXPECT_EQ(settled(reader), kForgetAll);
 }
 
-TEST_F(ClientTracking, TellsOfAWriteInFlightOnlyAfterTheReplyWithTheOldValue) {
+TEST_F(ClientTracking, InvalidatesAWriteInFlightOnlyAfterTheReplyWithTheOldValue) {
   track(reader, 2);
   writer.call("SET k old");
   node.silence_followers();
@@ -405,7 +405,7 @@ TEST_F(ClientTracking, TellsOfAWriteInFlightOnlyAfterTheReplyWithTheOldValue) {
 }
 
 // Otherwise the client could read the key again from a follower, and cache the old value for good.
-TEST_F(ClientTracking, TellsOfNoChangeBeforeItsCommit) {
+TEST_F(ClientTracking, InvalidatesNoChangeBeforeItsCommit) {
   Client prefixes(node, client_state(3, resp::Protocol::kResp3));
   track(reader, 2);
   track(prefixes, 3, {.broadcast = true});
@@ -417,7 +417,7 @@ TEST_F(ClientTracking, TellsOfNoChangeBeforeItsCommit) {
 }
 
 // The write may still commit, and the node has forgotten that the client caches the key.
-TEST_F(ClientTracking, TellsToForgetAllIfAnUndoDropsAnInvalidation) {
+TEST_F(ClientTracking, InvalidatesAllKeysIfAnUndoDropsAnInvalidation) {
   track(reader, 2);
   reader.call("GET k");
   node.stop_followers_disks();

@@ -13,7 +13,7 @@ namespace {
 using test::Client;
 using test::OneNode;
 
-TEST(Transaction, RunsAllItsCommandsAtOnePlace) {
+TEST(Transaction, RunsAllItsCommandsAtOneLogPosition) {
   OneNode node;
   Client client(node);
   EXPECT_EQ(client.call("MULTI"), "+OK\r\n");
@@ -94,7 +94,7 @@ TEST(Transaction, HelloChangesOnlyTheRepliesAfterIt) {
   }
 }
 
-TEST(Transaction, CommandsOutOfPlaceSaySo) {
+TEST(Transaction, MisplacedCommandsAreErrors) {
   OneNode node;
   Client client(node);
   EXPECT_EQ(client.call("EXEC"), "-ERR EXEC without MULTI\r\n");

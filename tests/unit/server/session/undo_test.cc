@@ -65,7 +65,7 @@ class Undo : public LeaderFixture {
 
 // --- a deposed leader ---------------------------------------------------------------------------
 
-TEST_F(Undo, EachReplyTellsWhatMayHaveBecomeOfItsCommand) {
+TEST_F(Undo, EachReplyReportsWhatMayHaveBecomeOfItsCommand) {
   ASSERT_TRUE(client.send("SET committed 1"));
   node.turn();
   hold_commits_and_rounds();

@@ -74,7 +74,7 @@ TEST(ClusterVersion, ANodeAppliesNothingAfterAVersionThatItDoesNotSupport) {
   EXPECT_EQ(follower.state().applied_index(), follower.node.replica().node().last_index() - 1);
 }
 
-TEST(ClusterVersion, ANodeThatJoinsLearnsFromANoteThatItIsTooOld) {
+TEST(ClusterVersion, ANodeThatJoinsLearnsFromASideMessageThatItIsTooOld) {
   constexpr uint32_t kFuture = data::kNewestClusterVersion + 1;
   test::OneNode node{test::OneNode::Waiting{}};
   const auto hear = [&](server::VersionMessage note) {

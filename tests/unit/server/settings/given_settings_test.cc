@@ -127,7 +127,7 @@ TEST_F(GivenSettingsTest, APasswordMayStandInTheFileAndIsNeverShown) {
   }
 }
 
-TEST_F(GivenSettingsTest, AWrongCommandLineIsToldWhatWasMeant) {
+TEST_F(GivenSettingsTest, AWrongCommandLineGetsASuggestion) {
   EXPECT_EQ(error_of({"--port=7001"}),
             "there is no flag --port; did you mean listen, with host:port?");
   EXPECT_THAT(error_of({"--max_client=5"}), EndsWith("did you mean maxclients?"));
@@ -144,7 +144,7 @@ TEST_F(GivenSettingsTest, AWrongCommandLineIsToldWhatWasMeant) {
   EXPECT_EQ(text(*given, "join"), "true");
 }
 
-TEST_F(GivenSettingsTest, AnErrorAboutAValueIsToldWhereItStands) {
+TEST_F(GivenSettingsTest, AnErrorAboutAValueNamesItsLocation) {
   const auto given = GivenSettings::read({write("\ntimeout = 5\nmaxclients = 0"), "--timeout=6"});
   ASSERT_TRUE(given);
   EXPECT_EQ(given->with_location("--maxclients=0 is too few"),
@@ -153,7 +153,7 @@ TEST_F(GivenSettingsTest, AnErrorAboutAValueIsToldWhereItStands) {
   EXPECT_EQ(given->with_location("the disk is full"), "the disk is full");
 }
 
-TEST_F(GivenSettingsTest, ReadAgainItTellsWhatHasChanged) {
+TEST_F(GivenSettingsTest, ReadAgainItReportsWhatHasChanged) {
   const std::string file = write("timeout = 5\nmaxclients = 6\nnode_id = 7\ndata_dir = x");
   const auto before = GivenSettings::read({file, "--node_id=1"});
   ASSERT_TRUE(before);

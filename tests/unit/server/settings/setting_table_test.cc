@@ -21,7 +21,7 @@ std::expected<Config, std::string> config_of(std::vector<std::string> arguments)
   return make_config(std::move(*given));
 }
 
-TEST(SettingTable, EachUsualValueIsOneThatMayBeGiven) {
+TEST(SettingTable, EachDefaultValueIsOneThatMayBeGiven) {
   std::set<std::string_view> names;
   for (const SettingSpec& spec : setting_table()) {
     EXPECT_TRUE(names.insert(spec.name).second) << spec.name;
@@ -55,7 +55,7 @@ TEST(SettingTable, AValueComesBackAsItWasGiven) {
   }
 }
 
-TEST(SettingTable, WhatIsOutOfRangeIsToldTheLimits) {
+TEST(SettingTable, WhatIsOutOfRangeGetsAnErrorWithTheLimits) {
   EXPECT_EQ(config_of({"--append_bytes=1KiB"}).error(),
             "--append_bytes=1KiB is out of range; give a value from 4KiB to 64MiB");
   EXPECT_THAT(config_of({"--snapshot_rate_bytes=1000"}).error(), HasSubstr("GiB, or 0"));
@@ -64,7 +64,7 @@ TEST(SettingTable, WhatIsOutOfRangeIsToldTheLimits) {
   EXPECT_THAT(config_of({"--maxmemory=101%"}).error(), HasSubstr("1% to 100%"));
 }
 
-TEST(SettingTable, ANegativeNumberIsToldTheLimits) {
+TEST(SettingTable, ANegativeNumberGetsAnErrorWithTheLimits) {
   EXPECT_EQ(config_of({"--timeout=-1"}).error(),
             "--timeout=-1: give a number from 0 to 2147483647");
 }

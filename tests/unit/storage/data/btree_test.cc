@@ -306,7 +306,7 @@ TEST(BTree, OtherThreadsReadVersionsAndGiveThemBack) {
   EXPECT_EQ(pages.check_invariants(), "");
 }
 
-TEST(BTree, TrashIsFreedLittleByLittle) {
+TEST(BTree, TheLazyFreeQueueIsFreedIncrementally) {
   BTree pages(Form{Order::kHash, ValueForm::kNone});
   for (int i = 0; i < 100'000; ++i) pages.put({std::to_string(i)});
   const BTree held = pages.share();

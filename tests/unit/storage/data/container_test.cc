@@ -129,7 +129,7 @@ TEST(Container, WhatIsGoneIsFreedInSlices) {
   }
 }
 
-TEST(Container, ACutSeesAnEditedOneAsItWas) {
+TEST(Container, ASnapshotScanSeesAnEditedOneAsItWas) {
   Keyspace keyspace(1);
   fill(keyspace, "h", 5'000, "old");
   fill(keyspace, "small", 3, "old");

@@ -49,7 +49,7 @@ TEST(Databases, ExchangeTheirKeysAndKeepTheirNumbers) {
   EXPECT_EQ(databases.size(), 2u);
 }
 
-TEST(Databases, ACutIsOfItsMomentWhateverIsSwappedClearedAndMovedMeanwhile) {
+TEST(Databases, ASnapshotScanIsPointInTimeWhateverIsSwappedClearedAndMovedMeanwhile) {
   std::mt19937_64 random(7);
   for (int round = 0; round < 20; ++round) {
     Databases databases(static_cast<uint64_t>(round));
@@ -91,7 +91,7 @@ TEST(Databases, ACutIsOfItsMomentWhateverIsSwappedClearedAndMovedMeanwhile) {
   }
 }
 
-TEST(Databases, ACutThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
+TEST(Databases, ASnapshotScanThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
   Databases databases(1);
   for (uint32_t number : {0, 7}) {
     for (int i = 0; i < 1000; ++i) databases.at(number).set_integer(std::to_string(i), i);
@@ -111,7 +111,7 @@ TEST(Databases, ACutThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
   EXPECT_EQ(seen, 2000u);
 }
 
-TEST(Databases, TheDigestTellsInWhichOneAKeyIs) {
+TEST(Databases, TheDigestReportsInWhichOneAKeyIs) {
   Databases one(1);
   Databases two(2);
   one.at(0).set_string("k", "v");

@@ -180,7 +180,7 @@ TEST(KeyspaceKeys, AnyBytesAreAKey) {
   for (size_t i = 0; i < keys.size(); ++i) EXPECT_EQ(get(keyspace, keys[i]), std::to_string(i));
 }
 
-TEST(KeyspaceKeys, RenameMovesValueAndDeadlineOverWhatWasThere) {
+TEST(KeyspaceKeys, RenameMovesValueAndTtlOverWhatWasThere) {
   Keyspace keyspace(1);
   for (const size_t length : {5U, 5000U}) {
     const std::string value(length, 'v');
@@ -224,7 +224,7 @@ TEST(KeyspaceKeys, PrefetchingChangesNothing) {
 
 // --- time --------------------------------------------------------------------------------------
 
-TEST(KeyspaceExpiry, AKeyIsLastSeenTheMillisecondBeforeItsDeadline) {
+TEST(KeyspaceExpiry, AKeyIsLastSeenTheMillisecondBeforeItExpires) {
   Keyspace keyspace(1);
   keyspace.set_string("k", "v", 100);
   EXPECT_EQ(get(keyspace, "k", 99), "v");
@@ -232,7 +232,7 @@ TEST(KeyspaceExpiry, AKeyIsLastSeenTheMillisecondBeforeItsDeadline) {
   EXPECT_EQ(get(keyspace, "k", 101), "(absent)");
 }
 
-TEST(KeyspaceExpiry, ADeadlineThatIsDueButNotSettledIsReported) {
+TEST(KeyspaceExpiry, AnExpireTimeThatIsDueButNotSettledIsReported) {
   Keyspace keyspace(1);
   keyspace.set_string("k", "v", 100);
   Clock live{.settled = 90, .now = 99};
@@ -270,7 +270,7 @@ TEST(KeyspaceExpiry, SettingADueKeyStartsAfresh) {
   EXPECT_EQ(keyspace.size_with_expiry(), 0U);
 }
 
-TEST(KeyspaceExpiry, ChangesOfTheValueKeepTheDeadline) {
+TEST(KeyspaceExpiry, ChangesOfTheValueKeepTheTtl) {
   Keyspace keyspace(1);
   keyspace.set_string("k", "1", kNow + 5);
   keyspace.replace_integer("k", 2);
@@ -305,7 +305,7 @@ TEST(KeyspaceExpiry, DueKeysGoEarliestFirstAndNoMoreThanAsked) {
   for (size_t i = 0; i < gone.size(); ++i) EXPECT_EQ(gone[i], std::to_string(i + 1));
 }
 
-TEST(KeyspaceExpiry, TheAverageTimeToLiveIsOverKeysWithADeadline) {
+TEST(KeyspaceExpiry, TheAverageTtlIsOverKeysWithATtl) {
   Keyspace keyspace(1);
   EXPECT_EQ(keyspace.average_ttl(100), 0);
   keyspace.set_string("eternal", "v");
@@ -391,7 +391,7 @@ TEST(KeyspaceMemory, SmallStringsCostLessThan40BytesMoreThanTheyAre) {
   EXPECT_LT(keyspace.memory_used(), payload + 40 * kKeys);
 }
 
-TEST(KeyspaceMemory, ALargeValueThatIsReplacedByASmallOneIsGivenBack) {
+TEST(KeyspaceMemory, ALargeValueThatIsReplacedByASmallOneIsReleased) {
   Keyspace keyspace(1);
   for (const size_t length : {380U, 5000U, 1'000'000U}) {
     keyspace.set_string("k", "small");
@@ -542,7 +542,7 @@ TEST(KeyspaceExpiry, OfKeysThatEndTogetherAllReplicasDeleteTheSameFirst) {
   }
 }
 
-TEST(KeyspaceExpiry, TheNextDeadlineAfterATimeIsFound) {
+TEST(KeyspaceExpiry, TheNextExpiryAfterATimeIsFound) {
   Keyspace keyspace(1);
   EXPECT_EQ(keyspace.expiring_after(0), nullptr);
   keyspace.set_string("a", "v", 100);

@@ -93,7 +93,7 @@ TEST(SnapshotScan, IsWalkedInSlicesOfTheGivenSize) {
   EXPECT_EQ(collector.seen().size(), 10'000u);
 }
 
-TEST(SnapshotScan, EachWayOfChangingAKeyHandsOverTheOldState) {
+TEST(SnapshotScan, EachWayOfChangingAKeyEmitsTheOldState) {
   struct Change {
     const char* name;
     void (*make)(Keyspace&);
@@ -151,7 +151,7 @@ TEST(SnapshotScan, EachWayOfChangingAKeyHandsOverTheOldState) {
   }
 }
 
-TEST(SnapshotScan, WhatWasClearedIsKeptUntilTheCutHasWalkedIt) {
+TEST(SnapshotScan, WhatWasClearedIsKeptUntilTheScanHasWalkedIt) {
   Keyspace keyspace(1);
   fill(keyspace, 2000);
   const size_t full = keyspace.memory_used();
@@ -222,7 +222,7 @@ TEST(SnapshotScan, ClearingEndsTheCleaningUp) {
   EXPECT_EQ(keyspace.memory_used(), Keyspace(1).memory_used());
 }
 
-TEST(SnapshotScan, TheDigestOfACutIsThatOfItsMoment) {
+TEST(SnapshotScan, TheDigestOfASnapshotScanIsThatOfItsMoment) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   for (size_t i = 0; i < 1000; i += 10) keyspace.set_expiry(key(i), static_cast<TimeMs>(i));
@@ -244,7 +244,7 @@ TEST(SnapshotScan, TheDigestOfACutIsThatOfItsMoment) {
   EXPECT_NE(keyspace.digest(kNow), before);
 }
 
-TEST(SnapshotScan, AnActiveCutMovesWithTheKeyspace) {
+TEST(SnapshotScan, AnActiveScanMovesWithTheKeyspace) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   const Contents before = contents_of(keyspace);
@@ -353,7 +353,7 @@ class RandomCuts {
   size_t abandoned_ = 0;
 };
 
-TEST(CutModel, ACutIsTheCopyThatWasMadeAsItBegan) {
+TEST(SnapshotScanModel, ASnapshotScanIsTheCopyThatWasMadeAsItBegan) {
   size_t finished = 0;
   size_t abandoned = 0;
   for (uint64_t seed = 1; seed <= 15; ++seed) {

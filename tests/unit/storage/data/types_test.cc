@@ -245,7 +245,7 @@ TEST(SortedSetType, StandsInTheOrderOfItsScores) {
   }
 }
 
-TEST(SortedSetType, CountsWhatComesBeforeAPlace) {
+TEST(SortedSetType, CountsWhatComesBeforeAPosition) {
   for (const bool large : {false, true}) {
     World<SortedSet> world(1);
     if (large) world.editor.make_large();

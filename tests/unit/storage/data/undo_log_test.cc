@@ -307,7 +307,7 @@ TEST_F(Undoing, LeavesAStringAloneThatAReaderHolds) {
   EXPECT_EQ(data::share(*find("k")).string(), std::string(1000, 'v'));
 }
 
-TEST_F(Undoing, CopiesNoPagesForAFewElementsOrADeadline) {
+TEST_F(Undoing, CopiesNoPagesForAFewElementsOrATtl) {
   fill_hash("k", 20'000);
   begin();
   const uint64_t allocated = bytes_allocated();
@@ -362,7 +362,7 @@ TEST_F(Undoing, KeepsAKeyOnlyOnceAfterASavepoint) {
   EXPECT_EQ(state_of(databases), before);
 }
 
-TEST_F(Undoing, OfAFlushBringsBackNoMarksOfAnAbandonedCut) {
+TEST_F(Undoing, OfAFlushBringsBackNoMarksOfAnAbandonedScan) {
   keyspace.set_string("k", "old");
   keyspace.begin_scan(ScanKind::kSnapshot, [](const Entry&) {});
   keyspace.set_string("k", "marked");
@@ -412,7 +412,7 @@ TEST_F(Undoing, WhatConcernsAllKeysDependsOnAllChanges) {
   EXPECT_EQ(dependency_of([&] { find("any"); }), 3u);
 }
 
-TEST_F(Undoing, AChangeWithoutARecordEndsTheProcessWhileOthersAreNotCommitted) {
+TEST_F(Undoing, AChangeWithoutARecordIsFatalWhileOthersAreNotCommitted) {
   begin();
   keyspace.set_string("k", "v");
   undo.set_recording(false);

@@ -90,7 +90,7 @@ TEST(ValueRef, StaysAsItIsWhateverIsWrittenToTheKey) {
   }
 }
 
-TEST(ValueRef, AWriteBesideOneHasItsEffect) {
+TEST(ValueRef, AWriteWhileOneIsHeldTakesEffect) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   const ValueRef version = hold(keyspace, "k");
@@ -101,7 +101,7 @@ TEST(ValueRef, AWriteBesideOneHasItsEffect) {
 }
 
 // Otherwise each later write to a large value would copy it.
-TEST(ValueRef, OnceItIsGivenBackTheValueIsWrittenToInPlace) {
+TEST(ValueRef, OnceItIsReleasedTheValueIsWrittenToInPlace) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   const char* const place = value_of(keyspace, "k").data();
@@ -141,7 +141,7 @@ TEST(ValueRef, ACopiedKeySharesItsValueAndCountsItsOwnBytes) {
   EXPECT_EQ(keyspace.memory_used(), before);
 }
 
-TEST(ValueRef, IsReadAndGivenBackByAnotherThreadWhileTheKeyIsWrittenTo) {
+TEST(ValueRef, IsReadAndReleasedByAnotherThreadWhileTheKeyIsWrittenTo) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   for (int i = 0; i < 100; ++i) {

@@ -80,7 +80,7 @@ TEST(HashCodec, DamagedOnesAreRefused) {
 }
 
 // A large hash stays large, even if it has only a few fields left.
-TEST(HashCodec, AFileOfOurOwnTellsWhetherAHashIsLarge) {
+TEST(HashCodec, AFileOfOurOwnReportsWhetherAHashIsLarge) {
   data::Keyspace keyspace(1);
   for (const char* key : {"small", "large"}) {
     auto hash = keyspace.edit<Hash>(key);

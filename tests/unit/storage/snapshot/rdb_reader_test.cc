@@ -89,7 +89,7 @@ TEST(RdbReader, StringsLongerThanItsBufferComeWhole) {
   }
 }
 
-TEST(RdbReader, DeadlinesAndHowKeysWereUsedStandBeforeAKeyAndForNoOther) {
+TEST(RdbReader, TtlsAndHowKeysWereUsedStandBeforeAKeyAndForNoOther) {
   const RdbContents contents = read_rdb(rdb_file(
       "\xfd\xe8\x03\x00\x00"s + string_key("s", "\x01v") + "\xfc\xd0\x07\x00\x00\x00\x00\x00\x00"s +
       "\xf9\x05" + string_key("lfu", "\x01v") + "\xf8\x41\x00"s + string_key("lru", "\x01v")));
@@ -127,7 +127,7 @@ TEST(RdbReader, ReadsKnownRecordsInAFileOfAnyVersion) {
   }
 }
 
-TEST(RdbReader, TellsTheDatabaseOfEachKey) {
+TEST(RdbReader, ReportsTheDatabaseOfEachKey) {
   const std::string file =
       rdb_file(string_key("a", "\x01v") + "\xfe\x05\xfb\x01\x00"s + string_key("b", "\x01v") +
                "\xfe\x00"s + string_key("c", "\x01v") + "\xfe\x43\xff"s + string_key("d", "\x01v"));
@@ -144,7 +144,7 @@ TEST(RdbReader, TellsTheDatabaseOfEachKey) {
             (std::map<std::string, uint32_t>{{"a", 0}, {"b", 5}, {"c", 0}, {"d", 1023}}));
 }
 
-TEST(RdbReader, TellsHowManyKeysAreAnnounced) {
+TEST(RdbReader, ReportsHowManyKeysAreAnnounced) {
   const std::string file = rdb_file("\xfe\x00\xfb\x41\x00\x07"s);
   storage::ViewSource source(file);
   storage::RdbReader reader(source);
@@ -309,14 +309,14 @@ class PieceSource : public ByteSource {
   size_t given_ = 0;
 };
 
-TEST(RdbReader, TellsAFailedReadFromDamage) {
+TEST(RdbReader, DistinguishesAFailedReadFromDamage) {
   PieceSource broken("REDIS0011", 1, /*breaks_at=*/3);
   EXPECT_EQ(storage::RdbReader(broken).next().error().code, ErrorCode::kIo);
   PieceSource cut_off("RED", 1);
   EXPECT_EQ(storage::RdbReader(cut_off).next().error().code, ErrorCode::kCorruption);
 }
 
-TEST(RdbReader, HowTheStreamIsCutMakesNoDifference) {
+TEST(RdbReader, HowTheStreamIsSplitMakesNoDifference) {
   const std::string file = varied_file();
   const RdbContents whole = read_rdb(file);
   for (const size_t piece : {1, 2, 3, 7, 64}) {
@@ -335,7 +335,7 @@ TEST(RdbReader, AStreamOfUnknownLengthThatEndsInALongStringIsRefused) {
   EXPECT_THAT(read_rdb(source).error, HasSubstr("the file ends within a value"));
 }
 
-TEST(RdbReader, AReadThatFailsIsToldWithItsReason) {
+TEST(RdbReader, AReadThatFailsIsReportedWithItsReason) {
   const std::string file = varied_file();
   for (size_t at = 1; at < file.size(); ++at) {
     PieceSource source(file, 1, at);

@@ -45,7 +45,7 @@ Dataset load(const SnapshotStore& store, storage::SnapshotId id) {
   return dataset_of(loaded->databases.at(0));
 }
 
-TEST(Snapshot, WhatWasSavedIsLoadedWithItsFacts) {
+TEST(Snapshot, WhatWasSavedIsLoadedWithItsMetadata) {
   const TempDir dir;
   const auto store = std::move(*SnapshotDirectory::open(dir / "snapshots"));
   for (const size_t count : {0, 1, 30, 20'000}) {
@@ -194,7 +194,7 @@ TEST(Snapshot, APartIsWrittenInSlicesAndIsWhatItWasWhenItBegan) {
   EXPECT_EQ(dataset_of(loaded->databases.at(0)), keys_before);
 }
 
-TEST(Snapshot, OneThatFailsEndsTheCutsOfItsParts) {
+TEST(Snapshot, OneThatFailsEndsTheScansOfItsParts) {
   SnapshotMemory store;
   Databases databases(1);
   Rows part("part", std::vector<std::string>(1000, "row"));
@@ -434,7 +434,7 @@ TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
               HasSubstr("snapshot-10-2.rdb: at byte 9"));
 }
 
-TEST(SnapshotLoad, BesideTheOwnerItShowsItsProgressAndWakesTheOwner) {
+TEST(SnapshotLoad, InTheBackgroundItShowsItsProgressAndWakesTheOwner) {
   SnapshotMemory store;
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
