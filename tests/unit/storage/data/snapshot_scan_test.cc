@@ -228,20 +228,20 @@ TEST(SnapshotScan, TheDigestOfASnapshotScanIsThatOfItsMoment) {
   for (size_t i = 0; i < 1000; i += 10) keyspace.set_expiry(key(i), static_cast<TimeMs>(i));
   // Some values are long enough to be hashed in pieces.
   for (size_t i = 0; i < 1000; i += 50) keyspace.write_range(key(i), 900'000 + i, "end");
-  constexpr TimeMs kNow = 500;
-  const Keyspace::Digest before = keyspace.digest(kNow);
-  DigestSum sum(kNow);
+  constexpr TimeMs kScanTime = 500;
+  const Keyspace::Digest before = keyspace.digest(kScanTime);
+  DigestSum sum(kScanTime);
   keyspace.begin_scan(ScanKind::kDigest, [&](const Entry& entry) { sum.add(entry, 0); });
   for (size_t i = 0; keyspace.advance_scan(ScanKind::kDigest, 50); ++i) {
     keyspace.set_string(key(i * 31 % 1500), "changed");
     keyspace.write_range(key(i * 50 % 1000), 17, "changed");
-    keyspace.expire_due(kNow, 3);
+    keyspace.expire_due(kScanTime, 3);
     sum.work(50);
   }
   while (sum.work(50)) {
   }
   EXPECT_EQ(sum.sum(), before);
-  EXPECT_NE(keyspace.digest(kNow), before);
+  EXPECT_NE(keyspace.digest(kScanTime), before);
 }
 
 TEST(SnapshotScan, AnActiveScanMovesWithTheKeyspace) {
