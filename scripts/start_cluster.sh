@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Starts a cluster on this machine and waits until it serves clients. Nodes that run already are left alone.
 #
-#   scripts/start_cluster.sh [--nodes 5] [--port 7001] [--single 6379] [--sentinel 26379] [--dir run] [--tls]
-#                            [-- server flags]
+#   scripts/start_cluster.sh [--nodes 5] [--port 7001] [--standalone 6379] [--sentinel 26379] [--dir run]
+#                            [--tls] [-- server flags]
 #
 #   --nodes N   how many nodes a new cluster has, 1 to 9
 #   --port P    client port of its first node; node i listens on P+i-1 for clients and, 10000 above
 #               that, for its peers (below, where Linux takes the ports above for outgoing connections)
-#   --single P  node i also has the standalone port P+i-1, where the cluster looks like one
+#   --standalone P  node i also has the standalone port P+i-1, where the cluster looks like one
 #               Redis. If such a port is in use, its node starts without it. 0: no node has one
 #   --sentinel P  the same for the ports that answer like Redis Sentinels, for the master "mymaster". Only a
 #               node with a standalone port has one
@@ -30,7 +30,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 nodes=""
 port=""
-single=6379
+standalone=6379
 sentinel=26379
 dir=run
 tls=0
@@ -38,12 +38,12 @@ server_flags=()
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
-    --nodes | --port | --single | --sentinel | --dir)
+    --nodes | --port | --standalone | --single | --sentinel | --dir)
       (($# >= 2)) || die "$1 needs a value"
       case "$1" in
         --nodes) nodes="$2" ;;
         --port) port="$2" ;;
-        --single) single="$2" ;;
+        --standalone | --single) standalone="$2" ;; # --single is its former name
         --sentinel) sentinel="$2" ;;
         --dir) dir="$2" ;;
       esac
@@ -52,7 +52,7 @@ while (($#)); do
     --tls) tls=1; shift ;;
     --nodes=*) nodes="${1#*=}"; shift ;;
     --port=*) port="${1#*=}"; shift ;;
-    --single=*) single="${1#*=}"; shift ;;
+    --standalone=* | --single=*) standalone="${1#*=}"; shift ;;
     --sentinel=*) sentinel="${1#*=}"; shift ;;
     --dir=*) dir="${1#*=}"; shift ;;
     --) shift; server_flags=("$@"); break ;;
@@ -61,7 +61,7 @@ while (($#)); do
 done
 [[ -z "$nodes" ]] || need_number --nodes "$nodes" 1 9
 [[ -z "$port" ]] || need_number --port "$port" 1024 55000
-[[ "$single" == 0 ]] || need_number --single "$single" 1024 65000
+[[ "$standalone" == 0 ]] || need_number --standalone "$standalone" 1024 65000
 [[ "$sentinel" == 0 ]] || need_number --sentinel "$sentinel" 1024 65000
 timeout_s="${RAFTKV_START_TIMEOUT:-30}"
 need_number RAFTKV_START_TIMEOUT "$timeout_s" 1 3600
@@ -134,7 +134,7 @@ missing=()
 for i in $(ids); do
   is_local "$i" && ! server_of "$dir/n$i" >/dev/null && missing+=("$i")
 done
-((${#missing[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $dir ends it"
+((${#missing[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $dir stops it"
 for i in "${missing[@]}"; do
   for taken in "${client_of[$i]##*:}" "${peer_of[$i]##*:}"; do
     port_taken "$taken" && die "port $taken, which node $i needs, is occupied$(port_holder "$taken"): give another --port"
@@ -171,7 +171,7 @@ use_tls "${server_flags[@]}"
 
 declare -A pid_of=() # of the nodes that this script has started, by id
 declare -A dead=()   # started nodes that have ended by themselves, by id
-declare -A single_of=()
+declare -A standalone_of=()
 # is_available OPTION FIRST_PORT ID: whether that node can have its port of the option.
 is_available() {
   (($2)) || return 1
@@ -188,9 +188,9 @@ start_node() {
     who=(--join --cluster_id="$(<"$dir/cluster.id")")
   fi
   mkdir -p "$home"
-  if is_available --single "$single" "$id"; then
-    single_of[$id]=$((single + id - 1))
-    who+=(--standalone_listen="127.0.0.1:${single_of[$id]}")
+  if is_available --standalone "$standalone" "$id"; then
+    standalone_of[$id]=$((standalone + id - 1))
+    who+=(--standalone_listen="127.0.0.1:${standalone_of[$id]}")
     if is_available --sentinel "$sentinel" "$id"; then who+=(--sentinel_listen="127.0.0.1:$((sentinel + id - 1))"); fi
   fi
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.
@@ -280,13 +280,13 @@ stop="scripts/stop_cluster.sh"
 [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $dir"
 talks="redis-cli -c -p ${port##*:}"
 for i in $(ids); do
-  [[ -n "${single_of[$i]:-}" ]] || continue
-  talks="redis-cli -p ${single_of[$i]}"
+  [[ -n "${standalone_of[$i]:-}" ]] || continue
+  talks="redis-cli -p ${standalone_of[$i]}"
   break
 done
 talks="${talks% -p 6379}"
 [[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
-say "$talks talks to it; $stop ends it."
+say "$talks talks to it; $stop stops it."
 # The address of the status page is in the log, because its usual port may have been in use.
 page="$(grep -ho 'https\?://[0-9.:]*/' "$dir"/n*/server.log | head -n 1 || true)"
 [[ -z "$page" ]] || say "$page shows its state."

@@ -40,9 +40,9 @@ DEFINE_string(restore_until, "", "The time whose state --restore writes.");
 DEFINE_uint64(restore_before_index, 0, "The first log entry that --restore leaves out.");
 DEFINE_bool(print_json, false, "Lets --list_backup and --restore print one JSON object.");
 DEFINE_bool(print_commands_md, false,
-            "Print docs/reference/commands.md, generated from the command table.");
+            "Prints docs/reference/commands.md, generated from the command table.");
 DEFINE_bool(print_settings_md, false,
-            "Print docs/reference/settings.md, generated from the table of settings.");
+            "Prints docs/reference/settings.md, generated from the table of settings.");
 
 namespace {
 

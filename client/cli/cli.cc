@@ -25,7 +25,7 @@ struct Entry {
 };
 
 constexpr std::array kCommands = {
-    Entry{"status", "who leads, and how far each node is",
+    Entry{"status", "the leader, and each node's role and lag",
           "Asks every node for itself. Exits with 0 if a leader is known and a majority is up.\n"
           "--watch shows what happens as it happens.",
           make_status_command},
@@ -33,7 +33,7 @@ constexpr std::array kCommands = {
           "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
           "there is a warning or an error, and with 2 if no node could be asked.",
           make_doctor_command},
-    Entry{"events", "what has happened to the nodes lately",
+    Entry{"events", "recent events of all nodes",
           "Elections, members, snapshots, slow disks and the like, of all nodes in one list.",
           make_events_command},
     Entry{"put", "write a key", "Prints OK once a majority has it on disk.", make_put_command},
@@ -44,7 +44,7 @@ constexpr std::array kCommands = {
     Entry{"incr", "add to a number", "Prints the new value. A missing key counts as 0.",
           make_incr_command},
     Entry{
-        "bench", "many writes and reads, and how long they took",
+        "bench", "measure throughput and latency",
         "Counts an operation only when it was acknowledged. Latency is from sending to the reply;\n"
         "with --pipeline, to the last reply of its batch.",
         make_bench_command},
@@ -58,14 +58,14 @@ constexpr std::array kCommands = {
         "members remove", "remove a node",
         "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
         make_members_remove_command},
-    Entry{"members promote", "let a learner vote", "Needed only after add --no_promote.",
+    Entry{"members promote", "promote a learner to voter", "Needed only after add --no_promote.",
           make_members_promote_command},
-    Entry{"members replace", "put a new node in the place of another",
+    Entry{"members replace", "replace a member with a new node",
           "Adds the new one, waits until it votes, then removes the old one; with the old one's\n"
           "addresses the other way round. Repeating the command is safe.",
           make_members_replace_command},
-    Entry{"members update", "tell the others the new addresses of a node",
-          "Do so before it is started there.", make_members_update_command},
+    Entry{"members update", "change the addresses of a member", "Do so before it is started there.",
+          make_members_update_command},
     Entry{"transfer", "transfer leadership to another node",
           "Clients wait for some milliseconds, and no command fails.", make_transfer_command},
     Entry{"upgrade status", "the cluster version, and what each node supports",
@@ -75,7 +75,7 @@ constexpr std::array kCommands = {
           "All nodes must run the new release. After this, none can go back to the older one.\n"
           "Repeating the command is safe.",
           make_upgrade_finish_command},
-    Entry{"snapshot", "have a node take a snapshot",
+    Entry{"snapshot", "take a snapshot on a node",
           "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
           make_snapshot_command},
     // Before "backup", which would match, too.
@@ -95,11 +95,11 @@ constexpr std::array kCommands = {
           "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
           make_export_command},
     Entry{
-        "import", "bring in the keys of an RDB file",
+        "import", "import the keys of an RDB file",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
-    Entry{"migrate status", "how far a migration is",
+    Entry{"migrate status", "the progress of a migration",
           "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
           make_migrate_status_command},
     Entry{"migrate cutover", "move the writes from the source to the cluster",
@@ -114,7 +114,7 @@ constexpr std::array kCommands = {
           "abort. Runs until then. After an interruption, run it again.",
           make_migrate_command},
     Entry{
-        "compare", "has a Redis the same keys as the cluster?",
+        "compare", "compare the keys of a Redis with the cluster's",
         "Compares the type, value and TTL of every key, also during a migration. Exits with 1 and\n"
         "names the first differences, if there are any.",
         make_compare_command},

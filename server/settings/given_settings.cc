@@ -271,8 +271,11 @@ std::string GivenSettings::help() {
     }
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
     const std::string unit = spec.unit.empty() ? "" : fmt::format(" ({})", spec.unit);
-    text += help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit),
-                       std::string(spec.meaning));
+    std::string meaning(spec.meaning);
+    if (!spec.default_description.empty()) {
+      meaning += fmt::format(" Default: {}.", spec.default_description);
+    }
+    text += help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit), meaning);
   }
   return text;
 }

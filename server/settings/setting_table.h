@@ -50,7 +50,7 @@ struct SettingSpec {
   Kind kind = Kind::kNumber;
   std::string_view default_value;             // the default
   bool scales_down = false;                   // the default is divided by small_machine_divisor()
-  std::string_view default_description = {};  // for the docs, if default_value is empty
+  std::string_view default_description = {};  // for docs and --help, if no default_value
   std::string_view unit = {};
   uint64_t min = 0;
   uint64_t max = UINT64_MAX;

@@ -93,6 +93,10 @@ TEST_F(GivenSettingsTest, HelpHasAllGroupsAndNoMarkup) {
   EXPECT_EQ(help.find("]("), std::string::npos);
 }
 
+TEST_F(GivenSettingsTest, HelpDescribesADefaultThatDependsOnOtherSettings) {
+  EXPECT_THAT(GivenSettings::help(), HasSubstr("127.0.0.1:7001."));
+}
+
 TEST_F(GivenSettingsTest, WhatIsNotUnderstoodIsNamedWithItsLine) {
   EXPECT_EQ(error_in("\nmaxclient = 5\n"),
             "2: there is no setting 'maxclient'; did you mean maxclients?");
