@@ -96,7 +96,7 @@ class MemoryCeiling {
   [[noreturn]] void stop();
 
   static constinit inline thread_local MemoryCeiling* guarding_ = nullptr;
-  // The same, but null within a NoStop.
+  // Like guarding_, but null within a NoStop.
   static constinit inline thread_local MemoryCeiling* stoppable_ = nullptr;
   static constinit inline thread_local uint64_t countdown_ = 0;
 

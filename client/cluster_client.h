@@ -86,7 +86,7 @@ class ClusterClient {
   // that were accepted. So put commands that depend on each other into MULTI, or into separate
   // pipelines.
   std::vector<Result> pipeline(std::span<const Command> commands);
-  // The same, as a coroutine on `loop`. Only one call at a time. `commands` must outlive the task.
+  // pipeline() as a coroutine on `loop`. One call at a time. `commands` must outlive the task.
   Task<std::vector<Result>> pipeline(IoLoop& loop, std::span<const Command> commands);
 
   // The leader, as far as this client knows: the node that answered last, or that a redirect named.

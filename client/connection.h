@@ -40,7 +40,7 @@ class Connection {
   // is that of `default`; if both are empty, there is no login. To be called before the first
   // connection is made.
   static void use_password(std::string password, std::string user = "");
-  // The same for TLS.
+  // Sets the TLS options of all connections. Call it before the first one is made.
   static void use_tls(TlsOptions tls);
 
   // If `address` has a host name, the system's resolver blocks the thread, also that of an IoLoop,
@@ -63,7 +63,7 @@ class Connection {
   [[nodiscard]] std::expected<Reply, std::string> receive(Deadline deadline);
   [[nodiscard]] Task<std::expected<Reply, std::string>> receive(IoLoop& loop, Deadline deadline);
   static constexpr std::chrono::milliseconds kAnySilence = std::chrono::hours(24 * 365);
-  // The same, but also fails when no byte has been sent or received for `silence_max`.
+  // This overload also fails when no byte has been sent or received for `silence_max`.
   [[nodiscard]] Task<std::expected<Reply, std::string>> receive(
       IoLoop& loop, Deadline deadline, std::chrono::milliseconds silence_max);
   // Returns the next reply, or an error, if it is already buffered. Does not block.

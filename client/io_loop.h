@@ -57,7 +57,7 @@ class IoLoop {
   void run() {
     while (!waits_.empty()) step();
   }
-  // The same, as long as `condition` holds.
+  // Like run(), but only as long as `condition` holds.
   template <typename Condition>
   void run_while(Condition condition) {
     while (!waits_.empty() && condition()) step();

@@ -58,7 +58,7 @@ class ReplyBuffer {
   std::string str() const;
   // Empties the buffer. Its memory is kept for the next replies, unless it is large.
   void clear();
-  // The same, but frees all memory.
+  // Like clear(), but frees all memory.
   void reset() {
     clear();
     text_.shrink_to_fit();

@@ -30,7 +30,7 @@ class ReplyWriter {
   void error(std::string_view line);
   void integer(int64_t value);
   void bulk(std::string_view bytes);
-  // The same for a long string, without copying it. `owner` keeps the bytes alive until they are
+  // Writes a long bulk string without copying it. `owner` keeps the bytes alive until they are
   // sent.
   void bulk(ReplyBuffer::Owner owner, std::string_view bytes) {
     bulk("", std::move(owner), bytes, "");

@@ -37,7 +37,7 @@ class Tokens {
     if (reply_.size() < size + kCrlf.size()) refuse("a string that is cut off");
     reply_.move_front(size + kCrlf.size(), to);
   }
-  // The same for a string that is never shared, so its bytes are one piece.
+  // Reads a string that is never shared, so its bytes are contiguous.
   std::string_view bytes(size_t size) {
     const std::string_view text = reply_.front();
     if (text.size() < size + kCrlf.size()) refuse("a string that is cut off");

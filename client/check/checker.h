@@ -32,7 +32,7 @@ struct CheckReport {
   size_t keys = 0;
   size_t parts = 0;                      // sets of keys that were checked separately
   std::vector<uint32_t> violated_keys;   // the first key of each part
-  std::vector<uint32_t> undecided_keys;  // the same
+  std::vector<uint32_t> undecided_keys;  // the first key of each part
   std::string limit;                     // which limit left the first one undecided
   std::vector<Violation> violations;     // empty, or only the earliest one
 };

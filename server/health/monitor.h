@@ -95,10 +95,10 @@ class Monitor {
   uint64_t errors_ = 0;
   DurationHistogram replies_;
   std::vector<uint64_t> syncs_;  // DiskStats::sync_histogram
-  // The same, half a minute to a minute ago, and up to half a minute ago.
+  // Earlier copies of syncs_: one is 30 to 60 s old, the other up to 30 s.
   std::vector<uint64_t> minute_syncs_;
   std::vector<uint64_t> half_minute_syncs_;
-  uint64_t half_minute_us_ = 0;  // when these were
+  uint64_t half_minute_us_ = 0;  // when these were copied
 };
 
 }  // namespace raftkv::server

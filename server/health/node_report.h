@@ -64,7 +64,7 @@ struct NodeReport {
   uint64_t tls_expiry_s = 0;                  // Unix time at which its certificate expires, 0: none
   std::string tls_error{};                    // why its TLS files failed to load; empty: no error
   std::string reload_error{};                 // why its last SIGHUP was refused; empty: it was not
-  // The flush that has deleted the most keys, of those that can be undone with its data directory.
+  // The largest FLUSHALL or FLUSHDB that can still be undone from the node's data directory.
   uint64_t flush_index = 0;  // 0: none
   uint64_t flush_keys = 0;
   uint64_t flush_age_s = 0;

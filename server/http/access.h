@@ -39,7 +39,7 @@ struct StandbyAccess {
   uint64_t now_us = 0;  // monotonic
   bool protected_mode = true;
 };
-// The same for the standby thread, which asks `cluster` only for its members, and records nothing.
+// The check for the standby thread, which asks `cluster` only for its members, and records nothing.
 std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const StandbyAccess& access,
                                          const HttpRequest& request);
 

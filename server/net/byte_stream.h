@@ -236,7 +236,7 @@ class ListeningSocket {
   // because resolving a name blocks. The error is one line for the operator.
   std::expected<void, std::string> open(uv_loop_t* loop, const ListenRequest& request,
                                         std::function<void(int status)> on_connection);
-  // The same for a unix socket: see bind_unix_socket(). close() removes its file.
+  // Like open(), for a unix socket: see bind_unix_socket(). close() removes its file.
   std::expected<void, std::string> open_unix(uv_loop_t* loop, const std::string& path,
                                              uint32_t mode, int backlog,
                                              std::function<void(int status)> on_connection);

@@ -33,7 +33,7 @@ struct TlsPolicy {
   // Kept by the ports.
   size_t handshakes = 0;
   uint64_t failures = 0;  // of handshakes; also plain text that was refused
-  // Each plain connection holds a copy, also when it has moved to another stream.
+  // Its use_count() counts the plain connections: each holds a copy, which moves with its socket.
   std::shared_ptr<const void> plain_token = std::make_shared<char>();
 
   size_t plain_connections() const { return static_cast<size_t>(plain_token.use_count() - 1); }

@@ -173,8 +173,8 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
 
 std::shared_ptr<RemoteServer> RemoteServers::connect(uv_loop_t* loop,
                                                      RemoteServer::Address address) {
-  if (token_.use_count() > kConnectionsMax) return nullptr;
-  auto token = std::make_shared<std::shared_ptr<const int>>(token_);
+  if (connection_counter_.use_count() > kConnectionsMax) return nullptr;
+  auto token = std::make_shared<std::shared_ptr<const int>>(connection_counter_);
   return {new RemoteConnection(loop, std::move(address), std::move(token)),
           [](RemoteConnection* connection) { connection->close(); }};
 }

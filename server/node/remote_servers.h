@@ -19,8 +19,8 @@ class RemoteServers {
   std::shared_ptr<RemoteServer> connect(uv_loop_t* loop, RemoteServer::Address address);
 
  private:
-  // Each connection has a copy. Its lookup has the same one, and may outlive the connection.
-  const std::shared_ptr<const int> token_ = std::make_shared<const int>();
+  // Its use_count() counts the connections. One counts until its DNS lookup has ended, too.
+  const std::shared_ptr<const int> connection_counter_ = std::make_shared<const int>();
 };
 
 }  // namespace raftkv::server

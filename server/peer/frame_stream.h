@@ -51,7 +51,7 @@ class FrameStream final : private ByteStream::Owner {
 
   // Queues a frame. flush() hands what is queued to the kernel, with one vectored write.
   void send(FrameType type, std::string_view payload);
-  // The same for a payload that `encode(std::string& out)` appends. False, and nothing is queued,
+  // Queues a frame whose payload `encode(std::string& out)` appends. False, and nothing is queued,
   // if it is longer than `payload_bytes_max`.
   template <typename Encode>
   bool send_encoded(FrameType type, size_t payload_bytes_max, Encode&& encode) {

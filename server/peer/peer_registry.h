@@ -93,7 +93,7 @@ class PeerRegistry {
   // incarnation of a member. May be called again for an established connection.
   std::expected<void, std::string> validate(const Hello& hello, const Probe& probe);
   std::expected<void, std::string> validate(const Hello& hello) { return validate(hello, Probe{}); }
-  // The same for the node that answered when this node dialled the member `dialled`.
+  // Like validate(), for the node that answered when this node dialled the member `dialled`.
   std::expected<void, std::string> validate_welcome(const Hello& welcome, uint64_t dialled);
 
   // --- whom to talk to ------------------------------------------------------------------------

@@ -10,7 +10,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kProxyLingerMs = 1000;
-// A client loses its last replies if it reads nothing for this time.
+// Once the connection is ending, a client that reads nothing for this time is disconnected, and
+// loses its unread replies.
 constexpr uint64_t kStallMs = 10'000;
 
 ClientChannel channel_of(const tls::Session* session) {

@@ -55,9 +55,9 @@ std::expected<CrashMarker, std::string> CrashMarker::open(const std::string& dat
   page->crash = last;
   Crash crash{.command = last,
               .times = page->crash_count,
-              .skipped = {page->accepted.rbegin(), page->accepted.rend()}};
-  std::erase(crash.skipped, CommandPosition{});
-  std::erase(crash.skipped, last);
+              .skipped_earlier = {page->accepted.rbegin(), page->accepted.rend()}};
+  std::erase(crash.skipped_earlier, CommandPosition{});
+  std::erase(crash.skipped_earlier, last);
   return CrashMarker(page, std::move(crash));
 }
 
@@ -124,7 +124,7 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
     return fmt::format("the previous process crashed while it applied {}", which);
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
-  for (const CommandPosition& skipped : crash.skipped) {
+  for (const CommandPosition& skipped : crash.skipped_earlier) {
     if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
   }
   return fmt::format(

@@ -31,7 +31,7 @@ class CrashMarker {
   struct Crash {
     CommandPosition command;
     uint64_t times = 0;
-    std::vector<CommandPosition> skipped{};  // what earlier starts were told to skip, oldest first
+    std::vector<CommandPosition> skipped_earlier{};  // by --skip_command, oldest first
   };
   const std::optional<Crash>& crash() const { return crash_; }
   // True if `named` has a command of `entry` in which the last crash happened, or for which

@@ -73,24 +73,24 @@ class DumpReader {
       const auto item = reader.next();
       if (!item) return item.error().text;
       if (*item == RdbReader::Item::kEnd) break;
-      if (std::string problem = take(*item, reader); !problem.empty()) return problem;
+      if (std::string problem = load_item(*item, reader); !problem.empty()) return problem;
       if (!progress.is_due()) continue;
       LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << " % of "
                 << options_.file;
     }
     dump_.digest =
         fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
-    return take_parts();
+    return load_users_and_settings();
   }
 
-  std::string take(RdbReader::Item item, const RdbReader& reader) {
+  std::string load_item(RdbReader::Item item, const RdbReader& reader) {
     switch (item) {
       case RdbReader::Item::kKey:
-        return take_key(reader);
+        return load_key(reader);
       case RdbReader::Item::kLibrary:
         return dump_.libraries.add(reader.value());
       case RdbReader::Item::kAux:
-        return take_field(reader.name(), reader.value());
+        return load_aux_field(reader.name(), reader.value());
       case RdbReader::Item::kUnsupportedKey:
         return fmt::format("key {}: RaftKV can't hold keys {}. {}",
                            storage::printable_key(reader.key()), reader.value(), kSkipAdvice);
@@ -102,7 +102,7 @@ class DumpReader {
     }
   }
 
-  std::string take_key(const RdbReader& reader) {
+  std::string load_key(const RdbReader& reader) {
     const auto key = [&reader] { return storage::printable_key(reader.key()); };
     if (reader.database() >= options_.databases) {
       return fmt::format("the key {} is in database {}, but --databases={} allows only 0 to {}",
@@ -118,13 +118,13 @@ class DumpReader {
     return fmt::format("the key {} comes twice", key());
   }
 
-  std::string take_field(std::string_view name, std::string_view value) {
+  std::string load_aux_field(std::string_view name, std::string_view value) {
     if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName)) return "";
     const auto taken = fields_.take(name, value);
     return taken ? "" : taken.error().text;
   }
 
-  std::string take_parts() {
+  std::string load_users_and_settings() {
     storage::SnapshotParts parts = fields_.take_parts();
     auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
     if (!users) return "its users: " + users.error();

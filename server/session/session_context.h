@@ -33,7 +33,7 @@ struct SessionContext {
   // Call this once for each command, as soon as it does not have to wait any more. `spec` is null
   // for an unknown command.
   void begin_command(const CommandSpec* spec);
-  // The same, and counts the call, which for other commands is done where their handlers run.
+  // Like begin_command(), and counts the call. Other commands are counted where their handlers run.
   void begin_session_command(const CommandSpec& spec);
   // CLIENT TRACKING: true if the client may cache what the next command reads.
   bool tracks_next() const;

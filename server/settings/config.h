@@ -97,8 +97,8 @@ struct Config {
 
 // By default the peer port is the client port plus this.
 inline constexpr uint16_t kPeerPortOffset = 10'000;
-// The same for the HTTP port. With 20'000 it could be the port of a Redis Sentinel (26379), or one
-// that the kernel uses for outgoing connections.
+// By default the HTTP port is the client port plus this. With 20'000 it could be the port of a
+// Redis Sentinel (26379), or one that the kernel uses for outgoing connections.
 inline constexpr uint16_t kHttpPortOffset = 1'000;
 
 // The error is one line: which setting, what is wrong with it and what would be right.

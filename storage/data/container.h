@@ -23,7 +23,7 @@ template <typename T>
 T view_of(const Entry* entry) {
   return T(trees_of(entry, T::kType));
 }
-// The same for a shared value.
+// A view of a shared value.
 template <typename T>
 T view_of(const ValueRef& version) {
   RAFTKV_CHECK(version.type() == T::kType, "the caller has checked the type");

@@ -111,7 +111,7 @@ class Entry : public EntryHeader {
   // Creates an entry under `key` that takes over the value and expiry of `old`. After that, `old`
   // must be destroyed; only its key and expiry may still be read.
   static Entry* create_from(Entry& old, std::string_view key, size_t room, bool with_expiry);
-  // The same, but `old` keeps its value. Both share a long value until one of them is written to.
+  // Like create_from(), but `old` keeps its value. A long value is shared, copy-on-write.
   static Entry* create_copy(const Entry& old, std::string_view key);
   // A copy that also has the same key and room, but no marks.
   static Entry* clone(const Entry& old);

@@ -198,7 +198,7 @@ class Keyspace {
   // each of them, since a write would separate them. Deleted large containers don't count, though
   // their memory is freed incrementally.
   size_t live_memory() const;
-  // The same, and what clear() left to be freed.
+  // live_memory(), plus what clear() left to be freed.
   size_t memory_used() const;
   TimeMs average_ttl(TimeMs now) const;  // over keys with a TTL, 0 if none; O(1)
 

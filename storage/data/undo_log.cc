@@ -11,9 +11,9 @@ namespace {
 // A record itself, and its slot in the log.
 constexpr size_t kUndoRecordBytes = 96;
 
-class FunctionRecord final : public UndoLog::Record {
+class CallbackRecord final : public UndoLog::Record {
  public:
-  explicit FunctionRecord(std::move_only_function<void()> undo) : undo_(std::move(undo)) {}
+  explicit CallbackRecord(std::move_only_function<void()> undo) : undo_(std::move(undo)) {}
   void undo() override { undo_(); }
 
  private:
@@ -39,7 +39,7 @@ void UndoLog::append(std::unique_ptr<Record> record, size_t bytes) {
 
 void UndoLog::add(std::move_only_function<void()> undo, size_t bytes) {
   const MemoryCeiling::NoStop whole;
-  append(std::make_unique<FunctionRecord>(std::move(undo)), bytes);
+  append(std::make_unique<CallbackRecord>(std::move(undo)), bytes);
 }
 
 void UndoLog::key_saved(uint64_t hash) {

@@ -35,7 +35,7 @@ class FileRemover {
   // stays. The error says why the name is still there. Any thread.
   [[nodiscard]] std::expected<void, Error> remove(const std::string& path);
 
-  // The same for a file whose name the caller has just removed from `directory`. `fd` is open for
+  // Like remove(), for a file that the caller has just unlinked from `directory`. `fd` is open for
   // writing; this object closes it. Any thread.
   void take_unnamed(int fd, std::string directory);
 

@@ -25,7 +25,7 @@ class Audit {
 
   // The event for a command with CommandSpec::audited, without the arguments that are secret.
   static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
-  // The same for words that are not secret.
+  // The event for a command whose `words` contain no secret.
   static std::string describe(const ClientState& client, Args words);
   // The address, followed by the user unless that is `default`.
   static std::string name_of(const ClientState& client);

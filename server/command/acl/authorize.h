@@ -30,7 +30,7 @@ Denial authorize(const User& user, const CommandSpec& spec, Args args);
 
 // The error for the client, without '-' and CRLF. As in Redis, it does not name a key or a channel.
 std::string denial_error(const Denial& denial, std::string_view user);
-// The same for a command that a script calls, and for one that EXEC runs.
+// Like denial_error(), for a command that a script calls, and for one that EXEC runs.
 std::string denial_error_in_script(const Denial& denial, std::string_view user);
 std::string denial_error_in_exec(const Denial& denial, std::string_view user);
 // For ACL DRYRUN: without an error code, and with the key or the channel.

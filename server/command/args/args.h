@@ -54,13 +54,13 @@ bool is_live(const data::Entry& entry, data::Clock& clock);
 
 // The live entry of `key`, or null; counts a hit or a miss, as Redis does for commands that read.
 const data::Entry* lookup_read(DataContext& context, std::string_view key);
-// The same without the event "keymiss".
+// Like lookup_read(), without the event "keymiss".
 const data::Entry* lookup_quietly(DataContext& context, std::string_view key);
 // The live entry of `key` for a write, or null; counts nothing. An entry that has expired is
 // deleted, so that the write does not find its old value.
 const data::Entry* lookup_write(DataContext& context, std::string_view key);
 
-// The same in another database than the command's.
+// Like lookup_write(), in another database than the command's.
 const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std::string_view key);
 
 // Deletes the key and sends the event; true if there was a live entry.
@@ -74,7 +74,7 @@ inline void notify_value_set(DataContext& context, EventClass event_class, std::
   if (!lookup_write(context, key)) context.notify(EventClass::kNew, "new", key);
   context.notify(event_class, event, key);
 }
-// The same for a command that has looked up the current entry, `old`, already.
+// This overload is for a command that has looked up the current entry, `old`, already.
 inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
                              std::string_view key, const data::Entry* old) {
   if (old == nullptr) context.notify(EventClass::kNew, "new", key);

@@ -14,8 +14,8 @@ namespace raftkv::server {
 enum class Scanned : uint8_t { kKeys, kHash, kSet, kSortedSet };
 
 struct ScanOptions {
-  // Nothing: all texts match. So it is for "*", too, which matches even the empty text here, unlike
-  // in a Glob.
+  // Unset: everything matches. It is unset for "*", too, which here matches even the empty string,
+  // unlike in a Glob.
   std::optional<Glob> pattern;
   std::optional<std::string_view> type;
   uint64_t count = 10;
@@ -32,7 +32,7 @@ std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view t
 // `words`: the arguments after the cursor.
 std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words, Scanned scanned);
 
-// Replies with the cursor for the next call, and with the texts that were found.
+// Replies with the cursor for the next call, and with the keys or elements that were found.
 void reply_scanned(DataContext& context, uint64_t next, std::span<const std::string_view> found);
 
 }  // namespace raftkv::server

@@ -1,4 +1,4 @@
-// Handlers of the commands that use strings as bitmaps; their declarations are in commands.cc.
+// Handlers of the commands that use strings as bitmaps. commands.cc has their CommandSpecs.
 #pragma once
 
 #include "server/command/core/command.h"

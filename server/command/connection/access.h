@@ -46,7 +46,7 @@ class Access {
   // Checks the password, and counts a wrong one as a guess. The error is one of the two above.
   std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
                                                 Credentials credentials);
-  // The same, but the client becomes that user, and a failure is recorded. `command`: for ACL LOG.
+  // Like verify(), but the client becomes that user. A failure goes to ACL LOG, with `command`.
   std::expected<void, std::string_view> log_in(NodeControl& node, ClientState& client,
                                                Credentials credentials, std::string_view command);
 

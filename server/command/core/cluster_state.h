@@ -16,7 +16,7 @@ namespace raftkv::server {
 struct VersionStatus {
   uint32_t cluster = 0;  // 0: this node has applied nothing yet
   uint32_t own = 0;      // the newest version that this node supports
-  // The same for each member, by id; 0 if it has not reported one recently.
+  // The newest version that each member supports, by id; 0 if it has not reported one recently.
   std::map<uint64_t, uint32_t> supported{};
 };
 

@@ -308,7 +308,7 @@ class CommandTable {
   // words, without '-' and CRLF ("ERR unknown command 'foo', with args beginning with: 'bar' ").
   // Else empty. Sets `spec` to the result of resolve().
   std::string lookup_error(Args args, const CommandSpec** spec) const;
-  // The same, and also checks CommandSpec::validate.
+  // Like lookup_error(), and also checks CommandSpec::validate.
   std::string admission_error(Args args, const CommandSpec** spec) const;
 
   std::span<const CommandSpec* const> all() const;  // top-level, sorted by name

@@ -1,4 +1,4 @@
-// Handlers of the commands that work on keys of any type; their declarations are in commands.cc.
+// Handlers of the commands that work on keys of any type. commands.cc has their CommandSpecs.
 #pragma once
 
 #include "server/command/core/command.h"

@@ -1,4 +1,4 @@
-// Handlers of the commands on channels; their declarations are in commands.cc.
+// Handlers of the commands on channels. commands.cc has their CommandSpecs.
 #pragma once
 
 #include "server/command/core/command.h"

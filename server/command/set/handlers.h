@@ -1,4 +1,4 @@
-// Handlers of the set commands; their declarations are in commands.cc.
+// Handlers of the set commands. commands.cc has their CommandSpecs.
 #pragma once
 
 #include "server/command/core/command.h"

@@ -1,4 +1,4 @@
-// Handlers of SORT and SORT_RO; their declarations are in commands.cc.
+// Handlers of SORT and SORT_RO. commands.cc has their CommandSpecs.
 #pragma once
 
 #include "server/command/core/command.h"

@@ -17,7 +17,7 @@ struct FoundGroup {
 };
 // The live group, for reading. Empty if there is none.
 std::optional<FoundGroup> find_group(const data::Entry* entry, std::string_view name);
-// The same; replies with the error if there is none, or the key holds another type.
+// Like find_group(), but replies with an error if there is none, or the key holds another type.
 std::optional<FoundGroup> group_or_reply(DataContext& context, std::string_view key,
                                          std::string_view name);
 

@@ -32,7 +32,7 @@ std::string id_text(StreamId id);
 void reply_id(DataContext& context, StreamId id);
 // The ID, and names and values one after the other.
 void reply_entry(DataContext& context, const Stream::Iterator& entry);
-// The same for XREADGROUP CLAIM, with the entry's state before the call.
+// Replies with an entry for XREADGROUP CLAIM, with the entry's state before the call.
 void reply_entry(DataContext& context, const Stream::Iterator& entry, int64_t idle_ms,
                  uint64_t deliveries);
 // Replies with `count` entries from this rank on.

@@ -150,7 +150,7 @@ uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end, Refe
     return ids.size();
   }
   if (references == References::kDelete) drop_references(stream, stream.at(count - 1).id());
-  stream.erase(count);
+  stream.erase_oldest(count);
   return count;
 }
 

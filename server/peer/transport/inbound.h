@@ -30,10 +30,10 @@ class InboundOwner {
   virtual std::expected<void, std::string> validate(const Hello& hello) = 0;
   // The handshake is over: `connection` now belongs to the member that sent `hello`.
   virtual void established(Inbound& connection, const Hello& hello) = 0;
-  // The same for a snapshot's connection. Returns its receiver, or the refusal.
+  // The handshake of a snapshot's connection is over. Returns its receiver, or the refusal.
   virtual std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
-  // The same for a client's connection: whether this node serves it. After the welcome the
+  // Decides whether this node serves a proxied client's connection. After the welcome the
   // connection is the client's, and no longer ours.
   virtual std::expected<void, std::string> validate_client() = 0;
   virtual void client(OpenSocket socket, const ClientSource& client) = 0;

@@ -44,7 +44,7 @@ class Executor {
     return consensus_.leading() && state_.applied_index() >= replay_until_ &&
            consensus_.clock().known() && !dataset_.diverged();
   }
-  // The same, and it has applied the entries of propose_barrier().
+  // True if is_current(), and it has applied the entries of propose_barrier().
   bool is_past_barriers() const { return is_current() && state_.applied_index() >= barrier_index_; }
   // True if a linearizable read may run: now if is_current(), or else after a round of the
   // ReadBarrier.
@@ -63,7 +63,7 @@ class Executor {
     answer(item_, outcome);
     deliver(outcome.gate, requester.client.id);
   }
-  // The same for an item that may call scripts().run(). False if a script has paused: then a later
+  // Executes an item that may call scripts().run(). False if a script has paused: then a later
   // turn calls `answer`, and the caller must call after_scripts().
   using Answer = std::function<void(Item&, const Outcome&)>;
   bool execute_scripts(Requester& requester, std::function<void(Item&)> run, Answer answer);

@@ -56,8 +56,8 @@ class MemoryBudget {
 
   // Bytes that the next command may allocate. SIZE_MAX: no limit.
   size_t allowance() const;
-  // The same for a read of committed data. A replay can't be stopped, and may need all that the
-  // leader had. So the unsent replies of a node that replays get only a quarter of the headroom.
+  // The allowance for a read of committed data. A replay can't be stopped, and may need all that
+  // the leader had. So the unsent replies of a replaying node get only a quarter of the headroom.
   size_t allowance_during_replay() const;
   // True if writes should wait until the undo log has shrunk, so that they don't hit the ceiling
   // only because of earlier writes.

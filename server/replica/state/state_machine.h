@@ -63,7 +63,7 @@ enum class RunResult : uint8_t {
   kUnsettled,
   // The ceiling has stopped it. The reply is incomplete, and its changes must be undone.
   kStopped,
-  // The same, because it needs a newer cluster version.
+  // Like kStopped, but because it needs a newer cluster version.
   kNeedsUpgrade,
 };
 

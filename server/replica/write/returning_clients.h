@@ -45,7 +45,7 @@ class ReturningClients {
     uint64_t at_us = 0;
   };
 
-  // The time after a commit within which a client counts as prompt.
+  // A client is "prompt" if its next write arrives within this time after its last one committed.
   uint64_t window_us() const;
 
   const uint64_t delay_us_max_;

@@ -54,7 +54,7 @@ class ExpiryIndex {
 
   // An entry with the earliest expiry, null if there is none.
   Entry* first() const { return set_.empty() ? nullptr : set_.begin()->entry(); }
-  // The same among the expiry times after `time`.
+  // An entry with the earliest expiry later than `time`, null if there is none.
   Entry* after(TimeMs time) const {
     const auto at = set_.upper_bound(time);
     return at == set_.end() ? nullptr : at->entry();

@@ -147,8 +147,8 @@ bool Stream::Editor::erase(StreamId id) {
   return true;
 }
 
-void Stream::Editor::erase(uint64_t number) {
-  entries_.erase(0, number, lazy_free_);
+void Stream::Editor::erase_oldest(uint64_t count) {
+  entries_.erase(0, count, lazy_free_);
   forget_names_if_empty();
 }
 

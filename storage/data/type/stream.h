@@ -118,7 +118,7 @@ class NewEntry {
   NewEntry(const Stream& stream, std::string_view names);
 
   void add(const Stream::Field& field);
-  // The same for a field whose name is the next of the names that are stored once.
+  // Like add(), for a field whose name is the next of the names that are stored once.
   void add_value(std::string_view value);
 
  private:
@@ -144,8 +144,7 @@ class Stream::Editor : public Stream {
   void add(StreamId id, const NewEntry& entry);
   // True if there was such an entry.
   bool erase(StreamId id);
-  // Erases the first `number` entries.
-  void erase(uint64_t number);
+  void erase_oldest(uint64_t count);
   void set_head(const Head& head);
   StreamGroups::Editor groups() { return {rest_, lazy_free_}; }
   StreamProducers::Editor producers() { return {rest_, lazy_free_}; }

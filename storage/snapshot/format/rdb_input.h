@@ -31,7 +31,7 @@ class RdbInput {
   // A string of any form; integers are returned as text. `value` is in the buffer or in `memory`,
   // and valid until the next call that uses either of them.
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
-  // The same for a string that is not needed. It is not unpacked.
+  // Skips a string of any form, without decompressing it.
   [[nodiscard]] bool skip_string(const char* what);
   // Reads `bytes`, at most kTakeMax, if they come next. Otherwise reads nothing; that is no
   // failure.

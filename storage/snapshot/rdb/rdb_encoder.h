@@ -56,7 +56,7 @@ class RdbEncoder {
   void aux(std::string_view name, std::string_view value);
   // The following records are in this database.
   void database(uint64_t number);
-  // The same, with the number of its keys.
+  // This overload also writes the number of the database's keys.
   void database(uint64_t number, uint64_t keys, uint64_t keys_with_expiry);
   // A key of the dataset, of any type. A large value is shared, and encoded later.
   void entry(const data::Entry& entry);

@@ -387,8 +387,8 @@ bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
   return done == consumers.size() ? !in.failed() : input.refuse("a consumer has no active time");
 }
 
-// Each message costs time for the name of its producer. None may replace another, so that this time
-// is bounded by the memory that the messages take.
+// Reads one producer's messages. Adding one takes time linear in the producer's name. Duplicates
+// and excess messages are refused, or a crafted payload could take much time and little memory.
 bool read_messages(ValueInput& input, StreamProducers::Editor& producers) {
   RdbInput& in = input.bytes;
   std::string memory;

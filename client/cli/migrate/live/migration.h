@@ -31,13 +31,13 @@ class Migration {
   OrError<> end_copy();
 
   void add(uint32_t database, Words command) { writer_->add(database, command); }
-  // The same, and sends the batch if it is full.
+  // Like add(), and sends the batch if it is full.
   void add_and_send(uint32_t database, Words command);
   // Copies the keys that differ.
   OrError<> repair(const Compared& compared);
   // Sends the batch with the current progress, and prints the progress.
   void send();
-  // The same, and waits for the commit.
+  // Like send(), and waits for the commit.
   OrError<> commit();
   // Commits what has arrived, and `reason` as the cause of the interruption.
   OrError<Interruption> interrupt(std::string reason);

@@ -15,7 +15,7 @@ using Emit = std::function<void(Words)>;
 
 // Commands that replace the key. The same key always gives the same commands.
 void emit_key(const ImportedKey& key, const Emit& emit);
-// The same for a payload of DUMP. The error names the key, and says why RaftKV can't hold it.
+// Like emit_key(), for a DUMP payload. The error names the key, and says why RaftKV can't hold it.
 OrError<> emit_payload(std::string_view key, std::string_view payload,
                        std::optional<int64_t> expiry_ms, const Emit& emit);
 // A write of a replication stream: as it is, or in slices if it carries a large value.

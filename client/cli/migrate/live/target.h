@@ -38,7 +38,7 @@ class Target {
 
   // Nothing if the cluster is not in import mode.
   OrError<std::optional<Import>> import();
-  // The same, but it is an error if no import runs.
+  // Like import(), but it is an error if no import runs.
   OrError<Import> running_import();
   // Returns the new token. `previous`: that of the import to take over; empty to begin one.
   OrError<std::string> begin(const std::string& source, const std::string& previous);

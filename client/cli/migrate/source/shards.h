@@ -25,7 +25,7 @@ using Shards = std::vector<Shard>;
 
 // Connects to all shards. `options` may name any node of a cluster.
 OrError<Shards> open_shards(const RedisSource::Options& options);
-// The same, but refuses a replica: it may lag, and can't be fenced.
+// Like open_shards(), but refuses a replica: it may lag, and can't be fenced.
 OrError<Shards> open_primaries(const RedisSource::Options& options);
 
 // For each shard, those of `keys` that belong to it.

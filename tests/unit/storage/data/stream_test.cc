@@ -97,7 +97,7 @@ TEST(StreamType, DoesWhatAMapDoes) {
       const uint64_t number =
           world.below(50) == 0 ? model.size() : world.below(model.size() + 1) / 2;
       model.erase(model.begin(), std::next(model.begin(), static_cast<std::ptrdiff_t>(number)));
-      world.editor.erase(number);
+      world.editor.erase_oldest(number);
     }
     const StreamId id{last.ms - std::min(last.ms, world.below(1 << 22)), world.below(300)};
     const auto behind = model.lower_bound(id);
@@ -128,7 +128,7 @@ TEST(StreamType, KeepsTheNamesOfTheFirstEntryUntilNoneIsLeft) {
             "\x01"
             "a\x01"
             "b");
-  world.editor.erase(uint64_t{1});
+  world.editor.erase_oldest(1);
   EXPECT_EQ(world.editor.names(), "");
   world.add({3, 0}, {{"c", "3"}});
   EXPECT_EQ(world.editor.names(),

@@ -160,7 +160,7 @@ TEST(StreamCodec, ASnapshotHoldsAllThatCanBeSeen) {
       if (i % 7 == 0) entry.add({"more", std::string(i, 'x')});
       stream->add({1'700'000'000'000 + i / 3, i % 3}, entry);
     }
-    stream->erase(uint64_t{10});
+    stream->erase_oldest(10);
     stream->erase(StreamId{1'700'000'000'010, 1});
     stream->set_head({{1'700'000'001'000, 0}, {1'700'000'000'010, 1}, 1005});
     auto groups = stream->groups();
