@@ -45,6 +45,11 @@ BatchNumber WriteBatches::add(const Stamp& stamp, std::string_view records,
 void WriteBatches::record_writer(Writer& writer, Batch& batch) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
   delay_.record_write(writer.wrote, now);
+  // A client that pipelines is not expected back after its earlier batch: it waits for this one.
+  const BatchNumber oldest = batches_.front().number;
+  if (writer.prompt && writer.last_batch >= oldest) {
+    --batches_[writer.last_batch - oldest].prompt_writers;
+  }
   writer.prompt = returning_.record_write(writer.last_batch, writer.prompt, now);
   writer.last_batch = batch.number;
   ++batch.writers;

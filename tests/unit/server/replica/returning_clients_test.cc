@@ -91,5 +91,22 @@ TEST(ReturningClients, ClosedLoopClientsComeToShareOneEntry) {
   for (auto& client : clients) EXPECT_EQ(client->take(), "+OK\r\n");
 }
 
+TEST(ReturningClients, ALoneClientThatPipelinesDoesNotWaitForItself) {
+  test::OneNode node({}, 3);
+  test::Client client(node);
+  for (int round = 0; round < 6; ++round) {
+    for (int write = 0; write < 2; ++write) {
+      const raft::Index before = node.replica().node().last_index();
+      node.pass_us(10);
+      ASSERT_TRUE(client.send("SET key value"));
+      node.turn();
+      ASSERT_EQ(node.replica().node().last_index(), before + 1) << "round " << round;
+    }
+    node.pass_us(1000);
+    node.settle();
+    ASSERT_EQ(client.take(), "+OK\r\n+OK\r\n");
+  }
+}
+
 }  // namespace
 }  // namespace raftkv
