@@ -76,7 +76,9 @@ void GracefulShutdown::begin_transfer() {
 void GracefulShutdown::advance() {
   if (phase_ == Phase::kServing) begin_saving();
   if (phase_ == Phase::kSaving) {
-    const bool waits = save_ && may_save_ && monotonic_clock_us() < save_deadline_us_;
+    // A snapshot that was already in progress may be enough, although it lacks the last writes.
+    const bool waits = save_ && may_save_ && monotonic_clock_us() < save_deadline_us_ &&
+                       replica_->dataset().snapshots().replay_is_long(replica_->state());
     if (waits && !save_->over(*replica_)) return;
     begin_transfer();
   }

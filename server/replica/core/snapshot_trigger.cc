@@ -43,12 +43,13 @@ bool SnapshotTrigger::due() const {
          (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
 }
 
-bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes) const {
+bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes, bool last_is_durable) const {
   constexpr uint64_t kLongBytes = uint64_t{64} << 20;  // about a second
   constexpr uint64_t kLongUs = 5'000'000;
   if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
-  return bytes_since() >= std::max(kLongBytes, dataset_bytes / 2) ||
-         us_total_ - us_at_snapshot_ >= kLongUs;
+  const uint64_t bytes = last_is_durable ? bytes_since() : bytes_total_ - bytes_before_snapshot_;
+  const uint64_t us = us_total_ - (last_is_durable ? us_at_snapshot_ : us_before_snapshot_);
+  return bytes >= std::max(kLongBytes, dataset_bytes / 2) || us >= kLongUs;
 }
 
 void SnapshotTrigger::begun() {

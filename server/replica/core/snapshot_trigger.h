@@ -44,7 +44,8 @@ class SnapshotTrigger {
 
   bool due() const;
   // True if a restart would be clearly faster from a new snapshot of a dataset of this size.
-  bool replay_is_long(uint64_t dataset_bytes) const;
+  // `last_is_durable`: false while a restart could not use the snapshot that was begun last.
+  bool replay_is_long(uint64_t dataset_bytes, bool last_is_durable) const;
   raft::Index applied_index() const { return applied_; }
   uint64_t bytes_applied() const { return bytes_total_; }  // since this process began
   uint64_t bytes_since() const { return bytes_total_ - bytes_at_snapshot_; }

@@ -47,7 +47,8 @@ class SnapshotManager {
     trigger_.applied(entry, total_us);
   }
   bool replay_is_long(const StateMachine& state) const {
-    return trigger_.replay_is_long(state.databases().memory_used());
+    return trigger_.replay_is_long(state.databases().memory_used(),
+                                   recorded_ && !status_.in_progress);
   }
   bool is_due(const StateMachine& state) const { return !suspended_ && is_wanted(state); }
   // While this is set, no snapshot begins. So the newest one stays, with the log after it.

@@ -33,6 +33,18 @@ class CleanStop(unittest.TestCase):
 
         self.assertEqual(self.snapshot_index_after_restart(70, shut_down), 0)
 
+    def test_a_snapshot_in_progress_is_finished(self):
+        with Cluster(nodes=1, flags=["--snapshot_write_bytes=65536"]) as cluster:
+            node = cluster.wait_leader()
+            for i in range(70):
+                self.assertEqual(node.call("SET", f"key:{i % 8}", os.urandom(MIB)), "OK")
+            node.call("BGSAVE")  # two minutes at that rate
+            until(lambda: int(node.info("persistence")["rdb_bgsave_in_progress"]), 20, "the snapshot has begun")
+            node.terminate(20)
+            node.start()
+            until(lambda: node.answers() and cluster.call("STRLEN", "key:0") == MIB, 20, "the key is back")
+            self.assertGreater(int(node.raft()["raft_snapshot_index"]), 70)
+
     def test_save_on_an_idle_node_ignores_the_rate_limit(self):
         with Cluster(nodes=1, flags=["--snapshot_write_bytes=65536"]) as cluster:
             node = cluster.wait_leader()
