@@ -23,7 +23,7 @@ namespace raftkv {
 class Fiber {
  public:
   Fiber() = default;
-  // No work may be paused.
+  // The fiber must not be paused() when it is destroyed.
   ~Fiber() {
     if (stack_ == nullptr) return;
     munmap(stack_, kStackBytes);
@@ -104,14 +104,14 @@ class Fiber {
 #endif
   }
 
-  // makecontext() can't pass a pointer.
+  // Passes `this` to run(), because makecontext() can't pass a pointer argument.
   static inline thread_local Fiber* starting_ = nullptr;
 
   std::function<void()> work_;
   void* stack_ = nullptr;
   ucontext_t outside_{};
   ucontext_t inside_{};
-  // For sanitizers: the side that does not run.
+  // For ASan and TSan: the stack (the fiber's or its caller's) that is not running now.
   [[maybe_unused]] const void* other_stack_ = nullptr;
   [[maybe_unused]] size_t other_stack_bytes_ = 0;
   [[maybe_unused]] void* other_fiber_ = nullptr;

@@ -15,7 +15,8 @@ constinit void* pieces[kBytes / kPieceBytes];
 constinit std::atomic<size_t> count = 0;  // changes under the mutex
 constinit std::atomic<bool> shortage = false;
 
-// Leaves room for another piece, because C libraries call malloc without the reserve.
+// Maps one piece of the reserve, but only if a second piece would fit, too: C libraries call malloc
+// directly, and can't fall back on the reserve. Null if there is no room.
 void* map_piece() {
   void* const memory =
       mmap(nullptr, 2 * kPieceBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);

@@ -7,7 +7,8 @@
 
 namespace raftkv::heap_reserve {
 
-// On a small machine, the copies of one large write that are made in one turn.
+// The size of the reserve: enough, on a small machine, for the copies of one large write that are
+// made in one turn.
 constexpr size_t kBytes = size_t{48} << 20;
 
 // Takes the reserve, or as much of it as there is room for. Cheap if it is complete.

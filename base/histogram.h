@@ -57,8 +57,8 @@ class Histogram {
     return begin_of(bucket_at(static_cast<uint64_t>(share * static_cast<double>(count_)) + 1) + 1);
   }
 
-  // The best estimate instead of a bound: the middle of the bucket with the nearest rank. `share`
-  // is from 0 to 1. Returns 0 if there are no values.
+  // Estimates a quantile as the middle of its bucket (nearest-rank method), where quantile() gives
+  // an upper bound. `share` is from 0 to 1. Returns 0 if there are no values.
   uint64_t quantile_estimate(double share) const {
     if (count_ == 0) return 0;
     const auto rank = static_cast<uint64_t>(std::ceil(share * static_cast<double>(count_)));
@@ -79,7 +79,7 @@ class Histogram {
     if (bucket < kSubBuckets) return bucket;
     return uint64_t{bucket % kSubBuckets + kSubBuckets} << (bucket / kSubBuckets - 1);
   }
-  // The smallest value has the rank 1.
+  // Returns the bucket of the `rank`th smallest value, counting from 1.
   size_t bucket_at(uint64_t rank) const {
     size_t bucket = 0;
     for (uint64_t seen = counts_[0]; seen < rank && bucket + 1 < kBuckets;)

@@ -29,7 +29,7 @@ class LogThrottle {
     return true;
   }
   const std::string& suffix() const { return suffix_; }
-  // The condition is over: the next line is allowed in any case.
+  // Call this when the logged condition has ended: the next line is then allowed without a delay.
   void reset() { ever_ = false; }
 
  private:

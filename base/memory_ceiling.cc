@@ -14,7 +14,8 @@ namespace {
 struct HeapCounters {
   uint64_t own_allocated = 0;
   uint64_t own_freed = 0;
-  // Those of jemalloc, or else the two above. Null until they are first needed.
+  // Point to jemalloc's per-thread counters, or without jemalloc to own_allocated and own_freed.
+  // Null until the first thread_heap_bytes().
   const uint64_t* allocated = nullptr;
   const uint64_t* freed = nullptr;
 };
@@ -26,7 +27,7 @@ const uint64_t* jemalloc_counter(const char* name, const uint64_t* otherwise) {
   return mallctl && mallctl(name, &counter, &size, nullptr, 0) == 0 ? counter : otherwise;
 }
 
-// A check point tries out whether an allocation of this size would succeed.
+// From this size on, check_point() makes a trial malloc to see whether the memory is available.
 constexpr size_t kTriedBytesMin = size_t{768} << 10;
 
 // jemalloc uses freed pages only for allocations of a similar size, until it has purged them.
@@ -129,7 +130,8 @@ void MemoryCeiling::check(size_t bytes) {
   if (stopping_ || (countdown_ != 0 && --countdown_ == 0) || !allows(bytes)) stop();
 }
 
-// The allocation comes later, when it is too late to stop.
+// Like check(), for an allocation that comes later, when the computation can't be stopped any more.
+// So a large size is tried with malloc now.
 void MemoryCeiling::check_ahead(size_t bytes) {
   check(bytes);
   if (bytes < kTriedBytesMin || is_available(bytes)) return;
@@ -144,8 +146,8 @@ void MemoryCeiling::stop() {
 
 }  // namespace raftkv
 
-// All forms without alignment are replaced, because a sanitizer has its own for each, and they must
-// match.
+// All unaligned forms of operator new and delete are replaced: a sanitizer supplies its own version
+// of each, and our new must not be paired with its delete.
 void* operator new(size_t bytes) {
   return raftkv::Heap::allocate_or_throw(bytes);
 }

@@ -51,7 +51,8 @@ class MemoryCeiling {
   // True if the heap has grown by more than the allowance, or a guard() was stopped.
   bool exceeded() const { return stopped_ || !allows(0); }
 
-  // What the thread allocates or frees in between does not count. Not inside of guard().
+  // What the thread allocates or frees between pause() and resume() does not count against the
+  // allowance. Do not call them inside of guard().
   void pause() { used_at_pause_ = used(); }
   void resume() { base_ = thread_heap_bytes() - used_at_pause_; }
 

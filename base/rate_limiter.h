@@ -7,7 +7,8 @@
 
 namespace raftkv {
 
-// Times are nanoseconds of one clock. What was not used in the last kBurstNs may be caught up.
+// Times are nanoseconds of one clock. Bandwidth left unused in the last kBurstNs may be spent in a
+// burst.
 class RateLimiter {
  public:
   static constexpr uint64_t kBurstNs = 20'000'000;

@@ -22,7 +22,7 @@ struct Line {
   std::string value;
 };
 
-// The error says why the file can't be read, without its name.
+// Reads a settings file of at most 1 MiB. The error is only the reason, without the path.
 inline std::expected<std::string, std::string> read(const std::string& path) {
   constexpr size_t kBytesMax = 1 << 20;
   errno = 0;
@@ -54,7 +54,8 @@ inline std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(kBlanks) + 1 - begin);
 }
 
-// A '#' within a word belongs to it: a path may have one.
+// Strips a trailing comment. A '#' inside of a word does not start one, because a path may contain
+// it.
 inline std::string_view without_comment(std::string_view line) {
   for (size_t at = line.find('#'); at != std::string_view::npos; at = line.find('#', at + 1)) {
     if (at == 0 || line[at - 1] == ' ' || line[at - 1] == '\t') return line.substr(0, at);
@@ -62,8 +63,8 @@ inline std::string_view without_comment(std::string_view line) {
   return line;
 }
 
-// A name and a value; two empty texts if the line has none. The error does not quote the line,
-// which may be Redis's "requirepass PASSWORD".
+// Parses 'name = value'; both are empty for a blank or comment line. The error does not quote the
+// line, which may be Redis's "requirepass PASSWORD".
 inline std::expected<Line, std::string> parse_line(std::string_view line) {
   const std::string_view words = trimmed(without_comment(line));
   if (words.empty()) return Line{};

@@ -55,7 +55,7 @@ inline uint64_t load_big_endian(std::string_view bytes) {
   return value;
 }
 
-// In two's complement. `bytes` has 1 to 8 bytes.
+// Reads a little-endian two's complement integer of 1 to 8 bytes.
 inline int64_t load_signed(std::string_view bytes) {
   const size_t shift = 64 - 8 * bytes.size();
   return static_cast<int64_t>(load_little_endian(bytes) << shift) >> shift;
@@ -110,7 +110,7 @@ class WireReader {
       if (i == kVarintBytesMax - 1 && byte > 1) return fail("too large a number: ", what);
       value |= uint64_t{byte & 0x7fU} << (7 * i);
       if (byte < 0x80) {
-        // One number has one encoding only.
+        // A trailing zero byte is refused, so that each number has only one encoding.
         if (byte == 0 && i > 0) return fail("a number with needless bytes: ", what);
         bytes_.remove_prefix(i + 1);
         return value;

@@ -71,7 +71,7 @@ std::string Address::to_string() const {
 }
 
 std::expected<Address, std::string> parse_address(std::string_view text) {
-  // The error does not show such a text, because it may have a password.
+  // Refuses a URL or a login without quoting `text` in the error: it may contain a password.
   if (text.contains("://") || text.contains('@')) {
     return std::unexpected("give an address as host:port, without a user or a password");
   }

@@ -112,9 +112,9 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, Address address, Ex
   co_return &connections_.emplace(name, *std::move(made)).first->second;
 }
 
-// True if the commands can be sent now: in a session or, if the servers do not know sessions,
-// without. If they refuse to open one, the commands that need it have an error. False if this
-// attempt has failed.
+// Sends RAFT.SESSION OPEN. False if the attempt must be retried. True if the commands can be sent
+// now: the session is open, or the servers have no sessions, or they have refused one, which fails
+// the commands that need it.
 Task<bool> ClusterClient::open_session(IoLoop& loop, Address target, Connection& connection,
                                        Exchange& exchange) {
   connection.append(OnceSession::opening(options_.session_ttl));

@@ -244,7 +244,8 @@ bool Connection::has_output() const {
   return !out_.empty() || (tls_ != nullptr && !tls_->output().empty());
 }
 
-// Encrypted bytes count as sent, because nobody knows how many of them the kernel has taken.
+// Sends queued bytes without blocking. With TLS they count as sent once they are encrypted: the
+// node may have got them, and records can't be mapped back to commands.
 void Connection::send_some() {
   while (closed_.empty() && send_records() && !out_.empty()) {
     const std::string_view rest = std::string_view(out_).substr(out_sent_);
@@ -271,7 +272,7 @@ bool Connection::send_records() {
   return tls_->output().erase(0, send_bytes(tls_->output())).empty();
 }
 
-// Returns how many the kernel has taken. An error goes into closed_.
+// Calls send() once, and returns how many bytes the kernel has taken. An error goes into closed_.
 size_t Connection::send_bytes(std::string_view bytes) {
   const ssize_t sent = send(context_->fd, bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
   if (sent >= 0) return static_cast<size_t>(sent);
@@ -316,7 +317,7 @@ bool Connection::usable() const {
   if (!closed_.empty() || has_output()) return false;
   pollfd entry = {.fd = context_->fd, .events = POLLIN, .revents = 0};
   if (poll(&entry, 1, 0) == 0) return true;
-  // TLS has messages of its own, such as session tickets.
+  // Readable input is harmless if it is only TLS's own messages, such as session tickets.
   char byte = 0;
   return tls_ != nullptr && tls_->read(context_->fd, {&byte, 1}) == 0 && !tls_->input_over();
 }

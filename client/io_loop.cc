@@ -29,7 +29,7 @@ void IoLoop::step() {
     polled_.push_back({.fd = wait->fd_, .events = wait->events_, .revents = 0});
     first = std::min(first, wait->deadline_);
   }
-  // poll() can't wait less than a millisecond, which the bench needs for a high rate.
+  // ppoll(), because the bench needs timeouts below poll()'s one millisecond for a high --rate.
   const timespec timeout = time_until(first);
   const int ready = ppoll(polled_.data(), polled_.size(), &timeout, nullptr);
   const auto now = Clock::now();

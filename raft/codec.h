@@ -39,7 +39,7 @@ namespace raftkv::raft {
 // Appends the encoding of `message` to `out`.
 void encode_message(const Message& message, std::string& out);
 
-// The error says in words what is wrong with the bytes.
+// Decodes exactly one message. The error is a text that says what is wrong with `bytes`.
 std::expected<Message, std::string> decode_message(std::string_view bytes);
 
 // One entry, as in a message and in the log on the disk: term, index, time, kind, payload.

@@ -41,9 +41,8 @@ Core::Core(Options options_in, const RecoveredState& restored, const LogReader& 
   end_repair_when_done();
 }
 
-// The leader sends the lost entries again. Once the log is as recent as the lost one was, it has
-// all entries of that log that were committed. The others were replaced, or never reached a
-// majority.
+// Ends the repair of a log that lost entries to disk damage, once the leader has refilled it: a
+// durable log that is as recent as the lost one has all of its committed entries.
 void Core::end_repair_when_done() {
   const Index durable = disk.durable_index();
   // While a snapshot that replaces the log is still being written, the durable log ends before the

@@ -44,8 +44,8 @@ class Core {
 
   // --- the log --------------------------------------------------------------------------------
 
-  // Appends to the log. Entries that it has from the first new index on are dropped. A new
-  // membership is in force from now on (thesis 4.1).
+  // Appends `entries`, after truncating the log from the first new index on. A membership among
+  // them is in force at once (thesis 4.1).
   void append(std::span<Entry> entries);
   // Moves the commit index forward, never back. `index` must be in the log.
   void commit_to(Index index);
@@ -57,7 +57,7 @@ class Core {
 
   // --- snapshots ------------------------------------------------------------------------------
 
-  // See Node.
+  // These three implement the Node functions of the same names.
   void compact(Index index, Index first_index);
   SnapshotMeta snapshot_meta(Index index) const;
   bool wants_snapshot(const SnapshotMeta& meta) const;
@@ -78,8 +78,8 @@ class Core {
   // True if entries that this node may have acknowledged were lost, and its durable log is not yet
   // as recent as the lost one.
   bool repairing() const { return lost_.index != 0; }
-  // This node votes only for candidates whose log is at least as recent as this: as its own log,
-  // and as the log that it lost.
+  // Returns the least recent log end that a candidate needs for this node's vote: the later of our
+  // own log's end and the end of a log that we lost to disk damage.
   LogEnd min_candidate_log() const { return std::max(log.end(), lost_); }
 
   // --- state ----------------------------------------------------------------------------------

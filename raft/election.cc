@@ -41,7 +41,8 @@ void Election::follow(Term term, NodeId leader) {
     core_.hard.vote = 0;
     early_deadline_ = kNever;
   }
-  // The timer of a follower goes on: a node that only has a higher term must not delay an election.
+  // Does not restart a follower's election timer: merely learning of a higher term must not delay
+  // an election.
   if (core_.role != Role::kFollower) set_timer();
   core_.role = Role::kFollower;
   if (leader != 0 && leader != core_.leader) core_.leader_changes++;
@@ -90,11 +91,13 @@ void Election::on_peer_down(NodeId peer, bool uses_leases) {
   const auto rank = std::ranges::count_if(core_.config().all_voters(), [&](NodeId voter) {
     return voter != peer && voter < core_.self();
   });
-  // The first voter waits, too, so that the others have got their own reports.
+  // Voters start their pre-votes in the order of their ids. Even the first waits a little, so that
+  // the other voters have also noticed that the leader is down.
   set_early_timer(stagger_us() / 2 + static_cast<uint64_t>(rank) * stagger_us());
 }
 
-// An election timeout is ten round trips or more, so a request arrives before the next one starts.
+// Returns the delay between the early pre-votes of two voters. It is half a round trip or more, so
+// one voter's request arrives before the next voter starts.
 uint64_t Election::stagger_us() const {
   return std::max<uint64_t>(core_.options.election_timeout_us / 20, 1);
 }
@@ -108,7 +111,8 @@ void Election::set_early_timer(uint64_t delay_us) {
   early_deadline_ = at < last_contact_ + core_.options.election_timeout_us ? at : kNever;
 }
 
-// Repeats without waiting for a refusal by a quorum, which may never come: the leader is silent.
+// Starts a pre-vote before the election timeout, as the leader was reported down, and schedules the
+// next try. Waiting for a quorum to refuse could take forever, since the leader does not vote.
 void Election::pre_campaign_early() {
   set_early_timer(rotation_us());
   if (!core_.disk_stalled() && may_campaign()) pre_campaign();

@@ -57,7 +57,8 @@ class Election {
 
  private:
   bool may_campaign() const;
-  // No other node leads or can be elected: this node is the only voter, and that is committed.
+  // True if this node is the only voter and that membership is committed, so that no other node can
+  // lead.
   bool alone() const;
   void pre_campaign();
   void campaign(bool transfer);
@@ -66,7 +67,8 @@ class Election {
   void ask_for_votes(bool pre, bool transfer, Term term);
   void refuse(const Message& message, const VoteRequest& request);
   void set_timer();
-  // The time between the early pre-votes of two voters, and between two of the same voter.
+  // After the leader is reported down, voters take turns to start pre-votes. stagger_us() is the
+  // delay from one voter to the next, rotation_us() that until the same voter's next turn.
   uint64_t stagger_us() const;
   uint64_t rotation_us() const;
   void set_early_timer(uint64_t delay_us);

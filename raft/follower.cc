@@ -110,8 +110,8 @@ void on_append(Core& core, const Message& message, Append& append) {
 }
 
 void on_heartbeat(Core& core, const Message& message, const Heartbeat& heartbeat) {
-  // A node that is not a member may have the id of a removed one, and get the heartbeats for that
-  // one. The leader learns from the reply that this is another node.
+  // The heartbeat's commit index may be beyond our log only if we repair a lost log, or are a
+  // non-member that reuses a removed member's id. The reply tells the leader where our log ends.
   const bool may_be_mistaken = core.repairing() || !core.config().is_member(core.self());
   RAFTKV_CHECK(heartbeat.commit <= core.log.last_index() || may_be_mistaken,
                "leader " + std::to_string(message.from) + " knows that we synced entry " +

@@ -6,7 +6,8 @@
 
 namespace raftkv::raft {
 
-// False if the entries contradict each other. Such a message must be ignored.
+// False if the Append is inconsistent: a gap in its indexes, falling terms or times, a term above
+// `term`, or an undecodable membership. Such a message must be ignored.
 [[nodiscard]] bool is_well_formed(const Append& append, Term term);
 
 void on_append(Core& core, const Message& message, Append& append);

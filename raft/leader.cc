@@ -162,7 +162,7 @@ bool Leader::may_send(const Progress& peer) const {
          !used_disk_quota(peer);
 }
 
-// Entries from peer.next() to at most `last`; last = peer.next() - 1 for an empty Append.
+// Sends one Append with entries from peer.next() to at most `last`; empty if `last` is lower.
 void Leader::send_append(Progress& peer, Index last) {
   Append append{.prev_index = peer.next() - 1,
                 .prev_term = core_.log.term_at(peer.next() - 1),
@@ -258,8 +258,8 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
   if (peer == nullptr) return;
   peer->heard(core_.now);
   const bool same_disk = peer->heartbeat_answered(reply.round, reply.last_index);
-  // The follower has another disk, so another node has the id of the removed member now. That node
-  // may be waiting to be added.
+  // A removed member that reports a shorter log than it had acknowledged is a new node that reuses
+  // the id, and may be waiting to be added. Stops replicating to it.
   if (!same_disk && departing(message.from)) forget(message.from);
   update_rounds();
   drop_removed_peers();

@@ -32,9 +32,10 @@ class Leader {
   void add_read(uint64_t number) { reads_.add(number, core_.log.last_index()); }
   void add_remote_read(NodeId from, uint64_t number);
   std::expected<Index, ChangeError> change_members(const std::vector<MemberChange>& changes);
-  // See Node. The target must be a voter that stays one after a joint phase.
+  // Implements Node::transfer(). `target` must be a voter, and not one that a joint phase removes.
   bool transfer(NodeId target) { return transfer_.start(target, peers_); }
-  // The node that was told to campaign can't, for example because it still loads its state.
+  // The transfer's target `from` has refused TimeoutNow, for example because it still loads its
+  // state.
   void on_transfer_declined(NodeId from) { transfer_.on_declined(from, peers_); }
   void snapshot_sent(NodeId to, Index index);
   // True if the leader sends the log to this node: a member, or one that was just removed.
@@ -59,13 +60,13 @@ class Leader {
   struct Departure {
     NodeId id;
     Index index;         // of the membership without this node
-    uint64_t round = 0;  // the first one whose heartbeats say that the entry is committed
+    uint64_t round = 0;  // first heartbeat round that tells the node its removal is committed
     MonotonicUs deadline = kNever;  // set when the entry is committed
   };
 
   const Progress* find(NodeId id) const;
   Progress* find(NodeId id);
-  Progress& peer(NodeId id);  // must be there
+  Progress& peer(NodeId id);  // aborts unless knows(id)
   const Progress& peer(NodeId id) const;
   bool departing(NodeId id) const;
   // Stops sending to a removed member.
@@ -93,7 +94,7 @@ class Leader {
   std::vector<Progress> peers_;  // all members but this node, and those in departures_
   std::vector<Departure> departures_;
   std::vector<SnapshotRequest> snapshot_requests_;
-  std::vector<NodeId> served_from_disk_;  // followers that got entries from it since the last tick
+  std::vector<NodeId> served_from_disk_;  // followers sent entries from disk since the last tick
   Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs next_heartbeat_;

@@ -19,11 +19,13 @@ class LeadershipTransfer {
   // Starts a transfer to `target`; if that is 0, to the active voter with the longest log. False if
   // there is no such voter, or if a transfer to another node is in progress.
   bool start(NodeId target, std::span<const Progress> peers);
-  // For a leader that is no longer a voter. It steps down even if this transfer fails.
+  // Starts the transfer of a leader that was removed from the voters. That leader steps down even
+  // if the transfer fails.
   void start_final(std::span<const Progress> peers);
-  // Call this when a follower's log has grown.
+  // Sends TimeoutNow if the target has the whole log. Call this when a follower's log has grown.
   void advance(std::span<const Progress> peers);
-  // The target can't campaign. Another voter is asked, unless start() has named this one.
+  // The target `from` has refused to campaign. Tries another voter if start() was called with
+  // target 0, and otherwise ends the transfer.
   void on_declined(NodeId from, std::span<const Progress> peers);
   // Abandons a transfer after an election timeout. False if the leader must step down.
   [[nodiscard]] bool tick();
@@ -32,8 +34,8 @@ class LeadershipTransfer {
   MonotonicUs deadline() const { return deadline_; }
   bool is_final() const { return final_; }
   bool blocks_proposals() const { return target_ != 0 || final_; }
-  // A follower that was told to campaign gets votes at once, so a lease proves nothing any more.
-  // This stays true if the transfer is abandoned, because the message may still arrive.
+  // True once TimeoutNow was sent: its receiver gets votes at once, so the read lease is void.
+  // Stays true if the transfer is abandoned, because the message may still arrive.
   bool lease_revoked() const { return lease_revoked_; }
 
  private:
@@ -43,7 +45,7 @@ class LeadershipTransfer {
   NodeId target_ = 0;
   MonotonicUs deadline_ = kNever;
   bool timeout_now_sent_ = false;  // to target_
-  bool any_target_ = false;        // start() has named none
+  bool any_target_ = false;        // start() got target 0, so any voter will do
   std::vector<NodeId> declined_;   // targets of this transfer that could not campaign
   bool final_ = false;
   bool lease_revoked_ = false;

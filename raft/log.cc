@@ -47,7 +47,7 @@ Term Log::term_at(Index index) const {
                "asked for the term of " + std::to_string(index) + ", but the log goes from " +
                    std::to_string(first_index()) + " to " + std::to_string(last_index_));
   if (index == base_index_) return base_term_;
-  // Nearly all questions are about the newest term.
+  // Fast path: nearly all lookups are for an entry of the newest term.
   if (term_starts_.back().first_index <= index) return term_starts_.back().term;
   const auto after =
       std::upper_bound(term_starts_.begin(), term_starts_.end(), index,

@@ -67,7 +67,7 @@ class Log {
  private:
   struct Slot {
     Entry entry;
-    uint64_t bytes_end;  // running total of all sizes, including this entry: differences are sizes
+    uint64_t bytes_end;  // sum of Entry::bytes() over all entries up to and including this one
   };
 
   void truncate_from(Index index);

@@ -40,8 +40,8 @@ std::optional<ChangeError> apply(const MemberChange& change, const Membership& n
   switch (change.kind) {
     case MemberChange::Kind::kAddLearner:
       if (change.id == 0) return ChangeError::kNotMember;
-      // Also refused if the same request removes the member. A voter has a vote until the joint
-      // phase ends, and nobody could tell whether the new member is another node.
+      // An id can't be removed and added again in one request: a removed voter keeps its vote until
+      // the joint phase ends, and could not be told apart from the new learner.
       if (voter || learner || now.contexts.contains(change.id)) return ChangeError::kAlreadyMember;
       insert(next.learners, change.id);
       next.contexts[change.id] = change.context;

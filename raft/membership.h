@@ -30,7 +30,7 @@ class Configuration {
   static constexpr size_t kVotersMax = 31;  // in each of the two sets
   static constexpr size_t kLearnersMax = 64;
 
-  // No member is known yet, so there is no majority to ask for.
+  // The configuration of a node that knows no members yet. It has no quorum.
   Configuration() = default;
   // `membership` must be valid.
   explicit Configuration(const Membership& membership);
@@ -45,7 +45,7 @@ class Configuration {
   // True if this node is the only voter, so that it needs no other votes.
   bool is_sole_voter(NodeId id) const;
 
-  // All are ascending.
+  // These four return node ids in ascending order.
   std::span<const NodeId> voters() const { return voters_; }
   std::span<const NodeId> outgoing_voters() const { return outgoing_voters_; }
   std::span<const NodeId> all_voters() const { return all_voters_; }  // of both sets, each once

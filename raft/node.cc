@@ -81,7 +81,7 @@ class Node::Impl {
   void reject_stale_term(const Message& message);
   void follow_sender(const Message& message);
 
-  // One for each kind of message.
+  // The handlers that step() dispatches to, one for each kind of message.
   void on(const Message& message, VoteRequest& request);
   void on(const Message& message, VoteReply& reply);
   void on(const Message& message, Append& append);
@@ -182,7 +182,8 @@ void Node::Impl::follow_sender(const Message& message) {
   election.heard_from_leader();
 }
 
-// The sender has missed an election, and perhaps no other node tells it.
+// Answers an Append or Heartbeat of an old term with our term, so that the deposed leader steps
+// down. Perhaps no other node would tell it.
 void Node::Impl::reject_stale_term(const Message& message) {
   if (const auto* append = std::get_if<Append>(&message.body)) {
     core.reply(message.from, AppendReply{.rejected_prev = append->prev_index});
@@ -233,8 +234,8 @@ void Node::Impl::on(const Message& message, ReadReply& reply) {
   remote_reads.on_reply(message, reply);
 }
 
-// The reply has round 0, so it confirms no read and extends no lease. It only shows that this node
-// is alive.
+// Counts a partly received message of the leader as a heartbeat, and replies at most once a
+// heartbeat interval. The reply has round 0, so it confirms no read and extends no lease.
 void Node::Impl::receiving_from(NodeId peer) {
   if (core.role != Role::kFollower || peer == 0 || core.leader != peer) return;
   election.heard_from_leader();

@@ -104,13 +104,14 @@ class Progress {
 
   size_t inflight_bytes_max_;
   size_t inflight_bytes_ = 0;
-  // A ring buffer of constant size.
+  // The unacknowledged Appends, in a ring buffer of Options::inflight_messages_max slots.
   std::vector<Inflight> inflight_;
   size_t inflight_head_ = 0;
   size_t inflight_count_ = 0;
 
   uint64_t answered_round_ = 0;
-  // One unanswered heartbeat, and what had been sent and acknowledged before it.
+  // To detect lost entries: the round of one tracked heartbeat, and the last index sent and the
+  // match index at the time when that heartbeat left.
   uint64_t marked_round_ = 0;
   Index marked_end_ = 0;
   Index marked_match_ = 0;

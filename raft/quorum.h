@@ -21,7 +21,8 @@ uint64_t majority_value(std::span<uint64_t> values);
 Tally tally_votes(size_t voters, size_t granted, size_t refused);
 Tally joint_tally(Tally incoming, Tally outgoing);
 
-// Calls `value_of(NodeId)` for each voter, once for each set that it is in. There must be voters.
+// Returns the largest value that a quorum has reached. `value_of(NodeId)` gives a voter's value,
+// such as its match index. `config` must have voters.
 template <typename ValueOf>
 uint64_t majority_reached(const Configuration& config, ValueOf value_of) {
   const auto of_set = [&](std::span<const NodeId> voters) {
@@ -34,7 +35,7 @@ uint64_t majority_reached(const Configuration& config, ValueOf value_of) {
   return config.joint() ? std::min(incoming, of_set(config.outgoing_voters())) : incoming;
 }
 
-// Calls `vote_of(NodeId)` for each voter, once for each set that it is in.
+// Returns whether an election is won, lost or still open. `vote_of(NodeId)` gives a voter's vote.
 template <typename VoteOf>
 Tally tally(const Configuration& config, VoteOf vote_of) {
   const auto of_set = [&](std::span<const NodeId> voters) {

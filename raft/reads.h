@@ -24,7 +24,8 @@ struct RemoteRead {
 
 class Reads {
  public:
-  // More rounds at once would only make the batches smaller.
+  // New reads start a heartbeat round only while fewer rounds than this are unanswered. More rounds
+  // would only split the reads into smaller batches.
   static constexpr uint64_t kRoundsInFlightMax = 2;
 
   // `opening` is this term's no-op. Until it is committed, the commit index may be too low.

@@ -7,8 +7,8 @@
 
 namespace raftkv::raft {
 
-// The clock distinguishes this run from earlier ones since the last boot, the seed from those
-// before. Half of the range is left for counting.
+// Request ids start at a random value, so that a late reply to an earlier process matches no
+// request. The value mixes the seed and the clock, and is halved so that counting can't overflow.
 RemoteReads::RemoteReads(Core& core)
     : core_(core),
       last_request_id_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() /

@@ -19,7 +19,7 @@ class RemoteReads {
 
   explicit RemoteReads(Core& core);
 
-  // Adds a read to the next request. Numbers grow.
+  // Adds a read to the next ReadRequest. `number` must be greater than that of earlier reads.
   void add(uint64_t number);
   bool wants_request() const { return open_.first != 0; }
   // Sends the reads that were added since the last request.

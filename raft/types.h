@@ -50,7 +50,7 @@ struct Entry {
   Payload payload;  // null means empty
 
   size_t payload_size() const { return payload ? payload->size() : 0; }
-  // The size that counts for every limit in bytes.
+  // The entry's size for all byte limits (flow control, cache, batches): payload plus overhead.
   size_t bytes() const { return kEntryOverhead + payload_size(); }
 
   static constexpr size_t kEntryOverhead = 64;

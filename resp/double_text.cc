@@ -40,8 +40,8 @@ void DoubleText::append_shortest(double magnitude) {
   std::from_chars(exponent_digits.data(), end, exponent);
   if (exponent_sign == "e-") exponent = -exponent;
 
-  // Redis chooses the notation by the digits after the point, which are negative for zeros before
-  // it.
+  // Redis chooses plain or scientific notation by the number of digits after the decimal point. For
+  // a whole number, `decimals` is minus the number of its trailing zeros.
   const int decimals = static_cast<int>(rest.size()) - exponent;
   const bool plain = decimals <= 0 ? decimals >= -7 : decimals < 7 || std::abs(exponent) < 4;
   const auto places = static_cast<size_t>(std::abs(exponent));

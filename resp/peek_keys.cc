@@ -6,7 +6,7 @@ namespace raftkv::resp {
 
 namespace {
 
-// A longer request takes much more time than its lookup.
+// Peeking stops at a request with more arguments: it runs so long that prefetching gains little.
 constexpr size_t kArgsMax = 16;
 constexpr size_t kDigitsMax = 6;
 

@@ -69,7 +69,7 @@ void ReplyWriter::bulk(std::string_view bytes) {
     return;
   }
   header('$', static_cast<int64_t>(bytes.size()));
-  // Otherwise the last two bytes would double the memory of a long reply.
+  // Reserve the full size first, or appending the final CRLF could double a long reply's buffer.
   const size_t size = text().size() + bytes.size() + 2;
   if (size > text().capacity()) text().reserve(size);
   text().append(bytes);

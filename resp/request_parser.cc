@@ -31,8 +31,9 @@ size_t read_short_line(std::string_view request, char mark, size_t& at) {
   return static_cast<size_t>(*number.value());
 }
 
-// Most requests have arrived whole, and have only short arguments. Returns the size of such a
-// request. Returns 0 for all others and for mistakes, which the stages of the parser deal with.
+// The fast path: parses a multibulk request that is complete and has only short arguments, and
+// returns its size. Returns 0 for any other or malformed request, which the state machine then
+// parses.
 size_t parse_short(std::string_view request, const ParserLimits& limits,
                    std::vector<std::string_view>& args) {
   size_t at = 0;

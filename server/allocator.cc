@@ -19,9 +19,9 @@ namespace {
 
 constexpr size_t kThreadStackBytes = size_t{1} << 20;
 
-// jemalloc keeps the address space of each arena for ever, so under `ulimit -v` half of the limit
-// would be lost. Then it gets one arena, and unmaps what it purges. Stacks of the default size
-// would take 100 MB. Only the main thread runs commands, and it keeps its stack.
+// Under `ulimit -v`, gives jemalloc one arena that unmaps what it purges, and gives new threads
+// small stacks. By default jemalloc never unmaps an arena, which would waste half of the limit, and
+// stacks would take 100 MB. The main thread, which alone runs commands, keeps its stack size.
 void adapt_to_limit(int, char**, char**) {
   rlimit address_space{};
   if (getrlimit(RLIMIT_AS, &address_space) != 0 || address_space.rlim_cur == RLIM_INFINITY) return;

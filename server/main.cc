@@ -79,7 +79,7 @@ bool is_asked_for(const std::vector<std::string>& arguments, const char* name) {
   });
 }
 
-// The flags by which the node finds its secret and its password.
+// Returns the command-line flags that name the files with the cluster secret and the password.
 std::string access_flags(const raftkv::server::Config& config) {
   std::string flags;
   if (!config.cluster_secret_file.empty())
@@ -89,7 +89,7 @@ std::string access_flags(const raftkv::server::Config& config) {
   return flags;
 }
 
-// Uses the addresses that the flags give, if any.
+// Runs --force_new_cluster, with the addresses from --listen or --cluster if one is given.
 int make_new_cluster(const raftkv::server::Config& config) {
   raftkv::server::NewClusterOptions options{.data_dir = config.data_dir,
                                             .node_id = config.node_id,
@@ -106,7 +106,7 @@ int make_new_cluster(const raftkv::server::Config& config) {
   return 0;
 }
 
-// Nothing is served yet, so _exit() may close what is open.
+// Reports why the start has failed, and exits. Nothing is served yet, so no cleanup is needed.
 [[noreturn]] void end_start(const std::string& what, int code, bool into_log) {
   if (into_log) {
     LOG(ERROR) << what;

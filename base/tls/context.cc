@@ -22,7 +22,7 @@
 namespace raftkv::tls {
 namespace {
 
-// Debian's bundle of all public authorities has a quarter of this.
+// The size limit for a PEM file. Debian's bundle of all public CAs has a quarter of this size.
 constexpr size_t kFileBytesMax = size_t{1} << 20;
 
 template <auto Free>
@@ -49,12 +49,13 @@ Bio reader_of(const PemFile& file) {
   return Bio(BIO_new_mem_buf(file.text.data(), static_cast<int>(file.text.size())));
 }
 
-// Without this callback OpenSSL would ask at the terminal.
+// A passphrase callback that always fails. Without it, OpenSSL would prompt at the terminal.
 int no_passphrase(char*, int, int, void*) {
   return -1;
 }
 
-// At least one. A file that is only half written is an error, not a shorter chain.
+// Parses the certificates in a PEM file. A file with none is an error, and so is a half-written
+// file, which must not pass for a shorter chain.
 std::expected<std::vector<Certificate>, std::string> certificates_in(const PemFile& file) {
   ERR_clear_error();
   const Bio reader = reader_of(file);
@@ -152,9 +153,11 @@ void set_behaviour(SSL_CTX* context) {
                                    SSL_OP_IGNORE_UNEXPECTED_EOF);
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(context, 0);
-  // Elliptic curves only: with a large finite field, a stranger's hello would cost 100 ms.
+  // Key exchange with elliptic curves only: with a large finite-field group, any ClientHello could
+  // cost 100 ms of CPU time.
   SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521");
-  // The chain is that of the file. OpenSSL would build and verify one in each handshake.
+  // Send the certificate chain as it is in the file. By default OpenSSL would build and verify a
+  // chain in each handshake.
   SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
   // An idle connection has no buffers, and one system call reads a record with its header.
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
@@ -230,7 +233,8 @@ std::expected<Context, std::string> Context::for_client(const Credentials& crede
   return made;
 }
 
-// The certificate says nothing, and nobody looks at its dates.
+// The certificate has no subject and expires at once. That is harmless, because no peer verifies
+// it.
 Context Context::self_signed() {
   auto made = make({}, {.protocols = "TLSv1.3"});
   RAFTKV_CHECK(made.has_value(), "OpenSSL has TLS 1.3");

@@ -32,14 +32,15 @@ struct Credentials {
     std::string flag;  // the setting that names the file
     std::string path;  // empty: none
   };
-  // Blocks. A certificate and its key come together or not at all.
+  // Reads the three files, which blocks. A certificate without a key is an error, and vice versa.
   static std::expected<Credentials, std::string> read(const Source& certificate, const Source& key,
                                                       const Source& authorities);
 
   friend bool operator==(const Credentials&, const Credentials&) = default;
 };
 
-// In the syntax of Redis's settings of these names.
+// TLS versions and ciphers, in the syntax of Redis's tls-protocols, tls-ciphers and
+// tls-ciphersuites.
 struct Algorithms {
   std::string protocols{kDefaultProtocols};
   std::string ciphers{kDefaultCiphers};  // TLS 1.2
@@ -60,7 +61,7 @@ class Context {
  public:
   Context() = default;  // none
 
-  // Does not look at the clock: see validity().
+  // Makes a server's context. An expired certificate is accepted: the caller checks validity().
   static std::expected<Context, std::string> for_server(const Credentials& credentials,
                                                         const Algorithms& algorithms);
   // Each file is optional. Without authorities, those of the system are trusted.

@@ -15,8 +15,8 @@
 namespace raftkv::tls {
 namespace {
 
-// Beyond a batch, only replies to the other side's control messages are added. One that provokes
-// them and never reads loses its connection.
+// The limit for unsent output. Only replies to TLS control messages can take it beyond one batch,
+// so a peer that provokes such replies and never reads is disconnected.
 constexpr size_t kOutputBytesMax = 2 * Session::kBatchBytes;
 constexpr size_t kChannelBindingBytes = 32;
 
@@ -100,7 +100,7 @@ std::unique_ptr<Session> Session::connect(const Context& context, const std::str
   SSL_set_connect_state(ssl);
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1) return session;
   std::string name = host;  // OpenSSL takes a pointer that is not const, and copies the text
-  // An empty name would turn the check off.
+  // An empty host name is refused, because it would turn OpenSSL's host name verification off.
   if (name.empty() || SSL_set1_host(ssl, name.c_str()) != 1 ||
       SSL_set_tlsext_host_name(ssl, name.data()) != 1) {
     session->error_ = fmt::format("'{}' is not the name of a host", host);

@@ -63,8 +63,8 @@ class Session {
   bool certificate_refused() const { return certificate_refused_; }
   // True if the other side has shown a certificate, which is valid.
   bool has_verified_certificate() const;
-  // The common name of that certificate. Empty if there is no such certificate, if it has several
-  // such names, or if the name is longer than kNameBytesMax.
+  // verified_name() is the common name (CN) of the peer's verified certificate. Empty without such
+  // a certificate, if it has several CNs, or if the CN is longer than kNameBytesMax.
   static constexpr size_t kNameBytesMax = 255;
   std::string verified_name() const;
   // Bytes that only the two ends of this connection know (RFC 9266). A man in the middle has

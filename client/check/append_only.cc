@@ -67,7 +67,7 @@ bool AppendOnly::may_enter(StateId state, uint32_t number) const {
     if (least == open_.end()) return true;
     return cells_.integer(state).value_or(0) <= least->first.first;
   }
-  // The state must not go beyond the shortest value. The longest one shows the most of the order.
+  // The state must be a prefix of the shortest and of the longest value that a pending read saw.
   return cells_.begins_with(open_.begin()->first.second, state) &&
          cells_.begins_with(open_.rbegin()->first.second, state);
 }

@@ -19,10 +19,11 @@ namespace raftkv::client::check {
 
 class AppendOnly {
  public:
-  // In problems with other keys, may_enter() is always true.
+  // Unless the problem has exactly one key, which is append-only, may_enter() is always true.
   AppendOnly(const Problem& problem, const OpOrder& order);
 
-  // `number`: the operation that leads to `state`, or UINT32_MAX if it is optional.
+  // False if a pending operation could no longer see its value after `state`. `number`: the
+  // operation that leads to `state`, or UINT32_MAX if that may never have happened.
   [[nodiscard]] bool may_enter(StateId state, uint32_t number) const;
 
   void done(uint32_t number) { count(number, -1); }
@@ -36,7 +37,7 @@ class AppendOnly {
   bool enabled_ = false;
   bool counts_ = false;  // the key is a counter
   const CellTable& cells_;
-  std::vector<CellId> seen_;   // by each known operation; kNoCell: it saw none
+  std::vector<CellId> seen_;   // the value that each operation saw, or kNoCell
   std::map<Sized, int> open_;  // value -> how many reads that are not linearized yet saw it
 };
 

@@ -38,8 +38,8 @@ class CellTable {
   CellId list(std::span<const CellId> elements);  // each element is a string; empty: kAbsent
   CellId set(std::vector<CellId> elements);       // in any order, also with repeats
   CellId with_score(Scored element);
-  // Each element is from with_score(). Their order is kept, so a read in a wrong order fits no
-  // state.
+  // Interns a sorted set of with_score() elements. They are not sorted here, so a ZRANGE reply in a
+  // wrong order equals no valid state.
   CellId sorted_set(std::span<const CellId> elements);
 
   [[nodiscard]] bool is_string(CellId cell) const { return kind_of(cell) == kString; }
@@ -49,7 +49,7 @@ class CellTable {
   [[nodiscard]] Scored scored(CellId cell) const;                   // of a cell from with_score()
   [[nodiscard]] std::string_view bytes(CellId cell) const;          // of a string
   [[nodiscard]] std::vector<CellId> elements(CellId cell) const;    // of a container or kAbsent
-  [[nodiscard]] size_t element_count(CellId cell) const;            // the same
+  [[nodiscard]] size_t element_count(CellId cell) const;            // of a container or kAbsent
   [[nodiscard]] std::optional<int64_t> integer(CellId cell) const;  // nothing if INCR refuses it
   [[nodiscard]] CellId with_integer(int64_t number) { return string(std::to_string(number)); }
 

@@ -7,8 +7,8 @@
 namespace raftkv::client::check {
 namespace {
 
-// The verdict does not depend on the reduction, so its time and the effort of each search are
-// limited.
+// Limits for shrinking a violation to a small example: total time, and steps per search. Reaching
+// them makes the example larger, but does not change the verdict.
 constexpr auto kShrinkTimeMax = std::chrono::seconds(20);
 constexpr uint64_t kShrinkStepsMax = 300'000;
 
@@ -101,7 +101,8 @@ class Core {
     return result;
   }
 
-  // Some writes count as reads only because of their reply, such as a cas that did not swap.
+  // True if `entry` could change its key once its reply is ignored. For example, a cas counts as a
+  // read only because its reply says that it did not swap.
   [[nodiscard]] bool changes_if_free(Entry entry) const {
     entry.optional = true;
     entry.check_reply = false;

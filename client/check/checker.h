@@ -22,8 +22,8 @@ struct Violation {
   bool minimal = false;
 };
 
-// `problem` must be a violation. `not_before`: until this time the history has a valid order;
-// kAlways if no such time is known.
+// Reduces `problem`, which must not be linearizable, to the operations that contradict each other.
+// `not_before`: the history is known to be linearizable until this time; else kAlways.
 Violation shrink(const Problem& problem, int64_t not_before, const SearchLimits& limits);
 
 struct CheckReport {

@@ -1,4 +1,5 @@
-// The configurations that a search has visited. They are compared completely, not only by hash.
+// A hash set of the configurations (linearized operations plus the state after them) that a search
+// has visited. They are compared completely, not only by hash.
 #pragma once
 
 #include <cstddef>

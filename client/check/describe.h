@@ -7,7 +7,7 @@
 
 namespace raftkv::client::check {
 
-// set 'b' | get | cas 'a' -> 'b' | txn of 3. With the key's name where `with_key`.
+// Formats the command: "set 'b'", "cas 'a' -> 'b'", "txn(get; del)". `with_key` adds key names.
 std::string command_text(const History& history, const Operation& operation, bool with_key);
 // The reply that the client got: 'a' | 5 | swapped | ok | unknown.
 std::string reply_text(const History& history, const Operation& operation);

@@ -267,7 +267,7 @@ class Explainer {
                        show(*(wrong - 1)), show(*wrong));
   }
 
-  // In a sorted set any score counts, because a later zadd may have changed it.
+  // True if `container` has `element`. Scores are ignored: a later zadd may have changed them.
   bool has_member(CellId container, CellId element) const {
     const CellTable& cells = history_.cells;
     if (!cells.is_sorted_set(container)) return count_in(container, element) > 0;

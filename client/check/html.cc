@@ -47,8 +47,8 @@ std::string shortened(std::string text, size_t limit) {
   return text.substr(0, limit) + "...";
 }
 
-// Colours by Okabe & Ito, which colour-blind people can distinguish. Shapes and dashes mean the
-// same.
+// The page's CSS. The colours (Okabe & Ito) suit colour-blind readers, and the bars also differ in
+// shape and outline.
 constexpr const char* kStyle = R"(
 :root { color-scheme: light dark; --ground: #ffffff; --ink: #1b1b1b; --faint: #5c5c5c;
   --rule: #d4d4d4; --write: #0072b2; --read: #b35900; --doubt: #9c4a7c; }

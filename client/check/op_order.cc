@@ -88,7 +88,7 @@ void OpOrder::append_done(std::vector<uint64_t>& words) const {
   const uint32_t reach = reach_.empty() ? 0 : reach_.back();
   const size_t header = words.size();
   words.push_back(0);
-  // Below `reach`, name the operations that are not done: they are few.
+  // Encodes the set as `reach` plus the few operations below it that are not linearized.
   for (uint32_t i = first_; i < reach; i = known_[i].after) words.push_back(i);
   const uint64_t open = words.size() - header - 1;
   words[header] = reach | open << 32;

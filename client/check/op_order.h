@@ -25,7 +25,8 @@ class OpOrder {
   // An operation may be next if it is not done, and was called before any other one that is not
   // done returned. Sets `horizon` and `known`, in the order of calls.
   void find_candidates(Candidates& candidates) const;
-  // Sets `optional`. `horizon` must be set.
+  // Lists in `candidates.optional` the kinds of operations with an unknown outcome that may be
+  // linearized next. Call find_candidates() first.
   void find_optional(Candidates& candidates) const;
   // Sorts by return time, the earliest first.
   void sort_by_return(std::vector<uint32_t>& numbers) const;
@@ -44,7 +45,7 @@ class OpOrder {
   [[nodiscard]] const Entry& optional(uint32_t kind) const { return kinds_[kind].example; }
   [[nodiscard]] bool is_read(uint32_t number) const { return known_[number].read; }
 
-  // Appends words that are equal exactly if the same operations are done.
+  // Appends an encoding of the set of linearized operations to `words`, for use as a hash key.
   void append_done(std::vector<uint64_t>& words) const;
 
  private:

@@ -12,7 +12,7 @@ namespace raftkv::client::check {
 
 constexpr int64_t kAlways = std::numeric_limits<int64_t>::min();
 
-// An operation in a search. The search may demand less of it than the history does.
+// An operation as the search sees it. Its times and reply may be relaxed, to shrink a violation.
 struct Entry {
   const Operation* operation = nullptr;
   int64_t call = 0;
@@ -41,7 +41,7 @@ Entry entry_of(const Operation& operation);
 // replies are checked.
 bool is_read(const History& history, const Entry& entry);
 
-// True if the entry can be ignored: it is optional and changes nothing.
+// True if the search can ignore the entry: it need not have happened, and changes no key.
 bool is_idle(const History& history, const Entry& entry);
 
 // The history until `time`, inclusive. Operations that returned by then did happen. Those that were

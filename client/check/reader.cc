@@ -56,7 +56,7 @@ std::optional<int64_t> result_of(const Json& object, bool as_bool) {
   return integer_of(field, "result");
 }
 
-// A string is allowed, because Redis replies with one, and JSON has no number for "inf".
+// Parses a sorted set's score. It may be a string, as Redis replies: JSON has no number for "inf".
 double score_of(const Json& field) {
   if (field.is_number()) return field.get<double>();
   double score = 0;
@@ -107,7 +107,7 @@ class HistoryReader {
     return position->second;
   }
 
-  // JSON numbers are allowed, too: 5 means "5".
+  // Interns a string value. A JSON integer is accepted, too: 5 means "5".
   CellId string_cell(const Json& field, const char* name) {
     if (field.is_number_integer()) return history_.cells.string(field.dump());
     return history_.cells.string(text_of(field, name));

@@ -32,7 +32,8 @@ std::vector<Readers::Role> Readers::roles_of(const Problem& problem, const Entry
       if (entry.check_reply) role->needs = required_cell(action, cells);
     }
     if (is_read_only(action.kind) || (entry.check_reply && is_read(action))) continue;
-    // The last write counts, unless it may leave the value of an earlier one.
+    // `leaves` is the value of the transaction's last write to the key. If that is a cas, which may
+    // not swap, an earlier write's value may remain instead, so the role is `wild`.
     const bool second = role->leaves != kNoCell || role->wild;
     role->leaves = produced_cell(action, entry.check_reply, cells);
     role->wild = role->leaves == kNoCell || (second && action.kind == ActionKind::kCas);

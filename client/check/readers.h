@@ -16,7 +16,8 @@ class Readers {
   // `states` must outlive this.
   Readers(const Problem& problem, const OpOrder& order, const States& states);
 
-  // `number`: the operation that leads from one state to the other; if it is optional, its kind.
+  // False if going from state `from` to `to` overwrites for good a value that a pending operation
+  // must still see. `number`: the operation that does so or, if `optional`, its OpOrder kind.
   [[nodiscard]] bool may_leave(StateId from, StateId to, uint32_t number, bool optional) const;
 
   void done(uint32_t number, bool optional) { count(number, optional, -1); }
@@ -28,7 +29,7 @@ class Readers {
     uint32_t key = 0;
     CellId needs = kNoCell;   // the value that it must find; kNoCell if it is optional
     CellId leaves = kNoCell;  // the value that it writes
-    bool wild = false;        // it may write another value
+    bool wild = false;        // it may write a value that is not known in advance
   };
   struct Counts {
     int64_t readers = 0;

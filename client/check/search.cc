@@ -106,7 +106,8 @@ class Search {
            append_only_.may_enter(next, optional ? kNone : number);
   }
 
-  // Takes a read that fits the present state. No other choice has to be tried here later.
+  // Linearizes a read whose reply matches the present state; false if there is none. That never
+  // rules out a valid order, so backtracking tries no alternative to it.
   bool take_fitting_read() {
     for (const uint32_t number : candidates_.known) {
       if (!order_.is_read(number)) continue;
@@ -126,7 +127,7 @@ class Search {
     const auto without = states_.after(entry, at_.before_pending);
     if (!without) return false;
     if (*without == after_both) return true;
-    // If two optional operations commute, only the order of their kinds is tried.
+    // Two commuting operations with unknown outcomes are tried only in ascending order of kind.
     if (number != kNone && number >= at_.pending) return false;
     return states_.after(order_.optional(at_.pending), *without) == after_both;
   }

@@ -36,7 +36,8 @@ struct SearchResult {
   const char* limit = "";  // if undecided: which limit ended the search
 };
 
-// The history is unchanged afterwards: cells that the search adds are removed again.
+// Searches for a linearization of `problem`. Values that it interns in the history's CellTable are
+// removed again before it returns.
 SearchResult search(const Problem& problem, const SearchLimits& limits);
 
 }  // namespace raftkv::client::check

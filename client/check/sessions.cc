@@ -214,8 +214,8 @@ class KeySessions {
     return {};
   }
 
-  // Only if each value was written once, because then a read shows which write it saw. If the key
-  // is deleted somewhere, a read that finds no key shows nothing.
+  // Checks that no client reads an older value after a newer one. Skips the key if a value was
+  // written twice, and nil replies if the key is ever deleted: such reads identify no write.
   std::optional<StaleViolation> check_register() const {
     absl::flat_hash_map<CellId, uint32_t> versions;
     versions[history_.initial[key_]] = 0;

@@ -23,7 +23,8 @@ struct StaleViolation {
   std::vector<const Operation*> operations;  // which show the violation, by call
 };
 
-// The first one found, by the order of keys.
+// Returns the first violation of read-your-writes or monotonic reads, or the first read of a value
+// that was not written. Keys are checked in order.
 std::optional<StaleViolation> check_sessions(const History& history);
 
 }  // namespace raftkv::client::check

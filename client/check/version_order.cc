@@ -5,9 +5,9 @@
 
 namespace raftkv::client::check {
 
-// The returns become points in time, which form a chain. A version has an edge to the point at
-// which its sighting returned. A point has an edge to the versions that were called after it. So
-// the number of edges stays linear.
+// Each return time becomes a graph node, and these form a chain. An observation adds an edge from
+// its version to its return time, and one to its version from the last return time before its call.
+// So the number of edges stays linear.
 void VersionOrder::add_by_time(std::vector<Observation> observations) {
   std::sort(observations.begin(), observations.end(),
             [](const Observation& a, const Observation& b) {

@@ -17,17 +17,17 @@ class VersionOrder {
     uint32_t version = 0;
   };
 
-  // If a sighting returned before another one was called, its version is not newer than that of the
-  // other one. This holds only among the given sightings, for example those of one client.
+  // Adds the constraints among `observations`, such as those of one client: if A returned before B
+  // was called, A's version is not newer than B's.
   void add_by_time(std::vector<Observation> observations);
 
-  // Sightings that contradict each other, as a cycle. Empty if an order exists.
+  // Returns a cycle of observations that contradict each other. Empty if a version order exists.
   [[nodiscard]] std::vector<Observation> contradiction() const;
 
  private:
   struct Edge {
     uint32_t to = 0;
-    Observation seen;  // the reason for this edge; without an operation between two points in time
+    Observation seen;  // the reason for this edge; empty between two points in time
   };
 
   [[nodiscard]] std::vector<uint32_t> components() const;

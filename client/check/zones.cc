@@ -77,8 +77,8 @@ std::optional<bool> zones_linearizable(const Problem& problem) {
     if (cluster == clusters.end() || entry.returned < cluster->second.write_call) return false;
     cluster->second.add(entry.call, entry.returned);
   }
-  // An optional write needs no special case: without reads it fits anywhere, with reads it
-  // happened.
+  // A write with an unknown outcome needs no special case: if no read saw its value it fits
+  // anywhere, and if a read did, it has happened.
   return zones_are_apart(clusters);
 }
 

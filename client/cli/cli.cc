@@ -159,7 +159,7 @@ constexpr std::string_view kExitCodes =
     "  command line, 3 outcome unknown: the write may or may not have happened, 74 done, but the\n"
     "  output can't be written.\n";
 
-// The command that `words` begin with, one or two of them.
+// Returns the command named by the first one or two `words`; null if there is none.
 const Entry* find_command(std::span<const std::string> words) {
   const std::string two = words.size() > 1 ? words[0] + " " + words[1] : "";
   for (const Entry& entry : kCommands) {
@@ -217,9 +217,10 @@ std::string command_help(const Entry& entry, const Flags& flags) {
                      entry.name, entry.summary, entry.details, flags.help(), kExitCodes);
 }
 
-// Where the cluster is if --nodes is not given. This is not the default of the flag, because the
-// help would show the password of a URL. A node's password and key go only to the addresses in the
-// same file. A file that can't be used is no error, because some commands ask no node.
+// Returns the nodes to use without --nodes: RAFTKV_NODES, else those in the local settings file,
+// whose password and TLS key are used for no other addresses. An unusable file only causes a
+// warning, because some commands ask no node. This is not the flag's default value, because the
+// help would print the password of a URL.
 LocalNode default_nodes(const Console& console) {
   const char* from_environment = std::getenv("RAFTKV_NODES");
   if (from_environment != nullptr && *from_environment != '\0') return {.nodes = from_environment};

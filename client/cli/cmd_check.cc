@@ -21,7 +21,7 @@ namespace {
 
 using OrderedJson = nlohmann::ordered_json;
 
-// An exit code of this command only. 0 and 1 are the same as in all commands.
+// The exit code of `check` for malformed input, an I/O error, or a search that reached a limit.
 constexpr int kExitNoVerdict = 2;
 constexpr size_t kKeysNamed = 10;
 

@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kNone = SIZE_MAX;
 constexpr std::chrono::milliseconds kPingTimeoutMax{500};
 
-// Any reply counts, also the error that a password is needed.
+// Pings `node`, and sets `first` to `number` if it is the first to reply, even with NOAUTH.
 Task<void> ask(IoLoop& loop, Address node, Deadline deadline, size_t number, size_t& first) {
   auto connection = co_await Connection::connect(loop, std::move(node), deadline);
   if (!connection) co_return;

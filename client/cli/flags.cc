@@ -126,7 +126,7 @@ Flags::Flag* Flags::next_positional() {
   return found == flags_.end() ? nullptr : &*found;
 }
 
-// Users of redis-cli may try its flags for host and port.
+// Returns the error for an unknown flag, with a hint for typos and for redis-cli's host and port.
 std::string Flags::unknown(std::string_view name) const {
   if (name == "p" || name == "port" || name == "host") {
     return "the nodes are given as --nodes HOST:PORT";

@@ -14,7 +14,7 @@ class InfoText {
   InfoText() = default;
   explicit InfoText(std::string_view text) { add(text); }
 
-  // A later field replaces an earlier one of the same name.
+  // Parses an INFO reply and adds its fields. A field replaces an earlier one of the same name.
   void add(std::string_view text);
 
   std::string_view text(std::string_view field) const;           // empty if absent

@@ -6,8 +6,8 @@
 
 namespace raftkv::client {
 
-// One line, or indented ones. Keys, values and names may be any bytes. JSON allows only UTF-8, so
-// other bytes are replaced.
+// Serializes `object`, on one line unless `indent` is given. Bytes that are not valid UTF-8, as in
+// binary keys and values, are replaced by U+FFFD.
 template <typename Json = nlohmann::json>
 std::string dump(const Json& object, int indent = -1) {
   return object.dump(indent, ' ', false, Json::error_handler_t::replace) + "\n";

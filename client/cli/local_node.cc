@@ -25,8 +25,8 @@ std::string setting_in(const SettingLines& lines, std::string_view name,
   return found == lines.end() || found->value.empty() ? fallback : found->value;
 }
 
-// Empty if this user can't read the file. A node then reports the missing credential, and offline
-// commands still work.
+// Returns the path in the setting `name`, or "" if this user can't read that file. That is no error
+// here, so that commands which ask no node still work.
 std::string readable_file_in(const SettingLines& lines, std::string_view name) {
   const std::string path = setting_in(lines, name);
   return access(path.c_str(), R_OK) == 0 ? path : "";
@@ -43,8 +43,8 @@ std::string address_to_dial(const std::string& listen, const std::string& announ
   return address->to_string();
 }
 
-// `cluster` and `announce` are preferred to `listen`, because they have the names in the
-// certificates.
+// Returns the nodes' client addresses, this node's first. The settings `cluster` and `announce` are
+// preferred to `listen`, because they have the host names that are in the TLS certificates.
 std::string addresses_in(const SettingLines& lines) {
   const std::string own_id = setting_in(lines, "node_id", "1");
   std::vector<std::string> addresses;

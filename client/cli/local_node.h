@@ -7,13 +7,13 @@
 
 namespace raftkv::client {
 
-// A file that this user can't read is left out.
+// The path of a password, CA or key file is left empty if this user can't read that file.
 struct LocalNode {
   std::string nodes{};  // for parse_addresses(): this node first, then the others in `cluster`
-  // Of the user `default`. Both are empty if it has none.
+  // The node's `requirepass` and `requirepass_file`; empty if they are not set.
   std::string password{};
   std::string password_file{};
-  // The files are empty without `tls`, and the last two also if clients need no certificate.
+  // The paths are empty without `tls`; `cert` and `key` also if clients need no certificate.
   bool tls = false;
   std::string cacert{};
   std::string cert{};

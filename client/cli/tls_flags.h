@@ -13,7 +13,8 @@ namespace raftkv::client {
 
 class TlsFlags {
  public:
-  // `prefix` comes before each name. Without one, the environment has defaults for the files.
+  // `prefix`, such as "from_", comes before each flag's name. If it is empty, RAFTKV_CACERT,
+  // RAFTKV_CERT and RAFTKV_KEY give the defaults.
   explicit TlsFlags(std::string prefix);
 
   void declare(Flags& flags);

@@ -25,14 +25,15 @@ struct TlsSettings {
   friend bool operator==(const TlsSettings&, const TlsSettings&) = default;
 };
 
-// Settings, and what their files held at one time. A value that never changes, for any thread.
+// The TLS settings, with the content of their PEM files as last read. Immutable, so any thread may
+// use it.
 class Certificates {
  public:
   Certificates() = default;  // TLS is off
 
-  // Reads the files, which blocks. A new certificate must be valid at `now_s` (Unix time). A node
-  // that starts passes no time: it has no better certificate, and its peers need it. The error is
-  // one line for the operator.
+  // Reloads the PEM files, which blocks. A changed certificate must be valid at `now_s` (Unix
+  // time). At startup no time is passed: the node has no other certificate, and must run for its
+  // peers' sake. The error is one line for the operator.
   std::expected<Certificates, std::string> renewed(const TlsSettings& settings,
                                                    std::optional<uint64_t> now_s) const;
 

@@ -21,8 +21,8 @@ inline constexpr char kSecretAdvice[] =
 
 class ClusterSecrets {
  public:
-  // If a node dials a wrong address, the process there gets a proof and can test secrets against it
-  // offline. So secrets must be too long to guess.
+  // The minimum length of a secret. If a node dials a wrong address, the process there gets an HMAC
+  // made with the secret, and can brute-force it offline.
   static constexpr size_t kSecretBytesMin = 32;
   static constexpr size_t kSecretsMax = 16;
 

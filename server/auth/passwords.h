@@ -16,7 +16,7 @@ class Passwords {
   static std::expected<Passwords, std::string> read(
       const std::string& file, std::string_view prefix = "--requirepass_file=");
 
-  // Adds one. The error is about the password, and does not show it.
+  // Adds a password. The error says which limit is exceeded, and never quotes the password.
   std::expected<void, std::string> add(std::string_view password);
 
   // False: clients need no password.

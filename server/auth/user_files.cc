@@ -16,7 +16,8 @@
 namespace raftkv::server {
 namespace {
 
-// Comments, and rules that replace each other, may make a file larger than its users.
+// The size limit for an ACL file. Comments and overridden rules can make the file larger than the
+// users that it defines.
 constexpr size_t kUserFileBytesMax = 4 * acl::kUsersBytesMax;
 
 std::string applied_users_path(const std::string& data_dir) {

@@ -40,7 +40,8 @@ void UserWatch::close_revoked() {
   for (const uint64_t id : revoked) host_.clients.kill(id);
 }
 
-// One write at a time, so that the newest users stay in the file.
+// Saves changed users to DATA_DIR/users on the thread pool. Only one write is in flight, so that
+// older users never overwrite newer ones.
 void UserWatch::write() {
   const acl::UserSet& users = host_.services.access().users().in_force();
   if (writing_ || written_changes_ == users.changes || uv_now(loop_) < retry_ms_) return;

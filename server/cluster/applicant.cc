@@ -33,7 +33,7 @@ constexpr char kOtherClusterAdvice[] =
     "If these data are obsolete, as after a restore or --force_new_cluster, start this node with "
     "an empty data directory. Otherwise check --peers and its volume.";
 
-// Never 0.
+// Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
 uint64_t digest_of(const std::vector<Endpoint>& peers) {
   std::set<std::string> sorted;
   for (const Endpoint& peer : peers) sorted.insert(peer.to_string());
@@ -101,7 +101,7 @@ Decision Applicant::ask_again(std::string_view why, std::string advice) const {
 }
 
 Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
-  // Before kMember, which may be of a former leader.
+  // kRemoved takes precedence over kMember, which may be a stale answer from a former leader.
   if (find(answers, Verdict::kRemoved) != nullptr) {
     return {.kind = Kind::kSetAside,
             .what = fmt::format("node {} was removed from the cluster", identity_.node_id)};
@@ -109,8 +109,9 @@ Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_em
   if (find(answers, Verdict::kMember) != nullptr) return {.kind = Kind::kDone};
   const InquiryAnswer* const other = find(answers, Verdict::kOtherCluster);
   if (other == nullptr) return {};
-  // If a founder is wiped during the founding, one node may have stored other founders than the
-  // rest. Its cluster never had a quorum.
+  // A node with an empty log discards its cluster id. If a founder's disk is wiped during the
+  // founding, one node may have stored other founders than the rest, for a cluster without a
+  // quorum.
   if (log_is_empty) {
     return {.kind = Kind::kSetAside,
             .what = "this node has no data, and its peers belong to another cluster"};
@@ -160,11 +161,12 @@ Decision Applicant::enroll(const InquiryAnswer& answer) const {
           .identity = std::move(identity)};
 }
 
-// Empty if the peer can be a founder.
+// Returns why the peer at `asked` can't found a cluster with this node; empty if it can.
 std::string Applicant::validate_founder(const Endpoint& asked, const Answer& answer) const {
   if (!answer) return answer.error();
   const NodeDescription& card = answer->from;
-  // An address that leads to different nodes at different times could give each its own cluster.
+  // The peer must announce the address at which it was asked. An address that leads to different
+  // nodes at different times, such as a load balancer's, could let each found its own cluster.
   if (peer_endpoint(card.member) != asked) {
     return fmt::format("it announces {} instead", peer_endpoint(card.member).to_string());
   }

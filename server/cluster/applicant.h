@@ -29,7 +29,7 @@ class Applicant {
     std::string name;
     Member addresses;             // at which the others reach this node
     std::vector<Endpoint> peers;  // not empty, and none twice
-    std::string import_digest{};  // of the file that a new cluster begins with
+    std::string import_digest{};  // of the --import_rdb file that a new cluster begins with
   };
   // `identity` must be durable.
   Applicant(Options options, storage::Identity identity);

@@ -32,12 +32,13 @@ struct ClusterFlags {
 std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
                                                                 const ClusterFlags& flags);
 
-// `empty` as a founder of a cluster. `founders` has all listed nodes.
+// Returns the identity `empty`, which has no cluster yet, with the id and the founding members of a
+// new cluster filled in. `founders` has all nodes in `flags.listed`.
 storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
                              const Founders& founders);
 
-// `joining` with the founders of its cluster. They have no context: a node that joins gets its
-// members from the log.
+// Returns the identity `joining` with its cluster's founders added, but without their addresses: a
+// node that joins learns the members from the log.
 storage::Identity as_joined(storage::Identity joining, const Founders& founders);
 
 // The first membership, sorted by id. Empty for a node that joins. Until the cluster is founded
@@ -49,7 +50,8 @@ Founders founders_of(const storage::Identity& identity);
 
 // The id of a cluster that was not given one: 40 hexadecimal characters.
 std::string cluster_id_of(const Founders& founders, std::string_view import_digest);
-// The seed of a dataset that the founders make from a file. Unlike the id, no client learns it.
+// The hash seed of the dataset that the founders import from an RDB file. Unlike the cluster id, it
+// is never shown to clients.
 uint64_t hash_seed_of(const Founders& founders);
 
 // The identity of a new data directory: a random incarnation, and no cluster.

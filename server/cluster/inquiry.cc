@@ -14,7 +14,8 @@ void put_text(std::string& out, std::string_view text) {
   out.append(text);
 }
 
-// Texts go into the log file, and into the lines of a directory's identity.
+// Reads a length-prefixed string, which must be printable ASCII: it may be written to the server's
+// log, or as a line of the data directory's identity file.
 std::string take_text(WireReader& in, const char* what) {
   const std::string_view text = in.take(in.varint(what), what);
   if (!std::ranges::all_of(text, [](char c) { return c >= ' ' && c <= '~'; })) {

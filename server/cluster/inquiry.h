@@ -24,7 +24,7 @@ struct NodeDescription {
   Member member{};     // only the addresses, and the id if the node has a cluster
   uint64_t incarnation = 0;
   std::string cluster_id{};  // empty: its data directory is empty
-  // Of its --peers, while it is empty and may found a cluster. Otherwise 0.
+  // A hash of the node's --peers, while it has no data and may found a cluster. Otherwise 0.
   uint64_t peers_digest = 0;
   std::string import_digest{};  // Identity::import_digest
 
@@ -34,14 +34,14 @@ struct NodeDescription {
 struct InquiryAnswer {
   enum class Verdict : uint8_t {
     kEmpty,      // the sender has no cluster
-    kNoLeader,   // it has one, but knows no leader
+    kNoLeader,   // the sender has a cluster, but knows no leader
     kAskLeader,  // `text` is the leader's peer address
     kFounder,    // the asker is one of `founders`
     // Only a leader gives these:
-    kWait,          // `text` says for what
+    kWait,          // the asker must ask again; `text` says why
     kMember,        // the asker has `id` in a committed membership
-    kRemoved,       // its removal is committed
-    kOtherCluster,  // its data directory is not of this cluster
+    kRemoved,       // the asker's removal is committed
+    kOtherCluster,  // the asker's data directory belongs to another cluster
   };
 
   NodeDescription from{};

@@ -24,7 +24,8 @@ bool heard_within(const Registrar& self, uint64_t id, uint64_t timeouts) {
   return peer == self.status.peers.end() || peer->silent_us < timeouts * self.election_timeout_us;
 }
 
-// Empty if `old` may be replaced now.
+// Returns why the member `old` can't be replaced yet by a new node of the same name; empty if it
+// can.
 std::string obstacle_to_replacing(const Registrar& self, const Member& old,
                                   const std::vector<Member>& others) {
   if (heard_within(self, old.id, Registrar::kLostAfterTimeouts)) {
@@ -81,7 +82,8 @@ Ruling confirm(const Registrar& self, const NodeDescription& asker) {
   if (asker.cluster_id != self.card.cluster_id) return make_ruling(self, Verdict::kOtherCluster);
   if (self.membership.contexts.contains(id)) return make_ruling(self, Verdict::kMember, "", id);
   if (UsedIds(self.membership).contains(id)) return make_ruling(self, Verdict::kRemoved);
-  // A later leader may have added it.
+  // The asker's id is unknown here, but this leader may be stale, and a newer one may have added
+  // it.
   return make_ruling(self, Verdict::kWait, "the leader does not know it");
 }
 
@@ -92,7 +94,8 @@ Ruling Registrar::rule(const NodeDescription& asker) const {
   const bool empty = asker.cluster_id.empty();
   const auto founder =
       std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
-  // A node that has joined does not know the founders' addresses.
+  // A founder that has not stored its identity yet is sent the list of founders. Only another
+  // founder can send it: a node that joined later does not know their addresses.
   if (empty && founder != founders.end() && !founder->context.empty() &&
       founders.size() <= kPeersMax) {
     Ruling ruling = make_ruling(*this, Verdict::kFounder, "", founder->id);

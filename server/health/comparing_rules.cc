@@ -14,9 +14,10 @@ namespace raftkv::server {
 
 namespace {
 
-// Clocks that NTP sets differ by some milliseconds.
+// Wall clocks this far apart cause a warning. With NTP they differ by some milliseconds.
 constexpr int64_t kClocksApartUs = 500'000;
-// Slewing removes a smaller error of the cluster's time within a minute.
+// The cluster's time causes a warning if it is this far from the voters' wall clocks. A smaller
+// error is corrected gradually (slewed) within a minute.
 constexpr int64_t kClusterTimeOffUs = 5'000'000;
 
 // For these settings the leader's value takes precedence: the leader applies it before a command
@@ -36,7 +37,8 @@ Members reporting_members(const ClusterStatus& cluster) {
   return members;
 }
 
-// Only a note, because most flushes are wanted, and the finding stays for long.
+// Reports the largest FLUSHALL or FLUSHDB that can still be undone. The severity is only kNote,
+// because most flushes are intended, and the finding stays for long.
 void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
   const auto member = std::ranges::max_element(
       members, {}, [](const MemberStatus* one) { return one->report->flush_keys; });
@@ -53,7 +55,8 @@ void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
                    node_name((*member)->id), report.data_dir, report.flush_index)});
 }
 
-// Only a note, because it would stay forever if the operator has given up backups.
+// Reports a backup that is more than 26 hours old. The severity is only kNote, because the finding
+// stays forever if the operator has given up backups.
 void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
   constexpr uint64_t kNightlySeconds = 26 * 3600;
   if (cluster.backup_age_s.value_or(0) <= kNightlySeconds) return;
@@ -104,7 +107,8 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
 }
 
-// Writes need only the connections to the leader. An election needs the others, too.
+// Warns of voters that can't reach each other. Writes need only the connections to the leader, but
+// an election needs those between the followers, too.
 void diagnose_links(const ClusterStatus& cluster, const Members& members,
                     std::vector<Finding>& all) {
   const auto matters = [&cluster](uint64_t id) {
@@ -159,7 +163,7 @@ void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) 
                                   : "Start the new release on " + node_names(others) + ". Then")});
 }
 
-// The log decides this setting, so a member with another value only lags.
+// The eviction policy is replicated, so it is not compared: a member with another value only lags.
 constexpr std::string_view kPolicy = "maxmemory-policy";
 
 void compare_settings(const Members& members, std::vector<Finding>& all) {
@@ -176,7 +180,7 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
     for (const auto& [value, ids] : values) {
       text += fmt::format("{}{} on {}", text.empty() ? "" : ", ", value, node_names(ids));
     }
-    // Clients that are let in by one node and refused by the next notice that at a failover.
+    // Differing access settings get a warning: after a failover, the new leader may refuse clients.
     const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
     const bool leaders = std::ranges::find(kLeadersSettings, name) != kLeadersSettings.end();
     all.push_back(
@@ -194,7 +198,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   }
   if (by_clock.size() < 2) return;
   std::ranges::sort(by_clock, {}, &MemberStatus::clock_us);
-  // Most clocks are right, and so is the one in the middle.
+  // The median clock is the reference, assuming that most clocks are right.
   const MemberStatus& right = *by_clock[(by_clock.size() - 1) / 2];
   for (const MemberStatus* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
@@ -208,7 +212,8 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-// The cause is usually at the leader, and then the same for all. So one finding names them all.
+// Reports the followers that can't proxy clients to the leader. One finding names them all, because
+// the cause is usually at the leader.
 void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
                       std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
@@ -232,7 +237,8 @@ void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
                          leader)});
 }
 
-// If one node is open, usually all are. So one finding names them all.
+// Warns of nodes on which the user `operator` can log in, and of nodes that serve the network
+// without a password. One finding names all of the latter, because nodes are usually set up alike.
 void diagnose_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberStatus* member : members) {
@@ -254,7 +260,8 @@ void diagnose_access(const Members& members, std::vector<Finding>& all) {
                  "Set a password (--requirepass_file)."});
 }
 
-// Nodes are usually set up alike. So one finding names all that have the same limits.
+// Reports nodes whose open-file limit is too low for maxclients: one finding for all nodes that
+// have the same two limits.
 void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
   std::map<std::pair<uint64_t, uint64_t>, std::vector<uint64_t>> short_of_files;
   for (const MemberStatus* member : members) {
@@ -272,7 +279,8 @@ void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-// The smallest limit of all members applies, because all must hold what the leader accepts.
+// Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
+// must store what the leader accepts.
 void diagnose_memory(const ClusterStatus& cluster, const Members& members,
                      std::vector<Finding>& all) {
   uint64_t used = 0;
@@ -287,13 +295,14 @@ void diagnose_memory(const ClusterStatus& cluster, const Members& members,
   }
   if (smallest == nullptr) return;
   const uint64_t limit = smallest->report->memory_max_bytes;
-  // A large command is refused long before the last byte is taken.
+  // Recent OOM errors count, too: a large write is refused well before maxmemory is reached.
   const bool refused = std::ranges::any_of(
       members, [](const MemberStatus* member) { return member->report->lacks_memory; });
   const auto setting = smallest->report->settings.find(kPolicy);
   const std::string policy =
       setting == smallest->report->settings.end() ? "noeviction" : setting->second;
-  // A cache is meant to be full. But with a policy volatile-..., no key may be left to evict.
+  // With an allkeys-* eviction policy, being full is normal. With volatile-*, there may be no key
+  // left to evict.
   const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
   if (!refused && (has_room || policy != "noeviction")) return;
   const std::string taken =

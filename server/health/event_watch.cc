@@ -122,7 +122,7 @@ void EventWatch::report_slow_syncs(const DiskStats& disk, uint64_t now_us) {
     if (i > 0 && uint64_t{100} << (i - 1) >= kSlowUs) slow += disk.sync_histogram[i];
   }
   if (slow == slow_syncs_) slowest_sync_us_ = 0;
-  // The histogram may already have a sync whose duration comes with the next call.
+  // Waits for record_slowest_sync(): the histogram may count a slow sync one tick earlier.
   if (slowest_sync_us_ < kSlowUs) return;
   if (sync_reported_us_ != 0 && now_us < sync_reported_us_ + kRepeatIntervalUs) return;
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
@@ -154,8 +154,8 @@ void EventWatch::report_flushes(uint64_t now_us) {
   flush_count_ = 0;
 }
 
-// The member itself has lost its events, because it has restarted itself. A difference that is
-// older than what this node knows of the member is no news.
+// Reports another member's new divergence here, because that member restarts and so loses its own
+// event log. A divergence that is already in the member's first report is not new.
 void EventWatch::on_members(const ClusterStatus& cluster) {
   for (const MemberStatus& member : cluster.members) {
     if (!member.report || member.id == cluster.self) continue;

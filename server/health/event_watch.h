@@ -22,7 +22,7 @@ class EventWatch {
  public:
   using Report = std::function<void(Severity severity, std::string_view kind, std::string text)>;
 
-  // A sync or a turn of this length delays clients noticeably.
+  // An fsync or event loop turn that takes this long is reported: it delays clients noticeably.
   static constexpr uint64_t kSlowUs = 100'000;
 
   explicit EventWatch(Report report) : report_(std::move(report)) {}
@@ -38,8 +38,8 @@ class EventWatch {
   void on_turn(uint64_t us, uint64_t now_us) {
     if (us >= kSlowUs) report_slow_turn(us, now_us);
   }
-  // A client, or a script of that client, has deleted all keys by this command, in the entry
-  // `index`. `client` is empty if it is not known.
+  // Reports a FLUSHALL or FLUSHDB (`command`) in the log entry `index`. `client` has sent it,
+  // directly or by a script; empty if that is not known.
   void on_flush(std::string_view command, std::string_view client, raft::Index index,
                 uint64_t now_us);
   // Call this when a membership takes effect, and again when it is committed. Reports the first
@@ -54,7 +54,8 @@ class EventWatch {
   void tick(const Persistence& persistence, uint64_t now_us);
 
  private:
-  // Rate limit for repeated events, which would push all others out of the list.
+  // Events of one kind (slow turn, slow sync, flush) are reported at most once in this time, or
+  // they would push all other events out of the event log.
   static constexpr uint64_t kRepeatIntervalUs = 10'000'000;
   // The log does not say that several membership changes are one replacement. So changes count as
   // a series if they are at most this far apart, or if a learner catches up between them.
@@ -69,9 +70,10 @@ class EventWatch {
 
   raft::Term term_ = 0;
   raft::NodeId leader_ = 0;
-  // The leader has asked for the election in this term. The standby thread sees messages, too.
+  // The term whose election a leadership transfer has started. Atomic, because the standby thread
+  // calls on_message(), too.
   std::atomic<raft::Term> transfer_term_ = 0;
-  uint64_t leaderless_us_ = 0;         // since when
+  uint64_t leaderless_us_ = 0;         // when the last leader was lost
   std::vector<Member> members_;        // as last reported; empty before the first report
   std::vector<Member> before_series_;  // the members before the present series of changes
   uint64_t members_changed_us_ = 0;

@@ -14,7 +14,7 @@ namespace {
 
 // An undisturbed election ends within this time.
 constexpr uint64_t kElectionUs = 3'000'000;
-// A write that waits for this long has met more than a slow disk or a short pause.
+// Writes are reported as stalled after this wait, which a slow disk or a short pause can't explain.
 constexpr uint64_t kWriteWaitUs = 3'000'000;
 
 std::string names(const std::vector<const MemberStatus*>& members) {
@@ -81,8 +81,9 @@ std::string no_service(const ClusterStatus& cluster) {
   return fmt::format("Nothing can be read or written through {}.", node_name(cluster.self));
 }
 
-// Without a quorum no member can be replaced, so the usual advice for a lost directory fails.
-// `voters`: those that do not answer. Nothing if none of them has lost its data.
+// The finding for a quorum that is lost because voters have lost their data directories; nullopt if
+// none of `voters` (those that do not answer) has. It has its own advice, because without a quorum
+// no member can be replaced.
 std::optional<Finding> lost_data(const ClusterStatus& cluster, const Quorum& quorum,
                                  const std::vector<const MemberStatus*>& voters) {
   std::vector<const MemberStatus*> lost;
@@ -108,7 +109,8 @@ Finding no_quorum(const ClusterStatus& cluster, const Quorum& quorum) {
   const size_t missing = quorum.majority() - quorum.answering;
   std::vector<const MemberStatus*> voters = quorum.silent;
   std::erase_if(voters, [](const MemberStatus* m) { return m->role == MemberRole::kLearner; });
-  // A voter that runs has to be repaired. A forced new cluster beside it would split the data.
+  // If a silent voter is known to run (hanging disk, failed handshake), the advice is to repair it:
+  // --force_new_cluster beside a running voter would cause a split brain.
   for (const MemberStatus* voter : voters) {
     if (has_lost_data(*voter) || waiting_replacement(cluster, *voter)) continue;
     if (auto cause = known_cause(*voter)) {
@@ -260,7 +262,8 @@ std::vector<Finding> missing_members(const ClusterStatus& cluster, const Quorum&
   return found;
 }
 
-// Nothing if this node has a leader, and that has a quorum.
+// Explains why this node can't serve: it is cut off, or there is no quorum or no leader. Else
+// nullopt.
 std::optional<Finding> outage(const ClusterStatus& cluster, const Quorum& quorum,
                               std::vector<Finding>& found) {
   if (auto self = cut_off(cluster)) return self;
@@ -283,7 +286,7 @@ Finding unfounded(const ClusterStatus& cluster) {
                   down.empty() ? "" : fmt::format("Start {}. ", node_names(down)))};
 }
 
-// Nothing if this node belongs to the cluster.
+// Explains why this node is not a member (yet, or any more); nullopt if it is one.
 std::optional<Finding> outside_of_cluster(const ClusterStatus& cluster) {
   if (!cluster.awaited_founders.empty()) return unfounded(cluster);
   if (!cluster.enrollment.what.empty()) {
@@ -324,7 +327,8 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
     all.insert(all.begin(), {Severity::kGood, "well", 0,
                              "All is well: " + summary_text(cluster, quorum, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
-    // A warning may stay for months. After an error, the text must not suggest taking a node down.
+    // A warning may stay for months, so the summary ("One may be taken down") is appended to it. An
+    // error gets none, because no node should be taken down then.
     all.front().what += " " + summary_text(cluster, quorum, spare);
   }
   return all;

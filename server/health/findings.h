@@ -24,8 +24,8 @@ struct MemberStatus {
   bool answers = true;
   uint64_t silent_us = 0;              // since its last report, or since it was added
   std::string last_error{};            // why there is no connection to it
-  std::optional<uint64_t> behind{};    // entries, as the leader knows it
-  uint64_t behind_s = 0;               // for how long it has lacked the first of these
+  std::optional<uint64_t> behind{};    // log entries that it lacks, as the leader knows
+  uint64_t behind_s = 0;               // how long it has been behind the leader's commits
   int64_t clock_us = 0;                // how far its clock is ahead of this node's
   std::optional<NodeReport> report{};  // its newest report about itself
 };
@@ -35,7 +35,7 @@ struct ClusterStatus {
   uint64_t self = 0;
   MembershipState own_state = MembershipState::kVoter;
   uint64_t leader = 0;                  // 0: none is known
-  uint64_t leaderless_us = 0;           // for how long
+  uint64_t leaderless_us = 0;           // how long no leader has been known
   bool changing = false;                // the members are being changed
   uint64_t data_undecided = 0;          // DigestStatus::undecided
   uint64_t now_s = 0;                   // Unix time

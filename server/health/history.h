@@ -29,7 +29,7 @@ class History {
     samples_.push_back(sample);
     if (samples_.size() > kSamplesMax) samples_.pop_front();
   }
-  // Drops the samples of that second and later, because the clock was set back.
+  // Drops the samples from `second` on. Needed when the wall clock was set back.
   void forget_since(uint64_t second) {
     while (!samples_.empty() && samples_.back().second >= second) samples_.pop_back();
   }

@@ -11,20 +11,21 @@ namespace raftkv::server {
 
 namespace {
 
-// A follower that is further behind than this is still getting what it has missed.
+// A follower that lacks more log entries than this is reported as lagging.
 constexpr uint64_t kBehindMax = 100'000;
-// A lag of this duration is more than a pause, even if only a few entries are missing.
+// A follower that has lagged for longer than this is reported, even if it lacks only a few entries.
 constexpr uint64_t kBehindSecondsMax = 10;
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
-// Each write waits for the fsyncs of a quorum. A suitable disk needs a tenth of this.
+// A disk is reported as slow above this p99 fsync latency. A suitable disk needs a tenth of it.
 constexpr uint64_t kSlowSyncUs = 20'000;
-// A log of this many times the size that triggers a snapshot means that snapshots are missing. The
-// log may exceed that size for a while, because it is kept for new members.
+// Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes and
+// kLogBytesMin. A smaller excess is normal while the log is kept for new members.
 constexpr uint64_t kLogTimesMax = 4;
 constexpr uint64_t kLogBytesMin = uint64_t{4} << 30;
-// How long the cause of a difference is worth looking for.
+// How long a finding remains after a member's data were found to differ from the others'.
 constexpr uint64_t kDifferedSeconds = 7 * 86'400;
-// Automatic renewal usually begins 30 days before expiry, so by then it has failed for long.
+// A TLS certificate causes a warning this long before it expires. Automatic renewal usually begins
+// 30 days before expiry, so by then it has been failing for long.
 constexpr uint64_t kExpiryWarningSeconds = 14 * 86'400;
 
 // True if `value` exceeds 90 % of `limit`; a `limit` of 0 means none.

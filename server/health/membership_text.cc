@@ -63,7 +63,7 @@ std::string describe_membership_change(const std::vector<Member>& before,
   const auto add_sentence = [&text](uint64_t id, const std::string& predicate) {
     text += fmt::format("{}{} {}.", text.empty() ? "" : " ", node_name(id), predicate);
   };
-  // No member has the id 0.
+  // Without a replacement both ids are 0, which matches no member.
   const Replacement replacement = find_replacement(before, after).value_or(Replacement());
   for (const Member& old : before) {
     if (old.id != replacement.removed && !member_with_id(after, old.id)) {

@@ -14,10 +14,12 @@ namespace {
 
 // Members report twice a second. One that was silent for less than this is reachable from here.
 constexpr uint64_t kRecentReportUs = 1'500'000;
-// Below the default of --disk_stall_ms, so that the cause is known when a leader steps down.
+// A disk counts as hanging after this time without a finished write. It is below the default of
+// --disk_stall_ms, so that the cause is known when a leader steps down.
 constexpr uint64_t kDiskHangsUs = 1'500'000;
 
-// The link's error has the reason, and most have an advice after it (server/peer/peer_registry.cc).
+// The finding for a member whose peer handshake fails; else nullopt. Splits the connection's error
+// text into the reason and the advice that usually follows it (server/peer/peer_registry.cc).
 std::optional<Finding> failed_handshake(const MemberStatus& member) {
   const std::string_view error = member.last_error;
   if (!error.starts_with("we refuse it") && !error.starts_with("it refuses us")) {

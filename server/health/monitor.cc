@@ -16,15 +16,17 @@ namespace raftkv::server {
 
 namespace {
 
-// Reports come twice a second. A node that stalls for a second does not count as silent yet.
+// A member counts as silent after this time without a report. Reports come twice a second, so a
+// stall of one second is tolerated.
 constexpr uint64_t kSilentUs = 1'600'000;
-// A shorter limit for a member that has no connection either.
+// Replaces kSilentUs for a member to which this node has no connection.
 constexpr uint64_t kLostUs = 1'200'000;
-// The leader notices within this time that a member has failed, and a member that is back connects
-// to all others within it.
+// A member is reported as unreachable once the leader has heard it for this long and this node has
+// not. By then the leader would have noticed a crash, and a restarted member would have connected.
 constexpr uint64_t kPeerUnreachableUs = 3'000'000;
 
-// A client that was refused memory tries again within this time, or gives up.
+// How long NodeReport::lacks_memory stays set after an OOM error. A client retries within this
+// time, or has given up.
 constexpr uint64_t kLacksMemoryUs = 10'000'000;
 
 constexpr uint64_t kHalfMinuteUs = 30'000'000;
@@ -75,7 +77,7 @@ size_t nodes_in_cluster_flag(const std::vector<Setting>& settings) {
   return static_cast<size_t>(std::ranges::count(found->value, ',')) + 1;
 }
 
-// A redirect is not counted: it is how a cluster client finds the leader.
+// Counts the error replies except MOVED, which is how a cluster client finds the leader.
 uint64_t error_reply_count(const Stats& stats) {
   uint64_t total = 0;
   for (const auto& [code, replies] : stats.errors) {
@@ -125,7 +127,7 @@ void Monitor::tick(uint64_t now_us) {
   update_disk_wait();
   broadcast_report();
   if (again) return;
-  // A clock that was set back would have the page draw lines to the left.
+  // Keeps the samples in order for the status page's charts, even if the wall clock was set back.
   history_.forget_since(second);
   take_sample(second);
 }
@@ -225,7 +227,7 @@ void Monitor::update_followers() {
   const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
   own_.followers.clear();
-  // A new leader does not know yet how far the logs of silent members reach.
+  // Lists only followers that answer: a new leader does not know how long the others' logs are.
   for (const raft::PeerStatus& peer : status.peers) {
     if (!peer.active) continue;
     own_.followers.push_back(
@@ -273,7 +275,7 @@ bool Monitor::lacks_memory() {
   return memory_lacked_us_ != 0 && now_us_ < memory_lacked_us_ + kLacksMemoryUs;
 }
 
-// The 99th percentile has no meaning with fewer samples than this.
+// Returns the p99 fsync latency of the last 30 to 60 s; 0 if there were fewer than 100 syncs.
 uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
   if (now_us_ >= half_minute_us_ + kHalfMinuteUs) {
     minute_syncs_ = std::exchange(half_minute_syncs_, histogram);
@@ -341,7 +343,7 @@ void Monitor::take_sample(uint64_t second) {
   history_.add(sample);
 }
 
-// For how long the leader has had entries after this one.
+// Returns for how many seconds the leader's commit index has been above `applied`.
 uint64_t Monitor::behind_s(uint64_t applied) const {
   const auto& samples = history_.samples();
   const auto first = std::ranges::find_if(
@@ -361,14 +363,15 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
     if (known != leader->followers.end()) {
       result.behind = known->behind;
     } else {
-      // An older release does not say whether it led already when it made this list.
+      // The leader lists the followers that it hears. But the list counts only if its report names
+      // it as the leader: one from an older release may date from before its election.
       heard_by_leader = leader->leader != status.leader;
     }
   }
   if (member.id == host_.cluster.self_id()) {
     result.report = own_;
     result.report->loading = host_.dataset.loading();  // also before the first measurement
-    // Messages may get through in one direction only.
+    // Even this node counts as silent if the leader does not hear it: a link may work one way only.
     result.answers = heard_by_leader || member.id == status.leader;
     result.behind_s = behind_s(own_.applied);
     return result;
@@ -383,7 +386,8 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
   if (received != received_.end()) {
     result.report = received->second.report;
     result.behind_s = behind_s(result.report->applied);
-    // A report can only be delayed, so the largest difference is the most exact one.
+    // Delay in transit makes the sender's clock look behind, so the largest offset is the most
+    // exact.
     const std::deque<int64_t>& clocks = received->second.clock_us;
     if (!clocks.empty()) result.clock_us = std::ranges::max(clocks);
   }
@@ -396,7 +400,7 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
   result.answers &= heard_by_leader;
   if (result.behind &&
       std::ranges::find(own_.unreachable_peers, member.id) != own_.unreachable_peers.end()) {
-    // Only this node misses the member. What the member said last is out of date.
+    // The leader reaches the member, but this node does not, so its last report is out of date.
     result.answers = true;
     result.report.reset();
     result.behind_s = 0;

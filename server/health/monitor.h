@@ -75,21 +75,23 @@ class Monitor {
   std::map<uint64_t, uint64_t> member_since_us_;
   // By member: since when the member has been reachable for the leader, but not for this node.
   std::map<uint64_t, uint64_t> missed_since_us_;
-  uint64_t second_ = 0;  // the last one that was measured
+  uint64_t second_ = 0;  // the Unix time of the last measurement
   bool caught_up_ = false;
-  uint64_t target_ = 0;  // the index at which it has caught up, 0: not known
+  uint64_t target_ = 0;  // the commit index that caught_up() waits for; 0: not known
   uint64_t now_us_ = 0;
   uint64_t led_us_ = 0;  // when a leader was known last
 
-  // The last entry of the log at `awaited_since_us_`. Once it is applied, the next one is chosen.
+  // The log's last index at `awaited_since_us_`. write_wait_us() times how long that entry takes to
+  // be applied, and then moves on to the newest entry.
   uint64_t awaited_index_ = 0;
   uint64_t awaited_since_us_ = 0;
   uint64_t durable_index_ = 0;
   uint64_t disk_progress_us_ = 0;  // when the disk last finished a write, or had none to do
   uint64_t memory_errors_ = 0;     // errors with the code OOM
-  uint64_t memory_lacked_us_ = 0;  // when there was a new one, 0: never
+  uint64_t memory_lacked_us_ = 0;  // when the last OOM error was seen, 0: never
 
-  // What the last second is computed from.
+  // The time and the counters at the previous measure(), from which rates and latencies are
+  // computed.
   uint64_t measured_us_ = 0;
   uint64_t commands_ = 0;
   uint64_t errors_ = 0;
@@ -98,7 +100,7 @@ class Monitor {
   // Earlier copies of syncs_: one is 30 to 60 s old, the other up to 30 s.
   std::vector<uint64_t> minute_syncs_;
   std::vector<uint64_t> half_minute_syncs_;
-  uint64_t half_minute_us_ = 0;  // when these were copied
+  uint64_t half_minute_us_ = 0;  // when half_minute_syncs_ was copied
 };
 
 }  // namespace raftkv::server

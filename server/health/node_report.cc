@@ -152,7 +152,7 @@ NodeReport::Settings decode_settings(std::string_view text) {
   return settings;
 }
 
-// Error texts of the system can have any length.
+// Truncates `text` to the length that the decoder accepts. Error texts can have any length.
 std::string_view shortened(const std::string& text) {
   return std::string_view(text).substr(0, kTextMax);
 }
@@ -163,7 +163,7 @@ std::string encode_node_report(const NodeReport& report) {
   std::string message(1, kNodeReportType);
   put_field(message, kRelease, std::string_view(report.release));
   put_field(message, kHttp, std::string_view(report.http));
-  // Tags ascend.
+  // Writes the numeric fields with tags from `first` to `last`. All fields must be in tag order.
   const auto put_numbers = [&](NodeReportTag first, NodeReportTag last) {
     for (const NumberField& field : kNumbers) {
       if (field.tag >= first && field.tag <= last)

@@ -30,7 +30,7 @@ struct NodeReport {
   uint64_t memory_bytes = 0;
   bool loading = false;
   bool disk_full = false;
-  // Of the last second; times are 0 if there was nothing to measure.
+  // Measured over the last second. Latencies are 0 if there was nothing to measure.
   uint64_t commands = 0;
   uint64_t median_us = 0;             // of the time that clients waited for replies
   uint64_t p99_us = 0;                // the 99th percentile of that time
@@ -68,7 +68,7 @@ struct NodeReport {
   uint64_t flush_index = 0;  // 0: none
   uint64_t flush_keys = 0;
   uint64_t flush_age_s = 0;
-  std::string data_dir{};  // only with a flush
+  std::string data_dir{};  // for the undo command; empty if flush_index is 0
   uint64_t leader_priority = 0;
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};    // in all databases
@@ -77,7 +77,7 @@ struct NodeReport {
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };
 
-// As a side message (server/replica/format/side_message.h).
+// Encodes `report` as a side message (server/replica/format/side_message.h).
 std::string encode_node_report(const NodeReport& report);
 // Returns nullopt for another kind of side message.
 std::optional<NodeReport> decode_node_report(std::string_view message);

@@ -24,7 +24,7 @@ uint64_t PreferredLeader::successor(const ClusterStatus& cluster, uint64_t elect
   const std::map<uint64_t, uint64_t> before = std::exchange(healthy_since_us_, {});
   const auto self = std::ranges::find(cluster.members, cluster.self, &MemberStatus::id);
   if (cluster.leader != cluster.self || cluster.changing || self == cluster.members.end()) return 0;
-  // The next leader would not keep the pause.
+  // No transfer during CLIENT PAUSE, because the next leader would accept writes again.
   if (self->report->pauses_writes) return 0;
   if (now_us - transferred_us_ >= kForgetUs) doublings_ = 0;
 

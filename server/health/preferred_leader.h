@@ -11,11 +11,11 @@ namespace raftkv::server {
 
 class PreferredLeader {
  public:
-  // A voter must have been healthy for this number of election timeouts.
+  // A voter gets the leadership only after it has been healthy for this many election timeouts.
   static constexpr uint64_t kHealthyTimeouts = 25;
-  // A voter that can't keep the leadership must not interrupt the clients again and again. So each
-  // transfer doubles that time (exponential backoff), at most this number of times, until there has
-  // been none for an hour.
+  // Exponential backoff: each transfer doubles the time for which the next successor must be
+  // healthy, at most this many times. An hour without a transfer (kForgetUs) resets it. So a voter
+  // that can't keep the leadership does not interrupt the clients again and again.
   static constexpr unsigned kDoublingsMax = 6;
   static constexpr uint64_t kForgetUs = 3'600'000'000;
 

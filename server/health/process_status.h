@@ -19,7 +19,7 @@ struct PeerLink {
   std::string last_error{};    // why it is not connected
 };
 
-// Of the ports for clients.
+// The state of TLS on the ports for clients.
 struct TlsStatus {
   uint64_t expiry_s = 0;       // Unix time at which the active certificate expires; 0: TLS is off
   std::string reload_error{};  // why the TLS files failed to load; empty: no error
@@ -27,14 +27,15 @@ struct TlsStatus {
   uint64_t plain_clients = 0;  // connections without TLS
 };
 
-// See NodeReport::flush_index.
+// The largest FLUSHALL or FLUSHDB that can still be undone on this node. Index 0: none.
 struct FlushStatus {
   uint64_t index = 0;
   uint64_t keys = 0;
   uint64_t age_s = 0;
 };
 
-// Why a node with a name has no id yet, as in Applicant::Decision. Both are empty if it has one.
+// Why a node with --node_name has not got its id from the cluster yet, and what to do about that
+// (Applicant::Decision). Both are empty once it has an id.
 struct EnrollmentStatus {
   std::string what{};
   std::string advice{};
@@ -45,7 +46,7 @@ struct ProcessStatus {
   // Latency from request to reply, sampled for one request at a time per connection.
   DurationHistogram replies;
   DurationHistogram turns;       // event loop iterations; all clients wait meanwhile
-  uint64_t disk_free_bytes = 0;  // where the data directory is, for all who write there
+  uint64_t disk_free_bytes = 0;  // free space on the data directory's file system
   uint64_t sync_us = 0;          // of all syncs of the log together
   uint64_t resident_bytes = 0;   // of the process
   uint64_t usable_bytes = 0;     // memory that it may take

@@ -16,18 +16,19 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
 // Adds the findings that follow from comparing the members.
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
 
-// Nothing unless the member reports that its disk finishes no write.
+// The finding for a member that reports that its disk finishes no write; else nullopt.
 std::optional<Finding> hanging_disk(const MemberStatus& member);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberStatus& member);
-// Nothing unless a node that is no member runs at this member's address.
+// The finding for an unfinished replacement: a node that is not a member yet runs at the address of
+// `member`. Else nullopt.
 std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
                                            const MemberStatus& member);
 // True if no process listens at the member's peer address.
 bool is_down(const MemberStatus& member);
 // True if the member runs with an empty or foreign data directory, so it is refused.
 bool has_lost_data(const MemberStatus& member);
-// For a member that does not answer, without a known cause.
+// The finding for a member that does not answer, if known_cause() has none.
 Finding silent_member(const ClusterStatus& cluster, const MemberStatus& member);
 
 // Returns the node's maxclients; 0 if that is not known.

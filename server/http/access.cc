@@ -28,10 +28,10 @@ std::optional<std::string> decode_base64(std::string_view text) {
   return bytes;
 }
 
-// Without a password the client port serves this machine only, unless protected mode is off, and so
-// does HTTP. But a browser that may connect also runs pages of other sites. Such a page can't read
-// the replies of this node, unless the site's own name resolves to this address (DNS rebinding). So
-// other names are refused, except those of the members.
+// Returns 403 for a connection that is refused whoever the user is: it lacks required TLS, or no
+// password is set and protected mode excludes it. Without a password, the Host header must also be
+// an IP address, a name without a dot, or a member's name. That prevents DNS rebinding, by which a
+// page of another site could read this node's replies through the operator's browser.
 std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
                                                const acl::Accounts& accounts,
                                                const HttpRequest& request, bool protected_mode) {
@@ -59,8 +59,8 @@ std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
           "or the name of a node in --cluster.\n"};
 }
 
-// A browser that gets 401 asks its user for a password. The page asks for the status each second,
-// and shows this text itself.
+// Returns 401, which makes a browser prompt for a password, or 403 with ?no_prompt. The status page
+// polls each second with that parameter, and shows the error text itself.
 HttpResponse ask_for_password(const HttpRequest& request) {
   return {.status = request.has_parameter("no_prompt") ? 403 : 401,
           .body =

@@ -16,7 +16,7 @@ struct BasicCredentials {
   std::string user;
   std::string password;
 };
-// From an Authorization header ("Basic ..."). Nothing if the header is another one.
+// Parses an Authorization header ("Basic ..."); nullopt if it is malformed or has another scheme.
 std::optional<BasicCredentials> basic_credentials(std::string_view authorization);
 
 // The host in a Host header: "[::1]:8001" names "::1".
@@ -39,7 +39,8 @@ struct StandbyAccess {
   uint64_t now_us = 0;  // monotonic
   bool protected_mode = true;
 };
-// The check for the standby thread, which asks `cluster` only for its members, and records nothing.
+// Like the http_refusal() above, but for the standby thread: it reads only the members from
+// `cluster`, and writes nothing to the ACL log.
 std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const StandbyAccess& access,
                                          const HttpRequest& request);
 

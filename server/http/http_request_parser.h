@@ -57,7 +57,7 @@ class HttpRequestParser {
   http_parser parser_{};
   HttpRequest request_;
   std::string url_;
-  std::string header_;  // its name, in lower case
+  std::string header_;  // the name of the header being parsed, in lower case
   bool in_name_ = false;
   bool complete_ = false;
   size_t head_bytes_ = 0;

@@ -16,7 +16,8 @@ namespace {
 
 constexpr uint64_t kHttpTickMs = 500;
 constexpr unsigned kHttpKeepaliveS = 60;
-// Some responses take milliseconds. Without a limit, monitoring requests could starve the clients.
+// The time that one event loop turn may spend on HTTP responses. Some take milliseconds, so without
+// a limit, monitoring requests could starve the Redis clients.
 constexpr uint64_t kTurnNs = 3'000'000;
 
 std::string_view reason_of(int status) {
@@ -86,7 +87,8 @@ class HttpServer::Connection final : private ByteStream::Owner {
   }
   bool is_closing() const { return stream_.is_closing(); }
 
-  // False if the request stays queued.
+  // Sends the response to the parsed request. False if `answer` has none yet: the request stays
+  // queued.
   bool answer(const Answer& answer) {
     HttpRequest& request = parser_.request();
     request.address = format_address(stream_.socket().remote_end());
@@ -206,8 +208,8 @@ void HttpServer::accept(int status) {
   Connection& connection = *made;
   connections_.emplace(&connection, std::move(made));
   connection.start(listener_);
-  // A new connection is never refused, because it may ask for /livez: a supervisor that gets no
-  // reply would kill a healthy node.
+  // Over the limit, an old connection is closed instead of the new one, which may ask for /livez: a
+  // supervisor that gets no reply would kill a healthy node.
   if (open_.size() > kConnectionsMax) open_.pop().close();
 }
 
@@ -215,7 +217,7 @@ bool HttpServer::answer(const Answer& answer) {
   if (pending_.empty()) return false;
   const uint64_t began_ns = uv_hrtime();
   for (size_t left = pending_.size(); left != 0 && !pending_.empty(); --left) {
-    // Shared, because another thread may see the end of the connection meanwhile.
+    // Keeps the connection alive: the standby thread may close it while `answer` runs.
     const std::shared_ptr<Connection> connection = connections_.at(pending_.front());
     pending_.pop_front();
     if (!connection->is_closing() && !connection->answer(answer)) {

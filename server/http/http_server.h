@@ -40,8 +40,8 @@ class HttpServer {
   // be sent.
   static constexpr uint64_t kRequestTimeoutMs = 5000;
 
-  // Without a response the request stays queued. During the call, another thread may run the loop
-  // and call answer().
+  // Computes the response to a request; nullopt leaves the request queued. During the call, another
+  // thread may run the loop and call answer().
   using Answer = std::function<std::optional<HttpResponse>(const HttpRequest&)>;
 
   explicit HttpServer(uv_loop_t* loop) : loop_(loop) {}
@@ -52,8 +52,9 @@ class HttpServer {
 
   // The error is one line for the operator.
   std::expected<void, std::string> start(ListenRequest where);
-  // `terms`: those of the client port. Health checks must work without TLS and without a
-  // certificate. So this port refuses neither, but sets HttpRequest::tls_refusal.
+  // Sets up TLS from `terms`, the TLS settings of the client port. Health checks must work without
+  // TLS and without a client certificate, so this port accepts such connections, and only sets
+  // HttpRequest::tls_refusal.
   void set_tls(const TlsTerms& terms);
   // Closes all connections. `done` is called from the loop, or at once if the server was not
   // started.
@@ -81,7 +82,7 @@ class HttpServer {
   uv_timer_t timer_{};
   std::map<Connection*, std::shared_ptr<Connection>> connections_;
   std::deque<Connection*> pending_;  // connections with a request that waits for answer()
-  ShedQueue<Connection> open_;       // the age of a connection counts from its last step
+  ShedQueue<Connection> open_;       // evicts by age since the last accept or response
   int handles_ = 0;                  // of listener_ and timer_: open or closing
   std::function<void()> done_;
 };

@@ -1,4 +1,4 @@
-// The table of metrics, with the number of INFO that each of them shows.
+// The table of Prometheus metrics, with the INFO field that each of them exports.
 #include <array>
 
 #include "server/http/metrics.h"
@@ -183,7 +183,7 @@ constexpr MetricSpec kSpecs[] = {
 };
 
 constexpr auto kWithoutMetric = std::to_array<std::string_view>({
-    // Always the same.
+    // INFO fields whose values never change.
     "redis_git_sha1",
     "master_replid2",
     "redis_git_dirty",

@@ -33,7 +33,7 @@ class MetricsText {
   void bucket(std::string_view name, std::string_view bound, uint64_t count) {
     fmt::format_to(out(), "raftkv_{}_bucket{{le=\"{}\"}} {}\n", name, bound, count);
   }
-  // The last lines of each histogram.
+  // Writes the lines that end a histogram: the +Inf bucket, _sum and _count.
   void total(std::string_view name, uint64_t count, uint64_t sum_us) {
     bucket(name, "+Inf", count);
     value(fmt::format("{}_sum", name), {}, static_cast<double>(sum_us) / 1e6);

@@ -25,11 +25,12 @@ struct MetricSpec {
 };
 
 std::span<const MetricSpec> metric_specs();
-// The numbers of INFO that have no metric.
+// The numeric INFO fields that are deliberately not exported as metrics.
 std::span<const std::string_view> info_fields_without_metric();
 
 std::string metrics_text(Host& host, const ProcessStatus& process);
-// The few metrics that need no main thread, which has been blocked for `away_us`.
+// Returns the few metrics that the standby thread can serve while the main thread is blocked.
+// `away_us`: how long it has been blocked.
 std::string busy_metrics_text(const raft::Status& status, uint64_t away_us);
 
 }  // namespace raftkv::server

@@ -27,8 +27,8 @@ uint64_t since(const HttpRequest& request) {
       std::max<int64_t>(0, parse_integer(request.parameter("since")).value_or(0)));
 }
 
-// A browser that names its own machine, but connects from another one than this node's, has found a
-// port there that is forwarded to this node, as container engines do.
+// Detects port forwarding, as by Docker: returns the URL's host if that is a loopback name although
+// the connection does not come from loopback. Else empty.
 std::string forwarded_by(const HttpRequest& request) {
   const std::string name(host_name(request.host));
   return !request.from_loopback && names_loopback(name) ? name : "";

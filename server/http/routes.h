@@ -31,8 +31,8 @@ struct BusyStatus {
   bool was_ready = false;  // by ready_checks(), shortly before
   StandbyAccess access{};
 };
-// The standby's response; nothing if only the main thread can answer. Asks `cluster` only for its
-// members.
+// Answers health checks and /metrics in the standby thread while the main thread is blocked;
+// nullopt for other paths. Reads only the members from `cluster`.
 std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
                                               const raft::Status& status, const BusyStatus& busy,
                                               const HttpRequest& request);

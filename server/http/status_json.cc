@@ -26,17 +26,17 @@ Json number_or_null(const std::optional<uint64_t>& number) {
   return number ? Json(*number) : Json();
 }
 
-// The name by which Sentinel clients know the cluster. Its default does not tell clusters apart, so
-// the beginning of the id stands in for it.
+// The cluster's name on the status page: sentinel_name, or the first 8 characters of the cluster id
+// if that setting has its default, which would not tell clusters apart.
 std::string cluster_name(const NodeReport::Settings& settings, const std::string& cluster_id) {
   const auto name = settings.find("sentinel_name");
   if (name != settings.end() && name->second != "mymaster") return name->second;
   return cluster_id.substr(0, 8);
 }
 
-// The URL of a member's own status page. Empty if a browser that shows this page may be unable to
-// open it. A machine that forwards ports to containers may not know their names. So there the URL
-// has the name of that machine, and the port that the member has inside.
+// Returns the URL of a member's own status page; empty if the browser may be unable to reach it.
+// Behind port forwarding the browser may not know the containers' names, so the URL then has the
+// host `forwarded_by` and the member's own port.
 std::string page_of(const MemberStatus& member, const std::string& forwarded_by) {
   if (!member.report) return "";
   const auto http = parse_endpoint(member.report->http);

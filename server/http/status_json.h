@@ -9,8 +9,9 @@
 
 namespace raftkv::server {
 
-// Of samples and events, it has only those after `since_s` (Unix time). `forwarded_by` is the host
-// in the browser's URL if that is another machine, which forwards a port to this node; else empty.
+// Returns the body of /api/status, with only the samples and events after `since_s` (Unix time).
+// `forwarded_by` is the host in the browser's URL if that is another machine, which forwards a port
+// to this node; else empty.
 std::string status_json(const Host& host, const Monitor& monitor, const EventLog& events,
                         uint64_t since_s, const std::string& forwarded_by);
 

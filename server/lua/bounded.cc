@@ -181,7 +181,7 @@ int gsub(lua_State* lua) {
   return 2;
 }
 
-// Copies what it has so far, which doubles each time.
+// string.rep(). Appends the result so far to itself, so that its length doubles with each copy.
 int rep(lua_State* lua) {
   luaL_checkstring(lua, 1);
   const std::string_view text = string_at(lua, 1);
@@ -228,7 +228,8 @@ int reverse(lua_State* lua) {
 
 // --- table and bit ------------------------------------------------------------------------------
 
-// Functions of Lua that are called with arguments that make them safe.
+// Lua's own table.insert, table.sort and bit.tohex. Our wrappers call them with safe arguments
+// only.
 struct Originals {
   lua_CFunction insert, sort, to_hex;
 };
@@ -304,7 +305,8 @@ int insert(lua_State* lua) {
   return 0;
 }
 
-// A table of thirty values can have a length of a billion.
+// table.remove(), with checks of the time limit while it shifts values: a sparse table of thirty
+// values can have a length (#t) of a billion.
 int remove_value(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int last = static_cast<int>(lua_objlen(lua, 1));

@@ -144,12 +144,13 @@ void raise_timeout(lua_State* lua) {
   luaL_error(lua, "the time is over");
 }
 
-// Only an allocation that fails can raise an error with the status LUA_ERRMEM.
+// Requests an impossible size, because only a failed allocation raises the status LUA_ERRMEM.
 void raise_no_memory(lua_State* lua) {
   lua_newuserdata(lua, SIZE_MAX / 2);
 }
 
-// The last step may scan millions of empty slots, and a table may be visited many times.
+// Checks the clock at the end of each traversal: the last lua_next() may scan millions of empty
+// slots, and a script may have the same table traversed many times.
 bool next_pair(lua_State* lua) {
   spend_on_lookup(lua);
   if (lua_next(lua, -2) != 0) return true;

@@ -146,15 +146,17 @@ bool next_pair(lua_State* lua);
 // alive, and then the table again. Returns how many values it has pushed. Needs 6 stack slots.
 int pin_pairs(lua_State* lua);
 
-// Collects garbage first, if memory is short.
+// Like lua_pushlstring(), but collects garbage first if the script is near its memory limit.
 void push_string(lua_State* lua, std::string_view text);
-// A number is converted in place. Empty for other types.
+// The string at stack `index`. A number there is converted to a string in place. Empty for other
+// types.
 inline std::string_view string_at(lua_State* lua, int index) {
   size_t size = 0;
   const char* text = lua_tolstring(lua, index, &size);
   return {text, size};
 }
-// Numbers that don't fit become the smallest integer, as the processor converts them in Redis.
+// Truncates a Lua number to an integer. NaN and values out of range become INT64_MIN, as in Redis
+// on x86.
 inline int64_t to_integer(lua_Number value) {
   constexpr lua_Number kBound = 9223372036854775808.0;
   return value >= -kBound && value < kBound ? static_cast<int64_t>(value) : INT64_MIN;
@@ -188,11 +190,11 @@ int refuse_change(lua_State* lua);
 
 // Pushes the globals of a library of functions while its code runs (library_api.cc).
 void push_library_globals(lua_State* lua);
-// Pushes the globals of its functions when they are called: a copy of the table at `globals`, but
-// with a `redis` table for functions.
+// Pushes the globals that a library's functions see in FCALL: a copy of the table at `globals`,
+// whose `redis` table lacks the calls that only EVAL scripts have.
 void push_function_globals(lua_State* lua, int globals);
 
-// Each of these pushes the table of a library.
+// These push the table of a Lua library: `redis`, `cjson`, `cmsgpack` and `struct`.
 int open_redis(lua_State* lua);
 int open_cjson(lua_State* lua);
 int open_cmsgpack(lua_State* lua);

@@ -152,7 +152,8 @@ class ValueWriter {
   ValueWriter(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max)
       : lua_(lua), reply_(reply), bytes_max_(reply.buffer().size() + bytes_max) {}
 
-  // A few tables that each hold the next one twice need little memory, but have a huge reply.
+  // True if the reply has exceeded its size limit. Nested tables that each refer to the next one
+  // twice need little memory, but expand to an exponentially large reply.
   bool too_long() const { return reply_.buffer().size() > bytes_max_; }
 
   // Writes the value at the top of the stack, and leaves it there.

@@ -19,7 +19,7 @@ constexpr uint64_t kNsPerInstruction = 10;
 // What Lua may keep between runs, beside the limit: compiled scripts and garbage.
 constexpr size_t kIdleBytesMax = size_t{8} << 20;
 constexpr size_t kShareOfIdle = 16;  // of the memory limit
-// Collecting or freeing more than this would block the event loop.
+// A larger Lua state is freed on a background thread: collecting it would block the event loop.
 constexpr size_t kCollectedBytesMax = 2 * kIdleBytesMax;
 constexpr size_t kCompiledMax = 1000;
 constexpr size_t kSourceBytesMax = size_t{1} << 20;
@@ -166,7 +166,7 @@ class Interpreter::Machine {
     }
     const std::string refused =
         library ? "ERR Error compiling function: " : "ERR Error compiling script (new function): ";
-    // Byte code could do anything to the process.
+    // Precompiled byte code is refused: Lua does not verify it safely, so it could corrupt memory.
     if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
     context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
     const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
@@ -204,7 +204,8 @@ class Interpreter::Machine {
     return done;
   }
 
-  // The error is the one that a client gets. `done` becomes false if a limit was reached.
+  // Runs a compiled library and returns the functions that it registers, or the error reply for the
+  // client. `done` becomes false if the time or memory limit was reached.
   std::expected<Functions, std::string> load(std::string_view sha, Caller& caller, bool& done) {
     Functions functions;
     Registrations registrations{.functions = &functions};
@@ -389,7 +390,8 @@ std::string Interpreter::compile(std::string_view sha, std::string_view source, 
 std::string Interpreter::compile(std::string_view sha, std::string_view source, Caller& caller,
                                  bool library) {
   if (machine_ != nullptr && machine_->knows(sha)) return {};
-  // Scripts may be compiled without ever being run.
+  // Reclaim memory here too, not only after runs: SCRIPT LOAD compiles scripts without running
+  // them.
   if (machine_ != nullptr && !machine_->reclaim_memory()) drop_machine();
   if (machine_ == nullptr) machine_ = std::make_unique<Machine>(limits_);
   return machine_->compile(sha, source, caller, library);

@@ -40,7 +40,7 @@ struct LibraryHead {
   // The length of the first line, without its newline, so that the rest keeps its line numbers.
   size_t bytes = 0;
 };
-// The error is the one that a client gets.
+// Parses a library's first line ("#!lua name=mylib"). The error is the reply for the client.
 std::expected<LibraryHead, std::string> read_library_head(std::string_view code);
 
 // True if this is a valid name for a library or a function.

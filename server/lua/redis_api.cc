@@ -20,8 +20,8 @@ void make_string_of_number(lua_State* lua, int index) {
   lua_replace(lua, index);
 }
 
-// One string may be given thousands of times, and commands may copy their arguments. So together
-// they must be within the memory limit.
+// Puts the arguments of redis.call() into `context.args`. Their total size must be within the
+// memory limit: a script can pass one string thousands of times, and the command may copy each.
 void collect_arguments(lua_State* lua, Context& context) {
   context.args.clear();
   size_t bytes = 0;

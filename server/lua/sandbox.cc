@@ -121,12 +121,12 @@ int xpcall(lua_State* lua) {
 }
 
 // --- coroutines ---------------------------------------------------------------------------------
-// Lua exits the process if it gets no memory for a coroutine that does not run, because nothing can
-// catch the error there. That memory is needed for the arguments, and for the texts of these
-// errors, which are therefore kept forever.
+// Error texts that resuming a coroutine may need. They are interned in advance and kept forever,
+// because Lua exits the process if an allocation fails in a coroutine that is not running.
 constexpr const char* kErrorsOfResume[] = {"C stack overflow", "error in error handling"};
 
-// Upvalue 2 is Lua's own function, which resumes the coroutine at `index`.
+// Grows the stack of the coroutine at `index` for its arguments, then resumes it with Lua's own
+// function, which is upvalue 2.
 int resume_with_room(lua_State* lua, int index) {
   if (lua_State* coroutine = lua_tothread(lua, index)) {
     context_of(lua).grow_stack(lua, coroutine, lua_gettop(lua) + 1);
@@ -138,7 +138,8 @@ int resume(lua_State* lua) {
   return resume_with_room(lua, 1);
 }
 
-// Upvalue 1 is the coroutine, where Lua's own function expects it.
+// The function that coroutine.wrap() returns. Upvalue 1 is the coroutine, as Lua's own code
+// expects.
 int resume_wrapped(lua_State* lua) {
   return resume_with_room(lua, lua_upvalueindex(1));
 }
@@ -152,7 +153,8 @@ int wrap_coroutine(lua_State* lua) {
   return 1;
 }
 
-// Replaces functions in the library at the top of the stack.
+// Replaces resume() and wrap() in the `coroutine` library at the top of the stack by versions that
+// are safe when the script runs out of memory.
 void guard_coroutines(lua_State* lua) {
   for (const char* error : kErrorsOfResume) {
     lua_pushboolean(lua, 1);

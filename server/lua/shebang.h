@@ -15,7 +15,7 @@ struct Shebang {
   bool allow_oom = true;  // without a first line, each write of the script is checked instead
 };
 
-// The error is the one that a client gets.
+// Parses the script's "#!lua" line, if it has one. The error is the reply for the client.
 std::expected<Shebang, std::string> read_shebang(std::string_view source);
 
 }  // namespace raftkv::lua

@@ -12,7 +12,8 @@ void StringBuilder::add(std::string_view bytes) {
   }
 }
 
-// push() makes a copy, so the block may take half of the memory that is left.
+// Grows the scratch block to at least `bytes`. It may take only half of the script's remaining
+// memory, because push() copies it.
 void StringBuilder::grow(size_t bytes) {
   constexpr size_t kBytesMin = 256;
   const size_t capacity = context_.scratch().size();

@@ -128,7 +128,7 @@ bool is_integer(char letter) {
 
 // --- pack
 
-// As the processor converts the number in Redis: one of 2^64 or more becomes 0.
+// Converts a Lua number to uint64_t as Redis does on x86: 2^64 or more becomes 0.
 uint64_t to_unsigned(lua_Number number) {
   constexpr uint64_t kHighBit = uint64_t{1} << 63;
   constexpr auto kHigh = static_cast<lua_Number>(kHighBit);

@@ -23,7 +23,7 @@ namespace {
 
 // What one call encrypts at most, which takes about two milliseconds.
 constexpr size_t kEncryptedAtOnce = size_t{4} << 20;
-// As libuv does it for plain text.
+// The most TLS reads from one socket in a row. libuv has the same limit for plain text.
 constexpr int kReadsAtOnce = 32;
 
 using NameFunction = int (*)(const uv_tcp_t*, sockaddr*, int*);
@@ -102,7 +102,8 @@ class TlsWriter {
 
   // Call this first in `on_sent`. Returns how many plain bytes the sent records had.
   size_t release_records();
-  // Call this next during a write(). Returns its status, or nothing if `on_sent` follows again.
+  // Call this in `on_sent` after release_records(), if a write() is in flight. Returns the status
+  // of that write(), or nothing if bytes are left and `on_sent` follows again.
   std::optional<int> continue_write(size_t plain_bytes, int status);
 
   bool waits_for_room() const { return waits_for_room_; }
@@ -118,7 +119,7 @@ class TlsWriter {
   uv_write_t& request_;
   const uv_write_cb on_sent_;
   std::string sending_;          // records for which the socket had no room
-  bool waits_for_room_ = false;  // libuv has them
+  bool waits_for_room_ = false;  // a uv_write() of sending_ is in flight
   size_t plain_in_sending_ = 0;
   // Of write(): its pieces, their size, and how much of that is not sent yet.
   std::vector<Piece> pieces_;
@@ -170,7 +171,7 @@ int TlsWriter::write_rest() {
   const int sent = encrypt_and_send(pieces_, total_ - unsent_);
   if (sent < 0) return sent;
   unsent_ -= static_cast<size_t>(sent);
-  // An empty write, because the owner may be called only from the loop.
+  // If all is sent, an empty uv_write() defers on_sent_: callbacks must come from the event loop.
   return waits_for_room_ ? 0 : await_room({});
 }
 
@@ -283,7 +284,7 @@ void ByteStream::reset() {
 OpenSocket ByteStream::detach() {
   RAFTKV_CHECK(unsent() == 0U, "unsent bytes can't follow the connection to another stream");
   OpenSocket socket;
-  // The other side has not even taken the handshake, so the connection is given up.
+  // The peer has not even read our TLS handshake records, so give up: return an empty OpenSocket.
   if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
   if (tls_ != nullptr) socket.session_ = std::move(tls_->session);
   socket.plain_token_ = std::move(plain_token_);
@@ -439,7 +440,8 @@ size_t ByteStream::encrypted_bytes() const {
   return tls_ == nullptr ? 0 : tls_->writer.encrypted_bytes();
 }
 
-// Each call of the owner may end reading, or close the stream and take its session away.
+// Reads and decrypts input, and passes it to the owner. The state is checked again after each
+// callback, which may stop reading, close the stream, or detach its TLS session.
 void ByteStream::decrypt() {
   for (int reads = 0; reads < kReadsAtOnce && reading_ && !is_closing(); ++reads) {
     tls::Session& session = *tls_->session;
@@ -447,7 +449,8 @@ void ByteStream::decrypt() {
     const std::span<char> space = owner_.space();
     if (space.empty() || !reading_) break;
     const size_t bytes = session.read(socket_.descriptor(), space);
-    // An alert. If it can't be sent, reading will show that the connection is lost.
+    // Reading may have produced a TLS alert to send. A send error is ignored: the next read reports
+    // it.
     tls_->writer.send_records();
     const bool more = bytes == space.size() || session.has_input() || session.input_over();
     if (bytes != 0) owner_.on_received(bytes);
@@ -456,9 +459,9 @@ void ByteStream::decrypt() {
   decrypt_next_turn();
 }
 
-// The session may hold input while the socket has none, and then libuv reports nothing. The handle
-// stops only in a turn without work, so the loop does not sleep before the owner has ended its
-// turn.
+// Schedules decrypt() for input that OpenSSL has buffered, which libuv does not report because the
+// socket is empty. The idle handle stops only in a turn without work, so that the loop does not
+// sleep before the owner has finished the turn.
 void ByteStream::decrypt_next_turn() {
   static constexpr auto kIsDue = [](const ByteStream& stream) {
     return stream.reading_ && !stream.is_closing() &&
@@ -559,7 +562,8 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
   return std::unexpected(listen_error(request, error));
 }
 
-// libuv's TCP handles take any stream socket. The TCP options just fail on these.
+// A unix socket uses a uv_tcp_t, too: libuv accepts any stream socket there, and setting TCP
+// options on it fails harmlessly.
 std::expected<void, std::string> ListeningSocket::open_unix(
     uv_loop_t* loop, const std::string& path, uint32_t mode, int backlog,
     std::function<void(int)> on_connection) {
@@ -596,7 +600,8 @@ int ListeningSocket::Port::listen(int backlog) {
       [](uv_stream_t* handle, int status) { static_cast<Port*>(handle->data)->offer(status); });
 }
 
-// libuv stops listening while a connection that it has offered is not accepted.
+// Passes a pending connection to the TLS acceptor or the owner. Beyond kAcceptsPerTurn it is left
+// unaccepted, which makes libuv stop listening until begin_turn() offers it again.
 void ListeningSocket::Port::offer(int status) {
   if (status != 0) return on_connection(status);
   uv_idle_start(&next_turn, [](uv_idle_t* idle) { static_cast<Port*>(idle->data)->begin_turn(); });

@@ -121,7 +121,7 @@ class ByteStream {
   }
 
   ByteStream(uv_loop_t* loop, Owner& owner);
-  // After on_closed(), also if no connection was ever made.
+  // Destroy a stream only after close() and Owner::on_closed(), even if it never had a connection.
   ~ByteStream();
   ByteStream(const ByteStream&) = delete;
   ByteStream& operator=(const ByteStream&) = delete;
@@ -144,7 +144,7 @@ class ByteStream {
   // Null if the connection has plain text.
   const tls::Session* tls() const;
   std::string certificate_name() const { return tls() != nullptr ? tls()->verified_name() : ""; }
-  // For a status that this stream has reported.
+  // Describes an error `status` of this stream: the TLS error if there is one, else libuv's text.
   std::string error_text(int status) const;
 
   // --- input
@@ -201,7 +201,7 @@ class ByteStream {
 
   Owner& owner_;
   TcpSocket socket_;
-  // A stream writes only after it has connected.
+  // The two libuv requests share their memory, because a stream writes only after it has connected.
   union {
     uv_connect_t connect_;
     uv_write_t write_;
@@ -226,7 +226,7 @@ class ListeningSocket {
   static constexpr size_t kAcceptsPerTurn = 64;
 
   ListeningSocket() = default;
-  // After close() or a failed open().
+  // The socket must not be open: destroy it only after close() or a failed open().
   ~ListeningSocket();
   ListeningSocket(const ListeningSocket&) = delete;
   ListeningSocket& operator=(const ListeningSocket&) = delete;
@@ -264,7 +264,7 @@ class ListeningSocket {
     uv_tcp_t tcp{};
     uv_idle_t next_turn{};
     size_t offered = 0;  // in this turn; if over the limit, the last one is not accepted yet
-    int handles = 2;     // and the acceptor
+    int handles = 2;     // libuv handles not closed yet, plus 1 for the acceptor
     std::function<void(int)> on_connection;
     std::function<void()> closed;
     std::string file;  // of a unix socket

@@ -13,8 +13,8 @@
 namespace raftkv::server {
 namespace {
 
-// What is parsed in a turn for all connections that have not logged in. Each also counts with
-// kLoginOverheadBytes, for its system calls.
+// How many bytes are parsed per turn for all unauthenticated connections together. Each such
+// connection is also charged kLoginOverheadBytes for its system calls.
 constexpr size_t kLoginTurnBytes = size_t{32} << 10;
 constexpr size_t kLoginOverheadBytes = 128;
 // A client that has closed its sending side is disconnected after this time, unless it still takes
@@ -23,13 +23,14 @@ constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 
-// By the address of the client itself, also if another node proxies it.
+// The client's origin for load shedding (source_of()). For a proxied client it comes from the
+// client's own address, not from that of the proxying node.
 uint64_t source_of_client(const ClientState& client) {
   const auto address = numeric_address(std::string(split_address(client.address).host), 0);
   return address ? source_of(*address) : 0;
 }
 
-// In a large dataset each lookup waits for memory, but a group of prefetches waits only once.
+// How many keys of a pipeline are prefetched together, so that their cache misses overlap.
 constexpr size_t kPrefetchedKeys = 16;
 void prefetch_keys(const RequestSink& sink, std::string_view input) {
   std::string_view keys[kPrefetchedKeys];
@@ -88,8 +89,9 @@ std::span<char> ClientConnection::space() {
   return room.first(std::min(room.size(), allowance));
 }
 
-// Empty while the buffer can't grow, because the large requests of others take the memory. If those
-// make no progress, the end of the turn evicts the largest client, which may be this one.
+// Returns room to read into in the connection's own buffer. Empty while other clients' large
+// requests use up maxmemory-clients. If those stall, the largest client is evicted at the end of
+// the turn, which may be this one.
 std::span<char> ClientConnection::own_space(size_t allowance) {
   const size_t bytes = logged_in_ ? input_.next_read_bytes() : allowance;
   if (!input_.grows_large(bytes)) return input_.prepare(bytes);
@@ -272,7 +274,7 @@ bool ClientConnection::must_throttle() const {
 }
 
 bool ClientConnection::reads_ahead() const {
-  // Otherwise a client without the password could fill a whole query buffer on each connection.
+  // No read-ahead before AUTH, or anybody could fill a whole query buffer on each connection.
   if (!sink_->state().authenticated) return false;
   return (output_.full(*sink_) || sink_->may_wait_forever()) &&
          input_.size() < context_.options.query_buffer_bytes_max;
@@ -298,8 +300,9 @@ void ClientConnection::trim() {
   account_memory();
 }
 
-// One PUBLISH may fill any number of buffers before the turn ends and evicts the largest clients.
-// The margin lets small messages pass until then.
+// Accounts for `bytes` more of buffers; false if all clients would exceed maxmemory-clients by over
+// a quarter. Eviction runs only at the end of the turn, and one PUBLISH may fill any number of
+// buffers before that. The extra quarter lets small messages pass until then.
 bool ClientConnection::reserve(size_t bytes) {
   const size_t limit = context_.buffer_limit();
   if (limit == 0) return true;
@@ -315,7 +318,8 @@ bool ClientConnection::reserve(size_t bytes) {
 
 void ClientConnection::write_replies() {
   context_.dirty.remove(std::exchange(dirty_slot_, DirtyConnections::kNone));
-  // The output may have messages from after the moment in which its user lost the right to them.
+  // A killed subscriber or tracking client is closed without a last write: its output may have
+  // messages from after its ACL user lost the right to them.
   const bool gets_pushes = sink_->awaits_messages() || sink_->state().tracker != nullptr;
   if (hung_up_ || (killed_ && gets_pushes)) return close();
   if (sink_->overrun()) {
@@ -348,7 +352,8 @@ bool ClientConnection::over() const {
   return sink_->finished() || (phase_ == Phase::kDraining && sink_->state().outstanding == 0);
 }
 
-// Everything is answered and sent.
+// Ends the connection once all replies are sent: closes it, or lingers if the client may still
+// send.
 void ClientConnection::finish() {
   if (phase_ == Phase::kLingering) return;
   if (input_over_ || !linger_) return close();
@@ -356,7 +361,8 @@ void ClientConnection::finish() {
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
   stream_.end_output();
-  // Without a login the input stays in the socket: even dropping it would take time.
+  // Input is read and dropped only for a client that has logged in: even dropping it costs CPU
+  // time.
   stream_.set_reading(logged_in_);
 }
 

@@ -14,16 +14,18 @@ constexpr size_t kTurnBytesMax = size_t{1} << 20;
 constexpr size_t kLateTurnBytesMax = size_t{16} << 10;
 // The limit for a connection that has not logged in.
 constexpr size_t kLoginReadBytes = size_t{4} << 10;
-// A large request waits for memory until no other one has ended for this time.
+// A large request stops waiting for memory once no large input buffer was freed for this time.
 constexpr uint64_t kMemoryWaitMs = 1000;
-// Then none waits for this time, or stalled clients could delay each large request.
+// After such a wait has timed out, no request waits for memory for this time. Otherwise stalled
+// clients could delay every large request.
 constexpr uint64_t kNoMemoryWaitMs = 30'000;
 
 resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
   limits.request_bytes_max = options.query_buffer_bytes_max;
   if (options.buffer_bytes_max == 0) return limits;
-  // A command that needs no data, such as ECHO, takes several times its size, without a ceiling.
+  // Limit a request to a share of maxmemory-clients: a local command such as ECHO takes several
+  // times its size in memory, and no MemoryCeiling stops it.
   const size_t share = std::max(options.buffer_bytes_max / 4, options.request_bytes_min);
   limits.request_bytes_max = std::min({limits.request_bytes_max, options.buffer_bytes_max, share});
   const auto views = static_cast<int64_t>(options.buffer_bytes_max / sizeof(std::string_view));
@@ -54,14 +56,15 @@ std::span<char> ClientInput::shared_space() {
   return shared.subspan(buffer_.size());
 }
 
-// The last bytes of a large request must not double its buffer.
+// Asks only for the missing bytes if they fit, so that the end of a large request does not double
+// the buffer.
 size_t ClientInput::next_read_bytes() const {
   const size_t needed = std::max<size_t>(parser_.bytes_needed(), 1);
   return buffer_.growth_for(needed) == 0 ? needed : buffer_.room_for(needed, kJoinBytesMax);
 }
 
-// All that is announced counts at once. Otherwise many half-received requests could block each
-// other.
+// The buffer's capacity once all bytes that the request has announced have arrived. It is reserved
+// at once, or many half-received requests could wait for each other's memory.
 size_t ClientInput::final_capacity(size_t bytes) const {
   return std::max(buffer_.growth_for(bytes), buffer_.size() + parser_.bytes_needed());
 }

@@ -23,7 +23,7 @@ class ClientInput {
   enum class Growth : uint8_t {
     kAllowed,
     kWaits,    // for the large requests of other clients, which take the memory
-    kOverdue,  // these make no progress, so the request now counts in memory() nevertheless
+    kOverdue,  // those requests have stalled, so this one now counts in memory() regardless
   };
 
   explicit ClientInput(ConnectionContext& context);
@@ -39,7 +39,8 @@ class ClientInput {
 
   // --- reading into the shared buffer
 
-  // True if the content is so short that it may be copied there.
+  // True if the pending input is short enough to be copied to the shared buffer before the next
+  // read.
   bool may_share() const { return buffer_.size() <= kJoinBytesMax; }
   // Copies the content to the front of the shared buffer, and returns the room after it.
   std::span<char> shared_space();

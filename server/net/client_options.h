@@ -31,7 +31,7 @@ struct ClientOptions {
   size_t query_buffer_bytes_max = size_t{1} << 30;  // client-query-buffer-limit
   // For the buffers of all clients together (maxmemory-clients). 0: no limit.
   size_t buffer_bytes_max = 0;
-  // A request may have a quarter of that, or this size if that is more.
+  // One request may take a quarter of buffer_bytes_max, or this many bytes if that is more.
   size_t request_bytes_min = SIZE_MAX;
   size_t outstanding_commands_max = 16'384;  // then the client's next commands wait
   uint64_t login_timeout_ms = 30'000;        // from the connection to a successful AUTH

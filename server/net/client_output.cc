@@ -38,7 +38,8 @@ bool ClientOutput::full(RequestSink& sink) const {
          (bytes >= kUnauthenticatedOutputBytes && !sink.state().authenticated);
 }
 
-// Replies that were not offered to the socket yet do not count.
+// Counts only bytes already offered to the socket: the client is not to blame for the other
+// replies.
 bool ClientOutput::stalled(const ClientState& client) const {
   const ClientOptions& options = context_.options;
   const uint64_t quiet_ms = uv_now(context_.loop) - taken_ms_;

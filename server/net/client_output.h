@@ -26,7 +26,7 @@ class ClientOutput {
 
   // True if bytes of an earlier flush() are still unsent.
   bool busy() const { return writer_.busy(); }
-  // Includes the replies that wait for a commit.
+  // Bytes of replies that the socket has not taken yet, including those that wait for a commit.
   size_t unsent_bytes(RequestSink& sink) const {
     return sink.held_bytes() + sink.output().size() + writer_.unsent();
   }
@@ -38,8 +38,8 @@ class ClientOutput {
 
   // True if the client's next commands must wait until it has read replies.
   bool full(RequestSink& sink) const;
-  // These two are true if the client must be disconnected, and then log the reason.
-  // It has left too many bytes of replies unread for too long.
+  // stalled() and exceeds_limit() are true if the client must be disconnected, and log the reason.
+  // stalled(): it has left too many bytes of replies unread for too long.
   bool stalled(const ClientState& client) const;
   // Redis's client-output-buffer-limit. Also keeps the time since the soft limit was reached.
   bool exceeds_limit(RequestSink& sink);

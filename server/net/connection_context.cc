@@ -8,11 +8,13 @@
 namespace raftkv::server {
 namespace {
 
-// Commands that need no data, such as INFO, run at once. So a pipeline of them could take any time.
+// The time budget of a turn for reading and executing requests. Local commands such as INFO run at
+// once, so without it a pipeline of them could block the event loop for any time.
 constexpr uint64_t kTurnMs = 5;
 constexpr uint64_t kShortageMs = 10'000;
 
-// Asked after each command. The exact clock would take longer than some commands.
+// A cheap clock, because it is read after each command: the precise one is slower than some
+// commands.
 uint64_t coarse_clock_ms() {
   timespec time{};
   clock_gettime(CLOCK_MONOTONIC_COARSE, &time);

@@ -44,8 +44,8 @@ class DirtyConnections {
 // The memory of one connection, or of all together.
 struct ClientMemory {
   size_t buffers = 0;  // for requests, replies, messages, and the state of its session
-  // The most bytes of output since all was last sent. Long strings among them may be shared, and
-  // are freed only with their last byte.
+  // The peak of unsent output, in bytes, since the output was last empty. The peak counts because a
+  // shared long string is freed only when its last byte is sent.
   size_t unsent = 0;
 };
 

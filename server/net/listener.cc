@@ -130,7 +130,7 @@ class ClientListener::Impl {
   ListeningSocket listener_;
   ListeningSocket second_listener_;
   uv_timer_t timer_{};
-  int handles_ = 0;  // of these three: open or closing
+  int handles_ = 0;  // how many of the two listeners and the timer are open or closing
 
   std::map<uint64_t, std::unique_ptr<ClientConnection>> clients_;
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
@@ -216,8 +216,9 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
   return why;
 }
 
-// The stricter of the two nodes decides. Otherwise one node with wrong settings would be a way
-// around those of all others.
+// The error reply for a proxied client if this leader and the proxying node disagree on passwords
+// or TLS; else empty. The stricter node decides, or one misconfigured node would let clients bypass
+// the settings of all others.
 std::string_view ClientListener::Impl::refusal_of_proxied(const ClientSource& source) const {
   if (source.password_required && !views_.services.access().password_required())
     return kLeaderLacksPassword;
@@ -290,8 +291,9 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();
 }
 
-// Nodes that proxy clients can't tell which of them have logged in. So for the standalone port this
-// limit keeps a quarter of their slots free, assuming that they have as many as this node.
+// The limit for connections that have not logged in. A proxying node can't tell which of its
+// clients have, so for the standalone port the limit keeps a quarter of that node's client slots
+// free, assuming that it has as many as this node.
 size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
@@ -300,7 +302,7 @@ size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   return std::min(limit, slots - slots / 4);
 }
 
-// Connections in their handshake use descriptors that no client has at the moment.
+// How many TLS handshakes may be in flight: they use only file descriptors that clients leave free.
 size_t ClientListener::Impl::handshakes_max() const {
   const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
   const size_t each = descriptors_for_ > context_.options.clients_max ? kDescriptorsPerProxied : 1;
@@ -335,8 +337,9 @@ void ClientListener::Impl::flush() {
   context_.login_bytes = 0;
 }
 
-// Closes the largest clients while all together take too much memory. The long strings in unsent
-// replies count only as far as they may be old values, or beyond the memory ceiling.
+// Closes the largest clients while all together exceed maxmemory-clients. Long strings that unsent
+// replies share with the dataset count only up to the memory that replies may pin: old values
+// (MemoryStats::retained) and MemoryStats::excess_reply_bytes.
 void ClientListener::Impl::evict_clients() {
   const ClientMemory& all = context_.memory;
   if (heap_reserve::take_shortage()) context_.record_shortage();
@@ -366,8 +369,8 @@ void ClientListener::Impl::evict_clients() {
   }
 }
 
-// Empty buffers go before any client does. This visits all clients, so it happens again only after
-// their memory has grown.
+// Frees the empty buffers of all clients when memory nears `limit`, to avoid evicting a client.
+// This visits every client, so it is repeated only after their memory has grown again.
 void ClientListener::Impl::trim_clients(size_t limit) {
   const size_t& buffers = context_.memory.buffers;
   trimmed_to_ = std::min(trimmed_to_, buffers);

@@ -57,8 +57,8 @@ class ClientListener {
   // Serves a client of the standalone port (ClientState::standalone), or refuses it with an error
   // reply.
   void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
-  // Closes the connections of these clients because this node does not lead any more: they have to
-  // reconnect. Each one first gets the replies that it waits for.
+  // Closes all connections of the standalone port, because this node no longer leads, so that their
+  // clients reconnect. Each client first gets the replies that it waits for.
   void disconnect_standalone();
   // Raises the limit on open files as far as reserve_proxy_slot() may need it.
   void prepare_for_proxying();

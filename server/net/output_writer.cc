@@ -18,7 +18,8 @@ constexpr size_t kPieces = 256;
 // Replies that the socket has no room for are passed to the stream in steps of this size. The
 // stream reports only when a whole step is sent, and their memory is freed after each step.
 constexpr size_t kStepBytes = size_t{4} << 20;
-// The allocator returns so large a text to the system at once, which takes 0.1 ms for each MiB.
+// A reply buffer this large is freed on the thread pool: the allocator returns it to the system at
+// once, which takes 0.1 ms for each MiB.
 constexpr size_t kSlowToFreeBytes = size_t{16} << 20;
 
 struct Pieces {

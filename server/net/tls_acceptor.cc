@@ -33,15 +33,16 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
   void step_handshake() {
     acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
-    // Under overload, clients give up while they are queued. To sign for them would keep the queue
-    // so long that the next ones give up, too.
+    // Skip the costly signature for a client that hung up while queued. Under overload, that work
+    // would keep the queue so long that the next clients give up, too.
     if (steps_ == 1 && stream_.socket().has_hung_up()) return fail("it has closed the connection");
     const auto done = stream_.step_handshake();
     if (!done) return fail(done.error());
     if (*done) hand_over();
   }
 
-  // A TLS client speaks first. So one that is silent uses plain text, and has nothing to ask yet.
+  // Ends the wait for a handshake, on timeout or overload. A TLS client speaks first, so a client
+  // that is still silent is served as plain text, unless TLS is required. All others are closed.
   void give_up(std::string_view why) {
     if (stream_.is_closing()) return;
     if (stream_.tls() != nullptr) return fail(why);
@@ -73,10 +74,11 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     const ssize_t bytes =
         ::recv(stream_.socket().descriptor(), first.data(), first.size(), MSG_PEEK);
     if (bytes < 0 && (errno == EAGAIN || errno == EINTR)) return stream_.await_input();
-    // Not reported: load balancers check a port like this.
+    // Closed before its first byte. This is not logged, because load balancers probe ports that
+    // way.
     if (bytes <= 0) return close();
-    // The third byte tells a peer's hello in plain text from SSL 3. If both are refused, OpenSSL
-    // does it, because it reads the whole record and answers with an alert.
+    // The third byte tells a peer's plain-text hello from an SSL 3 record. If TLS is required both
+    // are refused, so both go to OpenSSL, which reads the whole record and answers with an alert.
     const size_t telling = terms().mode == TlsMode::kRequire ? 2 : first.size();
     const bool is_tls =
         tls::begins_handshake({first.data(), std::min(telling, static_cast<size_t>(bytes))});

@@ -32,7 +32,7 @@ class TlsAcceptor {
 
   // `purpose`: as in ListenRequest.
   TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose, Ready ready);
-  // After close() has called back.
+  // Destroy it only after close() has called its `closed` callback.
   ~TlsAcceptor();
   TlsAcceptor(const TlsAcceptor&) = delete;
   TlsAcceptor& operator=(const TlsAcceptor&) = delete;

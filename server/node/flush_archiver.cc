@@ -19,7 +19,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Has the fields of KeptFlushes. It is written last, so an archive without it is unfinished.
+// The file in an archive that stores its KeptFlushes. It is written last, so an archive without it
+// is unfinished.
 constexpr char kFlushFile[] = "/FLUSH";
 
 std::optional<KeptFlushes> read_kept_flushes(const std::string& directory) {
@@ -44,7 +45,8 @@ struct FlushArchiver::Copy {
   Done open(const std::string& data_dir, std::string cluster_id) {
     const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     if (base.index != 0) {
-      // After --force_new_cluster the snapshot has the old id, and an archive has only one.
+      // The archive takes the snapshot's cluster id, because all its files must have the same one.
+      // After --force_new_cluster that is the old id.
       const auto header = storage::read_snapshot_header(snapshot);
       if (!header) return std::unexpected(header.error());
       cluster_id = header->cluster_id;
@@ -62,7 +64,8 @@ struct FlushArchiver::Copy {
     return added ? Done() : std::unexpected(added.error());
   }
 
-  // Each part is synced, so that no sync of the log has to wait for much.
+  // Appends `entries` to the archive and syncs them at once, so that dirty pages do not pile up and
+  // delay an fsync of the Raft log.
   Done append(const std::vector<raft::Entry>& entries) {
     std::string records;
     for (const raft::Entry& entry : entries) storage::append_archive_record(entry, records);
@@ -117,8 +120,9 @@ void FlushArchiver::on_flush(const Flush& flush) {
   replica_.dataset().snapshots().set_suspended(true);
 }
 
-// A leader begins a snapshot only after the writes in flight are applied. If there is always a
-// flush among those, the log would never be compacted.
+// True if `flush` is not to be archived, because flushes at least as large have delayed the due
+// snapshot too often. A leader begins a snapshot only after the writes in flight are applied. If
+// these always include a flush, the log would never be compacted.
 bool FlushArchiver::would_starve_snapshot(const Flush& flush) const {
   const SnapshotManager& snapshots = replica_.dataset().snapshots();
   return delays_.base == snapshots.newest().index && delays_.count >= kArchivesMax &&
@@ -158,7 +162,8 @@ bool FlushArchiver::advance(const std::string& cluster_id) {
   if (!snapshots.is_suspended() || busy_ || stopped_) return false;
   if (copy_ != nullptr) continue_copy();
   if (copy_ != nullptr) return false;
-  // A snapshot of the leader may have replaced the log.
+  // Drops a pending flush that is past its retention time, or whose log entries were replaced by a
+  // snapshot from the leader.
   if (pending_ && (has_expired(*pending_) || snapshots.newest().index >= pending_->index)) {
     pending_.reset();
   }
@@ -184,7 +189,8 @@ void FlushArchiver::begin_copy(const std::string& cluster_id) {
 void FlushArchiver::continue_copy() {
   Copy& copy = *copy_;
   if (!copy.failure.empty() || copy.is_complete()) return end_copy();
-  // Without the snapshot the log can't be compacted, and the node would refuse writes permanently.
+  // On a full disk the copy is abandoned: it holds up the snapshot, without which the log can't be
+  // compacted, so the node would refuse writes permanently.
   if (replica_.consensus().ports().disk_full()) copy.failure = "the disk is full";
   if (replica_.node().first_index() > copy.next) copy.failure = "a snapshot has replaced the log";
   if (!copy.failure.empty()) return end_copy();
@@ -224,7 +230,8 @@ void FlushArchiver::end_copy() {
   kept_.erase(smallest);
 }
 
-// What can't be removed now is unfinished at the next start.
+// Deletes an archive, its FLUSH file first. So the next start takes any remains for an unfinished
+// archive, and removes them.
 void FlushArchiver::remove(const std::string& path) {
   (void)remover_.remove(path + kFlushFile);
   for (const std::string& file : paths_in(path)) (void)remover_.remove(file);

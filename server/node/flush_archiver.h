@@ -32,13 +32,14 @@ namespace raftkv::server {
 // The directory in a data directory that has these archives.
 inline constexpr std::string_view kFlushesDirectory = "flushes";
 
-// The flushes between two snapshots. Times are those of the log.
+// Describes the FLUSHALL and FLUSHDB commands between two snapshots, which share one archive. Times
+// are on the log's clock.
 struct KeptFlushes {
-  // The one that has deleted the most keys.
+  // The flush that has deleted the most keys: its log index, number of keys and time.
   raft::Index index = 0;
   uint64_t keys = 0;
   uint64_t time_us = 0;
-  // The last one.
+  // The log index and time of the latest flush.
   raft::Index last_index = 0;
   uint64_t last_time_us = 0;
 };
@@ -74,7 +75,8 @@ class FlushArchiver {
   struct Copy;
   using Done = std::expected<void, Error>;
 
-  // How flushes have held up the snapshot that follows the one at `base`.
+  // How often archiving has delayed the next snapshot after the one at index `base`, and the most
+  // keys that one of those flushes has deleted.
   struct Delays {
     raft::Index base = 0;
     size_t count = 0;
@@ -98,7 +100,7 @@ class FlushArchiver {
   const std::string data_dir_;
   const Ports ports_;
   uint64_t keep_us_ = 0;
-  std::optional<KeptFlushes> pending_;  // since the newest snapshot, and not being copied
+  std::optional<KeptFlushes> pending_;  // flushes since the newest snapshot, not yet being copied
   std::shared_ptr<Copy> copy_;
   std::vector<KeptFlushes> kept_;
   Delays delays_;

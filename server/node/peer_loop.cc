@@ -22,8 +22,8 @@ void PeerLoop::finish() {
   uv_loop_close(&loop_);
 }
 
-// The timeout is 0, too, if a handle has changed which events it waits for: the descriptor reports
-// them only after the next run.
+// uv_backend_timeout() is also 0 if a handle has changed which events it waits for. That is needed:
+// descriptor() reports the new events only after the next run().
 uint64_t PeerLoop::renew_deadline(uint64_t now_us) {
   uv_update_time(&loop_);
   const int wait_ms = uv_backend_timeout(&loop_);

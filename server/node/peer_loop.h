@@ -64,7 +64,7 @@ class PeerLoop {
   std::vector<Task> tasks_;
   bool closed_ = false;
 
-  // In the main loop.
+  // Handles in the main loop: input_ polls descriptor(), and wake_ runs the posted tasks.
   uv_poll_t input_{};
   uv_async_t wake_{};
   bool has_input_ = false;

@@ -42,7 +42,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   }
 
  private:
-  // The timeout begins again after each piece.
+  // Output is written in pieces of at most this size, and MIGRATE's timeout restarts after each.
   static constexpr size_t kPieceBytes = size_t{256} << 10;
 
   void try_next_address() {
@@ -91,7 +91,8 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     finish_if_answered();
   }
 
-  // False if it is no reply that Redis could give. Then the following ones mean nothing either.
+  // Records one reply line. False if it is neither +OK nor an error: then the following replies
+  // can't be trusted either.
   bool take_reply(std::string_view line) {
     const bool ok = line == "+OK";
     if (!ok && !line.starts_with('-')) return false;
@@ -132,7 +133,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     if (done_ != nullptr) std::exchange(done_, nullptr)(std::exchange(replies_, {}));
   }
 
-  // The texts are Redis's.
+  // Closes the connection and reports an IOERR, worded as by Redis's MIGRATE.
   void fail() {
     if (replies_.error.empty()) {
       replies_.error = !connected_       ? "IOERR error or timeout connecting to the client"
@@ -143,7 +144,8 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     finish();
   }
 
-  // With a reset, so that commands which the kernel still has do not arrive much later.
+  // Closes the connection. If replies are outstanding it sends a TCP reset, so that commands still
+  // in the kernel's send buffer do not reach the target much later.
   void hang_up() {
     hung_up_ = true;
     resolver_.stop();

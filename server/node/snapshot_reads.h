@@ -42,7 +42,7 @@ class SnapshotReads {
     storage::SnapshotId id;
     std::shared_ptr<const storage::SnapshotFile> file;
     uint64_t last_read_us = 0;
-    bool read_to_end = false;  // by the last read; then it gives way to another file
+    bool read_to_end = false;  // the last read reached the end, so the file may be closed early
   };
 
   std::expected<OpenFile*, std::string> find(storage::SnapshotId id);

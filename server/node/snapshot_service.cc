@@ -142,8 +142,8 @@ void SnapshotService::finish_load() {
   replica_->loaded(std::move(*loaded));
 }
 
-// If another release wrote the file, it is not damaged, and may have data that no other node has.
-// So only a damaged file is renamed.
+// Handles a snapshot that failed to load at startup. The file is renamed to *.damaged only if it is
+// corrupt. An intact file from another release stays: it may have data that no other node has.
 void SnapshotService::fail_initial_load(const std::string& why) {
   auto damaged = std::make_shared<bool>(true);
   on_pool(
@@ -204,7 +204,7 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
       });
 }
 
-// Called in the peer loop.
+// Reports the end of a snapshot transfer to the main thread (`index` 0: it failed). Peer loop only.
 void SnapshotService::sent(raft::NodeId to, raft::Index index) {
   peer_loop_->post([this, to, index] {
     if (!stopped_) replica_->dataset().snapshot_sent(to, index);
@@ -257,7 +257,8 @@ void SnapshotService::begin_install(std::unique_ptr<Install> install) {
       std::make_unique<Load>(std::move(*file), id_of(install_->meta), [this] { wake(); });
 }
 
-// The sink and the response belong to the peer loop.
+// Sends `result` to the snapshot's sender. Takes the consensus lock, because the sink and the
+// `respond` callback belong to the peer loop.
 void SnapshotService::end_install(const SnapshotResult& result) {
   install_->loaded.reset();
   const std::lock_guard lock(peer_loop_->lock());
@@ -311,14 +312,14 @@ void SnapshotService::install_loaded() {
     LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
               << install->from << ", " << keys << " keys";
   }
-  // Otherwise the replica has reached that index by itself, and its SnapshotManager removes the
-  // file later. For the sender that is the same.
+  // If install() declined, the replica has reached that index by itself, and its SnapshotManager
+  // removes the file later. The sender is told of success in both cases.
   end_install(install->meta.index);
 }
 
 void SnapshotService::stop() {
   stopped_ = true;
-  // Their threads wake the loop through the handle, so they end first.
+  // Joins the loader threads before async_ is closed, because they signal it.
   load_.reset();
   install_.reset();
   uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);

@@ -37,7 +37,8 @@ void Standby::run() {
   while (!stopping_) {
     const uint64_t main_turns = main_turns_;
     const bool has_work = wait_for_work();
-    // During a stall each wait ends with a turn, which also checks the stall's time limits.
+    // Waits takeover_delay_us only before the first turn of a stall. After that each wait ends with
+    // a turn, which also checks for how long the main thread has been blocked.
     if (away_at != main_turns) {
       if (!has_work) continue;
       sleep(options_.takeover_delay_us);
@@ -56,7 +57,8 @@ bool Standby::wait_for_work() const {
          deadline_us_ <= options_.now_us();
 }
 
-// True if the descriptor is readable.
+// Waits up to `us`, until stopped, or until the descriptor `or_readable` is readable. True if it
+// is.
 bool Standby::sleep(uint64_t us, int or_readable) const {
   pollfd watched[] = {{or_readable, POLLIN, 0}, {stop_descriptor_, POLLIN, 0}};
   // Rounded up, because a turn before the deadline would find nothing to do.

@@ -28,8 +28,8 @@ void TurnLoop::after_poll() {
   wake_at(next.deadline_us, now);
 }
 
-// The timer's callback makes no turn. If it did, and started the timer again with 0 ms, libuv would
-// call it again and again before it polls.
+// Sets the timer for `deadline_us`. Its callback only requests a turn: if it ran the turn, and that
+// restarted the timer with 0 ms, libuv would call it again and again without polling.
 void TurnLoop::wake_at(uint64_t deadline_us, uint64_t now_us) {
   if (deadline_us == timer_deadline_us_ && uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)))
     return;

@@ -13,13 +13,14 @@
 namespace raftkv::server {
 namespace {
 
-// Each attempt asks for the name again, because a member may come back with another address. After
-// this time it uses the previous answer, if there is one.
+// Each attempt does a new DNS lookup, because a member may come back with another address. If the
+// lookup takes longer than this, the attempt uses the cached address, if there is one.
 constexpr uint64_t kFreshAnswerMs = 100;
 
 }  // namespace
 
-// An attempt removes itself when it has no stream any more. So each public function may destroy it.
+// One outgoing connection, from DNS lookup to the end of the handshake. It deletes itself when it
+// is over, which may happen inside any of its public functions.
 class Dialer::Attempt final : public FrameStream::Owner {
  public:
   Attempt(Dialer& dialer, Id id, Request request, Done done)
@@ -54,7 +55,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
  private:
   bool inquires() const { return request_.purpose == Purpose::kInquiry; }
 
-  // False if no address is known.
+  // Connects to one of the host's cached addresses. False if the resolver has none.
   bool connect_by_name() {
     const auto addresses = dialer_.resolver_.addresses(request_.host);
     if (addresses.empty()) return false;
@@ -69,7 +70,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
     stream_->connect(with_port(address, request_.port), new_session());
   }
 
-  // The peer handshake verifies the other side. The name tells captures and test proxies who dials.
+  // Returns a TLS session, or null to dial in plain text. The certificate is not verified, as the
+  // peer handshake authenticates. The SNI name tells packet captures and test proxies who dials.
   std::unique_ptr<tls::Session> new_session() const {
     const PeerOptions& options = dialer_.options_;
     if (options.tls < PeerTls::kPrefer) return nullptr;

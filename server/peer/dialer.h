@@ -41,8 +41,9 @@ class Dialer {
     std::unique_ptr<FrameStream>& stream;
     const Hello& welcome;
   };
-  // kRefused: one of the two nodes refuses the other, so dialling again soon won't help.
-  // kPortClosed includes a proxy behind which nothing listens, but no timeout or TLS failure.
+  // The connection, or an error. kRefused: one of the two nodes rejected the other's handshake, so
+  // dialling again soon won't help. kPortClosed: the connection was refused, reset or closed before
+  // any byte arrived, as also by a proxy with nothing behind it; never a timeout or TLS failure.
   using Result = std::expected<Connection, Error>;
   using Done = std::function<void(const Result&)>;
   using Id = uint64_t;  // never 0
@@ -51,15 +52,18 @@ class Dialer {
   // `registry_lock` whenever it uses the registry or the secrets.
   Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
          std::mutex* registry_lock = nullptr);
-  // After stop() is done, if dial() was ever called.
+  // If dial() was ever called, stop() must have completed before the dialer is destroyed.
   ~Dialer();
   Dialer(const Dialer&) = delete;
   Dialer& operator=(const Dialer&) = delete;
 
-  // `done` is called once, from the loop and never from within this call. The lookup and the rest
-  // each get PeerOptions::handshake_timeout_ms. A lookup that takes longer serves the next attempt.
+  // Starts a connection attempt. `done` is called once, from the loop and never from within this
+  // call. The DNS lookup, and then connect plus handshake, each get
+  // PeerOptions::handshake_timeout_ms. The answer of a slower lookup is cached for the next
+  // attempt.
   Id dial(Request request, Done done);
-  // `done` will not be called. Does nothing if it was called already, or if `id` is 0.
+  // Cancels an attempt, whose `done` is then never called. Does nothing if the attempt is over, or
+  // if `id` is 0.
   void cancel(Id id);
   // Checks the timeouts. Call this several times within PeerOptions::handshake_timeout_ms.
   void check();

@@ -1,5 +1,5 @@
-// The error texts of connections between members. They need no code, because each of them closes
-// its connection. Only the callers of the Dialer tell errors apart, so they get an Error.
+// Makes the error of a peer connection. It is a text without an ErrorCode, because every such error
+// just closes the connection. Only the Dialer's callers need codes, and get an Error.
 #pragma once
 
 #include <expected>

@@ -23,14 +23,16 @@ std::string file_of(const Hello& hello) {
   return fmt::format("node {} has {}", hello.node_id, printable(hello.import_digest));
 }
 
-// Raft could not notice later that the first states differ. Empty if they are the same.
+// Returns a refusal if two founders have different --import_rdb files, and "" otherwise. Raft would
+// never notice that their initial data differ.
 std::string different_files(const Hello& one, const Hello& other) {
   if (one.import_digest == other.import_digest) return "";
   return fmt::format("all founders of a cluster need the same file in --import_rdb, but {}, and {}",
                      file_of(one), file_of(other));
 }
 
-// `empty` has no cluster yet, and `member` has one.
+// Returns why the node `empty`, which has no cluster yet, is not a founder of the cluster of
+// `member`; "" if it is one.
 std::string not_a_founder(const Hello& empty, const Hello& member) {
   const auto founder = member.founders.find(empty.node_id);
   if (founder == member.founders.end()) {
@@ -41,7 +43,7 @@ std::string not_a_founder(const Hello& empty, const Hello& member) {
         member.node_id, printable(member.cluster_id), empty.node_id);
   }
   if (founder->second != empty.incarnation) return replaced_directory(empty.node_id);
-  // The addresses may have changed since the others have finished.
+  // Compares only the founders' ids: their addresses may have changed since the founding.
   const bool same =
       std::ranges::equal(std::views::keys(empty.founders), std::views::keys(member.founders)) &&
       (empty.cluster_id.empty() || empty.cluster_id == member.cluster_id);

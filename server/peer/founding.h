@@ -18,14 +18,14 @@
 
 namespace raftkv::server {
 
-// For Hello::list_digest: of the ids and addresses. Never 0.
+// Hashes the ids and addresses of the --cluster list, for Hello::list_digest. Never 0.
 uint64_t list_digest(const std::vector<Member>& listed);
 
 // Why the senders of two hellos are not of one cluster, as a refusal. Empty if they are, or will be
 // once it is founded.
 std::string cluster_mismatch(const Hello& theirs, const Hello& own);
 
-// The refusal of a member that has another incarnation than before.
+// Returns the text that refuses member `id` because its data directory was wiped or replaced.
 std::string replaced_directory(uint64_t id);
 
 // The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/applicant.h).

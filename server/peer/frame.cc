@@ -19,8 +19,8 @@ constexpr size_t kZeroAt = 6;
 constexpr size_t kChecksumAt = 8;
 static_assert(kChecksumAt + sizeof(uint64_t) == kFrameHeaderBytes);
 
-// One read() is offered at least this much; a buffer beyond the second is not kept for small
-// frames.
+// Each read() gets at least kReadBytes of buffer. An input buffer that has grown beyond kKeptBytes
+// is freed once it is empty.
 constexpr size_t kReadBytes = size_t{64} << 10;
 constexpr size_t kKeptBytes = size_t{4} << 20;
 

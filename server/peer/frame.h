@@ -78,7 +78,8 @@ class FrameReader {
   std::string_view rest() const { return input_.view().substr(taken_); }
 
  private:
-  // The header of the first frame in the input; nothing while that header is not complete.
+  // Validates the header of the first buffered frame and returns its payload length; nullopt while
+  // the header is incomplete.
   std::expected<std::optional<size_t>, std::string> payload_length() const;
 
   size_t payload_bytes_max_;

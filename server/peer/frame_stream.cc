@@ -7,10 +7,10 @@
 namespace raftkv::server {
 namespace {
 
-// A chunk takes further frames until it is this long.
+// Outgoing frames are appended to one buffer (a "chunk") until it has this size.
 constexpr size_t kChunkBytes = size_t{64} << 10;
-// A chunk of up to this size is kept for the next turn: under load each turn's append is large, and
-// fresh memory costs a page fault every 4 KiB.
+// An output buffer of up to this capacity is reused in the next turn: under load each turn sends a
+// large Append, and fresh memory costs a page fault every 4 KiB.
 constexpr size_t kKeptChunkBytes = size_t{4} << 20;
 
 }  // namespace
@@ -111,7 +111,7 @@ void FrameStream::flush() {
   auto skip = static_cast<size_t>(taken);
   if (skip == std::exchange(pending_bytes_, 0)) return recycle();
 
-  sending_.swap(pending_);  // the bytes stay where they are
+  sending_.swap(pending_);  // no bytes move, so `pieces` stays valid
   auto first = pieces.begin();
   for (; skip >= first->len; ++first) skip -= first->len;
   first->base += skip;
@@ -120,7 +120,7 @@ void FrameStream::flush() {
   if (error != 0) fail(error);
 }
 
-// The memory of one chunk stays for the next turn.
+// Empties the output queue, but keeps its first buffer for reuse unless that is very large.
 void FrameStream::recycle() {
   pending_.resize(1);
   if (pending_.front().capacity() > kKeptChunkBytes) {
@@ -130,7 +130,7 @@ void FrameStream::recycle() {
   }
 }
 
-// What was queued meanwhile waits for the next flush().
+// An asynchronous write has completed. Frames queued during it wait for the next flush().
 void FrameStream::on_written(int status) {
   sending_.clear();
   if (status != 0) return fail(status);

@@ -26,7 +26,7 @@ class FrameStream final : private ByteStream::Owner {
     virtual ~Owner() = default;
     // A dialled connection is established.
     virtual void on_connected() {}
-    // The error closes the connection.
+    // Handles one received frame. Returning an error closes the connection.
     virtual std::expected<void, std::string> on_frame(const Frame& frame) = 0;
     // More bytes of a frame came in, and it is still not complete.
     virtual void on_part_of_frame() {}
@@ -123,14 +123,14 @@ class FrameStream final : private ByteStream::Owner {
   ByteStream stream_;
   std::unique_ptr<tls::Session> session_;  // until TCP is connected
   FrameReader reader_;
-  // Small messages share a chunk, so that the messages of a turn are one piece.
+  // Frames queued for flush(). Small frames share a string, so that the write needs few iovecs.
   std::vector<std::string> pending_;
   size_t pending_bytes_ = 0;
   uint64_t written_ = 0;  // bytes that left pending_
   uint64_t received_ = 0;
   uint64_t received_ms_ = 0;
   std::vector<std::string> sending_;  // chunks that the socket had no room for
-  bool ending_ = false;               // close_after_sending()
+  bool ending_ = false;               // close_after_sending() was called
   size_t discard_bytes_left_ = 0;     // while ending_
   std::string reason_;
   bool closed_by_peer_ = false;

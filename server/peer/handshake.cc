@@ -35,7 +35,8 @@ std::string new_nonce() {
   return nonce;
 }
 
-// Each part goes in with its length, so that no other parts make the same bytes.
+// Returns the HMAC-SHA256 of `parts` under `secret`. Each part is prefixed with its length, so that
+// different lists of parts never give the same input.
 std::string prove(std::string_view secret, std::initializer_list<std::string_view> parts) {
   std::string said;
   for (const std::string_view part : parts) {
@@ -52,7 +53,7 @@ std::string prove(std::string_view secret, std::initializer_list<std::string_vie
   return proof;
 }
 
-// Takes the same time wherever the two texts differ.
+// Compares in constant time, so that timing does not reveal how much of a proof is right.
 bool equal(std::string_view one, std::string_view other) {
   return one.size() == other.size() && CRYPTO_memcmp(one.data(), other.data(), one.size()) == 0;
 }
@@ -91,7 +92,7 @@ std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const 
                                                         static_cast<unsigned>(frame.type)));
 }
 
-// The bytes after the proof, if the proof is right.
+// Verifies the HMAC at the start of `payload`, and returns the bytes after it.
 std::expected<std::string_view, std::string> OutgoingHandshake::proved(
     std::string_view role, std::string_view payload) const {
   const std::string_view proof = payload.substr(0, kProofBytes);

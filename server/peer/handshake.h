@@ -35,7 +35,7 @@ inline constexpr std::string_view kRefusedByPeer = "it refuses us: ";
 
 class OutgoingHandshake {
  public:
-  // Uses the first of the secrets.
+  // The dialler's side. Authenticates with the first of `secrets`.
   OutgoingHandshake(Hello hello, const std::vector<std::string>& secrets, std::string channel = {});
 
   // The payload of the connection's first frame.
@@ -62,7 +62,7 @@ class OutgoingHandshake {
 
 class IncomingHandshake {
  public:
-  // Accepts each of the secrets.
+  // The acceptor's side. A dialler may authenticate with any one of `secrets`.
   explicit IncomingHandshake(std::vector<std::string> secrets, std::string channel = {});
 
   // The reply to a hello. The hello is not decoded before its sender has proved itself.

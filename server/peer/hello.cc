@@ -18,7 +18,7 @@ constexpr size_t kFounderBytes = 2 * sizeof(uint64_t);  // id and incarnation
 constexpr size_t kFoundersBytesMax = kFoundersMax * kFounderBytes;
 constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@");
 static_assert(kFoundersMax == raft::Configuration::kVotersMax);
-// The long fields, and less than 64 bytes for each of the others.
+// The largest hello must fit in a handshake frame. Each short field counts as 64 bytes.
 static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
                   kFoundersBytesMax + 2 * kAddressPairBytesMax + kImportDigestBytesMax + 20 * 64 <
               kHandshakeBytesMax);

@@ -23,7 +23,8 @@ inline constexpr uint32_t kPeerProtocolVersion = 6;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4096;
-// The welcome that answers an inquiry may be longer by this.
+// The longest inquiry text. The welcome frame that answers an inquiry may exceed kHandshakeBytesMax
+// by this much.
 inline constexpr size_t kInquiryBytesMax = 8192;
 inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kHostBytesMax = 255;
@@ -46,7 +47,7 @@ enum class Purpose : uint8_t {
 
 // The sender's membership, according to its own log.
 struct MembershipClaim {
-  uint64_t index = 0;      // of the membership in force there, 0 for what the group began with
+  uint64_t index = 0;      // log index of the sender's membership; 0: the bootstrap one
   bool committed = false;  // that node knows that this membership is committed
   std::string mark{};      // Member::mark
 };
@@ -69,7 +70,8 @@ struct Hello {
   std::optional<ClientSource> client{};  // Purpose::kClient
   // Random bytes, so that an answer can't be replayed. Only in a dialler's hello.
   std::string nonce{};
-  // Random for each process, 0 if it is not sent. Copies of a data directory differ only in this.
+  // A random id of the sending process, 0 if it is not sent. It tells apart two processes that run
+  // on copies of one data directory.
   uint64_t run = 0;
   // The incarnations of the cluster's founders, by id (server/peer/founding.h). Empty if the sender
   // joins and has met no member yet. While it is founding: the listed ids, with 0.

@@ -34,7 +34,8 @@ inline std::unique_lock<std::mutex> lock_if_any(std::mutex* lock) {
   return lock == nullptr ? std::unique_lock<std::mutex>() : std::unique_lock(*lock);
 }
 
-// Nodes with adjacent values are compatible, so a cluster changes it one step at a time.
+// The values of --peer_tls. Nodes with adjacent values can connect to each other, so a running
+// cluster changes the setting one step at a time.
 enum class PeerTls : uint8_t {
   kOff,
   kAllow,    // accepts both, dials with plain text
@@ -99,7 +100,7 @@ struct PeerOptions {
   // The connection to a removed member stays for this time, because the message that commits the
   // removal needs a reply.
   uint64_t leave_ms = 5000;
-  // An old connection may take this long to send what was queued.
+  // When a peer has moved or was removed, its old connection gets this long to send what is queued.
   uint64_t drain_ms = 2000;
 
   // The peers that earlier runs of this node have met, and a function that stores changes. The
@@ -112,10 +113,11 @@ struct PeerOptions {
   std::function<std::expected<void, std::string>()> serves_clients;
   std::function<void(OpenSocket socket, const ClientSource& client)> on_client;
 
-  // Returns the answer, of at most kInquiryBytesMax, or a refusal. Empty: all are refused.
+  // Answers a connection of Purpose::kInquiry (server/cluster/inquiry.h) with at most
+  // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.
   std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
-  // Called before the registry's checks, except for an inquiry. Returns a refusal, or "". May be
-  // empty.
+  // An extra check of each incoming hello, except an inquiry, before the PeerRegistry's checks.
+  // Returns the reason to refuse the connection, or "" to go on. May be empty.
   std::function<std::string(const Hello& hello)> refusal;
 
   SnapshotOptions snapshots;

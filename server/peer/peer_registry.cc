@@ -13,8 +13,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kGuestsMax = 16;
-// The first pong after a rival's hello may have been in flight when its sender crashed. The ping of
-// the second one was sent after that hello.
+// When a second process claims a connected member's id, this many pongs prove that the first
+// process still runs. One is too few: it may have been in flight when its sender crashed.
 constexpr int kPongsAsProof = 2;
 
 std::unexpected<std::string> refusal(std::string text) {
@@ -54,12 +54,14 @@ bool is_other_run(const Hello& hello, uint64_t incarnation, uint64_t run) {
   return hello.incarnation == incarnation && hello.run != run && run != 0 && hello.run != 0;
 }
 
-// The flags of a node that was started alone may name 0.0.0.0.
+// True if other nodes can dial this address from a --cluster flag. A node that was started alone
+// may name 0.0.0.0 there.
 bool is_usable_hint(const Member& hint) {
   return address_conflict({}, hint).empty();
 }
 
-// `known`: the sender as the log has it, or null.
+// True if the sender's own --cluster flag gives it a usable peer address other than the one in the
+// log. `known` is the sender's entry in the membership, or null.
 bool names_other_address(const Hello& hello, const Member* known) {
   const auto hint = parse_address(hello.node_id, hello.listed_address);
   return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
@@ -92,8 +94,9 @@ void PeerRegistry::restore(const storage::Identity& identity) {
   follow_own_address(false);
 }
 
-// Nobody dials a client port to check it. So if the peer address is the one in the log, another
-// client port counts only if this node listens on it.
+// Returns this node's address according to --cluster. If the flag has the log's peer address, but a
+// client port on which this node does not listen, returns the log's entry instead: no peer would
+// notice a wrong client port.
 std::optional<Member> PeerRegistry::listed_self() const {
   const Member* const flagged = member_with_id(options_.listed, self_id());
   if (flagged == nullptr) return std::nullopt;
@@ -124,8 +127,9 @@ bool PeerRegistry::set_members(const std::vector<Member>& members, const Members
   return moved;
 }
 
-// The only member has no peer to report its address. So its flags take precedence, unless it
-// listens at the address in the log, or that address has been set by a change of members.
+// Updates own_address_. In a one-member cluster no peer reports where it reaches this node, so
+// --cluster overrides the log's address, unless the node listens at the log's address or a
+// membership change has set it.
 void PeerRegistry::follow_own_address(bool moved) {
   const Member* const own = member(self_id());
   if (own == nullptr) return;
@@ -252,7 +256,8 @@ std::string PeerRegistry::incompatibility(const Hello& hello) const {
   return "";
 }
 
-// If this node has no cluster yet, a compatible hello that has one lists this node as a founder.
+// Refuses an incompatible node. If this node is still founding and the sender has finished, adopts
+// the sender's founders and cluster id: being compatible, they include this node.
 std::expected<void, std::string> PeerRegistry::check_compatible(const Hello& hello) {
   if (std::string wrong = incompatibility(hello); !wrong.empty()) return refusal(std::move(wrong));
   if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
@@ -266,8 +271,9 @@ bool PeerRegistry::is_second_process(const Hello& hello) const {
   return peer.connected && is_other_run(hello, peer.incarnation, peer.run);
 }
 
-// A member that has lost its data directory, and is started without other nodes in its flags,
-// founds a cluster at once. It learns of its mistake only when the other members dial it.
+// True if this node founded a one-node cluster, but the sender dials it as a member of another
+// cluster with the same id. That happens when a member loses its data directory and is restarted
+// without other nodes in its flags.
 bool PeerRegistry::is_claimed_by(const Hello& hello) const {
   const bool alone =
       founders_.size() == 1 && founders_.contains(self_id()) && belongs() && members_.size() == 1;
@@ -276,10 +282,10 @@ bool PeerRegistry::is_claimed_by(const Hello& hello) const {
          hello.founders != founders_;
 }
 
-// Two processes with copies of one data directory could each vote in a term, and neither has all
-// entries that the member has acknowledged. But a restart looks the same while the old connection
-// has not timed out. So the second process is told to exit only after the first one has answered.
-// If both are new to this node, the one at the stored address is preferred.
+// Refuses a second process that runs on a copy of a member's data directory: both could vote in one
+// term. A restart looks the same until the old connection times out, so the newcomer is told to
+// exit only after the first process has answered pings. If both are new to this node, the one at
+// the log's address is preferred.
 std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hello,
                                                                 const Probe& probe) {
   const auto found = peers_.find(hello.node_id);
@@ -383,7 +389,8 @@ std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hell
   return {};
 }
 
-// The node is not remembered, because it is not known yet whether it is a member.
+// Checks a guest: a node that our membership lacks, but that may know a newer one. Its incarnation
+// is not stored, because it may turn out not to be a member.
 std::expected<void, std::string> PeerRegistry::validate_guest(const Hello& hello) const {
   const uint64_t id = hello.node_id;
   if (!can_be_dialled(hello)) {
@@ -416,7 +423,8 @@ void PeerRegistry::on_connected(const Hello& hello) {
   const bool restarted = std::exchange(peer.run, hello.run) != hello.run;
   if (peer.rival && peer.rival->run == hello.run) peer.rival.reset();
   peer.listed = parse_address(hello.node_id, hello.listed_address);
-  // A peer that is back is most likely where the log has it, or where its own flags have it.
+  // Keeps dialling a fallback address if the peer's own --cluster names it. Otherwise a peer that
+  // has restarted, or has not answered there, is dialled at its regular address again.
   if (peer.trying && peer.listed && same_address(*peer.trying, *peer.listed)) {
     peer.trying = peer.listed;
   } else if (restarted || !peer.answered_by) {
@@ -490,7 +498,8 @@ void PeerRegistry::left(uint64_t id) {
   }
 }
 
-// Each peer address once.
+// Returns the distinct addresses to try for a peer: from the log, from its hello, from its
+// --cluster, and from ours.
 std::vector<Member> PeerRegistry::addresses_of(uint64_t id, const Peer& peer) const {
   std::vector<Member> all;
   const auto add = [&all](const Member& one) {
@@ -524,9 +533,8 @@ const Member* PeerRegistry::reachable_member(uint64_t id) const {
   return is_one ? &peer->second.where : nullptr;
 }
 
-// The newest address of a node wins, whether it comes from this node's log or from that node's
-// hello. If both nodes know the member, the membership in force is used, even before it is
-// committed.
+// True if the address in a peer's hello overrides the one in our log, because it comes from a newer
+// membership. Our uncommitted membership counts only if it has that same member (same mark).
 bool PeerRegistry::takes_precedence(const Peer::Advertised& advertised,
                                     const Member* member) const {
   const bool same = member != nullptr && member->mark == advertised.where.mark;
@@ -537,7 +545,8 @@ void PeerRegistry::update_peer(uint64_t id, Peer& peer) const {
   const Member* const known = member(id);
   const bool advertised = peer.advertised && takes_precedence(*peer.advertised, known);
   const Member before = peer.where;
-  // Once the log has the address, its next change is followed again.
+  // Drops the fallback address once the log has the same one, so that later changes in the log take
+  // effect.
   if (known != nullptr && !advertised && peer.trying && same_address(*peer.trying, *known)) {
     peer.trying.reset();
   }

@@ -26,8 +26,8 @@ namespace raftkv::server {
 // The prefix of the refusal for a process that provably runs beside another one with a copy of the
 // same data directory. The process that receives it must exit.
 inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
-// Parts of the two temporary refusals. Only the right node of the same cluster sends
-// them, so they confirm the address that was dialled.
+// Substrings that identify the two temporary handshake refusals. Only the intended node of the same
+// cluster sends them, so receiving one confirms that the dialled address is right.
 inline constexpr std::string_view kSecondProcessRefusal =
     "is connected already, as another process";
 inline constexpr std::string_view kProbeRefusal =
@@ -65,8 +65,8 @@ class PeerRegistry {
   };
   explicit PeerRegistry(Options options);
 
-  // Known only after the data directory was opened. The identity replaces the options
-  // `incarnation`, `joining` and `members`, and also `cluster_id` if it has one.
+  // Sets the identity read from the data directory. It replaces the options `incarnation`,
+  // `joining` and `members`, and also `cluster_id` if it has one.
   void restore(const storage::Identity& identity);
   void remember(std::map<uint64_t, KnownPeer> known) { options_.known.merge(known); }
 
@@ -112,35 +112,37 @@ class PeerRegistry {
     PeerState state = PeerState::kMember;
     Member where{};
     bool connected = false;  // has a connection to us
-    // Of the process that has connected last.
+    // Hello::incarnation and Hello::run of the peer's latest incoming connection.
     uint64_t incarnation = 0;
     uint64_t run = 0;
-    // Of the node that has answered at `where`; nothing if none has yet.
+    // The incarnation of the node that answered when we dialled `where`; nullopt if none has yet.
     std::optional<uint64_t> answered_by{};
 
     // The address that the peer has advertised in its hello.
     struct Advertised {
-      uint64_t index = 0;  // of the membership in force there
-      Member where{};      // with the mark that it has there
+      uint64_t index = 0;  // log index of the peer's membership
+      Member where{};      // with the peer's Member::mark in that membership
     };
     std::optional<Advertised> advertised{};
     std::optional<Member> listed{};  // Hello::listed_address
     std::optional<Member> trying{};  // set by try_other_address()
 
-    // A process that was refused because `run` was connected.
+    // A second process with this peer's id and data directory, refused because the first was still
+    // connected.
     struct Rival {
       uint64_t run = 0;
-      int pongs = 0;  // of another process since then
+      int pongs = 0;  // pongs from the first process since that refusal
     };
     std::optional<Rival> rival{};
   };
   const std::map<uint64_t, Peer>& peers() const { return peers_; }
-  // As the log has it; null if the node is not a member.
+  // Returns member `id` as the membership in the log has it; null if it is not a member.
   const Member* member(uint64_t id) const;
-  // The address of a member; null if the node is not a member.
+  // Returns member `id` with the address that is dialled now, which may differ from the log's; null
+  // if it is not a member.
   const Member* reachable_member(uint64_t id) const;
-  // `logged` with the addresses at which it has answered, if these are not those in the log. For
-  // this node itself: the addresses at which its peers reach it.
+  // Returns the member `logged`, from the log, with its addresses replaced by those at which it
+  // really answers. For this node itself: by those at which its peers reach it.
   Member reached(Member logged) const;
 
   // An accepted node has connected, or its last connection has ended.
@@ -150,9 +152,9 @@ class PeerRegistry {
   void answered(const Hello& welcome, const Member& where);
   // The process that sent `welcome` has answered a ping. Only one ping may be in flight.
   void on_pong(const Hello& welcome);
-  // Nobody answers at the peer's address. The log, the peer's hello and --cluster may name
-  // different addresses, and each may be wrong: the peer may not know its move yet, the move in the
-  // log may never be committed, or it was moved without a quorum. So they are tried round-robin.
+  // Switches to the peer's next known address, round-robin, because nobody answers at the current
+  // one. The log, the peer's hello and --cluster may name different addresses, and each may be
+  // outdated.
   void try_other_address(uint64_t id);
   // Drops a removed member once its grace period is over.
   void drop_peer(uint64_t id) { peers_.erase(id); }

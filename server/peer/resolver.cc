@@ -13,14 +13,15 @@
 namespace raftkv::server {
 namespace {
 
-// Far more names than a cluster has. Only those of former members can fill the table.
+// The DNS cache is cleared when it has this many host names. Only names of former members can fill
+// it that far.
 constexpr size_t kAnswersMax = 256;
 
 }  // namespace
 
-// Shared by the loop and the thread.
+// One DNS lookup, shared by the event loop and the thread that calls getaddrinfo().
 struct Resolver::Lookup {
-  // Any thread.
+  // Stores the result and wakes the loop, unless the lookup was closed. Any thread.
   void answer(LookupResult found) {
     const std::lock_guard lock(mutex);
     if (closed) return;

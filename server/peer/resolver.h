@@ -26,7 +26,7 @@ class Resolver {
   using Answered = std::function<void(const std::string& host, const std::string& error)>;
 
   Resolver(uv_loop_t* loop, LookUp look_up, Answered answered);
-  // After stop(), if refresh() was ever called.
+  // If refresh() was ever called, stop() must be called before the resolver is destroyed.
   ~Resolver();
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;

@@ -25,10 +25,10 @@ void put_field(std::string& out, uint8_t tag, Number value) {
   put_field(out, tag, std::string_view(bytes, sizeof bytes));
 }
 
-// Refers to the bytes that it was made of.
+// A parsed list of tagged fields. It points into the bytes given to parse(), which must outlive it.
 class TaggedFields {
  public:
-  // The error says what is wrong with them: "it is cut off".
+  // Splits `bytes` into fields. Fails if a field is truncated or the tags do not ascend.
   static std::expected<TaggedFields, std::string> parse(std::string_view bytes);
 
   bool has(uint8_t tag) const { return find(tag) != nullptr; }

@@ -57,7 +57,8 @@ std::string Authentication::why_peers_impossible() const {
 }
 
 std::expected<void, std::string> Authentication::read_client_files() {
-  // It is read again later. Here an error in it is a configuration error.
+  // Only validates the ACL file, so that a mistake is a configuration error. start_users() loads
+  // it.
   if (auto users = read_initial_users(config_.acl_file); !users)
     return std::unexpected(users.error());
   return read_passwords();

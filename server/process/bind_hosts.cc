@@ -17,7 +17,7 @@ namespace {
 constexpr char kLoopbackAdvice[] =
     "Listen on an address that they reach (--listen and --peer_listen; 0.0.0.0 is every one)";
 
-// Hosts that can't be resolved are left out.
+// Resolves `hosts` in parallel. Those that can't be resolved are left out.
 std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
     const std::vector<std::string>& hosts) {
   std::map<std::string, std::future<LookupResult>> lookups;
@@ -33,7 +33,7 @@ std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
   return found;
 }
 
-// Null if no other member is known to be on another machine.
+// Returns a member whose peer host resolves to another machine; null if there is none.
 const Member* remote_member(uint64_t self_id, const std::vector<Member>& members) {
   std::vector<std::string> hosts;
   for (const Member& member : members) {
@@ -52,7 +52,8 @@ std::string describe(const std::string& given, const std::string& bound, uint16_
   return format_host_port(bound, port) + (given == bound ? "" : fmt::format(" ({})", given));
 }
 
-// Debian, for one, writes "127.0.1.1 NAME" into the hosts file of a machine called NAME.
+// Advice for a listen host that resolves to loopback. The cause may be /etc/hosts: Debian, for one,
+// writes "127.0.1.1 NAME" there on a machine called NAME.
 std::string advice_for(const std::string& given) {
   if (names_loopback(given)) return kLoopbackAdvice;
   return fmt::format("{}, or correct the line for {} in /etc/hosts", kLoopbackAdvice, given);

@@ -22,7 +22,8 @@ struct BindHosts {
 // interface although a member is on another machine. The error is one line for the operator.
 std::expected<BindHosts, std::string> find_bind_hosts(const Config& config);
 
-// The same check for other members than those in the flags. Blocks for the lookups.
+// Fails if the peer port is bound to loopback although one of `members` is on another machine.
+// Blocks for the DNS lookups.
 std::expected<void, std::string> check_members_can_connect(const Config& config,
                                                            const BindHosts& bound,
                                                            const std::vector<Member>& members);

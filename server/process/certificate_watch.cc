@@ -56,7 +56,7 @@ void CertificateWatch::tick() {
   };
   on_pool(loop_, renew, [this, found, before = certificates_] {
     reading_ = false;
-    if (certificates_ != before) return;  // by CONFIG SET or SIGHUP
+    if (certificates_ != before) return;  // CONFIG SET or SIGHUP has replaced them meanwhile
     if (*found && **found == before) return process_.tls.reload_error.clear();
     if (*found) {
       apply(std::move(**found));

@@ -27,7 +27,8 @@ class CertificateWatch {
   std::expected<void, std::string> read();
   // Passes what read() has found to the ports, which must be bound.
   void start() { apply(certificates_); }
-  // For CONFIG SET and SIGHUP. After an error nothing has changed.
+  // Loads the certificates that `settings` name, and uses them for new connections. For CONFIG SET
+  // and SIGHUP. After an error nothing has changed.
   std::expected<void, std::string> use(const TlsSettings& settings);
   // Call this twice a second. Looks for changes of the files.
   void tick();
@@ -43,7 +44,7 @@ class CertificateWatch {
   ProcessStatus& process_;
 
   Certificates certificates_;
-  bool reading_ = false;  // in the thread pool
+  bool reading_ = false;  // the thread pool is reading the TLS files
 };
 
 }  // namespace raftkv::server

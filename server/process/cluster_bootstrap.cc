@@ -17,8 +17,8 @@
 namespace raftkv::server {
 namespace {
 
-// The other founders learn from this node's handshake that the cluster is founded. If it restarted
-// at once, they would begin their import only after this one.
+// After the founding, the restart for --import_rdb waits this long, so that the other founders can
+// learn of the founding from this node's handshake. Else they would import only after this node.
 constexpr uint64_t kLingerUs = 400'000;
 
 // "n2 (connection refused) and n3"; empty if no node is awaited.
@@ -71,7 +71,8 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
   return {};
 }
 
-// The node does not know yet whether it will need the file, so a missing one must not stop it.
+// Computes the digest of --import_rdb on a named node that may yet found a cluster. An error is
+// only stored: the node may join a cluster instead, and then needs no file.
 void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) {
   const bool may_come = config_.bootstrap.starts_with('/');
   if (may_come || why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000).empty()) {
@@ -81,7 +82,8 @@ void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) 
   }
 }
 
-// The replica has started with an empty log, so the import needs another start.
+// Restarts the process once the cluster is founded and --import_rdb is pending. The import runs
+// only at startup, and this replica has started with an empty log.
 void ClusterBootstrap::restart_for_import() {
   const std::lock_guard lock(peer_loop_.lock());
   if (!directory_.identity().import_pending || process_.stopping) return;
@@ -106,8 +108,9 @@ void ClusterBootstrap::store_founding(const Founders& founders, const std::strin
   });
 }
 
-// A founder can't join, because the log does not have the first membership. This node has exchanged
-// no Raft message yet, so it may return to the state before the founding.
+// Stores the identity of the cluster that this node has joined. If the node is one of its founders,
+// it resets its identity and exits: it needs --cluster, because the log lacks the first membership.
+// The reset is safe, because the node has exchanged no Raft message yet.
 void ClusterBootstrap::store_joining(const Founders& founders) {
   const storage::Identity& own = directory_.identity();
   const auto self = founders.find(own.node_id);
@@ -151,8 +154,8 @@ void ClusterBootstrap::watch_links() {
             << process_.awaited_founders;
 }
 
-// A node that was removed while it was down does not find that in its own log, but other members
-// say so.
+// Also returns the reason for which a peer refuses this node's handshake: a node that was removed
+// while it was down does not find that in its own log.
 std::string ClusterBootstrap::why_rejected_by_members() const {
   if (!process_.enrollment.what.empty()) return process_.enrollment.what;
   if (!process_.awaited_founders.empty()) {

@@ -11,8 +11,9 @@
 namespace raftkv::server {
 namespace {
 
-// Machines that are cloned from a waiting node have its incarnation, and each would take the id of
-// the first. So the low bits of an incarnation are a hash of the node's name.
+// Returns an incarnation (the random id of a data directory) whose low bits are a hash of the
+// node's name. Otherwise machines cloned from a node that has not joined yet would share one
+// incarnation, and all would get the same node id.
 uint64_t incarnation_for(const std::string& name, const storage::Identity& empty) {
   constexpr uint64_t kNameBits = 0xffff;
   const uint64_t tag = XXH3_64bits(name.data(), name.size()) & kNameBits;
@@ -45,7 +46,7 @@ std::expected<void, std::string> DataDirectory::open() {
   return {};
 }
 
-// To take the members of such a log from the flags could lose data.
+// Refuses a log whose members are stored nowhere: taking them from the flags could lose data.
 std::expected<void, std::string> DataDirectory::check_members_are_stored(
     const raft::RecoveredState& restored) const {
   const bool stored = !first_members(directory_.identity, {}).empty() ||

@@ -86,7 +86,7 @@ void Enrollment::ask_peers() {
                        asked = peers[i]](const std::expected<std::string, std::string>& bytes) {
       Applicant::Answer& answer = (*answers)[i];
       answer = bytes ? decode_answer(*bytes) : std::unexpected(bytes.error());
-      // A name may have addresses at which nobody listens, or those of several nodes.
+      // Tries the host's next IP address next time if this one failed or belongs to another node.
       if (!answer || peer_endpoint(answer->from.member) != asked) ++attempts_[i];
       if (--*missing == 0) peer_loop_.post([=, this] { on_answers(*answers); });
     };
@@ -104,7 +104,8 @@ void Enrollment::on_answers(const std::vector<Applicant::Answer>& answers) {
   using Kind = Applicant::Decision::Kind;
   asking_ = false;
   if (!applies_ || process_.stopping) return;
-  // Held until the restart, so that no peer gets an answer from the state before the decision.
+  // The lock is held until the process restarts, so that no peer gets an answer that predates the
+  // decision.
   const std::lock_guard lock(peer_loop_.lock());
   Applicant::Decision decision =
       applicant_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
@@ -155,8 +156,8 @@ std::string Enrollment::refusal_without_id(const Hello& hello) {
   return empty_directory(hello.target_id);
 }
 
-// Main thread, without the lock. The members may have changed since the answer, so it decides
-// again.
+// Proposes the membership change that adds `asker`. It asks the Registrar again, because the
+// members may have changed since answer_inquiry(). Main thread, without the consensus lock.
 void Enrollment::admit(const NodeDescription& asker) {
   if (process_.stopping) return;
   replica_->consensus().begin_turn();

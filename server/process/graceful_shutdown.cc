@@ -14,7 +14,8 @@ namespace {
 constexpr uint64_t kQuietUs = 50'000;
 // How long a node that stops waits for the other members to acknowledge its published messages.
 constexpr uint64_t kLastAcksUs = 1'000'000;
-// Service managers kill a process that has not exited after 15 to 30 seconds.
+// The longest wait for the snapshot at shutdown. Service managers kill a process that has not
+// exited after 15 to 30 seconds.
 constexpr uint64_t kSaveTimeoutUs = 10'000'000;
 
 }  // namespace

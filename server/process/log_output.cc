@@ -25,7 +25,8 @@ struct LevelNames {
 constexpr std::array<LevelNames, google::NUM_SEVERITIES> kLevelNames = {
     {{"info", "<6>"}, {"warning", "<4>"}, {"error", "<3>"}, {"fatal", "<2>"}}};
 
-// The variable alone is not enough: it is inherited by processes whose stderr is redirected.
+// True if stderr is systemd's journal. Compares device and inode with $JOURNAL_STREAM, because
+// processes whose stderr is redirected inherit that variable, too.
 bool stderr_is_journal() {
   const char* const stream = std::getenv("JOURNAL_STREAM");
   struct stat file_stat = {};
@@ -50,7 +51,8 @@ class StderrSink final : public google::LogSink {
           fmt::format(R"({{"time":"{:%FT%T}.{:06}Z","level":"{}","source":"{}:{}","message":{}}})",
                       fmt::gmtime(time.timestamp()), time.usec(), level.word, file, line, quoted);
     } else {
-      // Both end an entry of the journal, and a script could choose the priority of the next one.
+      // Replaces newline and NUL. Both end a journal entry, so a Lua script could forge the next
+      // entry and its priority.
       std::ranges::replace_if(
           text, [](char c) { return c == '\n' || c == '\0'; }, ' ');
     }

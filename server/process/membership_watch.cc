@@ -101,7 +101,8 @@ void MembershipWatch::report_own_state(MembershipState now) {
   }
 }
 
-// The flags never change the members, but an operator who has edited them may expect that.
+// Warns if the flags name other members or addresses than the stored ones. The flags never change
+// the members, but an operator who has edited them may expect that.
 void MembershipWatch::compare_with_flags() {
   const std::vector<Member>& stored = replica_->members().all();
   if (stored.empty()) return;

@@ -41,7 +41,8 @@ class NodeStorage {
   // Opens the data directory, recovers the log, and chooses the snapshot to start from. The error
   // is one line for the operator.
   std::expected<raft::RecoveredState, std::string> recover();
-  // Starts the log writer, and creates the replica for the slot.
+  // Starts the log writer thread, and creates the replica, which the caller puts into the
+  // ReplicaSlot.
   std::unique_ptr<Replica> create_replica(const raft::RecoveredState& restored, Stats& stats,
                                           ReplicaPorts& ports);
   // Begins to load the chosen snapshot. The process exits or restarts if that fails.

@@ -53,7 +53,8 @@ std::expected<void, std::string> PeerNetwork::restore() {
   return {};
 }
 
-// Founders that lack the imported data must not elect one of them.
+// Drops Raft messages until the data of --import_rdb are stored, so that no node without them can
+// vote or be elected.
 void PeerNetwork::send(const raft::Message& message) {
   if (directory_.identity().import_pending) return;
   ++traffic_.messages_sent;
@@ -104,9 +105,9 @@ std::vector<LinkInfo> PeerNetwork::links() const {
   return links;
 }
 
-// Writes in another thread, because a busy disk may take longer to sync than an election timeout.
-// Nothing waits for that. At worst, the process crashes before the write, and misses that a
-// member's directory was wiped at the same moment.
+// Stores or (with nullopt) forgets a peer in KnownPeers, which detects wiped data directories.
+// Writes in the thread pool, because an fsync may outlast an election timeout. Nothing waits for
+// it: at worst, a crash loses the write, and a wipe at the same moment goes unnoticed.
 void PeerNetwork::persist_known_peer(uint64_t id, const std::optional<KnownPeer>& peer) {
   known_changes_.emplace_back(id, peer);
   if (!writing_known_peers_) write_known_peers();

@@ -99,7 +99,7 @@ void ProcessSampler::report_disk_full() {
   }
 }
 
-// Asks in another thread, because a network file system may hang.
+// Measures the free disk space in the thread pool, because a network file system may hang.
 void ProcessSampler::measure_disk() {
   if (std::exchange(measuring_disk_, true)) return;
   auto free_bytes = std::make_shared<std::optional<uint64_t>>();

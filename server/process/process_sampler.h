@@ -58,7 +58,7 @@ class ProcessSampler {
 
   Counters last_;
   bool disk_full_reported_ = false;
-  bool measuring_disk_ = false;  // in the thread pool
+  bool measuring_disk_ = false;  // the thread pool is measuring the free disk space
 };
 
 }  // namespace raftkv::server

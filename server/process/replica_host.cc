@@ -66,7 +66,8 @@ void ReplicaHost::cluster_is_newer(uint32_t version) {
 
 void ReplicaHost::flush_applied(const Flush& flush) {
   persistence_.flushes().on_flush(flush);
-  // One event for the whole cluster, and none for what was committed before this start.
+  // Only the leader reports a flush, so that it appears once, and not when it is replayed at
+  // startup.
   if (replica_->consensus().leading() && flush.index > replica_->dataset().load_until()) {
     watch_.on_flush(upper_word(flush.command->name), flush.client, flush.index,
                     replica_->monotonic_us());

@@ -14,7 +14,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kReasonVariable[] = "RAFTKV_RESTARTED_BECAUSE";
-// The kernel refuses a variable of 128 KiB.
+// The restart reason is truncated to this size: execve() refuses an environment variable of 128
+// KiB.
 constexpr size_t kReasonBytesMax = 4096;
 
 // Returns only if the restart is not possible.
@@ -38,7 +39,7 @@ void restart_process(const std::string& why) {
     if (!std::string_view(*variable).starts_with(name)) environment.push_back(*variable);
   }
   environment.push_back(nullptr);
-  // All open files are closed by this, because they were opened with O_CLOEXEC.
+  // execve() closes all open files, because they were opened with O_CLOEXEC.
   execve("/proc/self/exe", arguments.data(), environment.data());
 }
 

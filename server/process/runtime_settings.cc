@@ -28,7 +28,7 @@ const SettingSpec* find_by_config_name(std::string_view name) {
   return nullptr;
 }
 
-// The error texts of Redis.
+// Returns Redis's CONFIG SET error for a value of this kind that can't be parsed.
 std::string_view redis_parse_error(SettingSpec::Kind kind) {
   switch (kind) {
     case SettingSpec::Kind::kSwitch:
@@ -51,7 +51,7 @@ std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec
   if (!value && spec.kind == SettingSpec::Kind::kChoice) {
     return std::unexpected("argument(s) must be one of the following: " + choices_text(spec));
   }
-  // A negative number is a number, but out of range.
+  // A negative integer fails parse_setting(), but gets the range error below, not a parse error.
   if (!value && (spec.kind != SettingSpec::Kind::kNumber || !parse_integer(text))) {
     return std::unexpected(std::string(redis_parse_error(spec.kind)));
   }
@@ -73,7 +73,8 @@ std::expected<void, std::string> change_in(Config& config, const SettingChange& 
   return {};
 }
 
-// Tools set an empty password to be sure that there is none.
+// Refuses requirepass among other settings in one CONFIG SET, and an empty one while a password is
+// required. An empty one is accepted otherwise: tools send it to be sure that there is none.
 std::expected<void, std::string> keep_passwords(std::string_view text, bool required) {
   if (text.empty() && !required) return {};
   return std::unexpected(
@@ -101,7 +102,7 @@ RuntimeSettings::RuntimeSettings(Config& config, std::mutex& consensus_lock,
 std::vector<Setting> RuntimeSettings::all() const {
   std::vector<Setting> settings;
   for (const SettingSpec& spec : setting_table()) {
-    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // see below
+    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // requirepass is added below, masked
     for (const std::string_view name : {spec.config_name(), spec.redis_alias, spec.former_name}) {
       if (name.empty()) continue;
       settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
@@ -155,7 +156,7 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
     const SettingValue value = current_value(spec, config_);
     if (value == current_value(spec, before)) continue;
     any_changed = true;
-    // The client's own text may have any length.
+    // Reports the parsed value, because the text that the client sent may have any length.
     events_.report(
         Severity::kNote, "settings",
         fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
@@ -205,7 +206,7 @@ std::expected<void, std::string> RuntimeSettings::reload() {
   const auto wanted = make_config(*given);
   if (!wanted) return refuse(given->with_location(wanted.error()));
   const std::vector<std::string> changed = given->changed_since(config_.given);
-  // The file is valid by itself, but the node also keeps the values from CONFIG SET.
+  // Checks the file's changes together with the values from CONFIG SET, which the node keeps.
   Config merged = config_;
   for (const std::string& name : changed) {
     const SettingSpec& spec = *find_setting(name);
@@ -238,7 +239,7 @@ std::expected<void, std::string> RuntimeSettings::reload() {
   return {};
 }
 
-// Writes the settings that CONFIG SET has changed into that file.
+// CONFIG REWRITE: writes the settings that CONFIG SET has changed into the file of --config.
 std::expected<void, std::string> RuntimeSettings::rewrite() {
   const std::string& file = config_.given.file();
   if (file.empty()) return std::unexpected("The server is running without a config file");
@@ -254,7 +255,8 @@ std::expected<void, std::string> RuntimeSettings::rewrite() {
     changed.emplace(spec.name, setting_text(spec, now));
   }
   if (changed.empty()) return {};
-  // The next start also takes the command line, and the lines that somebody has edited meanwhile.
+  // Checks that the node could start from the new file, together with its command line and with any
+  // lines that were edited by hand meanwhile.
   if (const auto next = make_config(given->with_lines(changed)); !next) {
     return std::unexpected(
         "Rewriting config file: the node would not start with this file and its command line: " +
@@ -263,7 +265,8 @@ std::expected<void, std::string> RuntimeSettings::rewrite() {
   if (auto written = rewrite_settings_file(file, changed); !written) {
     return std::unexpected("Rewriting config file: " + written.error());
   }
-  // Lines that somebody has edited meanwhile are not in effect: the next SIGHUP must find them new.
+  // Records only the rewritten lines. Lines edited by hand are not in effect yet, so the next
+  // SIGHUP must still see them as changed.
   config_.given = config_.given.with_lines(changed);
   return {};
 }

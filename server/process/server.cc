@@ -153,7 +153,8 @@ std::expected<void, std::string> Server::start_replica() {
 }
 
 std::expected<void, std::string> Server::check_settings_for_members() const {
-  // With --cluster, all members may have moved to this machine.
+  // The loopback check skips the stored addresses if --cluster is given: they may be out of date,
+  // because all members have moved to this machine.
   if (config_.unparsed.cluster.empty()) {
     if (auto open = check_members_can_connect(config_, bind_hosts_, peers_.members()); !open)
       return open;
@@ -235,7 +236,8 @@ void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t no
                   id));
 }
 
-// For SIGHUP. A refused file is reported until the next one, because it would also stop a restart.
+// Handles SIGHUP: reloads the settings and passwords. An error stays among the health findings
+// until the next SIGHUP, because the same file would also make a restart fail.
 void Server::reload() {
   const auto accepted = settings_.reload();
   const auto passwords = authentication_.reload_passwords(accepted.has_value());

@@ -30,7 +30,7 @@ std::string environment_value(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-// 0: there is no watchdog, or it is meant for another process.
+// Returns systemd's watchdog timeout; 0 if there is none, or it is meant for another process.
 int64_t watchdog_timeout_us() {
   const std::string pid = environment_value("WATCHDOG_PID");
   if (!pid.empty() && pid != std::to_string(getpid())) return 0;
@@ -90,9 +90,9 @@ bool ServiceManager::send(std::string_view message, int flags) const {
   return true;
 }
 
-// The sign of life is that the main thread uses the processor, as an idle one does for its timers.
-// A turn of the event loop would be the wrong sign: all nodes apply the same long command, so all
-// would be killed together, and again at each start.
+// Pings systemd's watchdog as long as the main thread's CPU time grows, as it does even when idle,
+// by its timers. Requiring an event loop turn would be wrong: all nodes apply the same long
+// command, so all would be killed together, and again at each start.
 //
 // Until ready() the ping is unconditional. After a restart in place systemd's watchdog is already
 // running, and the main thread may wait long for the disk or a name server.

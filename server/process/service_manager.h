@@ -26,8 +26,8 @@ class ServiceManager {
 
   bool present() const { return socket_.valid(); }
 
-  // The ports are bound and the log is open. This does not wait for a quorum, or the first node of
-  // a cluster would never have started.
+  // Sends READY=1. Call it once the ports are bound and the log is open. It must not wait for a
+  // quorum, or `systemctl start` would never finish for the first node of a cluster.
   void ready();
   // Sets the line for `systemctl status`. Never blocks; the next call retries a dropped one.
   void show(std::string status);

@@ -10,7 +10,8 @@
 namespace raftkv::server {
 namespace {
 
-// In a shorter stall, HTTP requests wait for the main thread, which gives complete responses.
+// The standby thread answers HTTP requests once the main thread has been blocked for this long.
+// Until then they wait for the main thread, whose responses are complete.
 constexpr uint64_t kHttpWaitUs = 500'000;
 
 HttpResponse answer_during_import(const HttpRequest& request) {

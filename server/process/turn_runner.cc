@@ -69,8 +69,8 @@ void TurnRunner::poll_peers() {
   replica_->visit_core();
 }
 
-// The input of clients has reached the replica by now. Messages to peers are sent before replies to
-// clients, because commands of other clients wait for them. True if there is more to do at once.
+// Ends the replica's turn and sends its output: to peers first, because commits wait for those
+// messages, and then to clients. True if there is more to do at once.
 bool TurnRunner::end_replica_turns() {
   for (int i = 0; i < kTurnsInARow; ++i) {
     client_ports_.listener().resume();

@@ -139,7 +139,7 @@ void ProxyConnection::close_gracefully() {
   state_ = State::kLingering;
   since_ms_ = uv_now(loop_);
   if (client_over_ && !down_.busy()) return close();
-  // The client may never close.
+  // Start the timer for check(), because the client may never close its side.
   port_.watch();
   client_.stream.end_output();
   if (!client_over_) up_.drop_rest();
@@ -166,7 +166,8 @@ bool ProxyConnection::check() {
     case State::kDialling:
       return true;
     case State::kForwarding:
-      // The leader is not read while the client takes nothing, so its end is not reported.
+      // Close if the client has stalled and the leader has hung up. The leader's socket is not read
+      // while the client takes nothing, so its EOF must be polled for.
       if (down_.busy() && now - down_.moved_ms() >= kStallMs &&
           leader_.stream.socket().has_hung_up()) {
         close();

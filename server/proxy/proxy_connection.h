@@ -79,7 +79,7 @@ class ProxyConnection final : public Pump::Owner {
     kWaiting,     // for a leader
     kDialling,    // connecting, and the handshake
     kForwarding,  // bytes in both directions
-    kEnding,      // end(): only those of the leader
+    kEnding,      // after end(): only the leader's replies are forwarded
     kLingering,   // close_gracefully(): until the client closes, too
     kClosed,
   };
@@ -119,8 +119,8 @@ class ProxyConnection final : public Pump::Owner {
   uint64_t accepted_ms_ = 0;
   uint64_t since_ms_ = 0;      // loop time at which the state began
   uint64_t quiet_ms_ = 0;      // end()
-  bool client_over_ = false;   // it sends no more
-  bool awaits_reply_ = false;  // it has sent something, and the leader nothing since then
+  bool client_over_ = false;   // the client sends no more
+  bool awaits_reply_ = false;  // the client has sent bytes, and the leader none since then
 
   uint64_t leader_id_ = 0;
   uint64_t term_ = 0;
@@ -128,7 +128,7 @@ class ProxyConnection final : public Pump::Owner {
 
   Side client_;
   Side leader_;
-  int sides_ = 2;  // of these two, open or closing
+  int sides_ = 2;  // how many of client_ and leader_ are open or closing
   Pump up_;        // client to leader
   Pump down_;      // leader to client
 };

@@ -38,7 +38,7 @@ void Pump::forward(std::string_view bytes) {
 
 void Pump::written(int status) {
   busy_ = false;
-  // An idle connection takes no memory for what it may keep.
+  // Free the buffer of unsent bytes, so that an idle connection takes no memory for it.
   std::string().swap(kept_);
   if (status != 0) {
     if (!dropping_) owner_.target_failed(*this);

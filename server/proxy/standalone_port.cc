@@ -11,13 +11,14 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kTickMs = 20;
-// The interval while all connections only forward bytes.
+// The timer's interval while all connections only forward bytes, and no timeout is pending.
 constexpr uint64_t kSlowTickMs = 1000;
 // How long a new connection waits while no leader takes it: kWaitElectionTimeouts, which is longer
 // than an election, and at least kWaitMsMin.
 constexpr uint64_t kWaitElectionTimeouts = 5;
 constexpr uint64_t kWaitMsMin = 2000;
-// A leader that was replaced closes its connections itself. One that is silent has crashed.
+// After a leader change, a proxied connection is closed once the old leader has been silent for
+// this time. A live leader closes its connections itself, so a silent one has crashed.
 constexpr uint64_t kDrainMs = 250;
 // After this time without a leader, the connections to the last leader are closed.
 constexpr uint64_t kLeaderlessMs = 1000;
@@ -88,7 +89,8 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
   entry.proxy = std::move(made);
   if (proxy.accept(listener, clients_.options().keepalive_s) != 0) return proxy.close();
   watch();
-  // Here it needs one descriptor, and not the two of a proxied client.
+  // The leader serves the client directly, without reserving the two descriptors of a proxied
+  // client.
   if (leader_.here)
     return clients_.serve_standalone(proxy.take_client(), proxy.source(), ClientRoute::kDirect);
   const std::string_view why = clients_.reserve_proxy_slot(proxy.source().from_loopback);
@@ -236,8 +238,9 @@ void StandalonePort::check() {
   }
 }
 
-// Closes without an error reply. Then a library connects again and keeps its commands. It would
-// take an error for the reply to its first command.
+// Disconnects clients that have waited too long for a leader. No error is sent: a client library
+// would take it for the reply to its first command, while after a plain close it reconnects and
+// keeps its commands.
 void StandalonePort::give_up_waiting() {
   const uint64_t now = uv_now(loop_);
   while (!waiting_.empty()) {
@@ -250,8 +253,8 @@ void StandalonePort::give_up_waiting() {
   }
 }
 
-// A waiting client is not read, so its end is not reported, and it would keep its maxclients slot.
-// A client that has only ended its input looks the same, and gets the shortest wait.
+// Closes waiting clients that have hung up, to free their maxclients slots; they are not read, so
+// no EOF is reported. A half-closed client looks the same, so each still waits for kWaitMsMin.
 void StandalonePort::drop_hung_up() {
   const uint64_t now = uv_now(loop_);
   for (ProxyConnection* proxy : std::exchange(waiting_, {})) {

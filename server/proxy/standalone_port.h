@@ -53,11 +53,11 @@ class StandalonePort final : public ProxyConnection::Port {
   // The references must outlive it.
   StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
                  uint64_t election_timeout_ms);
-  // Before start(), after a failed start(), or after stop() is done.
+  // Destroy the port only before start(), after a failed start(), or once stop() has called `done`.
   ~StandalonePort() override;
 
-  // Without a host there is no port, and only other nodes' clients are served. The error is one
-  // line for the operator.
+  // Listens on `host` and `port`. With an empty `host` no port is opened, and only clients that
+  // other nodes proxy are served. The error is one line for the operator.
   std::expected<void, std::string> start(const std::string& host, uint16_t port);
   // After start(): also accepts clients at a unix socket (bind_unix_socket()), unless `path` is
   // empty.
@@ -66,7 +66,8 @@ class StandalonePort final : public ProxyConnection::Port {
   // then `done`.
   void stop(uint64_t grace_ms, std::function<void()> done);
 
-  // Called in each turn, before the replies of the turn are written.
+  // Tells the port who leads; on a change it ends the connections to the old leader. Call it in
+  // each turn, before the replies of the turn are written.
   void follow(const Leader& leader);
 
   // For a client that another member proxies: whether it is served here, and its connection.
@@ -115,14 +116,14 @@ class StandalonePort final : public ProxyConnection::Port {
   ListeningSocket listener_;
   ListeningSocket unix_listener_;
   uv_timer_t timer_{};  // runs while the port is open or a timeout is possible
-  int handles_ = 0;     // of these three, open or closing; and the dialer while it stops
+  int handles_ = 0;     // open or closing listeners and timer, plus the dialer while it stops
 
   Leader leader_;
   uint64_t leaderless_since_ms_ = 0;
   std::unordered_map<ProxyConnection*, Entry> proxies_;
   std::deque<ProxyConnection*> waiting_;      // for a leader, or for a dial; oldest first
   size_t dials_ = 0;                          // in flight to the leader
-  uint64_t retry_at_ms_ = 0;                  // after one that failed
+  uint64_t retry_at_ms_ = 0;                  // no dial before this time, after one has failed
   uint64_t reached_ms_ = 0;                   // when the leader took the last client
   uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last
   Dialer::Id probe_ = 0;                      // 0: none is in flight

@@ -17,8 +17,8 @@
 
 namespace raftkv::server {
 
-// The content of the file. After a power failure it may be anything. Then it names a command that
-// is not in the log, or a warning names the wrong command.
+// The layout of the mapped file. It is never synced, so after a power failure it may hold anything.
+// At worst it then names a command that is not in the log, or a warning names the wrong command.
 struct CrashMarker::Page {
   ApplyProgress progress;
   CommandPosition crash;

@@ -39,7 +39,7 @@ class CrashMarker {
   // entry count, too: other nodes may have crashed there, and an entry is applied only as a whole.
   bool may_skip_in(raft::Index entry, const std::vector<CommandPosition>& named) const;
   void accept_skipping(const CommandPosition& command);
-  // Valid as long as the record exists.
+  // Where the replica notes the command that it is applying. Valid as long as this object exists.
   ApplyProgress* progress() const;
 
  private:
@@ -54,9 +54,9 @@ class CrashMarker {
 std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
                      const raft::RecoveredState& restored);
 
-// Returns `wanted` if the log has such a command after the snapshot from which the node starts, and
-// if the record allows it. Else returns nothing. `named`: all commands of the flag. `notice` says
-// what the flag does.
+// Validates one command of --skip_command. Returns `wanted` if the log has it after the snapshot
+// from which the node starts, and `record.may_skip_in()` allows it; else nullopt. `named`: all
+// commands of the flag. `notice` gets a line for the operator about the outcome.
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
                                                const std::vector<CommandPosition>& named,
                                                CrashMarker& record, const raft::LogReader& log,

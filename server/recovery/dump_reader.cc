@@ -23,7 +23,7 @@ using storage::RdbReader;
 constexpr char kSkipAdvice[] =
     "To leave such data out, start an empty cluster and use raftkv-cli import --skip_unsupported";
 
-// SHA-256, so that an operator finds the file that differs with sha256sum.
+// Hashes the bytes that are read. It uses SHA-256, so that an operator can compare with sha256sum.
 class HashedSource final : public storage::ByteSource {
  public:
   explicit HashedSource(storage::ByteSource& source) : source_(source) {
@@ -51,7 +51,7 @@ class HashedSource final : public storage::ByteSource {
   std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash_{EVP_MD_CTX_new(), EVP_MD_CTX_free};
 };
 
-// The functions that return a text return the error, or an empty one.
+// Reads an RDB file into a Dump. Its functions that return a string return the error, or "".
 class DumpReader {
  public:
   DumpReader(const ImportRdbOptions& options, bool keeps_keys, Dump& dump)
@@ -112,7 +112,8 @@ class DumpReader {
       return fmt::format("the key {} needs a newer cluster version than --max_cluster_version={}",
                          key(), options_.cluster_version);
     }
-    // Expired by every clock.
+    // Skips a key that expired at or before the Unix epoch, because all nodes agree that it is
+    // gone.
     if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= 0) return "";
     if (!keeps_keys_ || storage::store_key(reader, dump_.databases)) return "";
     return fmt::format("the key {} comes twice", key());

@@ -33,14 +33,15 @@ class ProgressTimer {
 struct Dump {
   data::Databases databases;
   ImportedLibraries libraries{};
-  // Only a file of RaftKV has these two.
+  // Only an RDB file that RaftKV has written contains users and replicated settings.
   UserTable users{};
   SharedSettings settings{};
-  // For Identity::import_digest. It has the cluster version, too, which is part of the state.
+  // The file's SHA-256 and the cluster version, on which all founders must agree
+  // (Identity::import_digest).
   std::string digest{};
 };
 
-// Keeps no key, so it does not notice a key that comes twice. Returns Dump::digest.
+// Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
 std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options);
 
 std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,

@@ -49,7 +49,7 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
     }
     if (job.advance(kStep)) continue;
     if (job.state() == State::kDone || job.state() == State::kFailed) break;
-    // Progress that the writer has made before this wait counts as well.
+    // Waits for the writer thread. The counter `steps` prevents a lost wake-up.
     std::unique_lock lock(mutex);
     progress.wait(lock, [&] { return steps != seen; });
     seen = steps;
@@ -91,10 +91,11 @@ std::expected<void, std::string> store(const ImportRdbOptions& options,
   return record(log, meta);
 }
 
-// Returns the number of keys that it has imported.
+// Stores the RDB file as the first snapshot, unless that is done. Returns the number of keys
+// stored.
 std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
                                               const storage::Identity& identity) {
-  // The start that follows will reserve space for more entries.
+  // No spare WAL files here: the node creates them when it opens the log after the import.
   const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
   if (!log) return Failure(log.error().text);
   const auto restored = (*log)->recover();
@@ -126,7 +127,8 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
   return keys;
 }
 
-// `digest` is used only if the directory has no cluster yet.
+// Does the next step of the import: records `digest` if the directory has no cluster yet, and
+// stores the data once the cluster is founded. Returns the number of keys stored.
 std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& options,
                                                     const std::string& digest) {
   const auto directory =

@@ -157,7 +157,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
   self->id = options.node_id;
   self->role = MemberRole::kVoter;
   self->promote = false;
-  // The log still names the members of the old cluster.
+  // Marks the ids of the old members as used, because the log still names them.
   UsedIds used(history.current().membership);
   for (const auto& [id, context] : history.current().membership.contexts) {
     if (id != self->id) used.add(id);

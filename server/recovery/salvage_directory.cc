@@ -32,9 +32,8 @@ std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::
   return raft::SnapshotMeta{};
 }
 
-// Where entries can be: in the log, and in an older log that was discarded and is not completely
-// replaced yet. If both have an entry, that of the newer log is right, because a leader has sent
-// it.
+// Lists the logs to salvage entries from: the one at `path` and, during an unfinished repair, the
+// discarded older log. If both have an entry, the newer log wins, because a leader has sent it.
 std::vector<storage::LogPart> parts_of(const std::string& path,
                                        const raft::RecoveredState* repairing) {
   const std::string given_up = storage::kept_path(path);

@@ -25,8 +25,8 @@ struct LogToKeep {
 // beside it. The error is one line for the operator.
 std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir);
 
-// Closes the log. If it is a new one, it replaces the damaged one, which stays in the same
-// directory as `old_name`. If `keep` is false, the new one is removed instead.
+// Closes `kept.log`. If it was salvaged and `keep` is true, it replaces the damaged log, which is
+// renamed to `old_name` in `data_dir`. If `keep` is false, the salvaged log is deleted.
 std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir,
                                                 bool keep, const std::string& old_name);
 

@@ -39,7 +39,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
   state_.timing().configure(options_.timing);
 }
 
-// Ends a paused script, which keeps its session alive.
+// Stops leading to end any paused script, which would otherwise keep its session alive.
 Replica::~Replica() {
   if (consensus_.leading()) turn_.stop_leading();
 }
@@ -57,7 +57,8 @@ void Replica::persisted(raft::DiskWrite write) {
 void Replica::visit_core() {
   const SharedCore::Inbox inbox = consensus_.visit();
   stats().standby_turns += inbox.standby_turns;
-  // A new leader takes the commands that come in the rest of this turn. It could not redirect them.
+  // Starts leading at once, so that the commands in the rest of this turn are executed. There is no
+  // other leader to redirect them to.
   if (node().is_leader() && node().term() != consensus_.leading_term()) turn_.follow_core();
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);

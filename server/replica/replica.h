@@ -40,7 +40,7 @@ class Replica {
   // Handles what the host or the standby thread has passed to Consensus::shared() since the last
   // visit. A host that has a standby calls this in each turn.
   void visit_core();
-  // These pass one input to the core, and visit it.
+  // Pass a peer's message, or a completed disk write, to the Raft core, and then call visit_core().
   void step(raft::Message message);
   void persisted(raft::DiskWrite write);
   // The host has loaded the snapshot that `recovered` named. Does nothing if install() has replaced
@@ -61,7 +61,7 @@ class Replica {
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
   // How many sessions have a command that waits for other clients, or for the end of a pause.
   size_t blocked_count() const;
-  // Changes the options of these names while the replica runs.
+  // The fields of ReplicaOptions that set_client_limits() changes while the replica runs.
   struct ClientLimits {
     uint64_t busy_reply_ms;
     uint64_t unread_push_bytes_max;

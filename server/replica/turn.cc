@@ -24,14 +24,15 @@ bool Turn::end() {
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
-  // A commit makes room for the next batch.
+  // Repeats while the core has output, because a commit lets the next batch of writes be proposed.
   do {
     applier_.apply_slice();
     read_barrier_.on_applied(state_.applied_index());
     read_barrier_.start_round();
     if (consensus_.leading()) propose();
   } while (process_ready());
-  // A log that an operator has truncated may be shorter than what this node had applied before.
+  // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
+  // index from before the restart, which a log that an operator has truncated does not reach.
   if (state_.users().remembers() && executor_.is_current()) state_.users().applied(UINT64_MAX);
   versions_.advance();
   clock_sync_.advance();
@@ -74,7 +75,8 @@ void Turn::lead() {
   executor_.advance(/*may_evict=*/!pause_.holds_writes(monotonic_us()));
 }
 
-// A voter that stops at an entry of a newer version would count for the quorum, but never answer.
+// Promotes a learner that has caught up, if it supports the cluster version. Otherwise it would
+// stop at the upgrade's entry, and count for the quorum without ever answering.
 void Turn::promote_learner() {
   const raft::NodeId learner = members_.promotable();
   if (learner == 0 || !may_vote(learner, executor_, versions_)) return;
@@ -90,7 +92,7 @@ void Turn::propose() {
 // Does a slice of the snapshot, of the digest and of freeing memory, and compacts the log. True if
 // there is more to do at once.
 bool Turn::work_in_background() {
-  // These steps free some hundred of the keys that FLUSHALL and installed snapshots have left.
+  // The steps of lazy free per turn: some hundred keys left by FLUSHALL or an installed snapshot.
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
   more |= digests_.advance();

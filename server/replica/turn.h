@@ -15,8 +15,8 @@
 
 namespace raftkv::server {
 
-// For the leader: whether the member is known to support the version that the cluster has at the
-// end of the log.
+// True if the leader may promote the member to a voter: it is known to support the cluster version
+// at the end of the log.
 inline bool may_vote(raft::NodeId id, const Executor& executor, const MemberVersions& versions) {
   return executor.is_past_barriers() && versions.is_up_to_date(id);
 }

@@ -71,7 +71,8 @@ class Output {
     return {};
   }
 
-  // Frees the state before it reads the file back, so that the data are in memory only once.
+  // Writes `state` as an RDB file, reads it back to verify `digest`, and moves it into place. Frees
+  // `state` before reading, so that the data are in memory only once.
   std::expected<void, std::string> commit(std::unique_ptr<OfflineState> state,
                                           const std::string& cluster_id,
                                           const data::Keyspace::Digest& digest) {

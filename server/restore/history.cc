@@ -13,7 +13,7 @@
 namespace raftkv::server {
 namespace {
 
-// Also true if the log has been compacted past that entry.
+// True if `log` has the entry with the index and term of `id`, or has been compacted past it.
 bool has_entry(const storage::LogView& log, const storage::SnapshotId& id) {
   if (id.index < log.first()) return true;
   raft::Term term = 0;
@@ -93,8 +93,8 @@ void History::add_log() {
   if (!opened) return problems_.push_back(opened.error().text);
   const std::shared_ptr<const storage::LogView> log = *std::move(opened);
   committed_ = std::max(committed_, log->committed());
-  // A snapshot that the leader has sent is here before it replaces the log. That log may end with
-  // entries that were never committed, although their indexes are.
+  // A snapshot from the leader is stored before it replaces the log. In between, the log may end
+  // with stale entries that were never committed, so it is used only up to its own commit index.
   const bool replaced = std::ranges::any_of(bases_, [&](const auto& base) {
     return base.id.index > log->committed() && !has_entry(*log, base.id);
   });

@@ -18,14 +18,17 @@ namespace {
 
 using Failure = std::unexpected<std::string>;
 
-// A decision comes a little after the entry that it is about. For a skipped command, only the
-// entries that were in flight and those of elections are in between.
+// How far past the restore target the log is searched for decisions about earlier entries (skipped
+// poison commands, digest verdicts). Only entries that were in flight, and those of elections, lie
+// between a command and the decision to skip it.
 constexpr raft::Index kLookAheadEntries = 100'000;
 
-// What later entries say about those that are replayed.
+// What later log entries have decided about the replayed ones: which poison commands are skipped,
+// and which digest the dataset must have.
 struct Decisions {
   std::set<CommandPosition> skipped;
-  // Only the last one is compared, because each digest walks the whole dataset.
+  // The last digest that the cluster agreed on. Earlier ones are not checked, because each digest
+  // walks the whole dataset.
   DigestVerdict verdict;
 };
 
@@ -60,7 +63,7 @@ class Replay {
   Replay(OfflineState& state, Decisions decisions)
       : state_(state), machine_(state.machine), decisions_(std::move(decisions)) {}
 
-  // False: error() says why.
+  // Applies `entry` to the state machine. False on failure; error() says why.
   bool apply(const raft::Entry& entry) {
     if (entry.term < state_.term || entry.time_us < machine_.log_time_us()) {
       return fail(fmt::format("entry {} does not continue the state before it", entry.index));

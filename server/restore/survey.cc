@@ -59,7 +59,8 @@ class Surveyor {
     return bases;
   }
 
-  // Goes from `base` to the next base, or as far as there are entries.
+  // Extends the survey from the snapshot `base` up to the snapshot `next` (null: none), or as far
+  // as there are consecutive entries.
   void follow(const SnapshotHeader& base, const SnapshotHeader* next) {
     const raft::Index index = base.meta.index;
     if (survey_.periods.empty() || period().last.index != index) {
@@ -112,8 +113,9 @@ class Surveyor {
     survey_.periods.push_back({.first = moment, .last = moment, .epoch_us = epoch_us});
   }
   Period& period() { return survey_.periods.back(); }
-  // Only entries with commands are sure to have their own time. So the first entry of a cluster may
-  // have none, and a reset of the clock has the time of the write before it.
+  // True if the current period has a real start time. Only entries with commands are sure to have
+  // their own time: a cluster's first entry may have none, and a clock reset has that of the write
+  // before it.
   bool has_begun() { return period().first.unix_us + period().epoch_us != stale_us_; }
 
   const History& history_;

@@ -90,7 +90,8 @@ bool Sentinel::on_side_message(uint64_t from, std::string_view bytes) {
 }
 
 void Sentinel::update_peer(const Member& member, const SentinelMessage& message) {
-  // This node's clients would reach their own machine there.
+  // Ignores a member on another machine whose standalone port is on loopback: at that address, this
+  // node's clients would reach their own machine.
   if (message.on_loopback && !names_loopback(member.client_host)) return;
   const auto [place, is_new] = others_.try_emplace(member.id, SentinelNode{});
   SentinelNode& node = place->second;
@@ -116,8 +117,8 @@ const SentinelNode* Sentinel::remote_leader() const {
   return !has_leader_ || found == others_.end() || found->second.down ? nullptr : &found->second;
 }
 
-// A long command delays the leader's side messages. If it were gone, Raft would have noticed that
-// by now.
+// True if the leader has sent no side message for down_after_ms, but is still the leader. Then a
+// long command is blocking it: Raft would have noticed a crash by now.
 bool Sentinel::leader_is_busy() const {
   return remote_leader() != nullptr && remote_leader()->silent_ms >= options_.down_after_ms;
 }
@@ -208,7 +209,8 @@ std::string_view Sentinel::fail_over() {
 
 // --- events --------------------------------------------------------------------------------------
 
-// Clients that were sent to this node's own port move to the leader, too, even if it is the same.
+// Publishes +switch-master if the master has changed. Also does so for an unchanged leader if this
+// node has meanwhile given out its own port as the master, so that those clients move back.
 void Sentinel::announce_master() {
   const SentinelNode own = own_node({});
   const Endpoint master = leads() ? own.standalone : remote_leader()->standalone;
@@ -217,7 +219,8 @@ void Sentinel::announce_master() {
   if (before == master) return;
   publish("+switch-master", fmt::format("{} {} {} {} {}", options_.name, before.host, before.port,
                                         master.host, master.port));
-  // As Sentinel does. node-redis depends on this, because its pattern misses the event above.
+  // Publishes +slave for each replica, as Redis Sentinel does. node-redis depends on this, because
+  // its subscription pattern misses +switch-master.
   for (const SentinelNode& replica : view().replicas) {
     publish("+slave", describe(/*as_sentinel=*/false, replica));
   }
@@ -233,7 +236,7 @@ void Sentinel::publish(std::string_view channel, std::string message) {
   subscriptions_.deliver({.channel = std::string(channel), .message = std::move(message)});
 }
 
-// An instance, as Sentinel's events name it.
+// Formats `node` as in the payload of Sentinel's events: "slave <name> <ip> <port> @ <master>".
 std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const {
   const Endpoint master = announced_.value_or(own_node({}).standalone);
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);

@@ -72,18 +72,20 @@ class Sentinel {
   // must call again with the same `probe`, which is 0 at first.
   bool confirm_master(SessionOwner& client, uint64_t& probe);
   void forget(SessionOwner& client) { waiting_.erase(&client); }
-  // `local_host`: where the client has connected, in case that this node knows no host of its own.
+  // Returns the master, replicas and Sentinels as this node sees them. `local_host`, the address
+  // that the client has connected to, is used if this node knows only a wildcard address of its
+  // own.
   SentinelView view(std::string_view local_host = {}) const;
   // Requests a leadership transfer without waiting for it. Returns the error, or an empty text.
   std::string_view fail_over();
 
   const SentinelOptions& options() const { return options_; }
-  // Events go to these, and never to the subscribers of the other ports.
+  // The subscribers of the Sentinel port. Only they get events such as +switch-master.
   Subscriptions& subscriptions() { return subscriptions_; }
 
  private:
   bool leads() const { return leader_ == host_.cluster.self_id(); }
-  // Null if that is this node, or if it is unknown or down.
+  // Returns the leader's entry; null if this node leads, or if the leader is unknown or down.
   const SentinelNode* remote_leader() const;
   bool leader_is_busy() const;
   const Member* find_member(uint64_t id) const;
@@ -112,7 +114,7 @@ class Sentinel {
   bool stopping_ = false;
 
   std::optional<Endpoint> announced_;  // the master, as subscribers know it
-  bool named_itself_ = false;          // since then, to a client, instead of the leader
+  bool named_itself_ = false;          // has since named itself as master while not leading
 
   // One probe of the leader serves all clients that have asked before it was sent.
   uint64_t last_probe_sent_ = 0;

@@ -124,7 +124,7 @@ class SentinelTable {
     borrow({"unsubscribe"}, unsubscribe_from_events<ChannelKind::kChannel>);
     borrow({"punsubscribe"}, unsubscribe_from_events<ChannelKind::kPattern>);
     borrow({"command", "command|count", "command|docs", "command|info"}, describe_commands);
-    // Only what concerns the client's own connection.
+    // Only the CLIENT subcommands that concern the client's own connection.
     borrow({"client", "client|id", "client|info", "client|getname", "client|setname",
             "client|setinfo", "client|capa"});
     add_sentinel();

@@ -1,4 +1,5 @@
-// The commands of the Sentinel port. Those about the connection are the ones of the other ports.
+// A command of the Sentinel port. PING, AUTH, HELLO, QUIT and CLIENT share their handlers with the
+// other ports.
 #pragma once
 
 #include <expected>

@@ -15,7 +15,7 @@ struct SentinelOptions {
   Endpoint sentinel;
   bool on_loopback = false;        // `standalone` is a loopback address, and not an announced one
   bool requires_password = false;  // also for commands that change nothing
-  uint64_t down_after_ms = 0;      // of silence, or without a leader
+  uint64_t down_after_ms = 0;      // silence or lack of a leader after which a node is down
 };
 
 }  // namespace raftkv::server

@@ -16,7 +16,8 @@ namespace raftkv::server::sentinel_replies {
 namespace {
 
 constexpr char kNoSuchMaster[] = "ERR No such master with that name";
-// An error makes client libraries ask their next Sentinel. After a flag, some ask this one again.
+// The reply instead of a master that is down. An error makes client libraries ask their next
+// Sentinel, whereas after the flag s_down some ask this one again.
 constexpr char kCutOff[] =
     "NOQUORUM this node reaches no leader, or is shutting down; ask another Sentinel";
 
@@ -39,7 +40,8 @@ SentinelView view_for(const Sentinel& sentinel, const LocalContext& context) {
   return sentinel.view(split_address(context.client.local_address).host);
 }
 
-// Nothing, after an error reply, if the call names another master.
+// Returns the view of the master that the command names. For an unknown name, replies with an error
+// and returns nullopt.
 std::optional<SentinelView> named_view(const Sentinel& sentinel, LocalContext& context) {
   if (context.args[2] == sentinel.options().name) return view_for(sentinel, context);
   context.reply.error(kNoSuchMaster);
@@ -71,8 +73,8 @@ Fields fields_of(const Sentinel& sentinel, const SentinelNode& node, const Insta
   return fields;
 }
 
-// All members count as Sentinels, also those that were down since this node started. Otherwise a
-// client that demands a number of them would not trust this one.
+// The fields of SENTINEL MASTER. num-other-sentinels counts all other members, even those never
+// heard from, or a client that demands a minimum number of Sentinels would not trust this one.
 Fields master_fields(const Sentinel& sentinel, const SentinelView& view) {
   const SentinelNode& node = view.master;
   return fields_of(sentinel, node,
@@ -145,7 +147,8 @@ void master_address(Sentinel& sentinel, LocalContext& context) {
   context.reply.bulk_integer(master.standalone.port);
 }
 
-// A replica proxies all commands to the leader, so it never lags.
+// SENTINEL REPLICAS. No replica is shown as lagging, because each proxies all commands to the
+// leader.
 void replicas(Sentinel& sentinel, LocalContext& context) {
   const auto view = named_view(sentinel, context);
   if (!view) return;
@@ -194,7 +197,7 @@ void check_quorum(Sentinel& sentinel, LocalContext& context) {
 }
 
 void failover(Sentinel& sentinel, LocalContext& context) {
-  // Valkey's option asks for a lossless failover, and there is no other kind here.
+  // Valkey's COORDINATED option is accepted and ignored: every failover here is lossless.
   const Args options = context.args.subspan(3);
   if (options.size() > 1 || (options.size() == 1 && !same_word(options[0], "coordinated"))) {
     return context.reply.error("ERR wrong number of arguments for 'sentinel|failover' command");
@@ -205,7 +208,7 @@ void failover(Sentinel& sentinel, LocalContext& context) {
   context.reply.ok();
 }
 
-// There is nothing to forget: members that are removed disappear by themselves.
+// SENTINEL RESET only counts the matching masters: removed members disappear by themselves.
 void reset(Sentinel& sentinel, LocalContext& context) {
   const auto pattern = Glob::compile(context.args[2]);
   if (!pattern) return context.reply.error(pattern.error());

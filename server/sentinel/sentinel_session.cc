@@ -9,7 +9,8 @@
 namespace raftkv::server {
 namespace {
 
-// Events are short and rare, so a client over this limit is not reading at all.
+// A subscriber with more unread output than this is disconnected. Sentinel's events are short and
+// rare, so such a client is not reading at all.
 constexpr size_t kUnreadEventBytesMax = size_t{1} << 20;
 
 }  // namespace

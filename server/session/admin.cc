@@ -27,8 +27,9 @@ constexpr std::string_view kUnknownChange =
 constexpr std::string_view kUnknownTransfer =
     "UNKNOWN this node has handed over leadership, but knows no leader yet";
 
-// In time, all ids below those of former members count as used (used_ids.h). Above this id, a new
-// member must take the lowest free one, so that ids never run out.
+// The highest id that an operator may freely choose for a new member. Above it only the lowest free
+// id is allowed, so that ids never run out: all ids below those of former members eventually count
+// as used (used_ids.h).
 constexpr raft::NodeId kChosenIdMax = 1'000'000'000'000'000'000;
 
 std::unexpected<std::string> admin_error(std::string text) {
@@ -309,7 +310,8 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
   return propose_barrier(replica, *reset);
 }
 
-// The entry is a barrier, so each write runs under one version, on the leader and in a replay.
+// RAFT.UPGRADE FINISH. Later writes wait until its entry is applied, so each write runs under the
+// same cluster version on the leader and in a replay.
 BegunAdmin begin_upgrade(Replica& replica, Args) {
   if (!replica.executor().is_current()) return admin_error("TRYAGAIN this leader has just begun");
   const auto version = replica.versions().common();
@@ -370,8 +372,8 @@ std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
     }
   }
   if (node.is_leader() && node.term() == term_) return std::nullopt;
-  // A later leader has replaced the entry. But until the new entry is committed, a third leader may
-  // still have the old one, and commit that.
+  // Redirects the client if a later leader has overwritten the change's entry, but only once that
+  // index is committed. Until then a third leader may still commit the original entry.
   if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
   if (!outcome_timed_out(replica)) return std::nullopt;
   return std::string(kUnknownChange);

@@ -41,12 +41,12 @@ Needs needs_of(const CommandSpec& spec) {
          (spec.flags & kLoading ? 0 : kNeedsLoaded);
 }
 
-// What Redis refuses to a client in MONITOR, because it treats that client as a replica.
+// True for the commands that Redis refuses to a client in MONITOR, which it treats as a replica.
 bool touches_keys(const CommandSpec& spec) {
   return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() || is_publish(spec);
 }
 
-// Whether the command depends on the pub/sub bus.
+// True for publish and subscribe commands, which need the messages between the members.
 bool uses_bus(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
 }
@@ -143,7 +143,8 @@ Route Admission::route(const ClientState& client, Needs needs) const {
     case FollowerReads::kLinearizable:
       break;
   }
-  // The leader can be asked about single reads only.
+  // A follower uses ReadIndex only for single reads, not within MULTI, and only if it knows a
+  // leader.
   const bool may_ask = !in_transaction(client) && replica_.node().leader() != 0;
   return may_ask ? Route::kAskLeader : Route::kElsewhere;
 }
@@ -178,7 +179,8 @@ std::string_view Admission::node_error(Route route, Needs needs) const {
   return {};
 }
 
-// Other nodes don't know the size of the data yet, or don't decide.
+// True if commands that add data get OOM. Only a leader that has applied earlier terms, and has no
+// paused script, decides that.
 bool Admission::lacks_memory() const {
   const Executor& executor = replica_.executor();
   return executor.evictions().lacks_memory() && executor.is_current() && executor.idle();

@@ -48,7 +48,7 @@ struct Verdict {
   const CommandSpec* spec = nullptr;  // null: there is no such command
   Needs needs = 0;
   Route route = Route::kLeader;
-  acl::Denial denial{};  // if that is the reason of the error
+  acl::Denial denial{};  // set if the error is an ACL denial
 };
 
 // The reply to an EXEC that is refused for this reason.

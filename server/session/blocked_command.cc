@@ -24,13 +24,13 @@ bool reads_streams(const CommandSpec& spec) {
   return type_of_keys(spec) == data::Type::kStream;
 }
 
-// 0: none. The handler has found no error in the arguments.
+// Returns the timeout of a blocking command; 0: forever. `args` must be valid.
 uint64_t timeout_us(const CommandSpec& spec, Args args) {
   if (reads_streams(spec)) return stream::timeout_us(args);
   return *parse_timeout(spec.keys.specs().front().counted ? args[1] : args.back());
 }
 
-// Not the destination of BLMOVE.
+// Returns the keys on which the command blocks: its sources, and not the destination of BLMOVE.
 std::vector<DatabaseKey> awaited_keys(const CommandSpec& spec, Args args, uint32_t database) {
   std::vector<DatabaseKey> keys;
   for_each_key_index(spec, args, [&](size_t index, uint32_t access) {
@@ -76,7 +76,7 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
   if (timeout != 0) timeout_at_us_ = replica.monotonic_us() + timeout;
   ticket_ = replica.observers().key_waits().add(*this, next_deadline_us(), std::move(queue),
                                                 awaited_keys(spec, args, database));
-  // It is counted when it is answered.
+  // The first attempt does not count in the command statistics; the call is counted when answered.
   replica.counter().uncount_call(spec);
 }
 
@@ -97,9 +97,10 @@ bool BlockedCommand::may_find(const DatabaseKeyView& key, data::TimeMs now) cons
   return entry != nullptr && data::type_of(*entry) == type_of_keys(spec_);
 }
 
-// A follower needs no further ReadIndex: the first run had one, and it applies only committed data.
+// Runs the blocked command again if `key` may satisfy it. A follower needs no further ReadIndex:
+// the first attempt had one, and a follower applies only committed data.
 bool BlockedCommand::serve(const DatabaseKeyView& key) {
-  // An element would be lost with the connection.
+  // A client whose connection is closing is not served, or the popped element would be lost.
   if (requester_.client.close_after_reply) {
     finish();
     return true;
@@ -133,7 +134,8 @@ void BlockedCommand::time_out() {
   const uint64_t now_us = replica_.monotonic_us();
   if (now_us >= timeout_at_us_) return unblock(false);
   const bool may_write = replica_.executor().may_write() && !replica_.pause().holds_writes(now_us);
-  // A read of streams looks at all its keys, whichever is named.
+  // Retries XREADGROUP CLAIM. The key's name is left empty, because it checks all its streams
+  // anyway.
   if (may_write && serve({requester_.client.database, ""})) return;
   replica_.observers().key_waits().set_deadline(ticket_, next_deadline_us());
 }
@@ -149,7 +151,8 @@ void BlockedCommand::run(Item& item) {
   if (tracked_ && (spec_.flags & kReadonly) != 0) item.remember_keys(spec_, args_);
 }
 
-// An empty result is a read, too, so it needs a gate.
+// Replies null, or the UNBLOCKED error. "Nothing found" is a read, too, so the reply waits until
+// earlier writes are committed and leadership is confirmed.
 void BlockedCommand::unblock(bool with_error) {
   const Outcome outcome{both(requester_.last_gate, replica_.executor().gate_of_read())};
   replica_.counter().count_call(spec_, with_error ? "-" : "*");

@@ -19,11 +19,11 @@ class Replica;
 
 class BlockedCommand final : private KeyWaiter {
  public:
-  // True if the item has run such a call, and has found nothing.
+  // True if `item` has run a blocking command that has found nothing, so the client must block.
   static bool must_block(const CommandSpec& spec, Args args, Item& item);
 
-  // Blocks after that item. `tracked`: the client may cache what the command reads. `on_answered`
-  // is called when the reply is in `replies`; it must not destroy this object.
+  // Blocks the client after must_block(). `tracked`: the client may cache what the command reads.
+  // `on_answered` is called when the reply is in `replies`; it must not destroy this object.
   BlockedCommand(Replica& replica, ReplyQueue& replies, const Item& item, const CommandSpec& spec,
                  Args args, bool tracked, std::function<void()> on_answered);
   ~BlockedCommand();
@@ -32,7 +32,7 @@ class BlockedCommand final : private KeyWaiter {
 
   bool waiting() const { return ticket_ != 0; }
   size_t memory() const { return bytes_; }
-  // CLIENT UNBLOCK: ends it like a timeout, or with an error.
+  // CLIENT UNBLOCK: ends the blocked command like a timeout, or with an error.
   void unblock(bool with_error);
 
  private:

@@ -35,7 +35,7 @@ void CommandWait::unregister() {
   reason_ = WaitReason::kNone;
 }
 
-// A wait for the executor also ends when admission would refuse the command now.
+// True if the command should be tried again: it can run now, or it would get BUSY or a redirect.
 bool CommandWait::can_resume() {
   const Executor& executor = replica_.executor();
   const Admission admission(replica_);

@@ -25,13 +25,13 @@ class CommandWait final : private Waiter {
   CommandWait(const CommandWait&) = delete;
   CommandWait& operator=(const CommandWait&) = delete;
 
-  // Each of these replaces a wait for another reason, and returns Execution::kWait. With kNone the
-  // caller has to call may_resume() itself.
+  // Each begin() starts to wait for `reason`, ends any other wait, and returns Execution::kWait.
+  // With kNone the caller has to call may_resume() itself.
   Execution begin(WaitReason reason);
   // For kAdmin and kSaved. `operation` must live until the wait has ended.
   Execution begin(WaitReason reason, PendingOperation& operation);
-  // For kReplicated and kSynced: until the connection's last write is that far, or the monotonic
-  // clock reaches `deadline_us`.
+  // For WAIT and WAITAOF: waits until `followers` followers (0: this node) have synced the
+  // connection's last write, or the monotonic clock reaches `deadline_us`.
   Execution begin(WaitReason reason, size_t followers, uint64_t deadline_us);
   // Ends the wait, if there is one, without may_resume(). Call this before the object is destroyed.
   void end() {

@@ -35,7 +35,7 @@ std::expected<View, WaitReason> DataCommands::view_for(Route route, bool writes)
   }
   if (!executor.idle()) return std::unexpected(WaitReason::kIdle);
   if (executor.is_current()) return View{View::Kind::kExecuted};
-  // A leader whose data differ from the others' is about to undo its writes.
+  // Reads wait while a leader whose data have diverged has yet to roll back its uncommitted writes.
   if (!replica.batches().empty()) return std::unexpected(WaitReason::kReadable);
   if (route == Route::kStale || replica.options().read_mode == ReadMode::kStale) {
     return View{View::Kind::kCommitted, local_clock(replica)};
@@ -46,7 +46,8 @@ std::expected<View, WaitReason> DataCommands::view_for(Route route, bool writes)
 Execution DataCommands::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   const bool script = (verdict.needs & kNeedsScripts) != 0;
-  // What a script calls can't wait for the outcome.
+  // A script waits until an ACL change of its user has committed or failed, because the commands
+  // that it calls can't wait.
   if (script && context_.replica.access().is_changing(context_.client.login)) {
     return context_.wait.begin(WaitReason::kUsers);
   }
@@ -84,8 +85,9 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
 
 // --- linearizable reads of committed data --------------------------------------------------------
 
-// Only the leader can decide that a key has expired. It does so with an entry as soon as its own
-// clock says so. If none comes in time, the client is redirected to the leader.
+// Runs a read on committed data after a ReadIndex round. If a key has expired by this node's clock
+// but not by the log's, the read waits for a later entry, because only the leader decides expiry.
+// If no entry comes in time, the client is redirected to the leader.
 Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const uint64_t now_us = replica.monotonic_us();

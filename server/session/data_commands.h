@@ -24,12 +24,13 @@ class DataCommands {
   DataCommands(SessionContext& context, const std::shared_ptr<RequestSink>& session)
       : context_(context), session_(session) {}
 
-  // Runs an admitted command as an item of its own, or lets it wait.
+  // Executes an admitted command outside of a transaction, or lets it wait.
   Execution run(const Verdict& verdict, Args args);
 
   // --- also for transactions
 
-  // Returns the view that an item may use now, or else what it must wait for.
+  // Returns which data a command may use now, with or without uncommitted writes, or else what it
+  // must wait for.
   std::expected<View, WaitReason> view_for(Route route, bool writes) const;
   // `tracked`: the client may cache what the command reads.
   void run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked);
@@ -38,9 +39,9 @@ class DataCommands {
 
   // --- a deferred command is blocked, or its script is paused, so a later turn answers it
 
-  // True from then until end_deferred().
+  // True from when a command blocks, or its script pauses, until end_deferred().
   bool deferred() const { return deferred_ != Deferred::kNo; }
-  // True until it is answered.
+  // True while the blocked command or paused script has not been answered.
   bool running() const { return deferred_ == Deferred::kRunning; }
   // Call this when the connection passes the answered command again.
   void end_deferred();

@@ -169,9 +169,9 @@ Execution Dispatcher::reject(const Verdict& verdict, Args args) {
               : context_.refuse(verdict.error, verdict.spec);
 }
 
-// The users in force do not permit the call. A client must not get such an error just because this
-// node has not applied a change yet, or because of a change that is undone later. So the error
-// waits until the rules are certain, and the call is checked again.
+// Handles a call that the ACL denies. A client must not get NOPERM just because this node has not
+// applied an ACL change yet, or because of a change that is rolled back later. So the call waits
+// until the rules are certain, and is then checked again.
 Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   ClientState& client = context_.client;
   acl::Access& access = context_.replica.access();
@@ -184,8 +184,8 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   return reject(verdict, args);
 }
 
-// True if the call has a wrong password that may turn out right. That counts as a guess already,
-// because the client can tell it from the delay.
+// True if AUTH or HELLO has a wrong password, but this node may lack the latest ACL changes. The
+// attempt already counts as a failed login, because the client can tell that from the delay.
 bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
   if (context_.replica.executor().is_current()) return false;
   const std::optional<acl::Credentials> credentials = credentials_in(spec, args);
@@ -195,8 +195,8 @@ bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
   return !login && login.error() == acl::kWrongPassword && users_may_be_stale();
 }
 
-// False once this node has all changes that were committed when the command came, or if it can't
-// get them in time.
+// True if this node may lack ACL changes that were committed when the command arrived. Requests a
+// ReadIndex round, and returns false once that is confirmed or has timed out.
 bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
   if (replica.executor().is_current() || replica.node().leader() == 0) return false;

@@ -29,8 +29,8 @@ std::string changed_meanwhile(std::string_view key) {
 
 }  // namespace
 
-// The connection's queue of replies knows when an item is committed, and when it is undone. So the
-// item gets an empty reply there, and the next step waits until the queue is drained.
+// Executes a step of MIGRATE, and queues an empty reply for it. ReplyQueue learns whether the step
+// commits or is rolled back, so the next step only has to wait until that queue is drained.
 template <typename Run>
 void Migration::execute(Run run, std::string error_if_undone) {
   const auto answer = [&](Item& item, const Outcome& outcome) {
@@ -171,8 +171,9 @@ void Migration::delete_keys(Item& item) {
   item.run(*CommandTable::instance().find("del"), del, database, reply, nullptr);
 }
 
-// It needs both checks. WATCH does not see what XREADGROUP and XACK change. The dump does not show
-// a RESTORE of the same value, which comes if the target is this cluster itself.
+// True if the key has not changed since it was dumped. Checks both WATCH and a new dump: WATCH
+// misses what XREADGROUP and XACK change, and the dump misses a RESTORE of the same value, which
+// happens if the target is this cluster itself.
 bool Migration::is_unchanged(Item& item, const Key& key) const {
   resp::ReplyBuffer again;
   return !key.watch.broken() && dump(item, key, again) == key.checksum;

@@ -28,7 +28,7 @@ class Replica;
 
 class Migration {
  public:
-  // Runs the first step. No reply may be waiting, and Executor::may_write() must be true.
+  // Dumps the keys. No earlier reply may be waiting, and Executor::may_write() must be true.
   Migration(Replica& replica, Requester& requester, ReplyQueue& replies,
             const generic::MigrateCall& call);
   ~Migration();
@@ -38,7 +38,7 @@ class Migration {
   // Advances as far as it can, and returns what it waits for; nothing once it is over. kNone means
   // the target server: then it calls SessionOwner::may_resume() itself.
   std::optional<WaitReason> advance();
-  // Once it is over. The error has neither '-' nor CRLF, and is empty after a success.
+  // The result once advance() has returned nothing: an error without '-' and CRLF, or empty.
   const std::string& error() const { return error_; }
   bool found_keys() const { return !keys_.empty(); }
   size_t memory() const { return bytes_; }

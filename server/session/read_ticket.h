@@ -16,8 +16,8 @@ class Replica;
 
 class ReadTicket {
  public:
-  // Returns the view for the client's next command, or nothing until the ticket is ready. Requests
-  // a round unless the last one covers that command.
+  // Returns the committed data and clock for the client's next read, or nothing until is_ready().
+  // Requests a ReadIndex round, unless the command had arrived before the last request.
   std::optional<View> request_view(Replica& replica, const ClientState& client);
   // True if the last round was requested by the client's next command itself.
   bool requested_by_command(const ClientState& client) const { return command_ == client.commands; }

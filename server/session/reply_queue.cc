@@ -10,7 +10,8 @@ namespace raftkv::server {
 
 namespace {
 
-// A queue that is never empty drops its released front from this size on.
+// The buffer of held replies is compacted once more than this many of its bytes are released.
+// Otherwise a queue that is never empty would grow forever.
 constexpr size_t kCompactedFromBytes = size_t{64} << 10;
 
 constexpr std::string_view kUnknown =
@@ -127,7 +128,7 @@ bool ReplyQueue::push(std::string_view bytes) {
 
 // --- the outcome --------------------------------------------------------------------------------
 
-// The part leaves the queue.
+// Updates the counters for a reply or message that leaves the queue.
 void ReplyQueue::end(const Part& part) {
   if (part.kind == Kind::kPush) {
     held_push_bytes_ -= part.bytes;

@@ -39,7 +39,8 @@ class ReplyQueue final : private GatedOutput {
   // CLIENT REPLY: while this is set, replies are dropped.
   void set_silent(bool silent) { silent_ = silent; }
 
-  // Each of these answers one command. `slot` is for the redirect if the gate never opens.
+  // Each add function answers one command. `slot` is for the MOVED that replaces the reply if the
+  // leader rolls back the writes that it depends on.
   void add(resp::ReplyBuffer& reply, const Outcome& outcome = {}, uint16_t slot = 0);
   void add_text(std::string_view reply, const Outcome& outcome = {}, uint16_t slot = 0);
   // `error` has neither '-' nor CRLF. It is counted in the statistics.
@@ -51,7 +52,8 @@ class ReplyQueue final : private GatedOutput {
   void on_roll_back(std::function<void()> undo);
   bool may_roll_back_connection() const { return undo_ != nullptr; }
 
-  // Adds a message behind Gates::push_gate(). False if the client has left too many unread.
+  // Adds a pub/sub or invalidation message, held until Gates::push_gate() opens. False if the
+  // client has too many unread messages, or there is no memory.
   bool push(std::string_view bytes);
 
   // True if no reply waits.

@@ -7,7 +7,7 @@ namespace raftkv::server {
 std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
   const raft::Index applied = replica.state().applied_index();
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
-  // No new snapshot is needed then, but the request moves LASTSAVE.
+  // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.
   if (replica.snapshot_status().index >= applied) replica.dataset().request_snapshot();
   replica.dataset().expedite_snapshot(applied);
   return SaveWait(applied, replica.snapshot_status().failures);

@@ -65,9 +65,9 @@ class Session final : public RequestSink, public Listener {
   Session(Replica& replica, Host& host, SessionOwner& owner, ClientState state);
   ~Session() override = default;
 
-  // The connection's share, until close(). A paused script has another.
+  // Keeps this object alive until close(). A paused script holds a second reference.
   std::shared_ptr<RequestSink> self_;
-  // By value, so that prefetch() covers them.
+  // The parts are members, not pointers, so that prefetch() of this object covers them.
   SessionContext context_;
   DataCommands data_commands_;
   Transaction transaction_;

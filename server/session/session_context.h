@@ -63,9 +63,9 @@ struct SessionContext {
   CommandWait wait;
   MultiState multi;
 
-  // Of the current command.
+  // Flags of the current command.
   bool tracked = false;  // the client may cache what it reads
-  bool shown = false;    // to MONITOR
+  bool shown = false;    // it has been shown to MONITOR clients
 };
 
 }  // namespace raftkv::server

@@ -164,7 +164,8 @@ Execution SessionHandlers::await_operation(const CommandSpec& spec, WaitReason r
 
 // --- SYNC, PSYNC ---------------------------------------------------------------------------------
 
-// From here on only the link writes to the output.
+// Turns the connection into that of an external replica. Only its ReplicaLink writes to it
+// afterwards.
 Execution SessionHandlers::sync(const CommandSpec& spec, Args args) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (!context_.replica.executor().is_current()) return context_.wait.begin(WaitReason::kWritable);
@@ -264,8 +265,8 @@ bool SessionHandlers::unblock(bool with_error) {
 
 // --- PUBLISH, SPUBLISH ---------------------------------------------------------------------------
 
-// The message leaves with the reply, so the connection's earlier writes are visible when it
-// arrives.
+// The message and the reply wait until the connection's earlier writes are committed, so a
+// subscriber that gets the message can read those writes.
 Execution SessionHandlers::publish(const CommandSpec& spec, Args args) {
   context_.begin_session_command(spec);
   const Gate gate = context_.requester.last_gate;
@@ -274,7 +275,8 @@ Execution SessionHandlers::publish(const CommandSpec& spec, Args args) {
   resp::ReplyBuffer out;
   resp::ReplyWriter(out).integer(static_cast<int64_t>(receivers));
   context_.replies.add(out, {gate}, command_slot(spec, args));
-  // After the reply, for a client that subscribes to the channel itself.
+  // Publishes after queuing the reply, so that a client that is itself subscribed gets the reply
+  // first.
   context_.replica.pub_sub().publish(std::move(publication), gate);
   return Execution::kDone;
 }

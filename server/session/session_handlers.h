@@ -32,7 +32,7 @@ class SessionHandlers final : private SessionCommands {
   // The connection is closed: abandons a migration, and detaches an external replica.
   void close();
 
-  // Null except after SYNC or PSYNC. Then the link takes all further input.
+  // The external replica on this connection, which takes all input after SYNC or PSYNC; else null.
   ReplicaLink* link() const { return link_; }
   // Null except during MIGRATE.
   const Migration* migration() const { return migration_.get(); }

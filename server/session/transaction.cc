@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 namespace {
 
-// Outside of a transaction such a command waits for the replies before it.
+// True if the command, outside of a transaction, waits until all earlier commands are answered.
 bool waits_for_replies(const CommandSpec& spec) {
   return !spec.is_data() && !(spec.flags & kOvertakes) && !is_publish(spec);
 }
@@ -35,7 +35,8 @@ void restore_connection(ClientState& client, const ClientState& before) {
   client.name = before.name;
   client.library_name = before.library_name;
   client.library_version = before.library_version;
-  // Its cached keys are forgotten. It must not go on in the belief that they are tracked.
+  // If the undone transaction has changed CLIENT TRACKING, the connection is closed. The keys that
+  // the client caches are forgotten, and it must not believe that they are still tracked.
   if (client.tracker != before.tracker) client.close_after_reply = true;
 }
 
@@ -157,8 +158,8 @@ void Transaction::run_queued(Item& item) {
     run_step(item, spec, args);
     return !item.stopped();
   });
-  // Unlike a single read it can't run again once the expiry is committed: it may have local
-  // commands.
+  // Redirects a transaction that saw a key whose expiry is not committed yet. Unlike a single read
+  // it can't run again later, because commands such as SELECT or CLIENT may have had effects.
   if (item.view() == View::Kind::kCommitted && item.unsettled()) {
     item.stop(context_.replica.leadership().redirect(queued.slot()));
   }
@@ -200,7 +201,8 @@ void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandS
   const auto restore = [this, before,
                         subscribes = before && context_.multi.any(changes_subscriptions)] {
     restore_connection(context_.client, *before);
-    // It may have got messages that it did not ask for, or missed some.
+    // If the undone transaction has changed subscriptions, the connection is closed: the client may
+    // have got messages that it did not ask for, or missed some.
     if (subscribes) context_.client.close_after_reply = true;
   };
   if (item.stopped()) {
@@ -238,13 +240,14 @@ Execution Transaction::watch(const CommandSpec& spec, Args args) {
           }
         },
         [&](Item&, const Outcome& outcome) {
-          // It needs no round: on a deposed leader EXEC does not succeed.
+          // The reply to WATCH needs no ReadIndex round, because EXEC fails on a deposed leader
+          // anyway.
           const Gate gate{outcome.gate.batch, context_.requester.last_gate.round};
           context_.replies.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
         });
   } else if (Admission(context_.replica).busy() || executor.may_read()) {
-    // WATCH is allowed during a long script, and while writes can't commit. But what these write is
-    // not known yet.
+    // WATCH is allowed during a long script, and while writes can't commit. What those will change
+    // is unknown, so the watch counts as broken, and EXEC will fail.
     context_.begin_session_command(spec);
     for (const std::string_view key : keys) watches_.add({client.database, key}, false);
     watches_.set_broken();

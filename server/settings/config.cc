@@ -156,7 +156,8 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   options.sentinel = *sentinel;
   options.standalone = *standalone;
   options.on_loopback = texts.standalone_announce.empty() && names_loopback(standalone->host);
-  // Must exceed an election. Connections to the standalone port wait as long for a leader.
+  // Must be longer than an election takes. Connections to the standalone port wait for a leader for
+  // the same time.
   options.down_after_ms =
       std::max<uint64_t>(2000, 5 * config.replica.raft.election_timeout_us / 1000);
   return {};
@@ -203,9 +204,10 @@ std::optional<std::string> cluster_id_error(const std::string& id) {
   return "--cluster_id must be 40 characters 0-9, a-f; only --join needs it";
 }
 
-// A script, the reply of a command that it calls and its own reply may each have this size. They
-// must fit beside the data, which by default may take 40 %. And the longest step that can't pause
-// grows with this size: see "Scripts" in docs/internals/scripts-and-sessions.md.
+// The default of script_memory: an eighth of the usable memory, at most 128 MiB. A script, the
+// reply of a command that it calls and its own reply may each be this large, and must fit beside
+// the data (40 % by default). The longest step that can't pause grows with this size, too: see
+// "Scripts" in docs/internals/scripts-and-sessions.md.
 size_t default_script_memory() {
   constexpr uint64_t kShare = 8;
   return std::clamp<uint64_t>(usable_memory() / kShare / kMiB * kMiB, lua::kMemoryBytesMin,

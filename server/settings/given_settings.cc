@@ -127,7 +127,7 @@ constexpr std::pair<std::string_view, std::string_view> kHelpHeadings[] = {
     {"snapshot_log_bytes", "Snapshots"},
     {"digest_interval", "Maintenance"}};
 
-// The meanings of settings are Markdown.
+// Strips Markdown backticks and links from a setting's description, for --help.
 std::string without_markup(std::string text) {
   std::erase(text, '`');
   for (size_t link; (link = text.find("](")) != std::string::npos;) {

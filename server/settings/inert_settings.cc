@@ -60,7 +60,7 @@ const Limit* find(std::string_view name) {
   return found == std::end(kLimits) ? nullptr : found;
 }
 
-// The error is Redis's.
+// Parses a value for CONFIG SET, and checks its range. The errors are worded as in Redis.
 std::expected<int64_t, std::string> parse(const Limit& limit, std::string_view text) {
   if (limit.unit == Unit::kSwitch) {
     if (same_word(text, "yes") || same_word(text, "no")) return same_word(text, "yes") ? 1 : 0;

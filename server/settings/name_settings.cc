@@ -107,7 +107,7 @@ std::expected<void, std::string> set_name(Config& config) {
   }
   if (auto set = set_peers(config); !set) return set;
   if (auto set = set_announced(config); !set) return set;
-  // An error is reported when the directory is opened.
+  // An unreadable identity file is ignored here: opening the data directory reports it later.
   const auto identity = storage::peek_identity(config.data_dir);
   config.announced.id = config.node_id =
       identity && *identity ? (*identity)->node_id : kProvisionalId;

@@ -10,7 +10,8 @@
 
 namespace raftkv::server {
 
-// The id that a node shows until it has one. No message is sent under it.
+// The placeholder id of a node with --node_name until the cluster assigns one. No Raft message is
+// sent under it.
 inline constexpr uint64_t kProvisionalId = 999'999;
 
 // Call this after the addresses to listen on are set. Sets Config::announced and Config::peers, and

@@ -44,9 +44,9 @@ void assign(T& field, const SettingValue& value) {
 
 // The part of setting_table() that is about ports.
 std::span<const SettingSpec> port_settings();
-// The part that is about nodes with names.
+// The part of setting_table() for --node_name, --peers, --announce and --bootstrap.
 std::span<const SettingSpec> name_settings();
-// The part that is about snapshots.
+// The part of setting_table() that is about snapshots.
 std::span<const SettingSpec> snapshot_settings();
 
 }  // namespace raftkv::server

@@ -44,8 +44,8 @@ struct SettingSpec {
   };
 
   std::string_view name;
-  // Still accepted as a flag, in the file and in CONFIG. Only for Change::kAtStart: CONFIG REWRITE
-  // looks for a setting's line by `name` alone.
+  // The setting's previous name, still accepted as a flag, in the file and in CONFIG. Only for
+  // Change::kAtStart settings: CONFIG REWRITE looks for a setting's line by `name` alone.
   std::string_view former_name = {};
   Kind kind = Kind::kNumber;
   std::string_view default_value;             // the default

@@ -138,7 +138,8 @@ std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
   if (spec.kind == Kind::kPercentiles) {
     if (const auto all = parse_percentiles(text)) return fmt::format("{}", fmt::join(*all, " "));
   }
-  // Quotes would belong to the password, which is not so in the settings file of Redis.
+  // A password with blanks or quotes is refused: Redis's config file strips quotes, but here they
+  // would silently become part of the password.
   if (spec.kind == Kind::kSecret && text.find_first_of(" \t\"'") == std::string_view::npos) {
     return std::string(text);
   }

@@ -39,7 +39,7 @@ struct Event {
 class EventLog {
  public:
   static constexpr size_t kEventsMax = 1000;
-  // A text may quote what a client has sent.
+  // An event's text is truncated to this size, because it may quote what a client has sent.
   static constexpr size_t kTextBytesMax = 2048;
 
   void add(uint64_t time_us, Severity severity, std::string_view kind, std::string text) {
@@ -50,7 +50,7 @@ class EventLog {
   }
   // The oldest first.
   const std::deque<Event>& all() const { return events_; }
-  // The first one after that time.
+  // Returns the first event later than `time_us`, or all().end().
   std::deque<Event>::const_iterator after(uint64_t time_us) const {
     return std::ranges::upper_bound(events_, time_us, {}, &Event::time_us);
   }

@@ -14,7 +14,7 @@
 
 namespace raftkv::storage {
 
-// The file that makes a directory an archive, and what it has before the cluster's id.
+// The marker file that makes a directory an archive, and the text in it before the cluster id.
 inline constexpr std::string_view kArchiveFile = "ARCHIVE";
 inline constexpr std::string_view kArchiveTitle = "raftkv-archive 1 ";
 
@@ -38,7 +38,7 @@ struct Archive {
   std::vector<Segment> segments;            // ascending
 };
 
-// `last` 0: of an open segment.
+// Returns a segment's file name. Pass 0 as `last` for a segment that is still open.
 std::string segment_name(raft::Index first, raft::Index last);
 
 bool is_archive(const std::string& path);
@@ -54,7 +54,8 @@ bool is_archive(const std::string& path);
 
 // Reads only the beginning of the file, so it does not notice all damage.
 [[nodiscard]] std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path);
-// Reads the whole file. It must be that snapshot of that cluster (empty: of any).
+// Reads the whole file, and verifies its checksum, its index and term, and that it belongs to
+// `cluster_id` (empty: to any cluster).
 [[nodiscard]] std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
                                                                    std::string_view cluster_id);
 

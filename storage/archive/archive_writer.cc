@@ -23,7 +23,8 @@ namespace fs = std::filesystem;
 
 constexpr mode_t kOwnerOnly = 0600;
 
-// Hidden files, those of a new file system and those of an interrupted first start do not count.
+// True if the directory has files other than hidden ones, lost+found, and the ARCHIVE marker or its
+// temporary file.
 bool has_other_files(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
@@ -88,7 +89,8 @@ std::expected<ArchiveWriter, Error> ArchiveWriter::open(const std::string& path,
   return writer;
 }
 
-// An incomplete record at the end stays in the file: the name says where the entries end.
+// Closes the segments that an earlier writer left open. A torn record at the end stays in the file:
+// the final file name says which entry is the last.
 ArchiveWriter::Done ArchiveWriter::close_abandoned_segments() {
   for (Segment& segment : archive_.segments) {
     if (!segment.open) continue;
@@ -198,7 +200,7 @@ std::expected<size_t, Error> ArchiveWriter::remove_before(uint64_t time_us) {
     return needless;
   };
   std::erase_if(snapshots, [&](const auto& one) { return drop(one.id.index < index, one.path); });
-  // The last segment says where to go on.
+  // Always keep the last segment: its last index tells the backup where to resume.
   const raft::Index end = segments.empty() ? 0 : std::min(index + 1, segments.back().last);
   std::erase_if(segments, [&](const Segment& one) { return drop(one.last < end, one.path); });
   for (const std::string& path : paths) {

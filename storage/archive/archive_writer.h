@@ -31,8 +31,8 @@ class ArchiveWriter {
 
   const Archive& archive() const { return archive_; }
 
-  // `records` are those of the entries `first` to `last`, which must come after all that the
-  // archive has. They are durable after sync() or close_segment().
+  // Appends the encoded log entries `first` to `last`, which must come after all archived entries.
+  // They are durable after sync() or close_segment().
   [[nodiscard]] Done append(std::string_view records, raft::Index first, raft::Index last);
   [[nodiscard]] Done sync();
   // Gives the open segment, if any, its final name. It never changes afterwards.
@@ -41,7 +41,8 @@ class ArchiveWriter {
   // Where a snapshot is put before add_snapshot(). The next open() removes the files whose paths
   // begin like this.
   std::string incoming_path() const { return archive_.path + "/.incoming"; }
-  // Takes the complete, durable file at incoming_path(), unless the archive has that snapshot.
+  // Moves the complete, synced snapshot at incoming_path() into the archive. If the archive has
+  // that snapshot already, verifies the archived copy and deletes the incoming one.
   [[nodiscard]] std::expected<SnapshotHeader, Error> add_snapshot();
   // Removes what is not needed to restore the state at `time_us` of the log's clock, or any later
   // one. The snapshot that is needed for this is verified first. Returns the number of files.

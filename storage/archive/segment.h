@@ -26,7 +26,7 @@ std::string segment_header(std::string_view cluster_id);
 // Returns false to end the reading.
 using VisitEntry = std::function<bool(const raft::Entry&)>;
 
-// As `last`: up to the end of the file, whose last write may be incomplete.
+// As `last` of read_segment(): read to the end of the file, and ignore a torn last record.
 inline constexpr raft::Index kAllWritten = UINT64_MAX;
 
 // Visits the entries `first` to `last` of a segment that begins with `first`. The whole file is in

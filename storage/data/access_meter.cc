@@ -8,10 +8,11 @@
 namespace raftkv::data {
 namespace {
 
-// The bits of an entry that was created or changed outside of an AccessScope.
+// The LRU/LFU bits of an entry with no recorded access, such as one loaded from a snapshot.
 constexpr uint32_t kUnknown = 0;
 
-// The upper 16 bits of a count are the minute in which it was right, the others the count.
+// Under LFU, the low 8 of an entry's 24 access bits are the counter. The upper 16 are the minute of
+// its last update.
 constexpr unsigned kCountBits = 8;
 constexpr uint32_t kCountMax = (1u << kCountBits) - 1;
 constexpr uint32_t kMinuteMask = 0xffff;
@@ -60,7 +61,7 @@ uint32_t AccessMeter::frequency(uint32_t access, TimeMs now) const {
   return count - std::min(count, since / rules_.decay_minutes);
 }
 
-// The higher the count, the less likely it grows.
+// Returns the LFU bits after one more access. The higher the counter, the less likely it grows.
 uint32_t AccessMeter::counted(uint32_t access, TimeMs now) {
   const uint32_t count = frequency(access, now);
   const double above = count > kFirstCount ? count - kFirstCount : 0;

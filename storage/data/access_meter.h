@@ -28,7 +28,8 @@ class AccessMeter {
   // Keys that were loaded from a snapshot count as last accessed at this time.
   void set_start(TimeMs now) { start_ms_ = now; }
 
-  // The new bits of an entry that is created, or accessed, at `now`. `access`: its current bits.
+  // Return the LRU/LFU bits for a key that is created, or accessed, at `now`. `access`: the key's
+  // current bits.
   uint32_t of_new(TimeMs now) const;
   uint32_t of_used(uint32_t access, TimeMs now) {
     if (!rules_.frequency) [[likely]]
@@ -36,9 +37,9 @@ class AccessMeter {
     return counted(access, now);
   }
 
-  // Decode an entry's bits under the current rules.
+  // Returns the seconds since the last access, given a key's LRU bits (OBJECT IDLETIME).
   int64_t idle_seconds(uint32_t access, TimeMs now) const;
-  // From 0 to 255: grows with the logarithm of the number of accesses.
+  // Returns the LFU counter, 0 to 255, which grows with the logarithm of the number of accesses.
   uint32_t frequency(uint32_t access, TimeMs now) const;
 
   // The bits for a key whose idle time or frequency a client gives (RESTORE). An idle time of more

@@ -157,7 +157,7 @@ bool Databases::can_begin_scan(ScanKind kind) const {
   });
 }
 
-// One database after the other: a slice takes no longer if there are many.
+// Works on the first database that has work left, so that many databases do not lengthen a slice.
 bool Databases::work_slice(size_t steps) {
   return std::ranges::any_of(all_, [steps](const auto& keyspace) {
     return keyspace != nullptr && keyspace->work_slice(steps);

@@ -18,8 +18,8 @@ namespace raftkv::data {
 
 class Databases {
  public:
-  // Numbers are below this on every replica, whatever --databases says: a database that the log
-  // names must exist everywhere.
+  // Database numbers are below this on every replica, whatever --databases says: a database that
+  // the log names must exist everywhere.
   static constexpr uint32_t kMax = 1024;
   static constexpr uint32_t kDefaultCount = 16;
 
@@ -41,7 +41,8 @@ class Databases {
     }
   }
 
-  // Covers the keys of all databases, and swap(). This object moves only while the log is empty.
+  // The undo log for the keys of all databases and for swap(). This object may be moved only while
+  // the undo log is empty.
   UndoLog& undo() { return *undo_; }
   const UndoLog& undo() const { return *undo_; }
 
@@ -57,12 +58,12 @@ class Databases {
   TimeMs unix_epoch() const { return unix_epoch_; }
   void set_unix_epoch(TimeMs epoch) { unix_epoch_ = epoch; }
 
-  // See cluster_version.h. The newest one, unless it was set.
+  // The cluster version (cluster_version.h). Defaults to the newest that this release supports.
   uint32_t cluster_version() const { return cluster_version_; }
   void set_cluster_version(uint32_t version) { cluster_version_ = version; }
 
   uint64_t hash_seed() const { return hash_seed_; }
-  void set_hash_seed(uint64_t hash_seed);  // all must be empty
+  void set_hash_seed(uint64_t hash_seed);  // all databases must be empty
 
   // --- totals over all databases; see Keyspace -------------------------------------------------
   size_t size() const;
@@ -72,7 +73,7 @@ class Databases {
   size_t memory_used() const;
   TimeMs earliest_expiry() const;  // of keys and of fields
 
-  // Goes through the databases in order, and through each one from the earliest expiry on.
+  // Deletes up to `limit` expired keys, database by database and earliest first. Returns how many.
   using OnExpired = std::function<void(uint32_t database, std::string_view key)>;
   size_t expire_due(TimeMs now, size_t limit, const OnExpired& on_expired = {});
   using OnExpiredFields = std::function<void(uint32_t database, const Keyspace::ExpiredFields&)>;
@@ -108,7 +109,8 @@ class Databases {
   Keyspace& make(uint32_t number) const;
   void free_owed_garbage();
 
-  // Small writes share one pass over the databases.
+  // Garbage is freed only once writes have allocated this much, so that not every small write loops
+  // over all databases.
   static constexpr size_t kGarbageOwedMax = size_t{16} << 10;
 
   size_t garbage_owed_ = 0;

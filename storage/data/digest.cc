@@ -32,14 +32,15 @@ class DigestSum::Value {
   bool done() const {
     return value_.type() == Type::kString ? rank_ == value_.string().size() : tree_ == tree_count();
   }
-  // Hashes up to `elements` elements, and returns how many fewer there were.
+  // Hashes up to `elements` elements, and returns the unused rest of that budget.
   uint64_t take(uint64_t elements) {
     return value_.type() == Type::kString ? take_bytes(elements) : take_elements(elements);
   }
   XXH128_hash_t hash() const { return XXH3_128bits_digest(&state_); }
 
  private:
-  // A hash without TTLs has the same digest as in cluster version 1.
+  // Returns how many trees to hash. A Redis hash without field TTLs omits its TTL tree, so that its
+  // digest is the same as in cluster version 1.
   size_t tree_count() const {
     const bool only_fields = value_.type() == Type::kHash && !value_.trees()[1].exists();
     return only_fields ? 1 : traits_of(value_.type()).trees;

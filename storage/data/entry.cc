@@ -19,7 +19,8 @@ void copy_bytes(char* to, std::string_view from) {
   if (!from.empty()) std::memcpy(to, from.data(), from.size());
 }
 
-// Lists have only one form here. So the encoding that they report follows from their content.
+// True if Redis would keep this list in one listpack. Lists have one representation here, so OBJECT
+// ENCODING is derived from their content.
 bool fits_one_listpack(const BTree& list) {
   constexpr size_t kListpackBytesMax = 8192;
   constexpr size_t kElementOverhead = 2;

@@ -38,7 +38,7 @@ class EntryHeader {
     return expiry;
   }
   void set_expiry(TimeMs expiry);  // kNoExpiry, or the entry must have an expiry slot
-  // One bit for each kind of scan (snapshot_scan.h).
+  // Each kind of snapshot scan has a mark bit, which tells it to skip the entry (snapshot_scan.h).
   static constexpr unsigned kMarkBits = 2;
   unsigned marks() const { return marks_; }
   void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
@@ -46,7 +46,7 @@ class EntryHeader {
   uint32_t access() const { return access_; }
   void set_access(uint32_t access) const { access_ = access & ((1u << kAccessBits) - 1); }
 
-  // The bytes for the value.
+  // The bytes reserved for the value within the entry's own allocation.
   size_t room() const { return room_; }
   bool has_expiry_slot() const { return has_expiry_slot_ != 0; }
   // True if a value that needs `room` can be set here without wasting much more than it needs.
@@ -57,7 +57,7 @@ class EntryHeader {
   EntryHeader& operator=(const EntryHeader&) = delete;
 
  protected:
-  // The allocation must have all parts. The fields of the value are zero.
+  // The allocation must be large enough for expiry, key and `room`. Zeroes the value's bit fields.
   EntryHeader(std::string_view key, size_t room, bool with_expiry);
 
   static bool is_long(size_t key_length) { return key_length >> kShortKeyBits != 0; }
@@ -94,7 +94,8 @@ class EntryHeader {
   mutable uint64_t access_ : kAccessBits;
 };
 
-// Adds the value, in one of four stores.
+// A key with its value, which is stored as an integer, as an embedded string, in a StringBuffer or
+// in B+ trees.
 class Entry : public EntryHeader {
  public:
   enum class Store : uint8_t { kInteger, kEmbedded, kBuffer, kPages };
@@ -113,7 +114,7 @@ class Entry : public EntryHeader {
   static Entry* create_from(Entry& old, std::string_view key, size_t room, bool with_expiry);
   // Like create_from(), but `old` keeps its value. A long value is shared, copy-on-write.
   static Entry* create_copy(const Entry& old, std::string_view key);
-  // A copy that also has the same key and room, but no marks.
+  // Copies `old` with the same key, layout and value (shared if large), but no snapshot scan marks.
   static Entry* clone(const Entry& old);
   static void destroy(Entry* entry);
 
@@ -163,7 +164,7 @@ class Entry : public EntryHeader {
   bool copies_string(size_t end) const {
     return store() == Store::kBuffer && !buffer()->has_room_for(end);
   }
-  // How many bytes it allocates if it does, or if the string leaves the entry.
+  // Returns the buffer capacity that write_range() up to `end` needs if it has to copy the string.
   size_t capacity_for(size_t end) const;
   // Writes into the string (not an integer), zero-filling a gap. The room must be enough for the
   // new length.

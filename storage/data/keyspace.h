@@ -42,7 +42,8 @@ struct Clock {
   TimeMs settled = 0;
   TimeMs now = 0;  // >= settled
   bool unsettled = false;
-  // The write comes from the source of an import, which alone decides what has expired.
+  // True while an import from another Redis server is active. Only that server expires keys then,
+  // so no key counts as expired here.
   bool imported = false;
 
   static Clock at(TimeMs time) { return Clock{time, time, false}; }
@@ -79,7 +80,7 @@ ValueRef share(const Entry& entry);
 // From this size on, sharing a string takes less time than copying it.
 inline constexpr size_t kLargeStringBytes = 2048;
 
-// These three are only for Type::kString.
+// string_of(), string_length() and integer_of() require an entry of Type::kString.
 std::string_view string_of(const Entry& entry, IntBuffer& buffer);
 size_t string_length(const Entry& entry);
 // The value if it is stored as an integer.
@@ -146,7 +147,7 @@ class Keyspace {
   // Sets `key` to a value of any type, whatever its type was, expiring at `expiry`.
   void set_value(std::string_view key, ValueRef value, TimeMs expiry = kNoExpiry);
 
-  // True if there was a live or due entry.
+  // Deletes the key. True if it existed, even if it had expired.
   bool erase(std::string_view key);
   // Deletes the key if its expiry is <= now. True if it did.
   bool erase_if_due(std::string_view key, TimeMs now);
@@ -158,7 +159,7 @@ class Keyspace {
   void rename(std::string_view from, Keyspace& into, std::string_view to);
   void copy(std::string_view from, std::string_view to) { copy(from, *this, to); }
   void copy(std::string_view from, Keyspace& into, std::string_view to);
-  // Takes almost no time: the old contents may be freed later, in slices.
+  // Removes all keys in O(1). Their memory is freed later, by work_slice().
   void clear();
   // Like clear(), but `loaded` replaces the old contents. No snapshot scan of it may run. A
   // scan of this keyspace continues over the old contents. The undo log must be empty.
@@ -185,10 +186,10 @@ class Keyspace {
   };
   size_t expire_due_fields(TimeMs now, size_t limit,
                            const std::function<void(const ExpiredFields&)>& on_expired);
-  // These count due fields, too. O(1).
+  // Statistics of hash fields with a TTL, including expired ones not yet deleted. O(1).
   TimeMs earliest_field_expiry() const;
   size_t fields_with_expiry() const;
-  size_t hashes_with_expiry() const;  // with such fields
+  size_t hashes_with_expiry() const;  // hashes that have a field with a TTL
 
   // --- the whole keyspace ----------------------------------------------------------------------
 
@@ -241,7 +242,8 @@ class Keyspace {
   // abandoned scans. True while there is more to do. (The table needs no such work: it grows and
   // shrinks with the writes, a bucket at a time.)
   bool work_slice(size_t steps);
-  // Frees at least `bytes` of that garbage, or all of it. Returns a lower bound of the bytes freed.
+  // Frees at least `bytes` of deleted containers and flushed keys, or all there is. Returns a lower
+  // bound of the bytes freed.
   size_t free_garbage(size_t bytes);
 
   // A digest of all keys, values and expiry times that are live at `now`. It does not depend on the

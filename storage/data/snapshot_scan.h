@@ -36,7 +36,7 @@ class SnapshotScan {
 
   // Must be idle. `table` must exist as long as needs() is true for it.
   void begin(Table& table, std::function<void(const Entry&)> on_entry);
-  // Continues the walk. True while there is more; idle afterwards.
+  // Advances the scan by about `entries` entries. True while there is more; else the scan is idle.
   bool advance(size_t entries);
   // Visits no more entries. advance() then only removes the marks.
   void abandon();

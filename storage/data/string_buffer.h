@@ -21,7 +21,7 @@ class StringBuffer {
   static StringBuffer* writable(StringBuffer* buffer, size_t length);
   // True if a string of this length can be written here. If not, writable() copies all bytes.
   bool has_room_for(size_t length) { return length <= capacity_ && !shared(); }
-  // The capacity of that copy.
+  // Returns the capacity that writable() asks for to hold `length` bytes.
   size_t capacity_for(size_t length) const;
   // Drops one reference. The last one frees the buffer.
   static void release(StringBuffer* buffer);
@@ -30,7 +30,7 @@ class StringBuffer {
     ref_count().fetch_add(1, std::memory_order_relaxed);
     return this;
   }
-  // Only the owner of a reference can add another, so a result of false can't become stale.
+  // True if there are other references. False can't become stale: only an owner can add one.
   bool shared() { return ref_count().load(std::memory_order_acquire) != 1; }
 
   char* data() { return reinterpret_cast<char*>(this + 1); }
@@ -42,7 +42,7 @@ class StringBuffer {
  private:
   StringBuffer(std::string_view bytes, size_t capacity);
 
-  // A plain number, so that realloc() may move the buffer.
+  // ref_count_ is a plain integer, not a std::atomic, so that realloc() may move the buffer.
   std::atomic_ref<uint32_t> ref_count() { return std::atomic_ref<uint32_t>(ref_count_); }
 
   uint32_t ref_count_ = 1;

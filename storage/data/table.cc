@@ -151,7 +151,8 @@ void Table::split_one() {
   });
   free_chain(before.chained() ? before.next() : nullptr);
 
-  // The next split comes after a few insertions, and needs the keys of its entries.
+  // Prefetch the entries of the next bucket to split: a few insertions later, their keys are
+  // hashed.
   Bucket::visit_chain(bucket(split_), [](Entry* entry, uint8_t) { prefetch(entry); });
   const Bucket& after_next = bucket(split_ + 1 < (size_t{1} << level_) ? split_ + 1 : 0);
   if (after_next.chained()) prefetch(after_next.next());
@@ -255,7 +256,7 @@ size_t Table::drain(size_t buckets, LazyFreeQueue& lazy_free) {
 uint64_t Table::scan(uint64_t cursor, size_t count,
                      const std::function<void(const Entry&)>& visit) const {
   const uint64_t mask = (uint64_t{1} << level_) - 1;
-  // Adds one at the highest bit of the mask; the carry goes to the lower bits.
+  // Increments the cursor in reverse bit order, as Redis's dictScan() does.
   const auto advance = [mask](uint64_t at) { return reverse_bits(reverse_bits(at | ~mask) + 1); };
   size_t visited = 0;
   do {

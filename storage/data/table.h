@@ -161,7 +161,7 @@ class Table {
   std::vector<Bucket*> directory_;
 };
 
-// Inline, because every command needs it.
+// Inline, because every command looks up a key.
 inline Entry** Table::find_slot(std::string_view key, uint64_t hash) const {
   const uint8_t tag = Bucket::tag_of(hash);
   Bucket* b = &bucket(index_of(hash));

@@ -8,7 +8,7 @@
 namespace raftkv::data {
 namespace {
 
-// A record itself, and its slot in the log.
+// The estimated overhead of an undo record: the object, and its slot in the log.
 constexpr size_t kUndoRecordBytes = 96;
 
 class CallbackRecord final : public UndoLog::Record {

@@ -26,8 +26,9 @@ class UndoLog {
   UndoLog(const UndoLog&) = delete;
   UndoLog& operator=(const UndoLog&) = delete;
 
-  // Off, which is the default: changes leave no records. If the log is not empty, nothing may be
-  // changed then. Snapshot scans may go on in any case, but they begin only while the log is empty.
+  // Turns recording on or off (the default). While it is off and the log is not empty, the dataset
+  // must not be changed. Snapshot scans may continue either way, but begin only while the log is
+  // empty.
   void set_recording(bool on);
   bool recording() const { return recording_; }
 
@@ -48,8 +49,8 @@ class UndoLog {
   // About how much memory the records keep alive.
   size_t bytes() const { return bytes_; }
 
-  // Records a change of state beside the keys. `bytes`: the memory that `undo` keeps alive. Only
-  // while recording.
+  // Records how to undo a change of state other than keys. `bytes`: the memory that `undo` keeps
+  // alive. Only while recording.
   void add(std::move_only_function<void()> undo, size_t bytes);
 
   // The position after the newest uncommitted change that was visible to the lookups since the last
@@ -66,7 +67,7 @@ class UndoLog {
   class Record {
    public:
     virtual ~Record() = default;
-    // The state is that right after the change.
+    // Reverts the change. Later changes have been reverted already.
     virtual void undo() = 0;
     // Hands large values to the lazy free queue.
     virtual void commit() {}
@@ -77,13 +78,15 @@ class UndoLog {
     return recording_;
   }
   void append(std::unique_ptr<Record> record, size_t bytes);
-  // These say which lookups depend on the newest record. `hash` is that of the key.
+  // Note that the newest record changed the key with this hash, or all keys, so that later lookups
+  // depend on that record.
   void key_changed(uint64_t hash) { changed_at_[hash % kKeySlots] = position(); }
   void all_keys_changed() { all_changed_at_ = position(); }
   // Says that the newest record restores its key, whatever happens to the key later.
   void key_saved(uint64_t hash);
-  // Such a record since the newest savepoint, or null. It may be that of another key with a similar
-  // hash. If it is not, a change of the key needs only saved_key_changed().
+  // Returns the record since the newest savepoint that restores the whole key, or null. The caller
+  // must compare keys, because hashes share slots. If they match, a further change needs only
+  // saved_key_changed().
   const Record* saved_key(uint64_t hash) const {
     return changed_at_[hash % kKeySlots] <= savepoint_ ? nullptr : find_saved_key(hash);
   }
@@ -98,7 +101,7 @@ class UndoLog {
 
  private:
   struct Counted {
-    std::unique_ptr<Record> record;  // null if an earlier one undoes this change, too
+    std::unique_ptr<Record> record;  // null if an earlier record undoes this change, too
     size_t bytes = 0;
     Position saved_at = 0;  // the position after the record that restores the whole key, if any
   };
@@ -120,7 +123,7 @@ class UndoLog {
   Position dependency_ = 0;
 };
 
-// For state beside the keys: records a change if there is a log, and if it is recording.
+// Records how to undo a change of state other than keys, if `log` exists and is recording.
 template <typename Undo>
 void record_undo(UndoLog* log, size_t bytes, Undo undo) {
   if (log != nullptr && log->needs_record()) log->add(std::move(undo), bytes);

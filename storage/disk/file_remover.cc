@@ -74,7 +74,7 @@ void FileRemover::run() {
     const Unnamed file = std::move(files_.front());
     files_.pop_front();
     lock.unlock();
-    // If this fails, the name may be back after a crash, with a file that nobody needs.
+    // Ignore a failed sync: at worst the unneeded file reappears after a crash.
     (void)sync_directory(file.directory);
     if (file.fd >= 0) {
       shorten(file.fd);
@@ -96,7 +96,7 @@ void FileRemover::shorten(int fd) {
   }
 }
 
-// False if this object is shutting down.
+// Sleeps for `length`. Returns false, early, if this object is shutting down.
 bool FileRemover::pause(Clock::duration length) {
   std::unique_lock lock(mutex_);
   return !wake_.wait_for(lock, length, [this] { return stopping_; });

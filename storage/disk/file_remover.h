@@ -21,7 +21,7 @@ namespace raftkv::storage {
 
 class FileRemover {
  public:
-  // Smaller files are removed at once.
+  // A file is truncated by this many bytes per step. A smaller file is freed at once.
   static constexpr uint64_t kStepBytes = uint64_t{1} << 20;
 
   FileRemover() = default;

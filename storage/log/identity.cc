@@ -33,7 +33,8 @@ constexpr char kDraftFile[] = "IDENTITY.tmp";
 constexpr char kAsidePrefix[] = "removed-";
 constexpr char kAsideDraft[] = "removed-partial";
 constexpr std::string_view kTitle = "raftkv data directory 2";
-// Its log has no cluster version, and some of its commands had another effect.
+// The first line of a pre-release IDENTITY file. Such a directory is refused: its log has no
+// cluster version, and some commands had another effect then.
 constexpr std::string_view kUnreleasedTitle = "raftkv data directory 1\n";
 constexpr std::string_view kLogMade = "log made\n";
 constexpr std::string_view kImportPending = "import pending\n";
@@ -184,10 +185,9 @@ std::expected<void, Error> make_directory(const std::string& path) {
   return {};
 }
 
-// The name of a file because of which `path` does not count as empty. Files that an interrupted
-// first start may have left do not matter, nor do the lost+found of a new file system and the
-// hidden files of tools and volumes (.keep, .snapshot), nor what was set aside. Nothing if there is
-// no other file.
+// Returns the name of a file that makes the directory `path` non-empty, or nullopt. Ignores
+// leftovers of an interrupted first start, lost+found, hidden files (.keep, .snapshot), and the
+// "removed-" folders.
 std::expected<std::optional<std::string>, Error> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
@@ -269,7 +269,7 @@ bool fsync_directory(const std::string& path) {
   return fd.valid() && ::fsync(fd.get()) == 0;
 }
 
-// After a crash, the identity is complete or not there.
+// Writes the IDENTITY file atomically and durably: a crash never leaves a partial one.
 std::expected<void, Error> write_record(const std::string& path, const Record& record) {
   const std::string parent = fs::absolute(path).lexically_normal().parent_path();
   if (auto written = replace_file(path + "/" + kIdentityFile, encode_twice(record)); !written) {
@@ -285,7 +285,7 @@ std::expected<void, Error> write_record(const std::string& path, const Record& r
   return {};
 }
 
-// Nothing if there is no identity yet.
+// Reads the IDENTITY file of the data directory `path`; nullopt if there is none yet.
 std::expected<std::optional<Record>, Error> read_record(const std::string& path) {
   const std::string file = path + "/" + kIdentityFile;
   const Descriptor fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
@@ -397,7 +397,8 @@ std::expected<void, Error> check_log_is_not_lost(const std::string& path) {
   };
   const auto record = read_record(path);
   if (!record) return std::unexpected(record.error());
-  // A log without the mark is fine: the first start may have ended before it set the mark.
+  // A log may exist without "log made" in IDENTITY: the first start may have crashed before writing
+  // that line.
   const bool was_there = (*record && (*record)->log_made) || exists("/snapshots");
   if (!was_there || exists("/log/CURRENT") || exists("/log.replaced")) return {};
   return make_error(
@@ -451,7 +452,8 @@ std::expected<std::string, Error> finish_setting_aside(const std::string& path) 
   for (uint64_t n = 1; folder.empty() || ::access(folder.c_str(), F_OK) == 0; ++n) {
     folder = fmt::format("{}/{}{}", path, kAsidePrefix, n);
   }
-  // The draft's name must last until all moves are durable.
+  // Syncs the moves before renaming "removed-partial": that name makes the next start finish them
+  // after a crash.
   if (!fsync_directory(draft) || !fsync_directory(path) ||
       ::rename(draft.c_str(), folder.c_str()) != 0 || !fsync_directory(path)) {
     return make_error(ErrorCode::kIo,

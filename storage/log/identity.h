@@ -28,7 +28,8 @@ struct Identity {
   uint64_t node_id = 0;
   uint64_t incarnation = 0;  // random, made with the directory: a wiped node is a different one
   std::vector<Founder> founders{};  // sorted by id; empty until the node has met its cluster
-  // Of the file with which this node founds, or has founded, its cluster; one line. Empty: none.
+  // The digest of the --import_rdb file with which this node founds, or has founded, its cluster;
+  // one line. Empty if there is no such file.
   std::string import_digest{};
   bool import_pending = false;  // the cluster is founded, but the log does not have that file yet
 
@@ -36,7 +37,7 @@ struct Identity {
   friend bool operator==(const Identity&, const Identity&) = default;
 };
 
-// 40 hexadecimal characters.
+// True if `text` has the form of a cluster id: 40 hexadecimal characters.
 bool is_cluster_id(std::string_view text);
 
 // The lock on a data directory. Destroying this releases it, and so does the exit of the process.
@@ -58,8 +59,8 @@ struct OpenedDirectory {
 std::expected<OpenedDirectory, Error> open_data_directory(const std::string& path,
                                                           const Identity& wanted);
 
-// Takes no lock and changes nothing, so the result is only a hint until the directory is opened.
-// Nothing if `path` is missing or has no identity. The error is one line.
+// Reads a data directory's identity without locking it, so the result is only a hint until the
+// directory is opened. nullopt if `path` is missing or has no identity. The error is one line.
 std::expected<std::optional<Identity>, Error> peek_identity(const std::string& path);
 
 // Like open_data_directory(), but never creates one. The error is one line.

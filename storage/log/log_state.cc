@@ -104,7 +104,7 @@ void LogState::compact(const raft::LogCompaction& compaction) {
       die(fmt::format("a snapshot at {} has term {}, but the entry has term {}", snapshot.index,
                       snapshot.term, term_at(snapshot.index)));
     }
-    // A compaction can't undo an earlier one.
+    // The log's first index never moves back: a lower `first_index` drops nothing.
     if (compaction.first_index > extent_.first_index) drop_before(compaction.first_index);
   }
   record(snapshot);

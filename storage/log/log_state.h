@@ -33,7 +33,7 @@ class LogState {
   bool shares_snapshot_list_with(const LogState& other) const {
     return snapshots_ == other.snapshots_;
   }
-  // `index` is in [first_index - 1, last_index].
+  // Returns the term of entry `index`. Aborts unless `index` is in [first_index - 1, last_index].
   raft::Term term_at(raft::Index index) const;
 
  private:
@@ -52,8 +52,8 @@ class LogState {
 // It remembers where the log `lost` ended.
 LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base);
 
-// The commit index is a hint, so a DiskWrite that says nothing else need not reach the disk by
-// itself.
+// True if `persist` has entries, a compaction, or another term or vote than `stored`. A new commit
+// index alone is only a hint, and needs no sync.
 bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored);
 
 // Collects the result of recover(), entry by entry in order of index, and finds entries that

@@ -157,7 +157,7 @@ class LogWriter::Impl {
     const auto took = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - start);
 
     const uint64_t payload_bytes = payload_bytes_of(group);
-    // The payloads are freed here, because the owner's thread has more to do.
+    // Frees the payloads on the writer's thread, to take that work off the busier Raft thread.
     for (raft::DiskWrite& persist : group) persist.entries = {};
     {
       const std::lock_guard lock(mutex_);
@@ -170,7 +170,7 @@ class LogWriter::Impl {
 
   // False if the writer is shutting down.
   bool wait_for_room() {
-    if (!waits_for_room_.exchange(true)) on_durable_();  // the owner may want to know
+    if (!waits_for_room_.exchange(true)) on_durable_();  // wakes the owner to see disk_full()
     std::unique_lock lock(mutex_);
     return !wake_.wait_for(lock, kRetryFullDiskEvery, [this] { return stopping_; });
   }

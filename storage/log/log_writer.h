@@ -48,11 +48,12 @@ class LogWriter {
   LogWriter(const LogWriter&) = delete;
   LogWriter& operator=(const LogWriter&) = delete;
 
-  // Owner's thread. The core limits the queue: it stops proposing at uncommitted_bytes_max.
+  // Queues a write; owner's thread only. The queue is bounded because the Raft core refuses
+  // proposals at uncommitted_bytes_max.
   void submit(raft::DiskWrite persist);
 
   // Owner's thread. Returns the DiskWrites that became durable since the last call, in order. The
-  // owner must send their sealed messages. Their `entries` are empty: the writer has freed them.
+  // owner must send their `send_after_sync` messages. Their `entries` were freed and are empty.
   std::vector<raft::DiskWrite> take_durable();
 
   // Any thread: the disk is full or nearly so. The owner should refuse new work. What was submitted

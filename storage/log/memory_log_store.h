@@ -28,7 +28,7 @@ class MemoryLogStore : public LogStore {
   // May be called again after crash(): the content of the disk is still there.
   std::expected<raft::RecoveredState, Error> recover() override;
   const std::optional<LogDamage>& damage() const override { return damage_; }
-  // Those that are synced. May be called at any time.
+  // Returns the snapshots recorded by synced writes. May be called at any time.
   std::vector<raft::SnapshotMeta> snapshots() const override { return synced_.snapshots(); }
   std::expected<void, Error> discard_log(Discard what) override;
 
@@ -46,7 +46,8 @@ class MemoryLogStore : public LogStore {
 
   // --- staged and synced writes ------------------------------------------------------------------
 
-  // Hands a write to the disk. It may be lost until it is synced. Ignores sealed messages.
+  // Hands a write to the simulated disk, where a crash may lose it until it is synced. Ignores its
+  // `send_after_sync` messages.
   void stage(const raft::DiskWrite& persist);
 
   // Makes everything durable that was staged, or everything up to token.sequence `sequence`. After
@@ -94,7 +95,7 @@ class MemoryLogStore : public LogStore {
   bool metadata_damaged_ = false;
   uint64_t bytes_ = 0;
 
-  // Handed to the disk, in order, without the sealed messages.
+  // The writes that are staged but not synced, in order, without their `send_after_sync` messages.
   std::deque<raft::DiskWrite> staged_;
 
   // Only in the process: lost in a crash.

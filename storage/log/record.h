@@ -21,7 +21,7 @@ namespace raftkv::storage {
 // The key of an entry: its index, big-endian, so that keys sort like indices.
 using EntryKey = std::array<char, 8>;
 EntryKey entry_key(raft::Index index);
-// The error names the length of `key`.
+// Returns the index in an entry's key. Fails if `key` is not 8 bytes long.
 std::expected<raft::Index, std::string> parse_entry_key(std::string_view key);
 
 // An entry is this header followed by the payload:
@@ -41,14 +41,14 @@ bool is_intact_entry_record(std::string_view record);
 
 // --- metadata ----------------------------------------------------------------------------------
 
-// How many writes there were, and where the log begins and ends. It is in every write, so it
-// contradicts a log that misses a write, its beginning or its end.
+// A metadata record that is part of every RocksDB write: the write's number and the log's extent.
+// Recovery compares it with what it finds, to detect a missing write or missing entries.
 struct Position {
   uint64_t write_number = 0;  // writes since the store was made; each has the next number
   LogExtent extent;
   raft::Index snapshot_index = 0;  // of the newest recorded snapshot
-  // A random number of the store; 0 if an earlier release made the store. It distinguishes writes
-  // of this store from client data that contain writes of another store.
+  // A random id of this store; 0 if an earlier release made it. After WAL damage, it tells this
+  // store's writes from client values that happen to contain another store's WAL records.
   uint64_t origin = 0;
 
   friend bool operator==(const Position&, const Position&) = default;

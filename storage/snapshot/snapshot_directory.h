@@ -12,7 +12,8 @@
 
 namespace raftkv::storage {
 
-// Opens a snapshot's file at any place. The error names the path and says why.
+// Opens a snapshot file by its path, also outside of a store. The error names the path and says
+// why.
 [[nodiscard]] std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
     const std::string& path);
 

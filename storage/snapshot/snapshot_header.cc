@@ -11,8 +11,8 @@
 namespace raftkv::storage {
 namespace {
 
-// The format of the fields below. A file with a higher number is refused. In format 1 a part was
-// one field; now it is any number of them.
+// The version of the raftkv-* AUX fields. A file with a higher number is refused. In format 1 a
+// SnapshotPart is one field; in format 2 it may span several.
 constexpr uint64_t kFormat = 2;
 // For other readers: the release of Redis whose format the file has.
 constexpr std::string_view kRedisVersion = "7.0.15";
@@ -30,7 +30,7 @@ constexpr std::string_view kUnixEpochField = "raftkv-unix-epoch-ms";
 constexpr std::string_view kMembershipField = "raftkv-membership";
 constexpr std::string_view kPartPrefix = "raftkv-part-";
 
-// The values are text, because Redis's tools print AUX fields.
+// Hex-encodes a binary AUX value, because Redis's tools print AUX fields.
 std::string hex(std::string_view bytes) {
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string text(2 * bytes.size(), '\0');
@@ -96,7 +96,8 @@ void encode_snapshot_header(const SnapshotHeader& header, size_t memory, RdbEnco
   put("aof-base", 0);
 
   put(kFormatField, kFormat);
-  // Before all that a newer version may add, so that an older release gives the right reason.
+  // The cluster version precedes any field that a newer version may add, so that an older release
+  // reports the unsupported version and not an unknown field.
   put(kVersionField, header.cluster_version);
   out.aux(kClusterField, header.cluster_id);
   put(kIndexField, header.meta.index);

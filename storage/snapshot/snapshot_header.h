@@ -32,8 +32,8 @@ struct SnapshotHeader {
 // Writes the AUX fields: Redis's own ("redis-ver" ...) and ours. `memory`: that of the dataset.
 void encode_snapshot_header(const SnapshotHeader& header, size_t memory, RdbEncoder& out);
 
-// A part may be larger than a string of an RDB file can be, so it is written in pieces. There may
-// be keys between them.
+// A SnapshotPart may exceed the limit for an RDB string, so it is written as AUX fields with at
+// most this many of its bytes each. Keys may come between them.
 inline constexpr size_t kPartPieceBytes = size_t{64} << 10;
 void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder& out);
 
@@ -42,10 +42,12 @@ class SnapshotHeaderReader {
  public:
   // Skips fields that are not ours. The error names the field and what is wrong with it.
   [[nodiscard]] std::expected<void, Error> take(std::string_view name, std::string_view value);
-  // 0 until their fields were read. In a file of ours, that is before the first key.
+  // The epoch and the hash seed are 0 until their AUX fields are read, which in RaftKV's files is
+  // before the first key.
   data::TimeMs unix_epoch() const { return header_.unix_epoch; }
   uint64_t hash_seed() const { return header_.hash_seed; }
-  // After the last field. Fails if one is missing: a dump of a stock Redis is not a snapshot.
+  // Returns the header, after the last AUX field. Fails if a required field is missing, as in a
+  // dump of a stock Redis.
   [[nodiscard]] std::expected<SnapshotHeader, Error> finish();
   // The content of each part, with its pieces put together.
   SnapshotParts take_parts() { return std::move(parts_); }

@@ -119,7 +119,7 @@ bool SnapshotJob::walk_libraries() {
   return true;
 }
 
-// False if all parts were completely written before this call.
+// Writes about `steps` records of the first unfinished SnapshotPart. False if none was left.
 bool SnapshotJob::walk_parts(size_t steps) {
   if (parts_.empty()) return false;
   PartScan& scan = parts_.front();

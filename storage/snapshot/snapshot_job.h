@@ -84,7 +84,7 @@ class SnapshotJob {
  private:
   struct PartScan {
     SnapshotPart* part = nullptr;
-    std::string piece{};  // of the next AUX field
+    std::string piece{};  // the part's bytes collected for its next AUX field
   };
 
   void begin_databases();

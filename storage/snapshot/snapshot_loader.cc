@@ -88,7 +88,8 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
                                                    std::string_view cluster_id,
                                                    LoadProgress* progress) {
   constexpr uint64_t kReportEvery = 1024;
-  // Every key takes at least this much in the file. So no room is made for more keys than can come.
+  // The fewest bytes that a key takes in the file. This bounds the table space reserved for the key
+  // count that the file claims.
   constexpr uint64_t kKeyBytesMin = 3;
   LoadProgress unwatched;
   LoadProgress& shown = progress != nullptr ? *progress : unwatched;
@@ -182,7 +183,8 @@ class SnapshotLoader::Impl {
   }
 
   LoadProgress progress;
-  std::optional<std::expected<LoadedSnapshot, Error>> result;  // the thread's until done
+  // only the loader thread may touch it until `done`
+  std::optional<std::expected<LoadedSnapshot, Error>> result;
   std::atomic<bool> done = false;
   std::thread thread;
 };

@@ -44,12 +44,12 @@ struct LoadProgress {
                                                                  std::string_view cluster_id,
                                                                  LoadProgress* progress = nullptr);
 
-// The same checks, without making a dataset. Returns what the file says about itself.
+// Checks the file as load_snapshot() does, without building a dataset. Returns its header.
 [[nodiscard]] std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file,
                                                                    SnapshotId id,
                                                                    std::string_view cluster_id);
 
-// True if the file's bytes are those that were once written, even if this release can't read them.
+// True if the CRC-64 at the file's end is right, even if this release can't parse the file.
 bool is_undamaged(const SnapshotFile& file);
 
 // load_snapshot() in a thread of its own.
@@ -59,7 +59,7 @@ class SnapshotLoader {
   // fails with kCorruption.
   using Use = std::function<std::expected<void, std::string>(LoadedSnapshot&)>;
 
-  // `on_done` is called once, on that thread, to wake the owner.
+  // Starts the load. `on_done` is called once, on the loader's thread, to wake the owner.
   SnapshotLoader(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string cluster_id,
                  std::function<void()> on_done, Use use = {});
   // Cancels the load, and waits for the thread unless it is done().

@@ -16,7 +16,7 @@ namespace raftkv::storage {
 using Bytes = std::shared_ptr<const std::string>;
 class SnapshotMemoryWriter;
 
-// Survives a crash, but writers from before the crash are separated from it.
+// The simulated disk. Its files survive crash(), which disconnects the writers from it.
 struct SnapshotMemory::Disk {
   explicit Disk(Finish how) : finish(how) {}
 

@@ -26,8 +26,8 @@ class SnapshotMemory : public SnapshotStore {
   std::expected<std::vector<SnapshotInfo>, Error> list() const override;
   std::expected<void, Error> remove(SnapshotId id) override;
 
-  // The disk has written everything. The backlog becomes empty, and the files of writers that have
-  // finished are there.
+  // Simulates the disk catching up: empties each writer's backlog, and completes the files of
+  // writers whose finish() was called.
   void finish_writers();
   // Simulates a crash. Unfinished files are lost, and earlier writers have no effect any more.
   void crash();

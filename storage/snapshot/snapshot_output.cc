@@ -41,9 +41,9 @@ void SnapshotOutput::close() {
   ::close(std::exchange(fd_, -1));
 }
 
-// Bypasses the page cache if the file system can. Otherwise the next commit of the file system's
-// journal writes all these pages to the disk. A sync of the log is such a commit, and would wait
-// for all of them. Besides, these pages will not be read soon.
+// Creates the temporary file, with O_DIRECT if the file system supports it. Dirty pages in the page
+// cache would be written by the next commit of the file system's journal, and an fsync of the Raft
+// log would wait for all of them. Besides, they will not be read soon.
 std::expected<void, Error> SnapshotOutput::open() {
   fd_ = ::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
   if (fd_ < 0) return cannot("create", temporary_);
@@ -82,8 +82,8 @@ std::expected<void, Error> SnapshotOutput::write_all(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
     if (count < 0 && errno == EINTR) continue;
-    // Some file systems accept the flag, but not such writes. And the file's end is not a whole
-    // page.
+    // Retry without O_DIRECT: some file systems accept the flag but refuse the writes, and the
+    // file's last write is not a whole page.
     if (count < 0 && errno == EINVAL && stop_direct()) continue;
     if (count < 0) return cannot("write", temporary_);
     bytes.remove_prefix(static_cast<size_t>(count));
@@ -92,7 +92,7 @@ std::expected<void, Error> SnapshotOutput::write_all(std::string_view bytes) {
   return {};
 }
 
-// Changes to normal writes. False if they were normal before, or can't be changed.
+// Turns O_DIRECT off. False if it was off already, or if fcntl() fails.
 bool SnapshotOutput::stop_direct() {
   return std::exchange(direct_, false) && ::fcntl(fd_, F_SETFL, 0) == 0;
 }
@@ -106,7 +106,7 @@ std::expected<void, Error> SnapshotOutput::write_back() {
   const off64_t start = static_cast<off64_t>(written_) - step;
   int result = ::sync_file_range(fd_, start, step, SYNC_FILE_RANGE_WRITE);
   if (result == 0 && start >= step) result = ::sync_file_range(fd_, start - step, step, wait);
-  // Some file systems can't do this, and write back in their own way.
+  // Ignore the errors that say that the file system does not support sync_file_range().
   if (result != 0 && errno != ENOSYS && errno != EOPNOTSUPP && errno != EINVAL) {
     return cannot("write back", temporary_);
   }

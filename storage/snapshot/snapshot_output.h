@@ -27,7 +27,7 @@ class SnapshotOutput {
   // Errors name the file and say why. After an error, only the destructor may be called.
   [[nodiscard]] std::expected<void, Error> open();
   [[nodiscard]] std::expected<void, Error> append(std::string_view bytes);
-  // Makes the file durable, and gives it its own name.
+  // Syncs the file, renames it to its final name, and syncs the directory.
   [[nodiscard]] std::expected<void, Error> commit();
 
   uint64_t bytes() const { return appended_; }

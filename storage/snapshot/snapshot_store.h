@@ -56,11 +56,11 @@ struct SnapshotWriterOptions {
   size_t queue_bytes = size_t{512} << 10;
   // Long strings are compressed (on the writer's thread).
   bool compress = true;
-  // The writer appends a checksum. Not if the bytes are those of a complete file already.
+  // Whether the writer appends the CRC-64. Turn it off to store bytes that are a complete RDB file.
   bool append_checksum = true;
   // Bytes go to the disk in steps of this size, so that no large write delays the log's syncs.
   size_t step_bytes = size_t{256} << 10;
-  // Counts submitted bytes, before they are compressed. 0: as fast as the disk takes them.
+  // The rate limit for writing, in bytes before compression. 0: no limit.
   uint64_t bytes_per_second_max = 0;
   // Called on the writer's thread, to wake the owner: when there is room again, and when state()
   // has changed.
@@ -85,11 +85,12 @@ class SnapshotWriter {
   // back (old values of keys that are being overwritten) is accepted all the same.
   bool has_room() const { return backlog_bytes() < queue_bytes(); }
   virtual size_t backlog_bytes() const = 0;  // submitted and not yet written
-  // The part of them that takes memory: values shared with the dataset do not count.
+  // The part of backlog_bytes() that takes extra memory: values shared with the dataset do not
+  // count.
   virtual size_t copied_bytes() const = 0;
   virtual size_t queue_bytes() const = 0;
   virtual void submit(RdbBlock block) = 0;
-  // While this is set, the rate has no limit, and on_progress is called after each block.
+  // While urgent, the writer ignores its rate limit, and calls on_progress after each block.
   virtual void set_urgent(bool) {}
   virtual void finish() = 0;   // nothing more will be submitted
   virtual void abandon() = 0;  // soon leads to kAbandoned, unless the file has ended before
@@ -110,13 +111,13 @@ class SnapshotStore {
       SnapshotId id) const = 0;
   // All files, the newest first.
   [[nodiscard]] virtual std::expected<std::vector<SnapshotInfo>, Error> list() const = 0;
-  // The file is no longer listed; it may be missing already. After a crash it may be there again.
+  // Removes a snapshot, which may be missing already. After a crash the file may reappear.
   [[nodiscard]] virtual std::expected<void, Error> remove(SnapshotId id) = 0;
 };
 
 // "snapshot-<index>-<term>.rdb"
 std::string snapshot_name(SnapshotId id);
-// Reads the id from such a name. False if the name is not one.
+// Parses a name made by snapshot_name() into `id`. False for any other name.
 bool parse_snapshot_name(std::string_view name, SnapshotId& id);
 
 // Reads a file from its beginning to its end.

@@ -21,7 +21,8 @@ namespace {
 using Clock = std::chrono::steady_clock;
 using Outcome = std::expected<void, Error>;
 
-// Old values of overwritten keys wait in memory. If they are more than this, the rate has no limit.
+// The rate limit is lifted while more copied bytes than this wait in memory, as when the old values
+// of overwritten keys pile up.
 constexpr size_t kThrottledBacklogMax = size_t{8} << 20;
 constexpr int kNiceness = 10;  // a tenth of the share of a thread that competes for the same core
 
@@ -48,7 +49,7 @@ class SnapshotThread final : public SnapshotWriter {
     backlog_ += block.size();
     copied_ += block.bytes.size();
     const std::lock_guard lock(mutex_);
-    // After the end, the queue is not read any more.
+    // Drop the block if the writer thread has stopped: nothing reads the queue any more.
     if (state_ != State::kWriting) return;
     queue_.push_back(std::move(block));
     wake_.notify_one();
@@ -58,7 +59,8 @@ class SnapshotThread final : public SnapshotWriter {
     const std::lock_guard lock(mutex_);
     urgent_ = urgent;
     wake_.notify_one();
-    // The writer may have released the values just before it became urgent.
+    // Wake the owner now: the writer may have released the shared values that the owner waits for
+    // just before urgent_ was set, without calling on_progress.
     if (urgent) wake_owner();
   }
   void finish() override {
@@ -141,7 +143,7 @@ class SnapshotThread final : public SnapshotWriter {
     taken_ += block.bytes.size();
     if (outcome) outcome = write_packed();
     if (!outcome) return outcome;
-    // After one huge value, the buffer does not stay large for the rest of the file.
+    // Free a buffer that a huge value has enlarged, instead of keeping it for the rest of the file.
     if (packed_.capacity() > 4 * options_.queue_bytes) packed_ = {};
     packed_.clear();
     const size_t size = block.size();

@@ -17,13 +17,14 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr uint64_t kLogPartBytes = uint64_t{1} << 20;
-// Few large reads cost the node less than many small ones.
+// The pause between two polls of a node's log: few large reads cost it less than many small ones.
 constexpr auto kPollPause = 100ms;
 constexpr auto kSyncEvery = 1s;
-// A closed segment never changes, so other programs can copy it away.
+// How often the archive's open log segment is closed. Other programs can then copy it safely.
 constexpr auto kCloseEvery = 60s;
 constexpr auto kReportEvery = 10s;
-// Each attempt makes the node write a snapshot, so the pause doubles.
+// The backoff after a failed snapshot download. It doubles, because each attempt makes the node
+// write a snapshot.
 constexpr std::chrono::seconds kSnapshotRetryMin = 1s;
 constexpr std::chrono::seconds kSnapshotRetryMax = 600s;
 
@@ -115,7 +116,8 @@ class Archiver {
     }
     auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
     if (!source) {
-      // The log of a restored cluster is shorter than the archive. Waiting would not help then.
+      // No node has the next entry. If the cluster id differs, as after a restore, waiting would
+      // not help: take any node, so that the check below fails for good.
       auto any = LogSource::choose(status, 0, false);
       if (any && any->extent().cluster_id != writer_->archive().cluster_id) source = std::move(any);
     }
@@ -128,7 +130,8 @@ class Archiver {
           "{} is of another cluster than the archive: name a new directory", node_.to_string()));
     }
     if (next_ >= extent.first) return check_continuation();
-    // The snapshot that comes now makes earlier entries needless.
+    // The archive is empty, or the node has compacted the next entry. Start at the end of the
+    // node's log: a new snapshot will cover the earlier entries.
     const raft::Index first = std::max(extent.first, extent.last);
     if (next_ != 0 && plan_.follow) {
       plan_.notify(fmt::format(
@@ -162,7 +165,8 @@ class Archiver {
     return {};
   }
 
-  // A cluster that was bootstrapped again with the same id has other entries at the same indexes.
+  // Fails if the archive's last entry differs from the node's entry at that index, as it does if
+  // the cluster was bootstrapped again with the same id.
   Step check_continuation() {
     if (last_.index < source_->extent().first) return {};
     const auto part = source_->read(last_.index, 1);
@@ -177,7 +181,7 @@ class Archiver {
         node_.to_string(), last_.index));
   }
 
-  // Returns the number of bytes that it has added.
+  // Appends the node's next log entries to the archive. Returns their size in bytes.
   std::expected<size_t, SourceError> fetch() {
     const auto part = source_->read(next_, kLogPartBytes);
     if (!part) return std::unexpected(part.error());
@@ -228,7 +232,8 @@ class Archiver {
     if (export_.valid())
       return export_.wait_for(0s) == std::future_status::ready ? add_snapshot() : Step();
     if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
-    // The node keeps its log for this client only once the client has read from it.
+    // Read from the log before the snapshot starts: only then does the node hold back log
+    // compaction for this client.
     if (source_last_ == 0) return {};
     const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
                                        .node = node_.to_string(),
@@ -312,7 +317,7 @@ class Archiver {
     return {};
   }
 
-  // Returns the error, or an empty text.
+  // Tells the leader how recent the backup is (RAFT.BACKUP DONE). Returns the error, or "".
   static std::string report(const Goal& goal) {
     const Deadline deadline = Clock::now() + 3 * kNodeTimeout;
     auto leader = Connection::connect(goal.leader, deadline);
@@ -329,13 +334,13 @@ class Archiver {
   std::optional<storage::ArchiveWriter> writer_;
   std::optional<LogSource> source_;
   Address node_;                 // of source_
-  raft::Index source_last_ = 0;  // as of its last reply
+  raft::Index source_last_ = 0;  // the last index in that node's latest RAFT.BACKUP LOG reply
   bool source_stalled_ = false;
 
   raft::Index next_ = 0;         // the entry to read; 0: the archive has none, and any will do
   raft::Index run_first_ = 0;    // the archive has all entries from this one to next_
   EntryIdentity last_;           // the newest entry in the archive
-  raft::SnapshotMeta snapshot_;  // the newest snapshot in it
+  raft::SnapshotMeta snapshot_;  // the newest snapshot in the archive
   std::future<std::expected<ExportOutcome, std::string>> export_;
   std::optional<Goal> goal_;
   std::string report_error_;

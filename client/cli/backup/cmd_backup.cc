@@ -12,7 +12,8 @@
 namespace raftkv::client {
 namespace {
 
-// "90s", "15m", "6h", "7d". A bare number is refused: taken for seconds, it would remove backups.
+// Parses "90s", "15m", "6h", "7d". A bare number is refused: "--keep 7", taken for seconds, would
+// remove nearly all backups.
 std::optional<std::chrono::seconds> parse_age(std::string_view text) {
   constexpr std::string_view kUnits = "smhd";
   constexpr uint64_t kSeconds[] = {1, 60, 3600, 86'400};

@@ -59,7 +59,8 @@ class RestoreCommand : public CliCommand {
     std::vector<std::string> arguments = {"--restore=" + (from_.empty() ? "." : from_),
                                           "--restore_out=" + out_,
                                           fmt::format("--restore_before_index={}", before_index_)};
-    // An empty value, as from a shell variable that is not set, must be refused.
+    // An empty --until, as from an unset shell variable, is passed as " ", which the server
+    // refuses.
     if (until_ != kNewest)
       arguments.push_back("--restore_until=" + (until_.empty() ? " " : until_));
     return exec_server(console, std::move(arguments), common.json);

@@ -15,7 +15,7 @@ struct SourceError {
   bool final = false;  // permanent: no retry and no other node would help
 };
 
-// See RAFT.BACKUP LOG.
+// A reply to RAFT.BACKUP LOG: the range of indexes that the node can send, and encoded entries.
 struct LogPart {
   std::string cluster_id;
   uint64_t first = 0;

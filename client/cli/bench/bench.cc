@@ -168,8 +168,8 @@ class Worker {
     load_.count_success(succeeded);
   }
 
-  // Without sessions, a write with an unknown outcome is not sent again, so that the bench can
-  // count it. `command` may hold an earlier command, whose memory is used again.
+  // Fills `command` with a random read or write, reusing its memory. Without --once, a write with
+  // an unknown outcome is not retried, so that the bench can count it.
   void draw_command(Command& command) {
     const BenchType& type = *plan_.type;
     const bool read = std::bernoulli_distribution(plan_.read_share)(random_);
@@ -181,7 +181,7 @@ class Worker {
     fill_in(removes ? type.removal : type.write, drawn_operands(), command.args);
   }
 
-  // Operands are valid until the next ones are made.
+  // Returns a random key, value and element. The views are valid until the next operands are made.
   BenchOperands drawn_operands() {
     key_ = plan_.type->key_prefix;
     std::uniform_int_distribution<int64_t> key(0, plan_.keyspace - 1);
@@ -194,7 +194,8 @@ class Worker {
             .position = random_()};
   }
 
-  // The value contains the serial, so that no two writes have the same value.
+  // Returns the key and value of this worker's write number `serial`, for --verify. Both are
+  // unique.
   BenchOperands own_operands(uint64_t serial) {
     key_ = fmt::format("{}{}", own_keys_, serial);
     own_value_ = fmt::format("{}:{}", serial, text_at(serial));
@@ -231,7 +232,8 @@ class Worker {
   const BenchPlan& plan_;
   SharedLoad& load_;
   const int64_t index_;
-  // Reserved before any thread runs, or the first threads could do a short load on their own.
+  // The size of this worker's first batch. It is reserved before any thread runs, or the first
+  // threads could use up all operations of a short run.
   const int64_t first_batch_;
   ClusterClient client_;
   std::mt19937_64 random_;

@@ -30,12 +30,12 @@ struct BenchOperands {
   uint64_t position = 0;  // any number; gives a score or a longitude
 };
 
-// The first one is the string.
+// Returns the values of --type. The first is the default, "string".
 std::span<const BenchType> bench_types();
-// Strings that are written by INCR.
+// Returns the workload of --incr: INCR and GET.
 const BenchType& bench_counter();
 
-// `args` may hold an earlier command, whose memory is used again.
+// Builds a command in `args`, reusing its memory: `pattern` with its '$' words replaced.
 void fill_in(const BenchPattern& pattern, const BenchOperands& operands,
              std::vector<std::string>& args);
 

@@ -177,13 +177,13 @@ class BenchCommand : public CliCommand {
   }
 
  private:
-  // Null if there is no such type.
+  // Returns the workload that --type names; null if there is none.
   const BenchType* named_type() const {
     const auto found = std::ranges::find(bench_types(), std::string_view(type_), &BenchType::name);
     return found == bench_types().end() ? nullptr : &*found;
   }
 
-  // Empty if nothing is wrong.
+  // Returns the error for an invalid combination of flags, or "".
   std::string validate_flags() const {
     if (named_type() == nullptr) {
       return fmt::format("--type takes one of {}, not '{}'", bench_type_names(), type_);

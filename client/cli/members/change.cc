@@ -116,7 +116,7 @@ ClusterChange::Outcome ClusterChange::execute(
     const auto now = view();
     if (!now) {
       if (!asked) return std::unexpected(now.error());
-      // The deadline may have left no time to ask.
+      // If the query failed only because the deadline has passed, report the last progress.
       const bool late = Clock::now() >= deadline_ && !last_message.empty();
       if (unknown_error.empty()) unknown_error = late ? unfinished(last_message) : now.error().text;
       return failure(Kind::kOutcomeUnknown, unknown_error);
@@ -135,7 +135,7 @@ ClusterChange::Outcome ClusterChange::execute(
       continue;
     }
     if (std::string line = progress(*now); !line.empty() && line != last_message) {
-      // A learner's lag differs at each poll, so numbers alone are no news.
+      // A line that differs only in numbers (a learner's lag) is shown once per kProgressInterval.
       if (without_digits(line) != without_digits(last_message) || Clock::now() >= notify_again_at) {
         notify_(line);
         notify_again_at = Clock::now() + kProgressInterval;

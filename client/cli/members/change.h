@@ -39,7 +39,7 @@ class ClusterChange {
   std::expected<MembersView, Failure> view();
 
  private:
-  // Empty: the change is done when the leader has replied with OK.
+  // True if the member list shows the change. If the function is empty, the leader's OK is enough.
   using Done = std::function<bool(const MembersView&)>;
 
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.

@@ -205,7 +205,7 @@ class RemoveCommand : public ChangeCommand {
       return change.remove(static_cast<uint64_t>(id_), force_);
     const auto now = change.view();
     if (!now) return now;
-    // During a replacement two members have the name, and the one that stays is meant.
+    // During a replacement two members have the same name: skip the one that is leaving.
     const auto member = std::ranges::find_if(now->members, [this](const MemberView& one) {
       if (node_name_.empty()) return one.id == static_cast<uint64_t>(id_);
       return one.name == node_name_ && one.role != "leaving";
@@ -330,7 +330,8 @@ class ReplaceCommand : public ChangeCommand {
   AddressFlags addresses_;
   bool force_ = false;
   bool removed_here_ = false;
-  // If not, the process and the directory at the old address may be those of the new node.
+  // True if the old node's addresses differ from the new one's. Only then is the operator told to
+  // stop it and delete its data directory, which could otherwise be the new node's.
   bool old_is_elsewhere_ = false;
 };
 

@@ -14,7 +14,7 @@ namespace {
 
 using Json = nlohmann::json;
 
-// The common part of both commands.
+// The base of `snapshot` and `export`: the flags --node and --deadline, and error output.
 class SnapshotCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {

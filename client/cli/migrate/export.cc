@@ -122,7 +122,8 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
   return {};
 }
 
-// The old content stays readable through its descriptor, and is freed with that.
+// Rewrites the downloaded file in Valkey's RDB format. The original is unlinked first, and read
+// through a descriptor that stays open.
 std::expected<void, std::string> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
   if (outcome.released_streams.count != 0) {
     return Failure(fmt::format(
@@ -255,7 +256,7 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
     return Failure(plan.file + " is there already; --replace overwrites it");
   }
   AtomicFile file(plan.file);
-  // If the file can't be created, no node has to take a snapshot.
+  // Create the file first, so that a bad path fails before a node has taken a snapshot.
   if (auto opened = file.open(); !opened) return Failure(opened.error());
   ExportOutcome outcome;
   for (int start = 1;; ++start) {

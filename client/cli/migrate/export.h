@@ -16,7 +16,7 @@ struct ExportPlan {
   SnapshotPlan snapshot;
   std::string file;
   bool replace = false;  // overwrite the file if it exists
-  // Matters only if the data need a newer format than that of Redis 7.0.
+  // Write Valkey's RDB format, not Redis's. Matters only if Redis 7.0's format can't hold the data.
   bool for_valkey = false;
   // The download fails if no byte arrives for this long. After a shorter outage it resumes.
   std::chrono::milliseconds stall_timeout{10'000};

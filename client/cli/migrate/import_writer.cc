@@ -30,7 +30,7 @@ Command restore_command(const ImportedKey& key, bool replace) {
   command.args = {"RESTORE", std::string(key.name), std::to_string(expiry),
                   storage::dump_value(*key.container).str(), "ABSTTL"};
   if (replace) command.args.emplace_back("REPLACE");
-  command.retry = Retry::kSafe;  // as above
+  command.retry = Retry::kSafe;  // a retry finds the key, and compare_existing() accepts it
   return command;
 }
 
@@ -40,7 +40,7 @@ bool is_restore(const Command& command) {
 const std::string& value_in(const Command& command) {
   return command.args[is_restore(command) ? 3 : 2];
 }
-// In the form of a reply to PEXPIRETIME.
+// Returns the expire time in a SET or RESTORE, as PEXPIRETIME would: Unix ms, or -1 for none.
 int64_t expiry_in(const Command& command) {
   const std::vector<std::string>& args = command.args;
   if (is_restore(command)) return args[2] == "0" ? -1 : std::stoll(args[2]);
@@ -59,7 +59,8 @@ std::string library_name(std::string_view code) {
 
 }  // namespace
 
-// Null if the cluster has no database with this number.
+// Returns the client and batch for database `number`. Fails the import and returns null if the
+// cluster has no such database.
 ImportWriter::Database* ImportWriter::database(uint32_t number) {
   if (const auto known = databases_.find(number); known != databases_.end()) {
     return &known->second;

@@ -42,7 +42,7 @@ std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
   return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.error);
 }
 
-// What an operator has begun and must still finish.
+// Returns the leader's findings about an unfinished upgrade or import, as text; "" if none.
 std::string unfinished_work(const ClusterStatus& status) {
   if (status.leader() == nullptr) return "";
   std::string text;
@@ -66,7 +66,7 @@ std::string summary(const ClusterStatus& status) {
   }
   const Diagnosis diagnosis = diagnose(status).value_or(Diagnosis{});
   for (const Finding& finding : diagnosis.findings) {
-    // A quorum of running nodes does not help in these cases.
+    // For an unfinished bootstrap or lost data, show that advice instead of "start more nodes".
     if (finding.rule != "founding" && finding.rule != "lost-data") continue;
     return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }

@@ -86,7 +86,8 @@ void add(std::vector<Finding>& all, Finding finding) {
   *known = std::move(finding);
 }
 
-// A node without a quorum can't tell whether the others are down. This client can.
+// Rewords the "majority" finding as a network partition if most voters answer this client. A node
+// without a quorum can't tell that from crashed peers.
 void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all) {
   const auto majority = std::ranges::find(all, "majority", &Finding::rule);
   if (majority == all.end() || status.up <= status.members / 2) return;
@@ -97,7 +98,8 @@ void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all)
       "addresses have changed, give each node a --cluster with the new ones.";
 }
 
-// A node outside of the cluster does not know what the members know, so its advice may be wrong.
+// Removes the findings of rule `symptom` if there is one of rule `cause`. The symptom comes from a
+// node that has not joined and can't see the cause, so its advice may be wrong.
 void drop_symptom(std::vector<Finding>& all, std::string_view cause, std::string_view symptom) {
   if (std::ranges::find(all, cause, &Finding::rule) == all.end()) return;
   std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });

@@ -17,7 +17,7 @@ struct Event {
   std::string text{};
 };
 
-// `reply`: that of `node`. The oldest event is first.
+// Parses the reply of `node` to RAFT.EVENTS. The oldest event is first.
 std::vector<Event> parse_events(const Reply& reply, const std::string& node);
 
 // "2026-03-01 14:02:11.204 n2   note     n2 leads in term 5.", in local time.

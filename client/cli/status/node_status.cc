@@ -22,7 +22,8 @@ const std::vector<Question> kQuestions = {{"INFO", "server", "memory", "stats", 
 // Stores the reply to `question` in `node`. The error says why the node refuses to answer.
 std::expected<void, std::string> take_answer(NodeStatus& node, const Question& question,
                                              const Reply& reply) {
-  // An older or a loading node may fail to answer all but INFO. A denial would hide what it knows.
+  // An error to INFO, or NOPERM to any command, counts as a refusal. Other errors are ignored: an
+  // older or a loading node may answer nothing but INFO.
   if (reply.is_error() && (question[0] == "INFO" || reply.text.starts_with("NOPERM "))) {
     node.refused = true;
     return std::unexpected(reply.text);
@@ -78,10 +79,10 @@ bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
     return !first.empty() && !second.empty() && first != second;
   };
   if (differ("raft_cluster_id")) return true;
-  // Nodes with names show the same id until they get their own.
+  // Nodes started with --node_name all show the same node id while they wait to join.
   if (one.info.text("raft_membership") == "waiting") return false;
   if (other.info.text("raft_membership") == "waiting") return false;
-  // Nodes that are started alone may have been given the same --cluster_id.
+  // Two processes with one node id are separate clusters that were given the same --cluster_id.
   return one.id == other.id && differ("run_id");
 }
 

@@ -135,7 +135,7 @@ std::string clipped(std::string_view text, size_t columns) {
   for (size_t i = 0; i < text.size(); ++i) {
     if (!continues_character(text[i]) && ++characters > columns) break;
     const auto byte = static_cast<unsigned char>(text[i]);
-    // Control characters have one byte, or two of which the first is this.
+    // The C1 control characters, U+0080 to U+009F, are two bytes in UTF-8: 0xC2, then below 0xA0.
     const bool two =
         byte == 0xC2 && i + 1 < text.size() && static_cast<unsigned char>(text[i + 1]) < 0xA0;
     if (two) ++i;

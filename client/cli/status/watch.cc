@@ -20,7 +20,7 @@ namespace {
 // How often the screen polls for new answers.
 constexpr std::chrono::milliseconds kScreenPollInterval{100};
 constexpr size_t kAnyWidth = SIZE_MAX;
-// At most this width of a long error is kept at the cost of other columns.
+// Other columns are dropped to make room for up to this many characters of the "state" column.
 constexpr size_t kStateWidthMax = 30;
 
 std::string or_dash(std::string_view text) {

@@ -16,7 +16,7 @@ namespace raftkv::client {
 
 class WatchView {
  public:
-  // More than the rows of any screen.
+  // How many events the view keeps: more than any screen has rows.
   static constexpr size_t kEventsMax = 200;
   // The limit for events in one block(). The first update has all that the nodes remember.
   static constexpr size_t kBlockEventsMax = 20;
@@ -26,7 +26,7 @@ class WatchView {
 
   // Renders the findings, a table of the nodes, and as many events as fit, the newest first.
   std::vector<ScreenLine> render(size_t columns, size_t rows) const;
-  // The same as text for a file, but only with the events of the last update, the oldest first.
+  // Like render(), but as plain text for a file, with only the last update's events, oldest first.
   std::string block() const;
 
  private:

@@ -11,12 +11,12 @@
 
 namespace raftkv::server::acl {
 
-// Has all permissions, but exists only on a node with a password for it, and only for clients on
-// the loopback interface. It is the way in if the users of the cluster lock everybody out.
+// The built-in user `operator` has all permissions, but exists only on a node with a password for
+// it, and only for loopback clients. It is the way in if the cluster's ACL locks everybody out.
 inline constexpr std::string_view kOperator = "operator";
 inline constexpr uint64_t kOperatorId = UINT64_MAX;
 
-// As hashes.
+// The SHA-256 hashes of the passwords in this node's own files.
 struct NodePasswords {
   // `requirepass`. They replace `nopass` in the rules of the user `default`.
   std::vector<std::string> of_default{};
@@ -30,7 +30,7 @@ class Accounts {
   const UserSet& users() const { return users_; }
   // True if this user accepts any password (`nopass`).
   bool takes_any_password(const User& user) const;
-  // False: a new connection is the user `default` at once.
+  // False if a new connection is logged in as `default` without AUTH.
   bool password_required() const { return password_required_; }
 
   // The user that the login claims to be, if its credentials are valid; else null. Ignores

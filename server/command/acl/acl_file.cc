@@ -8,14 +8,14 @@
 namespace raftkv::server::acl {
 namespace {
 
-// `words`: "user", a name, and rules.
+// Parses one line of an aclfile. `words`: "user", a name, and rules.
 std::expected<User, std::string> user_of_line(Args words, uint64_t id) {
   if (has_blanks(words[1])) return std::unexpected("the username contains invalid characters");
   User user(std::string(words[1]), id);
   const auto applied = user.apply(words.subspan(2));
   if (applied) return user;
   const auto& [rule, reason] = applied.error();
-  // Any other word may be a password, or a part of one.
+  // The error quotes only command rules (+ or -): any other word may be (part of) a password.
   if (!rule.starts_with('+') && !rule.starts_with('-')) return std::unexpected(reason);
   return std::unexpected(fmt::format("Error in applying operation '{}': {}", rule, reason));
 }

@@ -10,17 +10,19 @@
 
 namespace raftkv::server::acl {
 
-// Limits for all users together. Each snapshot and each digest encodes them in one step.
+// Limits for all ACL users together. Each snapshot and each state digest encodes all users in one
+// step, which must stay short.
 inline constexpr size_t kUsersMax = 10'000;
 inline constexpr size_t kUsersBytesMax = size_t{4} << 20;
 // Returns the error if `users` or `bytes` exceeds its limit; else empty.
 std::string validate_user_limits(size_t users, size_t bytes);
 
-// "user alice on #5e88... ~cache:* resetchannels -@all +get". `flags`: those to show.
+// Formats a user as a line of ACL LIST or the aclfile, with `flags` after its name: "user alice on
+// #5e88... ~cache:* resetchannels -@all +get".
 std::string line_of(const User& user, Args flags);
 
-// Each user gets the id that `id_of` gives for its name. The error names the first wrong line, and
-// shows no password.
+// Parses an aclfile. Each user gets the id that `id_of` returns for its name. The error names the
+// first wrong line, and shows no password.
 std::expected<UserSet, std::string> parse_acl_file(
     std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of);
 

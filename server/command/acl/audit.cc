@@ -13,7 +13,8 @@ namespace {
 constexpr size_t kAuditedWordsMax = 32;
 constexpr size_t kAuditedUsersMax = 16;
 
-// A client must not be able to forge a line of the log file.
+// Truncates `text` and replaces unprintable bytes with '?', so that a client can't forge a line of
+// the log file.
 std::string printable(std::string_view text, size_t bytes_max = 128) {
   std::string shown(text.substr(0, bytes_max));
   std::ranges::replace_if(

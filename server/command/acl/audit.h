@@ -16,8 +16,8 @@ namespace raftkv::server::acl {
 
 class Audit {
  public:
-  // Anybody can fail to log in, and that must not flood the event log. So such events are at least
-  // this far apart, and each counts the failures since the last one.
+  // The minimum time between two events about failed logins, so that attackers can't flood the
+  // event log. Each event counts the failures since the previous one.
   static constexpr uint64_t kFailureIntervalUs = 10'000'000;
 
   using Sink = std::function<void(Severity, const std::string&)>;
@@ -27,23 +27,23 @@ class Audit {
   static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
   // The event for a command whose `words` contain no secret.
   static std::string describe(const ClientState& client, Args words);
-  // The address, followed by the user unless that is `default`.
+  // The client's address, followed by its user's name unless that is `default`.
   static std::string name_of(const ClientState& client);
   void command(const std::string& description) const { sink_(Severity::kNote, description); }
 
   void operator_logged_in(const ClientState& client) const;
-  // `user`: null if there is none of that name. Then the name is not shown: it may be a password.
-  // The times are monotonic.
+  // Records a failed login. `user` is null if the name is unknown; such a name is not shown,
+  // because it may be a password. `now_us` is monotonic.
   void login_failed(const ClientState& client, const User* user, uint64_t now_us);
-  // Reports the suppressed failures once the interval has passed.
+  // Reports the failed logins not yet reported, once kFailureIntervalUs has passed.
   void tick(uint64_t now_us);
-  // The users in force have changed.
+  // Reports each user that was created, changed or deleted between `before` and `after`.
   void users_changed(const UserSet& before, const UserSet& after) const;
 
  private:
   Sink sink_ = [](Severity, const std::string&) {};
   std::string last_failure_;
-  uint64_t failures_ = 0;  // that no event has reported
+  uint64_t failures_ = 0;  // failed logins that no event has reported yet
   uint64_t quiet_until_us_ = 0;
 };
 

@@ -13,13 +13,14 @@ namespace {
 
 using Reason = Denial::Reason;
 
-// A Denial, with the index of its object among the arguments.
+// The reason of a denial, with the argument index of the forbidden key or channel.
 struct IndexedDenial {
   Reason reason = Reason::kNone;
   size_t index = 0;
 };
 
-// Unlike in Redis, PFDEBUG needs the right to write, too: it changes the form of a value.
+// Returns the KeyRight bits needed for a key with the key-spec flags `access`. Unlike in Redis,
+// PFDEBUG needs the right to write, too: it changes the encoding of a value.
 uint8_t rights_for(const CommandSpec& spec, uint32_t access) {
   const bool writes = (access & (kKeyUpdate | kKeyInsert | kKeyDelete)) != 0 ||
                       ((access & kKeyRw) != 0 && spec.is_write());
@@ -56,7 +57,7 @@ size_t forbidden_channel(const Selector& selector, const CommandSpec& spec, Args
 
 IndexedDenial check_selector(const Selector& selector, const CommandSpec& spec, Args args) {
   if (!selector.permits_command(spec, args)) return {Reason::kCommand};
-  if (!arity_fits(spec, args.size())) return {};  // it will not run
+  if (!arity_fits(spec, args.size())) return {};  // it fails with an arity error anyway
   if (const size_t index = forbidden_key(selector, spec, args)) return {Reason::kKey, index};
   if (const size_t index = forbidden_channel(selector, spec, args)) {
     return {Reason::kChannel, index};
@@ -67,7 +68,8 @@ IndexedDenial check_selector(const Selector& selector, const CommandSpec& spec, 
   return {};
 }
 
-// CONFIG SET becomes RAFT.SETTING, so both need the same permission.
+// Returns the command whose permission `spec` needs: CONFIG SET for RAFT.SETTING, which is CONFIG
+// SET's form in the log; else `spec` itself.
 const CommandSpec& authorized_as(const CommandSpec& spec) {
   if (spec.operation != StateOperation::kChangeSettings) return spec;
   return *find_named(CommandTable::instance(), "config|set").spec;

@@ -11,20 +11,21 @@ namespace raftkv::server::acl {
 
 class User;
 
-// Why a call is not permitted. It refers to the call's arguments.
+// Why the ACL does not permit a call. `object` points into the call's arguments.
 struct Denial {
-  // If several selectors deny a call, the last of these reasons is reported.
+  // If several ACL selectors deny a call, the reason that comes last in this enum is reported.
   enum class Reason : uint8_t { kNone, kCommand, kKey, kChannel, kAllKeys };
 
   Reason reason = Reason::kNone;
   const CommandSpec* command = nullptr;
-  // The key or the channel. Of kAllKeys: the option by which the call reads keys that it does not
-  // name; empty if it always does.
+  // The forbidden key or channel. For kAllKeys: the option (SORT's BY or GET) by which the call
+  // reads keys that it does not name; empty if the command always does so.
   std::string_view object{};
 
   explicit operator bool() const { return reason != Reason::kNone; }
 };
 
+// Checks a call against the user's ACL rules; the result converts to false if it is permitted.
 // RAFT.ONCE is authorized as the command that it wraps. Any thread.
 Denial authorize(const User& user, const CommandSpec& spec, Args args);
 

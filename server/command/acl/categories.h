@@ -9,15 +9,15 @@
 
 namespace raftkv::server::acl {
 
-// All of Redis, in its order, without '@'.
+// The names of Redis's ACL categories, in the order of ACL CAT, without '@'.
 std::span<const std::string_view> all_categories();
-// 0 if there is no category of that name, in any case.
+// Returns the bit of the ACL category `name` (case-insensitive); 0 if there is none.
 uint32_t category_bit(std::string_view name);
 // True for a category of Redis 8 or its modules that has no command here. Rules may name it, so
 // that the users of such a server can be imported.
 bool is_foreign_category(std::string_view name);
 
-// The bits of its categories. `spec` must be from the CommandTable. Any thread.
+// Returns the command's ACL categories as bits. `spec` must be from the CommandTable. Any thread.
 uint32_t categories_of(const CommandSpec& spec);
 
 }  // namespace raftkv::server::acl

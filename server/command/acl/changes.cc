@@ -13,10 +13,11 @@
 namespace raftkv::server::acl {
 namespace {
 
-// The users that a call sets, or deletes (null). The error is a reply.
+// The users that an ACL command sets or deletes (null), by name; or the error for the client.
 using Changed = std::expected<UserSet::ByName, std::string>;
 
-// The first change builds on the users of the leader's aclfile.
+// Returns the users that the next ACL change starts from: the replicated ones or, if the log has
+// had no such change yet, those of the leader's aclfile.
 const UserSet& base_of(const Users& users) {
   return users.executed().changes == 0 ? users.initial() : users.executed();
 }
@@ -92,7 +93,8 @@ std::vector<std::string> plan_change(const Users& users, const Settings& setting
   }
   deletes ? reply.integer(static_cast<int64_t>(changed->size())) : reply.ok();
   if (changed->empty()) return {};
-  // The first change replaces the aclfiles of all nodes, even if it leaves each user as it is.
+  // The cluster's first ACL change logs all users, even unchanged ones, because from then on the
+  // replicated users replace each node's aclfile.
   const bool first = users.executed().changes == 0;
   if (first) changed->insert(base.all().begin(), base.all().end());
   std::vector<std::string> logged(args.begin(), args.begin() + 2);

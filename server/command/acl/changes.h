@@ -15,17 +15,18 @@
 
 namespace raftkv::server::acl {
 
-// The CommandSpec::secret of these three commands.
+// True if argument `index` of ACL SETUSER, DELUSER or LOAD must be redacted (CommandSpec::secret).
 bool is_secret_of_change(Args args, size_t index);
 
-// Replies to a client's call. Returns the command for the log, or nothing if no user changes.
+// Computes the result of ACL SETUSER, DELUSER or LOAD and writes the reply. Returns the command to
+// log, which is empty after an error or if no user changes.
 std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
                                      resp::ReplyWriter& reply);
-// Executes such a command of the log.
+// Applies a logged command that plan_change() has made.
 void apply_change(Users& users, Args logged, data::UndoLog& undo);
 
-// The ACL SETUSER that a CONFIG SET of `requirepass` alone stands for. Nothing for other calls, and
-// if it asks for no password while the user `default` has none of its own.
+// Translates CONFIG SET requirepass (with no other setting) into ACL SETUSER default. Returns
+// nothing for other calls, and for an empty password if `default` is `nopass` already.
 std::optional<std::vector<std::string>> setuser_for(Args config_set, const Users& users);
 
 }  // namespace raftkv::server::acl

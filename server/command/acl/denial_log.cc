@@ -10,7 +10,8 @@
 namespace raftkv::server::acl {
 namespace {
 
-// As in Redis: how many recent entries a denial is compared with, and their maximum age.
+// As in Redis, a repeated denial is merged into an equal entry of ACL LOG only if that is among the
+// newest kGroupedEntries, and was updated within kGroupedMs.
 constexpr size_t kGroupedEntries = 10;
 constexpr uint64_t kGroupedMs = 60'000;
 

@@ -13,7 +13,7 @@ namespace raftkv::server::acl {
 
 class DenialLog {
  public:
-  // Longer texts are truncated, because clients choose them.
+  // Each text field of an entry is truncated to this length, because clients choose the texts.
   static constexpr size_t kTextBytesMax = 1024;
 
   struct Denied {
@@ -21,15 +21,16 @@ class DenialLog {
     std::string_view context;  // "toplevel", "multi", "lua"
     std::string_view object;
     std::string_view user;
-    std::string_view client;  // its line in CLIENT LIST
+    std::string_view client;  // the client's line in CLIENT LIST
   };
 
-  // As in Redis, the limit applies from the next new entry on.
+  // Sets acllog-max-len. As in Redis, excess entries are dropped only when the next one is added.
   void set_length_max(size_t entries) { length_max_ = entries; }
-  // Counts it in a recent entry of the same kind, if there is one. The times are Unix time.
+  // Adds an entry, or increments the count of a recent one with the same reason, context, object
+  // and user. `now_ms` is Unix time.
   void add(const Denied& denied, uint64_t now_ms);
   void clear() { entries_.clear(); }
-  // The newest entries, up to `count`.
+  // Writes the reply to ACL LOG: the newest entries, up to `count`.
   void reply(resp::ReplyWriter& reply, size_t count, uint64_t now_ms) const;
 
  private:

@@ -10,7 +10,8 @@
 namespace raftkv::server::acl {
 namespace {
 
-// A machine can choose the last 64 bits of an IPv6 address freely.
+// Returns the key under which failed logins are counted: the host and a hash of the user's name. Of
+// an IPv6 address only the /64 prefix counts, because a machine can choose the rest freely.
 std::string source_key(std::string_view address, std::string_view user) {
   std::string key(split_address(address).host);
   in6_addr bits{};

@@ -17,18 +17,18 @@ class GuessLimiter {
  public:
   static constexpr uint64_t kBurst = 30;
   static constexpr uint64_t kIntervalUs = 1'000'000;
-  // While this many sources are guessing, further ones are not limited.
+  // The most sources (pairs of host and user name) that are tracked. Further ones are not limited.
   static constexpr size_t kSourcesMax = 16'384;
 
-  // `address`: "host:port". The times are monotonic.
+  // True if `address` ("host:port") may try a password for `user` now. `now_us` is monotonic.
   bool admits(std::string_view address, std::string_view user, uint64_t now_us) const;
   void count_failure(std::string_view address, std::string_view user,
                      std::string_view password_hash, uint64_t now_us);
 
  private:
   struct Failures {
-    uint64_t forgiven_at_us = 0;     // when the source has its whole burst again
-    std::array<size_t, 4> latest{};  // hashes of what it has tried, the newest first
+    uint64_t forgiven_at_us = 0;     // when the token bucket is full again
+    std::array<size_t, 4> latest{};  // hashes of the latest wrong passwords, newest first
   };
 
   std::map<std::string, Failures> sources_;

@@ -21,7 +21,8 @@ std::unexpected<std::string> after_star(std::string_view things, std::string_vie
       things, list));
 }
 
-// Takes "~" or "%RW~" from the beginning of the rule. 0 if that is malformed.
+// Removes the prefix "~", "%R~", "%W~" or "%RW~" from a key rule, and returns the KeyRight bits
+// that it grants; 0 if it is malformed.
 uint8_t take_rights(std::string_view& rule) {
   const std::string_view prefix = rule.substr(0, rule.find('~'));
   rule.remove_prefix(std::min(prefix.size() + 1, rule.size()));
@@ -84,7 +85,7 @@ RuleResult Selector::add_key_pattern(std::string_view rule) {
   const auto pattern = find_or_add(keys_, rule);
   if (!pattern) return std::unexpected(pattern.error());
   (*pattern)->rights |= rights;
-  // This is shown as "~*", after which no other pattern could be read back.
+  // Treat "%RW~*" as allkeys: it is printed as "~*", and parsing rejects any pattern after that.
   if (rule == "*" && (*pattern)->rights == kMayReadAndWrite) {
     all_keys_ = true;
     keys_.clear();
@@ -99,7 +100,7 @@ RuleResult Selector::add_channel_pattern(std::string_view text) {
   return {};
 }
 
-// Finds what the rule's name means.
+// Looks up rule.name, and sets the rule's category, or its command and first argument.
 RuleResult Selector::resolve(CommandRule& rule) {
   const std::string_view name = rule.name;
   if (name.starts_with('@')) {

@@ -13,15 +13,16 @@
 
 namespace raftkv::server::acl {
 
-// The error is the reason alone, in Redis's words.
+// The result of applying an ACL rule. The error is Redis's reason, without "ERR" or the rule.
 using RuleResult = std::expected<void, std::string>;
 
-// A rule from the log may name a command of another release. It is kept, and matches nothing.
+// What to do with an ACL rule that names an unknown command or category. A client's rule is
+// refused. A logged one may come from another release, so it is kept, and matches nothing.
 enum class UnknownNames : uint8_t { kRefused, kKept };
 
 enum KeyRight : uint8_t { kMayRead = 1, kMayWrite = 2, kMayReadAndWrite = 3 };
 
-// True if the text can't be one word in a line of rules.
+// True if `text` contains whitespace or a NUL byte, and so can't be one word of an ACL rule list.
 bool has_blanks(std::string_view text);
 
 class Selector {
@@ -31,14 +32,15 @@ class Selector {
 
   bool permits_all() const { return all_keys_ && all_channels_ && all_commands_ && rules_.empty(); }
   bool permits_command(const CommandSpec& command, Args args) const;
-  // `rights`: KeyRight bits, which one pattern must have. 0: any pattern will do.
+  // True if a single key pattern matches `key` and grants all KeyRight bits in `rights`.
   bool permits_key(std::string_view key, uint8_t rights) const;
   bool permits_all_keys() const { return all_keys_; }
   bool reads_all_keys() const;
-  // A pattern of PSUBSCRIBE must be among the selector's patterns, literally.
+  // True if a channel pattern of the selector matches `name`. If `is_pattern` (PSUBSCRIBE), it must
+  // equal `name` literally.
   bool permits_channel(std::string_view name, bool is_pattern) const;
 
-  // As ACL GETUSER shows them.
+  // The selector's command, key and channel rules, as ACL GETUSER shows them.
   std::string commands_text() const;
   std::string keys_text() const;
   std::string channels_text() const;
@@ -49,15 +51,16 @@ class Selector {
   struct Pattern {
     std::string text;
     Glob glob;
-    uint8_t rights = 0;  // for keys
+    uint8_t rights = 0;  // KeyRight bits; unused for channel patterns
   };
-  // Kept by name, and not as a set of commands: "+@read" may mean more in the next release.
+  // A rule such as "+get" or "-@read". It is kept by name, and not expanded into a set of commands,
+  // because a category may have more commands in the next release.
   struct CommandRule {
     bool allows = false;
     std::string name{};  // "@read", "get", "client|list", "select|0"
     uint32_t category = 0;
     const CommandSpec* command = nullptr;
-    std::string first_argument{};  // empty: any
+    std::string first_argument{};  // the "0" of "select|0"; empty: any argument
   };
 
   static std::expected<Pattern*, std::string> find_or_add(std::vector<Pattern>& patterns,
@@ -69,7 +72,7 @@ class Selector {
 
   bool all_keys_ = false;
   bool all_channels_ = false;
-  bool all_commands_ = false;       // unless one of rules_ matches
+  bool all_commands_ = false;       // the verdict for commands that no rule matches
   std::vector<CommandRule> rules_;  // the last one that matches decides
   std::vector<Pattern> keys_;
   std::vector<Pattern> channels_;

@@ -14,7 +14,8 @@ namespace {
 
 constexpr size_t kHashDigits = 2 * SHA256_DIGEST_LENGTH;
 
-// Joins the words of each selector that is given in several arguments.
+// Returns the rules of ACL SETUSER, with each "(...)" selector that spans several arguments joined
+// into one rule.
 std::expected<std::vector<std::string>, RuleError> join_selectors(Args words) {
   std::vector<std::string> rules;
   std::string_view opening;

@@ -33,7 +33,7 @@ class User {
 
   // A new user is off, and may do nothing.
   User(std::string name, uint64_t id) : name_(std::move(name)), id_(id) {}
-  // The user `default` of a new cluster, under any name: it needs no password, and may do all.
+  // Returns a user with the rules "on nopass ~* &* +@all", like `default` in a new cluster.
   static User unrestricted(std::string name, uint64_t id);
 
   // Applies the rules of ACL SETUSER. After an error, some of them have been applied.
@@ -46,7 +46,7 @@ class User {
   bool nopass() const { return nopass_; }
   std::span<const std::string> password_hashes() const { return hashes_; }
   std::vector<std::string_view> flags() const;
-  // The first is that of the rules outside of parentheses.
+  // The root selector (the rules outside of parentheses) comes first.
   std::span<const Selector> selectors() const { return selectors_; }
   bool is_unrestricted() const { return selectors_.front().permits_all(); }
   // The rules of all selectors, as in ACL LIST.
@@ -66,7 +66,7 @@ class User {
   uint64_t id_;
   bool enabled_ = false;
   bool nopass_ = false;
-  bool skips_sanitizing_ = false;  // only shown: RESTORE always checks its payload
+  bool skips_sanitizing_ = false;  // only displayed: RESTORE always checks its payload
   std::vector<std::string> hashes_;
   std::vector<Selector> selectors_{1};
 };

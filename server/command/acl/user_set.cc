@@ -1,5 +1,5 @@
-// The bytes of a set are fields that end with a zero byte: the number of changes, and then the name
-// and the encoded rules of each user.
+// Removes the next NUL-terminated field from an encoded UserSet, and returns it. The fields are the
+// number of changes, and then the name and the encoded rules of each user.
 #include "server/command/acl/user_set.h"
 
 #include <optional>

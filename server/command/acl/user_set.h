@@ -23,13 +23,14 @@ class UserSet {
   const ByName& all() const { return users_; }
   // A null `user` removes the name.
   void put(std::string_view name, UserRef user);
-  // Of all names and encoded rules.
+  // The total size of all users' names and encoded rules.
   size_t bytes() const { return bytes_; }
 
-  // How many changes the log has had. 0: the cluster has no users of its own.
+  // How many changes of users the log has had. While it is 0, each node uses its own aclfile.
   uint64_t changes = 0;
 
-  // Empty while `changes` is 0, so that releases without users can read the snapshot.
+  // Encodes the users for a snapshot. Returns "" while `changes` is 0, so that releases without ACL
+  // users can read the snapshot.
   std::string encode() const;
   // The error says what is wrong with the bytes.
   static std::expected<UserSet, std::string> decode(std::string_view bytes);
@@ -39,7 +40,7 @@ class UserSet {
   size_t bytes_ = 0;
 };
 
-// What a user counts in UserSet::bytes(); 0 for null.
+// The size of the user's name and encoded rules, as UserSet::bytes() counts it; 0 for null.
 size_t bytes_of(const UserRef& user);
 
 }  // namespace raftkv::server::acl

@@ -6,7 +6,8 @@
 
 namespace raftkv::server::acl {
 
-// Records are undone from the newest on, and committed from the oldest on.
+// The undo record of one uncommitted change of a user. Records are undone newest first and
+// committed oldest first, so each finds its version at one end of the user's queue in in_flight_.
 class Users::Change final : public data::UndoLog::Record {
  public:
   Change(Users& users, std::string_view name, UserRef before)

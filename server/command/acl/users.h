@@ -1,5 +1,5 @@
-// The users of the cluster as replicated state. A leader executes a change before it is committed,
-// so this class keeps both states apart. Loop thread only.
+// The ACL users as replicated state. A leader executes a change before it is committed, so this
+// class keeps the executed and the committed users apart. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -20,13 +20,13 @@ class Users {
   const UserSet& in_force() const;
   // Grows when in_force() changes.
   uint64_t revision_in_force() const { return revision_in_force_; }
-  // Grows with any change, also one that is not committed, or is rolled back.
+  // Grows with any change of a user, also an uncommitted one, and with each rollback.
   uint64_t revision() const { return revision_; }
 
   // The state machine's users, with the changes in flight.
   const UserSet& executed() const { return executed_; }
-  // What the changes in flight make of a user, the oldest first; a null version is a deletion. Null
-  // if there are none.
+  // Returns the uncommitted versions of the user `name`, the oldest first; a null version is a
+  // deletion. Returns null if there are none.
   const std::deque<UserRef>* in_flight(std::string_view name) const;
 
   // Sets or deletes (null) a user. While `undo` is recording, the change is in flight until the
@@ -38,8 +38,8 @@ class Users {
   // The users of this node's aclfile. They are in force while the cluster has none of its own.
   const UserSet& initial() const { return initial_; }
   void set_initial(UserSet users);
-  // Users that this node had applied before it started. They are in force until it has applied the
-  // log up to `index` again.
+  // Puts in force the users that this node had applied before its restart, until it has applied the
+  // log up to `index` again. So replaying the log does not bring back old permissions.
   void remember(UserSet users, uint64_t index);
   void applied(uint64_t index) {
     if (remembered_ && index >= remembered_index_) [[unlikely]]

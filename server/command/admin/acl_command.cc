@@ -21,7 +21,8 @@ const Accounts& accounts_of(const LocalContext& context) {
   return *context.host.services.access().accounts();
 }
 
-// The passwords of `requirepass` are not shown, but they end `nopass`.
+// Returns the flags that ACL LIST and GETUSER show. `nopass` is left out for `default` if this
+// node's `requirepass` gives it a password.
 std::vector<std::string_view> shown_flags(const Accounts& accounts, const User& user) {
   std::vector<std::string_view> flags = user.flags();
   if (!accounts.takes_any_password(user)) std::erase(flags, "nopass");
@@ -56,7 +57,7 @@ void save(LocalContext& context) {
   written ? context.reply.ok() : context.reply.error("ERR " + written.error());
 }
 
-// Three pairs of a map.
+// Writes the map entries "commands", "keys" and "channels" of ACL GETUSER, without a map header.
 void reply_selector(resp::ReplyWriter& reply, const Selector& selector) {
   reply.bulk("commands");
   reply.bulk(selector.commands_text());

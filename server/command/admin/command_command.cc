@@ -18,7 +18,8 @@ const CommandTable& table() {
   return CommandTable::instance();
 }
 
-// A call of some megabytes could name one command so often that its reply takes gigabytes.
+// The most names in one COMMAND INFO or DOCS. Without a limit, a request of some megabytes could
+// repeat a name so often that the reply takes gigabytes.
 constexpr size_t kNamesMax = 10'000;
 constexpr char kTooManyNames[] = "ERR COMMAND describes 10000 commands at most in one call";
 
@@ -46,7 +47,7 @@ void command_info(LocalContext& context) {
   }
 }
 
-// Unknown names are left out. COMMAND INFO replies with null for them.
+// COMMAND DOCS. It leaves out unknown names, whereas COMMAND INFO replies with null for them.
 void command_docs(LocalContext& context) {
   if (context.args.size() - 2 > kNamesMax) return context.reply.error(kTooManyNames);
   std::vector<NamedCommand> commands;

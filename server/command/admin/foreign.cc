@@ -1,5 +1,5 @@
-// Commands of Redis about its own replication and files, and LOLWUT. Some do what comes closest in
-// this cluster. The others reply with an error that says why they can't.
+// FAILOVER, BGREWRITEAOF and LOLWUT. The first two do what comes closest in a Raft cluster: a
+// leadership transfer and a snapshot.
 
 #include <fmt/format.h>
 
@@ -20,7 +20,7 @@ struct FailoverCall {
   bool force = false;
 };
 
-// Empty after an error reply.
+// Parses the options of FAILOVER. If they are invalid, replies with an error and returns nothing.
 std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
   const Args words = context.args;
   const auto refuse = [&](const char* error) {
@@ -50,7 +50,7 @@ std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
   return call;
 }
 
-// The member with this address for clients, 0 if there is none.
+// Returns the id of the member with this client host and port; 0 if there is none.
 uint64_t member_at(const ClusterState& cluster, std::string_view address, std::string_view port) {
   for (const Member& member : cluster.members()) {
     if (member.client_host == address && std::to_string(member.client_port) == port) {
@@ -88,7 +88,7 @@ void failover(LocalContext& context) {
   context.reply.ok();
 }
 
-// The log corresponds to Redis's append only file. A snapshot makes it shorter.
+// BGREWRITEAOF requests a snapshot, which lets the Raft log (Redis's AOF here) be compacted.
 void bgrewriteaof(LocalContext& context) {
   const SnapshotStatus status = context.host.persistence.snapshot_status();
   if (status.in_progress || status.requested) {

@@ -13,7 +13,8 @@ namespace {
 constexpr size_t kImportWordBytesMax = 300;
 constexpr size_t kImportProgressBytesMax = size_t{1} << 20;
 
-// Tokens and the source appear in errors and in INFO, and snapshots store them as lines.
+// Returns an error unless each word is short, printable and without spaces. An import's token and
+// source appear in errors and in INFO, and snapshots store them as lines.
 std::string validate_import_words(Args words) {
   const auto fits = [](std::string_view word) {
     return !word.empty() && word.size() <= kImportWordBytesMax &&

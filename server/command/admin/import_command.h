@@ -9,7 +9,8 @@
 
 namespace raftkv::server {
 
-// The indexes of the arguments. All calls but STATE begin with the token.
+// Argument indexes of RAFT.IMPORT's subcommands. All but STATE begin with the token, which
+// identifies the import.
 inline constexpr size_t kImportTokenAt = 2;
 inline constexpr size_t kImportSourceAt = 3;    // BEGIN
 inline constexpr size_t kImportPreviousAt = 4;  // BEGIN, optional

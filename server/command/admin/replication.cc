@@ -12,7 +12,8 @@
 namespace raftkv::server {
 namespace {
 
-// Returns the error, if any. Only Valkey sends its version, and only Redis 8 has that capability.
+// Records one REPLCONF option in `replica`, and returns the error, if any. The options reveal the
+// kind of server: only Valkey sends "version", and only Redis 8 "capa rdb-channel-repl".
 std::string take_replconf(std::string_view option, std::string_view value,
                           ReplicaHandshake& replica) {
   using Server = ReplicaHandshake::Server;

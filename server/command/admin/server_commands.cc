@@ -66,8 +66,8 @@ void replicaof(LocalContext& context) {
                             "leader themselves.");
 }
 
-// There is no reply: the connection ends. Acknowledged writes are on disk already, so SAVE, NOW
-// and FORCE make no difference.
+// SHUTDOWN. On success there is no reply: the connection closes. Acknowledged writes are on disk
+// already, so SAVE, NOW and FORCE make no difference.
 void shutdown(LocalContext& context) {
   bool save = false;
   bool nosave = false;

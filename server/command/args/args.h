@@ -66,7 +66,8 @@ const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std:
 // Deletes the key and sends the event; true if there was a live entry.
 bool erase_live(DataContext& context, std::string_view key);
 
-// Emits the events for a key that gets a new value. Call it before the value changes.
+// Emits the keyspace events for a key that gets a new value: "new" if the key is missing, then
+// `event`. Call it before the value changes.
 inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
                              std::string_view key) {
   if (context.listener == nullptr) [[likely]]

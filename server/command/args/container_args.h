@@ -43,7 +43,7 @@ void notify_removal(DataContext& context, EventClass event_class, std::string_vi
 void store_result(DataContext& context, EventClass event_class, std::string_view event,
                   std::string_view key, data::ValueRef result, uint64_t size);
 
-// A number below `limit`, which is not 0.
+// Draws a random number in [0, limit) from the command's generator. `limit` must not be 0.
 uint64_t draw_below(DataContext& context, uint64_t limit);
 // `count` different random numbers below `limit`, ascending; all of them if `count` is too high.
 std::vector<uint64_t> draw_different(DataContext& context, uint64_t limit, uint64_t count);

@@ -19,9 +19,9 @@ enum class Case : uint8_t { kSensitive, kIgnored };  // ASCII letters
 // of a range are compared as signed bytes.
 class Glob {
  public:
-  // A compiled pattern takes up to 5 times its length.
+  // The length limit for a pattern. Compiled, it takes up to 5 times its length in memory.
   static constexpr size_t kPatternBytesMax = size_t{128} << 10;
-  // For all patterns of one command, which are compiled in the loop.
+  // The limit for all patterns of one command together, because compiling blocks the event loop.
   static constexpr size_t kCommandBytesMax = size_t{1} << 20;
   // The length of the text that a part between two stars may match if it has a '?' or a class. No
   // linear search is known for such parts of any length.

@@ -41,13 +41,14 @@ inline IndexRange index_range(int64_t start, int64_t stop, uint64_t size) {
 
 // The timeout of a blocking command, which is in seconds, as microseconds; 0: none. Or the error.
 std::expected<uint64_t, const char*> parse_timeout(std::string_view text);
-// False after an error reply.
+// Validates the timeout of a blocking command. If it is invalid, replies with the error and returns
+// false.
 bool timeout_or_reply(DataContext& context, std::string_view text);
 
 // LMPOP and ZMPOP: the number of keys, the keys, one of two ends, perhaps COUNT with its number.
 struct MultiPop {
   Args keys;
-  bool from_first = true;  // the end that was named first
+  bool from_first = true;  // pop from `first_end` (LEFT, MIN), not from `second_end`
   uint64_t count = 1;
 };
 // `words` begins with the number of keys.

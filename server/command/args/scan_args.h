@@ -24,10 +24,10 @@ struct ScanOptions {
   bool matches(std::string_view text) const;
 };
 
-// False after an error reply.
+// Compiles a MATCH pattern into `options`. If that fails, replies with the error and returns false.
 bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::string_view pattern);
 
-// Empty after an error reply.
+// Parses a SCAN cursor. If it is invalid, replies with the error and returns nothing.
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text);
 // `words`: the arguments after the cursor.
 std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words, Scanned scanned);

@@ -19,8 +19,8 @@ uint64_t counts_of_bytes(uint64_t word) {
   return (word + (word >> 4)) & 0x0F0F0F0F0F0F0F0F;
 }
 
-// Not every processor has an instruction that counts bits. The compiler vectorizes this loop, which
-// needs none. The sums for this many words still fit into a byte.
+// count_words() counts the set bits of this many 64-bit words in a loop that the compiler
+// vectorizes, since not every processor has POPCNT. Each per-byte sum must fit into a byte.
 constexpr size_t kWordsInSum = 28;
 static_assert(kWordsInSum * 8 < 256);
 

@@ -1,5 +1,5 @@
-// A string as a bit array. The first one is the highest bit of the first byte. Long arrays are
-// processed a word at a time.
+// A string as a bit array. Bit 0 is the highest bit of the first byte. Long arrays are processed a
+// 64-bit word at a time.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +17,7 @@ struct BitRange {
 
 // How many bits are set. The range must lie within `row`.
 uint64_t count_bits(std::string_view row, BitRange range);
-// The first bit of the range that is set, or clear.
+// Returns the offset of the first bit in `range` that equals `set`; nothing if there is none.
 std::optional<uint64_t> find_bit(std::string_view row, BitRange range, bool set);
 
 }  // namespace raftkv::server::bitmap

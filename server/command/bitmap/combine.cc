@@ -19,7 +19,7 @@ enum class Operation : uint8_t {
   kXor,
   kNot,
   kOne,  // set in exactly one source
-  // These combine the first source with the OR of the others.
+  // DIFF, DIFF1 and ANDOR combine the first source with the OR of all later sources.
   kDiff,   // set only in the first
   kDiff1,  // set only in the others
   kAndOr,  // set in both
@@ -40,15 +40,15 @@ std::optional<Operation> operation_named(std::string_view word) {
 }
 
 struct Sources {
-  // The longest first. They are shared references, since the result may replace one of them.
+  // The source strings, longest first. Shared references, since the result may replace a source.
   std::vector<data::ValueRef> strings;
   data::ValueRef first{""};  // if sets_first_apart(); then it is not among `strings`
   size_t longest = 0;
 };
 
-// The strings of the source keys, each only once: otherwise a short call that names a long string
-// many times could keep all replicas busy for hours. For AND and OR repetition changes nothing. For
-// XOR two equal strings cancel each other. For ONE two are as good as more.
+// Returns the strings of the source keys without repeats, or a short call that names a long string
+// many times could keep all replicas busy for hours. AND and OR need one copy, XOR one or none
+// (pairs cancel), BITOP ONE at most two. Nothing after an error reply.
 std::optional<Sources> sources_or_reply(DataContext& context, Operation operation) {
   const Args keys = context.args.subspan(3);
   for (const std::string_view key : keys) {
@@ -82,7 +82,8 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
 constexpr size_t kPartBytes = 16 * 1024;
 using Part = std::span<uint64_t>;
 
-// Joins `bytes` into the part. If they are fewer than the part has, it is padded with zeros.
+// Sets each word of `part` to joined(that word, the word of `bytes` at the same offset). If `bytes`
+// is shorter than `part`, the missing bytes count as zeros.
 template <typename Join>
 void join(Part part, std::string_view bytes, Join joined) {
   const size_t whole = std::min(part.size(), bytes.size() / sizeof(uint64_t));
@@ -128,8 +129,8 @@ void compute(Operation operation, const Sources& sources, size_t at, Part part) 
   std::vector<uint64_t> several(operation == Operation::kOne ? part.size() : 0);
   std::vector<uint64_t> again;
   for (const data::ValueRef& source : sources.strings) {
-    // A string that has ended counts as zeros. All later strings have ended, too, since they are
-    // shorter. To process zeros for each of them could take hours.
+    // A source shorter than `at` counts as zeros, and so do all later sources, which are no longer.
+    // So stop here: processing zeros for each of them could take hours.
     if (at >= source.string().size()) {
       if (is_and) std::ranges::fill(part, 0);
       break;

@@ -68,7 +68,7 @@ std::optional<Step::Kind> parse_kind(std::string_view word, size_t words_left) {
   return std::nullopt;
 }
 
-// The steps of the call, or the error.
+// Parses BITFIELD's GET, SET and INCRBY operations. Returns them, or the error message.
 std::expected<Steps, const char*> parse_steps(Args words) {
   Steps steps;
   Overflow overflow = Overflow::kWrap;
@@ -147,15 +147,16 @@ std::optional<Wide> fitted(const Step& step, Wide number) {
   if (number >= field.lowest() && number <= field.highest()) return number;
   if (step.overflow == Overflow::kFail) return std::nullopt;
   if (step.overflow == Overflow::kWrap) return field.number_of(static_cast<uint64_t>(number));
-  // The number of SET may be so low that its distance to the field's highest one does not fit into
-  // 64 bits. Redis treats such a number as too large.
+  // SET's value may be so negative that highest() minus the value overflows int64_t. Redis then
+  // saturates to the field's maximum instead of its minimum, and so does this code.
   constexpr Wide kFarthest = std::numeric_limits<int64_t>::max();
   const bool seems_large =
       step.kind == Step::Kind::kSet && field.bits < 64 && field.highest() - number > kFarthest;
   return number > field.highest() || seems_large ? field.highest() : field.lowest();
 }
 
-// Executes a step. `grows`: the string was too short before the call. True if it was changed.
+// Executes one GET, SET or INCRBY and replies. `grows`: this BITFIELD call has lengthened the
+// string. True if the step counts as a change, for the keyspace notification.
 bool run(DataContext& context, std::string_view key, const Step& step, bool grows) {
   data::IntBuffer buffer;
   const data::Entry* entry = context.keyspace.find(key, context.clock);
@@ -192,7 +193,7 @@ void run_all(DataContext& context, bool may_write) {
   if (!string_or_reply(context, entry)) return;
   bool grows = false;
   if (bytes > 0) {
-    // The string gets its full length even if no number fits.
+    // Extend the string to cover all written fields, even if OVERFLOW FAIL skips every write.
     grows = entry == nullptr || data::string_length(*entry) < bytes;
     if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
     context.keyspace.write_range(key, grows ? bytes - 1 : 0, std::string_view("", grows ? 1 : 0));

@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 CommandSpec backup_command();
 
-// The argument of RAFT.BACKUP DONE, which the state machine executes.
+// Returns the age-ms argument of RAFT.BACKUP DONE in microseconds, for the state machine.
 uint64_t backup_done_age_us(Args args);
 
 }  // namespace raftkv::server

@@ -15,7 +15,7 @@
 namespace raftkv::server {
 namespace {
 
-// Scripts need the leader's address, so it comes first. The rest is for people.
+// CLUSTER LEADER: host, port, node name, id and term. The address comes first, for shell scripts.
 void cluster_leader(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   if (!view.has_leader) {
@@ -180,7 +180,7 @@ void cluster_failover(LocalContext& context) {
 
 // --- the members, one by one --------------------------------------------------------------------
 
-// Null after an error reply.
+// Returns the node that args[2] names. If there is none, replies with an error and returns null.
 const ViewedNode* node_or_reply(LocalContext& context, const ClusterView& view) {
   const std::string_view name = context.args[2];
   const auto found = std::ranges::find(view.nodes, name, &ViewedNode::name);
@@ -200,14 +200,15 @@ void cluster_replicas(LocalContext& context) {
   }
 }
 
-// Members do not report failures to each other. Only the leader notices that a member is silent.
+// Replies 1 if this node leads and has not heard from the named member lately; else 0. Unlike in
+// Redis, members do not report failures to each other.
 void cluster_count_failure_reports(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   const ViewedNode* node = node_or_reply(context, view);
   if (node != nullptr) context.reply.integer(node->reachable ? 0 : 1);
 }
 
-// The members of the cluster are in its log, which is always on disk.
+// CLUSTER SAVECONFIG has nothing to do: the membership is in the Raft log, which is on disk.
 void cluster_saveconfig(LocalContext& context) {
   context.reply.ok();
 }
@@ -280,7 +281,8 @@ constexpr ArgDoc kClusterFailoverArguments[] = {
 constexpr ArgDoc kSlotCountArguments[] = {{.name = "slot", .type = "integer"},
                                           {.name = "count", .type = "integer"}};
 
-// Any node answers these at any time, also while it loads: clients use them to find the leader.
+// Flags of the subcommands that any node answers at any time, also while it loads: clients use them
+// to find the leader.
 constexpr CommandFlags kAlways = kStale | kLoading;
 
 std::span<const CommandSpec> cluster_subcommands() {

@@ -40,14 +40,14 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
   return node;
 }
 
-// A node that waits to be added knows no member, not even itself.
+// Makes up a Member for this node while it waits to be added, and so has an empty membership.
 Member self_as_member(const ClusterState& cluster, const ClientState& client) {
   const std::optional<int64_t> port = parse_integer(split_address(client.local_address).port);
   return {.id = cluster.self_id(), .client_port = static_cast<uint16_t>(port.value_or(0))};
 }
 
-// Without a leader this node is the best master: it is up, which the last leader may not be, and it
-// redirects its clients as soon as there is a leader. A removed node names another one.
+// Moves the node to show as master to the front: the leader or, without one, this node, which is at
+// least up and will redirect its clients later. If this node was removed, the first member stays.
 void put_master_first(std::vector<ViewedNode>& nodes) {
   auto master = std::ranges::find_if(nodes, &ViewedNode::leader);
   if (master == nodes.end()) master = std::ranges::find_if(nodes, &ViewedNode::self);
@@ -60,7 +60,7 @@ void reply_slot_owner(const ViewedNode& node, resp::ReplyWriter& reply) {
   reply.bulk(node.host);
   reply.integer(node.port);
   reply.bulk(node.name);
-  reply.map(0);  // other ways to reach it: none
+  reply.map(0);  // CLUSTER SLOTS's map of further endpoints is empty
 }
 
 void reply_shard_node(const ViewedNode& node, resp::ReplyWriter& reply) {
@@ -107,7 +107,7 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
     view.nodes.push_back(view_member(self_as_member(host.cluster, client), host, status, client));
   }
   put_master_first(view.nodes);
-  // A leader does not reply to nodes outside of the membership.
+  // A node outside of the membership reports no leader, because the leader would not answer it.
   view.has_leader = view.nodes.front().leader && self != MembershipState::kWaiting &&
                     self != MembershipState::kRemoved;
   return view;

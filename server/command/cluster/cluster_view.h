@@ -53,7 +53,7 @@ std::string client_address(const ViewedNode& node);
 void reply_slots(const ClusterView& view, resp::ReplyWriter& reply);
 void reply_shards(const ClusterView& view, resp::ReplyWriter& reply);
 std::string nodes_text(const ClusterView& view);
-std::string node_text(const ClusterView& view, const ViewedNode& node);  // a line of it
+std::string node_text(const ClusterView& view, const ViewedNode& node);  // one line of NODES
 std::string cluster_info_text(const ClusterView& view);
 
 }  // namespace raftkv::server

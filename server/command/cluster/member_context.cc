@@ -25,7 +25,8 @@ bool is_any_address(std::string_view host) {
   return host == "0.0.0.0" || host == "::";
 }
 
-// `parts` is empty or begins with a semicolon.
+// Parses the ";promote;mark=..." suffix of a member's context into `member`. Other parts go to
+// Member::other_parts. `parts` is empty or begins with a semicolon.
 void take_parts(std::string_view parts, Member& member) {
   while (!parts.empty()) {
     const size_t end = std::min(parts.find(';', 1), parts.size());

@@ -38,16 +38,19 @@ Endpoint client_endpoint(const Member& member);
 Endpoint peer_endpoint(const Member& member);
 
 std::string encode_member_context(const Member& member);
-// The error says what is wrong; such a context was written by another version.
+// Parses the result of encode_member_context(). Fails, with the reason, only for a context that
+// another release has written.
 std::expected<Member, std::string> decode_member_context(uint64_t id, std::string_view context);
 
-// Member::mark for a node that a leader adds now. A term has one leader, whose log only grows.
+// Returns the Member::mark ("term.index") for a node that the leader adds now. It is unique,
+// because a term has one leader, whose log only grows.
 std::string new_mark(raft::Term term, raft::Index last_index);
 
-// These two parts stay in Member::other_parts. A member without a name has "" and 0.
+// Return the "name=" and "incarnation=" parts of the member's context, which are kept in
+// Member::other_parts; "" and 0 for a member without a name.
 std::string name_of(const Member& member);
 uint64_t incarnation_of(const Member& member);
-// `member` has no name yet.
+// Returns `member`, which must have no name yet, with the "name=" and "incarnation=" parts added.
 Member with_name(Member member, std::string_view name, uint64_t incarnation);
 inline constexpr size_t kNodeNameBytesMax = 63;
 bool is_node_name(std::string_view name);
@@ -59,8 +62,7 @@ std::vector<Member> members_of(const raft::Membership& membership);
 raft::Membership bootstrap_membership(const std::vector<Member>& members);
 
 // Returns why `member` must not join `others`: its addresses are taken, or other nodes can't reach
-// them.
-// Empty if there is no conflict.
+// them. Empty if there is no conflict.
 std::string address_conflict(const std::vector<Member>& others, const Member& member);
 
 // "stable", "joint" (from one set of voters to another), "changing" (not committed yet)

@@ -20,7 +20,8 @@ void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_vie
   reply.bulk(value);
 }
 
-// Other nodes than the leader write -1 for what only the leader knows.
+// Writes one member for RAFT.MEMBERS LIST. Only the leader knows "active", "match" and "lag"; other
+// nodes write -1.
 void write_member(const ClusterState& cluster, const raft::Status& status, const Member& member,
                   resp::ReplyWriter& reply) {
   const bool leads = status.role == raft::Role::kLeader;

@@ -70,7 +70,7 @@ std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& 
 }
 
 void config_get(LocalContext& context) {
-  // Each pattern is compared with each setting.
+  // Bounds the time of a call, in which each pattern is matched against each setting.
   constexpr size_t kPatternsMax = 10'000;
   const Args patterns = context.args.subspan(2);
   if (patterns.size() > kPatternsMax) {
@@ -99,7 +99,8 @@ void config_get(LocalContext& context) {
 void config_set(LocalContext& context) {
   const Args pairs = context.args.subspan(2);
   if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  // Each node has its own value. To change the leader's instead would have the opposite effect.
+  // Refuse leader_priority at the standalone port: it is per node, and that port would set it on
+  // the current leader instead of the node that the client means.
   const auto is_priority = [](std::string_view word) { return same_word(word, "leader_priority"); };
   if (std::ranges::any_of(pairs, is_priority) &&
       refuse_at_standalone_port(context, "leader_priority"))

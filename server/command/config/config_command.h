@@ -12,8 +12,8 @@ namespace raftkv::server {
 
 std::span<const CommandSpec> config_subcommands();
 
-// What CONFIG SET does with pairs of names and values, none of them a shared setting: all changes
-// or none. Returns the error, or an empty text.
+// Applies CONFIG SET's name-value `pairs` to this node, all or none. None may be a cluster-wide
+// setting. Returns the error, or "".
 std::string change_node_settings(Host& host, Args pairs);
 std::string config_set_failure(std::string_view name, std::string_view reason);
 

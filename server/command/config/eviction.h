@@ -29,7 +29,7 @@ std::string eviction_policy_names();
 
 struct EvictionSettings {
   EvictionPolicy policy;  // maxmemory-policy
-  uint32_t samples = 5;   // maxmemory-samples: keys from which one is chosen
+  uint32_t samples = 5;   // maxmemory-samples: keys compared to choose one to evict
   // lfu-log-factor and lfu-decay-time; whether accesses are counted follows from the policy.
   data::AccessMeterRules access{};
 

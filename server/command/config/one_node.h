@@ -8,7 +8,7 @@ namespace raftkv::server {
 
 struct LocalContext;
 
-// If the client uses that port, replies with the error and returns true.
+// If the client uses the standalone port, replies that `command` is refused, and returns true.
 bool refuse_at_standalone_port(LocalContext& context, std::string_view command);
 
 }  // namespace raftkv::server

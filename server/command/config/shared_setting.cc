@@ -89,7 +89,8 @@ const SharedSetting* setting_named(std::string_view name) {
   return nullptr;
 }
 
-// Appends the pairs of a CONFIG SET that name shared settings, or those that name others.
+// Appends CONFIG SET's name-value pairs to `words`: those of cluster-wide settings if `shared`,
+// else those of per-node settings.
 void append_pairs(Args config_set, bool shared, std::vector<std::string_view>& words) {
   for (size_t i = 2; i + 1 < config_set.size(); i += 2) {
     const SharedSetting* setting = setting_named(config_set[i]);
@@ -98,7 +99,8 @@ void append_pairs(Args config_set, bool shared, std::vector<std::string_view>& w
   }
 }
 
-// `pairs` are names of shared settings with their values.
+// Returns the first invalid value or repeated name in `pairs`, which must be names of cluster-wide
+// settings with their values.
 std::optional<SettingError> check_pairs(Args pairs) {
   std::set<const SharedSetting*> named;
   for (size_t i = 0; i < pairs.size(); i += 2) {

@@ -17,30 +17,30 @@ namespace raftkv::server {
 inline constexpr std::string_view kNotifyEvents = "notify-keyspace-events";
 
 struct SharedValues {
-  EventClasses events;  // that clients get
+  EventClasses events;  // notify-keyspace-events
   EvictionSettings eviction;
 
   static std::span<const std::string_view> names();
-  // For docs/reference/settings.md. `name` must be one of names().
+  // The setting's description in docs/reference/settings.md. `name` must be one of names().
   static std::string_view meaning(std::string_view name);
   // The value as CONFIG GET shows it. `name` must be one of names(), in any case.
   std::string text(std::string_view name) const;
-  // The error is the reason alone, in Redis's words.
+  // Parses and sets one of names(). The error is Redis's reason, without "ERR CONFIG SET failed".
   std::expected<void, std::string> set(std::string_view name, std::string_view value);
 };
 
-// Returns the error for a CONFIG SET of such a setting; empty if it names none, or is valid.
+// Validates the cluster-wide settings in a CONFIG SET. Returns the error, or "".
 std::string validate_shared_setting(Args config_set);
 inline bool is_config_set(const CommandSpec& spec) {
   return (spec.flags & kSetsConfig) != 0;
 }
-// The RAFT.SETTING that the log gets instead of this CONFIG SET. Nothing if it changes no such
-// setting.
+// Returns the RAFT.SETTING command that is logged for the cluster-wide settings in this CONFIG SET;
+// nothing if it has none.
 std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set);
-// The other names and values of that CONFIG SET, which concern only one node.
+// Returns the name-value pairs of a CONFIG SET that are per node, not cluster-wide.
 std::vector<std::string_view> node_settings_of(Args config_set);
 
-// RAFT.SETTING name value [name value ...]
+// Validates RAFT.SETTING name value [name value ...]. Returns the error, or "".
 std::string validate_setting(Args args);
 
 }  // namespace raftkv::server

@@ -9,7 +9,7 @@
 namespace raftkv::server::acl {
 namespace {
 
-constexpr std::string_view kAnyUser = " ";  // no name has a blank
+constexpr std::string_view kAnyUser = " ";  // stands for all users; no real name has a blank
 
 bool may_keep_subscriptions(const User& user, const Listener& listener) {
   for (const ChannelKind kind :
@@ -68,7 +68,8 @@ std::expected<Login, std::string_view> Access::verify(const NodeControl& node,
     }
     guesses_.count_failure(client.address, login.user, login.password_hash, now_us);
   }
-  // The text depends on all failures of the address, so that it does not tell which users exist.
+  // Choose the error by the address's failures for all names together, so that it does not reveal
+  // which users exist.
   if (!guesses_.admits(client.address, kAnyUser, now_us)) return std::unexpected(kTooManyGuesses);
   guesses_.count_failure(client.address, kAnyUser, login.user + login.password_hash, now_us);
   return std::unexpected(kWrongPassword);
@@ -144,7 +145,7 @@ bool Access::is_revoked(const ClientState& client) const {
   if (!client.authenticated) return false;
   const User* user = accounts()->find(client.login);
   if (user == nullptr || has_stale_credentials(client.login)) return true;
-  // The events of the Sentinel port are no channels of the cluster.
+  // ACL channel rules do not apply to subscriptions at the Sentinel port.
   if (client.listener == nullptr || client.sentinel || user->is_unrestricted()) return false;
   return !may_keep_subscriptions(*user, *client.listener);
 }

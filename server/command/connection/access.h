@@ -43,7 +43,8 @@ class Access {
   // Resets the client to the login of a new connection. It is the user that its certificate names,
   // if there is such a user, or else `default`, which may need a password.
   void reset_login(ClientState& client, std::string_view certificate_name = {}) const;
-  // Checks the password, and counts a wrong one as a guess. The error is one of the two above.
+  // Checks the password, and counts a wrong one for rate limiting. The error is kWrongPassword or
+  // kTooManyGuesses.
   std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
                                                 Credentials credentials);
   // Like verify(), but the client becomes that user. A failure goes to ACL LOG, with `command`.
@@ -52,8 +53,8 @@ class Access {
 
   // --- calls
 
-  // A call must be permitted by the rules in force, and by each change of them in flight: the log
-  // has the call after these changes. For a user that may do everything, this compares two numbers.
+  // Authorizes a call. The rules in force and each uncommitted change of the user must permit it,
+  // because the call follows these changes in the log. The user's rules are cached in `login`.
   Denial check(const Login& login, const CommandSpec& spec, Args args) const {
     if (login.revision != users_.revision()) [[unlikely]]
       return check_uncached(login, spec, args);
@@ -61,7 +62,7 @@ class Access {
   }
   // True while a change of the user is in flight. A denial may not be final then.
   bool is_changing(const Login& login) const { return users_.in_flight(login.user) != nullptr; }
-  // Adds to ACL LOG and to the counters. `context`: as in DenialLog.
+  // Records a denial in ACL LOG and in INFO's counters. `context`: "toplevel", "multi" or "lua".
   void record(NodeControl& node, const ClientState& client, const Denial& denial,
               std::string_view context);
 
@@ -70,8 +71,9 @@ class Access {
   // True if the connection must be closed: its user is deleted, or has lost a channel to which it
   // subscribes.
   bool is_revoked(const ClientState& client) const;
-  // True while the node may lack changes from before its start. It may then admit clients that
-  // those changes reject, so the credentials of each login are verified again after each change.
+  // Set while the node may still lack ACL changes from before its start. It may then admit clients
+  // that those changes reject, so the credentials of each login are verified again after each
+  // change.
   void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
 
   DenialLog& denials() { return denials_; }

@@ -12,7 +12,7 @@
 namespace raftkv::server {
 namespace {
 
-// Whether CLIENT LIST can show the text: a space or a line's end would break its format.
+// True if `text` is printable ASCII without spaces. Other text would break CLIENT LIST's format.
 bool is_plain_word(std::string_view text) {
   return std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
 }
@@ -46,8 +46,8 @@ void client_setinfo(LocalContext& context) {
   context.reply.ok();
 }
 
-// Records the capabilities that a client announces. The only capability, "redirect", is for
-// servers without a cluster, so only filters look at it.
+// CLIENT CAPA. The only capability, "redirect", is for servers without a cluster, so here only the
+// CAPA filter of CLIENT LIST and KILL uses it.
 void client_capa(LocalContext& context) {
   for (const std::string_view capability : context.args.subspan(2)) {
     context.client.follows_redirects |= same_word(capability, "redirect");

@@ -17,11 +17,11 @@ bool set_client_name(ClientState& client, std::string_view name);
 inline constexpr char kBadClientName[] =
     "ERR Client names cannot contain spaces, newlines or special characters.";
 
-// The line of CLIENT LIST and INFO, without line end.
+// The client's line in CLIENT LIST and CLIENT INFO, without a newline.
 std::string client_line(const ClientState& client, uint64_t now_us);
-// Its letters for flags, in Redis's order.
+// The letters of CLIENT LIST's "flags=" field, in Redis's order.
 std::string client_flags(const ClientState& client);
-// Whole seconds, as it shows them; 0 if `to_us` is earlier.
+// Whole seconds, for CLIENT LIST's "age" and "idle"; 0 if `to_us` is before `from_us`.
 uint64_t seconds_between(uint64_t from_us, uint64_t to_us);
 
 // Handlers of CLIENT LIST, KILL and UNBLOCK (client_command_select.cc).

@@ -18,13 +18,14 @@ using ParsedTest = std::expected<ClientFilter::Test, std::string>;
 
 struct FilterCall {
   const LocalContext& context;
-  std::string_view name;  // in lower case, with its "not-"
+  std::string_view name;  // of the filter, in lower case, including any "not-"
   std::string_view value;
 
   bool negated() const { return name.starts_with("not-"); }
 };
 
-// No client is a master, and members are no replicas here: they talk on the peer port.
+// The TYPE filter. "master" matches nothing, and "replica" only clients of SYNC or PSYNC: Raft
+// members use the peer port, and are not clients.
 ParsedTest by_type(const FilterCall& call) {
   const std::string type = lower_word(call.value);
   if (type == "master" || type == "primary") return [](const ClientState&) { return false; };
@@ -95,7 +96,8 @@ ParsedTest by_database(const FilterCall& call) {
   return [number](const ClientState& client) { return client.database == *number; };
 }
 
-// Matches the clients that have all of the letters. `what` and `known` are for the error.
+// The FLAGS and CAPA filters: match a client if `letters_of` returns each letter of the value. A
+// letter that is not in `known` is an error, in which `what` names the filter.
 ParsedTest by_letters(const FilterCall& call, std::string_view what, std::string_view known,
                       std::string (*letters_of)(const ClientState&)) {
   if (call.value.find_first_not_of(known) != std::string_view::npos) {
@@ -123,7 +125,7 @@ ParsedTest by_capabilities(const FilterCall& call) {
 struct FilterKind {
   std::string_view name;
   ParsedTest (*parse)(const FilterCall&);
-  bool has_negation = true;  // NOT-name
+  bool has_negation = true;  // the filter also exists with the prefix NOT-
 };
 constexpr FilterKind kFilterKinds[] = {
     {"type", by_type},
@@ -155,7 +157,7 @@ ParsedTest parse_test(const FilterCall& call) {
 
 }  // namespace
 
-// Takes the numbers at the front of `words`: at least one.
+// Moves the client ids at the front of `words` to `ids`. Fails if there is none.
 std::expected<void, std::string> ClientFilter::take_ids(Args& words, Purpose purpose, Ids& ids) {
   const char* const error = purpose == Purpose::kKill ? "ERR client-id should be greater than 0"
                                                       : "ERR Invalid client ID";

@@ -15,7 +15,7 @@ namespace raftkv::server {
 
 class ClientFilter {
  public:
-  // They differ in the default of SKIPME, and in the errors for IDs.
+  // CLIENT LIST or CLIENT KILL. They differ in the default of SKIPME, and in the errors for IDs.
   enum class Purpose : uint8_t { kList, kKill };
   using Test = std::function<bool(const ClientState&)>;
 
@@ -24,12 +24,12 @@ class ClientFilter {
   static std::expected<ClientFilter, std::string> parse(const LocalContext& context, Args words,
                                                         Purpose purpose);
 
-  // The clients that pass all filters: in the order in which ID names them, or else by id. Takes
-  // time in the number of clients, however many words there were.
+  // Returns the clients that pass all filters: in the order of the ID filter, or else by id. The
+  // time is linear in the number of clients, however many arguments the command had.
   std::vector<const ClientState*> select(const ClientRegistry& clients) const;
 
  private:
-  using Ids = std::unordered_map<uint64_t, size_t>;  // each with its position in the call
+  using Ids = std::unordered_map<uint64_t, size_t>;  // client id -> position in the ID filter
 
   static std::expected<void, std::string> take_ids(Args& words, Purpose purpose, Ids& ids);
 

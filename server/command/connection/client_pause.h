@@ -12,7 +12,7 @@ namespace raftkv::server {
 // Times are those of the monotonic clock.
 class ClientPause {
  public:
-  // Neither shortens a pause that is in effect.
+  // Pause all commands, or only writes, until `until_us`. Neither shortens a pause in effect.
   void hold_all(uint64_t until_us) { all_until_us_ = std::max(all_until_us_, until_us); }
   void hold_writes(uint64_t until_us) { writes_until_us_ = std::max(writes_until_us_, until_us); }
   void end() { all_until_us_ = writes_until_us_ = 0; }
@@ -21,7 +21,7 @@ class ClientPause {
     return now_us < std::max(all_until_us_, writes_until_us_);
   }
   bool holds_all(uint64_t now_us) const { return now_us < all_until_us_; }
-  // When fewer commands will be held back than now. UINT64_MAX if none are.
+  // Returns when the pause next ends, or relaxes from ALL to WRITE; UINT64_MAX if there is none.
   uint64_t next_change(uint64_t now_us) const {
     if (holds_all(now_us)) return all_until_us_;
     return holds_writes(now_us) ? writes_until_us_ : UINT64_MAX;

@@ -21,7 +21,8 @@ struct TrackingCall {
   std::vector<std::string_view> prefixes;
 };
 
-// False after an error reply.
+// Parses the client id after REDIRECT into `call`. On failure, replies with an error and returns
+// false.
 bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& call) {
   if (call.options.redirect != 0) {
     context.reply.error("ERR A client can only redirect to a single other client");
@@ -40,7 +41,7 @@ bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& c
   return false;
 }
 
-// Empty after an error reply.
+// Parses the options of CLIENT TRACKING. On failure, replies with an error and returns nothing.
 std::optional<TrackingCall> call_or_reply(LocalContext& context) {
   const Args args = context.args;
   TrackingCall call;
@@ -118,7 +119,8 @@ std::string validate_prefixes(const std::vector<std::string_view>& prefixes,
   return {};
 }
 
-// The error if the options contradict each other, or the current ones of `before`. Else empty.
+// Returns an error if the options of CLIENT TRACKING contradict each other, or those that the
+// client has already (`before`, null if it does not track). Else empty.
 std::string validate_tracking(const TrackingCall& call, const Tracker* before) {
   const TrackingOptions& options = call.options;
   if (!options.broadcast && !call.prefixes.empty()) {

@@ -10,8 +10,8 @@
 namespace raftkv::server {
 namespace {
 
-// The average memory that the limit of keys allows for each key. Otherwise long names, and keys
-// that many clients cache, could take any amount of memory.
+// The tracking table may take this many bytes times the limit of keys. Without a limit in bytes,
+// long key names, and keys that many clients cache, could take any amount of memory.
 constexpr size_t kBytesPerKey = 256;
 
 size_t bytes_of(std::string_view key, size_t clients) {
@@ -51,8 +51,8 @@ void Tracking::remove_prefixes(const Tracker& tracker) {
   }
 }
 
-// The client's id stays in keys_ until its keys change or are the oldest: searching for them would
-// take long.
+// Leaves the client's id in keys_ until those keys are invalidated, because finding them would take
+// a scan of the whole table.
 void Tracking::stop(uint64_t id) {
   const auto at = trackers_.find(id);
   if (at == trackers_.end()) return;
@@ -137,7 +137,8 @@ void Tracking::broadcast() {
   }
 }
 
-// The keys are encoded once for all clients. A client with NOLOOP gets the bytes around its own.
+// Sends the prefix's changed keys to its BCAST clients. The keys are encoded once; for a NOLOOP
+// client, the byte ranges of the keys that it changed itself are left out.
 void Tracking::broadcast(const Prefix& prefix) {
   struct Span {
     size_t begin = 0;

@@ -25,7 +25,7 @@
 
 namespace raftkv::server {
 
-// Client-side caching (CLIENT TRACKING) on this node.
+// The sizes of this node's tables for CLIENT TRACKING, for INFO.
 struct TrackingStats {
   size_t clients = 0;
   size_t keys = 0;
@@ -66,14 +66,15 @@ class Tracking {
 
   // Records that the client has read the key, and may cache it.
   void remember(const Tracker& tracker, std::string_view key);
-  // `by`: the client of this node that has changed the key, 0 if it was none.
+  // Invalidates `key` at the clients that cache it; BCAST clients are told by the next broadcast().
+  // `by`: the id of this node's client that has changed the key, or 0.
   void changed(std::string_view key, uint64_t by);
   // Invalidates all keys at all clients.
   void all_changed();
   // Notifies BCAST clients of the keys changed since the last call.
   void broadcast();
 
-  // With more keys than this, the node invalidates the oldest. 0: no limit.
+  // Limits the number of tracked keys; beyond it, the oldest are invalidated. 0: no limit.
   void set_keys_max(uint64_t keys);
   uint64_t keys_max() const { return keys_max_; }
 
@@ -98,7 +99,7 @@ class Tracking {
   void broadcast(const Prefix& prefix);
   void forget(Keys::iterator at, uint64_t by);
   void enforce_limit();
-  // `write` writes the keys of the message.
+  // Sends an invalidation message to the client or its REDIRECT target. `write` writes its keys.
   void send(Tracker& tracker, const Write& write);
 
   std::map<uint64_t, Tracker> trackers_;  // by id

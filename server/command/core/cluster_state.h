@@ -12,7 +12,7 @@
 
 namespace raftkv::server {
 
-// See docs/operating/upgrades.md.
+// The cluster version in force, and the versions that members support (docs/operating/upgrades.md).
 struct VersionStatus {
   uint32_t cluster = 0;  // 0: this node has applied nothing yet
   uint32_t own = 0;      // the newest version that this node supports

@@ -30,7 +30,7 @@ struct LocalContext;
 // The context of a data command, identical on every replica. Nothing else may influence a write.
 struct DataContext {
   data::Databases& databases;
-  uint32_t database = 0;  // the number of the one that the command runs in
+  uint32_t database = 0;  // the number of the database that the command runs in
   data::Clock clock;      // a write: its entry's time. A read: see data::Clock
   Args args;
   resp::ReplyWriter& reply;  // a follower discards the replies of writes
@@ -43,10 +43,10 @@ struct DataContext {
   KeyListener* listener = nullptr;                    // null: nobody wants keyspace events
   bool needs_upgrade = false;                         // see require_version()
 
-  // For an option or a value that came with this cluster version. False if the cluster has an older
-  // one: then return without a reply. The item is rolled back, and its client gets an error. Call
-  // this as soon as the new thing is recognized, before any reply that an older release would not
-  // give.
+  // Checks that the cluster version allows an option or value that was introduced with `version`.
+  // If false, the handler must return without a reply: its changes are rolled back, and the client
+  // gets an error. Call it as soon as the new option is recognized, before any reply that an older
+  // release would not give.
   [[nodiscard]] bool require_version(uint32_t version) {
     needs_upgrade |= version > databases.cluster_version();
     return !needs_upgrade;
@@ -221,9 +221,10 @@ struct CommandSpec {
   int arity;         // as Redis: negative means "at least"; counts the container's name too
   CommandFlags flags;
   KeySpecs keys;
-  // Exactly one of the three is set. Exceptions: a container may have none. A kStateMachine command
-  // has none, or `local`, which replies while a script is paused. The `data` of a kBlocking command
-  // never waits: if it replies null, the session blocks and runs it again later.
+  // The handler: exactly one of `data`, `local` and `session` is set. Exceptions: a container may
+  // have none. A kStateMachine command has none, or `local`, which replies while a script is
+  // paused. The `data` of a kBlocking command never waits: if it replies null, the session blocks
+  // and runs it again later.
   DataHandler data = nullptr;
   LocalHandler local = nullptr;
   SessionHandler session = nullptr;
@@ -265,7 +266,7 @@ struct CommandSpec {
   // For a command that may read keys which it does not name, so that its user must be allowed to
   // read all keys: the option that makes this call do so ("" if it needs none), or null.
   const char* (*reads_any_key)(Args) = nullptr;
-  // It changes members or settings, so each call is recorded in the audit trail.
+  // True if each call is recorded in the audit trail, because it changes members or settings.
   bool audited = false;
 
   // Not declared: the CommandTable sets these in its copy of the declaration.

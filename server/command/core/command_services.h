@@ -29,8 +29,8 @@ struct ExternalReplicaStatus {
   std::string host;
   uint16_t port = 0;  // at which it listens; 0 for a tool
   const char* state = "";
-  uint64_t offset = 0;     // that it has acknowledged
-  uint64_t lag_bytes = 0;  // of committed writes after that
+  uint64_t offset = 0;     // the replication offset that it has acknowledged
+  uint64_t lag_bytes = 0;  // of committed writes after `offset`
 };
 
 // Main thread only.

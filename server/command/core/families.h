@@ -5,7 +5,7 @@
 
 namespace raftkv::server {
 
-// Those with a folder of their own.
+// The command families that have their own folder and namespace.
 namespace bitmap {
 std::span<const CommandSpec> commands();
 }

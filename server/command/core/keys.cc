@@ -29,7 +29,8 @@ constexpr auto kCrcTables = [] {
   return tables;
 }();
 
-// Slicing by 4: each reply that waits for a commit needs a slot, in case it becomes a redirect.
+// CRC-16, four bytes per step (slicing-by-4). Speed matters: the hash slot is computed for each
+// reply that waits for a commit, in case that reply becomes a MOVED redirect.
 uint16_t crc16(std::string_view bytes) {
   const auto& t = kCrcTables;
   const auto at = [&bytes](size_t i) { return static_cast<uint8_t>(bytes[i]); };

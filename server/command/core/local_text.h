@@ -48,7 +48,7 @@ struct HostPort {
 };
 HostPort split_address(std::string_view address);
 
-// A field of a map that a command replies with.
+// Writes one entry of a map reply: `name` as a bulk string, and `value` as an integer.
 void number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value);
 
 // Replies with Redis's error for a subcommand that got more arguments than it takes.

@@ -25,13 +25,13 @@ struct DiskStats {
 
 // The snapshots that this node has taken or received since it started.
 struct SnapshotStatus {
-  uint64_t index = 0;           // of the newest one, 0: none
+  uint64_t index = 0;           // last log index in the newest snapshot, 0: none
   uint64_t recorded_index = 0;  // of the newest one that the next start can load
   bool requested = false;       // a snapshot was requested and has not begun
   bool in_progress = false;
   uint64_t keys_done = 0;      // of the one in progress
-  uint64_t keys_total = 0;     // when it began
-  uint64_t began_wall_us = 0;  // of the one in progress, or of the last attempt
+  uint64_t keys_total = 0;     // in the dataset when that snapshot began
+  uint64_t began_wall_us = 0;  // of the running snapshot, or of the last attempt
   uint64_t saved_wall_us = 0;  // when the newest was finished or installed, 0: before this process
   uint64_t took_us = 0;        // the last attempt
   uint64_t bytes = 0;          // of the last file written here

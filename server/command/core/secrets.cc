@@ -26,7 +26,8 @@ bool is_secret_of_hello(Args args, size_t index) {
 }
 
 bool is_secret_of_config_set(Args args, size_t index) {
-  // Also those of Redis and Valkey that are refused here: the slow log has refused calls, too.
+  // Includes Redis and Valkey settings that CONFIG SET refuses here: SLOWLOG records refused calls,
+  // too.
   constexpr std::string_view kSecretSettings[] = {"requirepass",
                                                   "masterauth",
                                                   "masteruser",

@@ -21,8 +21,8 @@ bool is_secret_of_config_set(Args args, size_t index);
 
 // True if some call of this command or its subcommands has a password.
 bool may_have_secrets(std::string_view command);
-// For a command that embeds another call from argument kName on. That one may be malformed, so all
-// its arguments count.
+// CommandSpec::secret for a command whose arguments from kName on are another call. That call may
+// be malformed, so if its command can take a password, all its arguments are redacted.
 template <size_t kName>
 bool is_secret_of_quoted_call(Args args, size_t index) {
   return index > kName && may_have_secrets(args[kName]);

@@ -39,7 +39,7 @@ class SessionCommands {
   virtual Execution reset_clock(const CommandSpec& spec, Args args) = 0;
   virtual Execution finish_upgrade(const CommandSpec& spec, Args args) = 0;
 
-  // The same commands in a transaction or a script, where they must not wait.
+  // UNWATCH, WAIT and DEBUG inside of a transaction or a script, where they must not wait.
   virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;
   virtual void wait_in_exec(Args args, resp::ReplyWriter& reply) = 0;
   virtual void debug_in_exec(Args args, resp::ReplyWriter& reply) = 0;

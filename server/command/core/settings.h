@@ -32,7 +32,7 @@ struct SettingError {
   std::string reason;  // in Redis's words: "argument must be 'yes' or 'no'"
 };
 
-// Main thread only. The errors have no code.
+// The interface behind CONFIG GET, SET and REWRITE. Errors have no "ERR" prefix. Main thread only.
 class Settings {
  public:
   virtual ~Settings() = default;

@@ -21,8 +21,8 @@ std::optional<int64_t> swapped_or_reply(DataContext& context, size_t index, cons
   return std::nullopt;
 }
 
-// FLUSHALL and FLUSHDB. With ASYNC and with SYNC, the memory is freed in slices between turns, so
-// that no client has to wait for it.
+// Implements FLUSHALL and FLUSHDB. With both ASYNC and SYNC, the memory is freed lazily, a little
+// between event loop turns, so that no client has to wait for it.
 template <typename Contents>
 void flush(DataContext& context, Contents& contents, const AffectedDatabases& affected) {
   const Args args = context.args;

@@ -92,7 +92,7 @@ void dump(DataContext& context) {
   context.reply.bulk(dump.head, value, value->string(), dump.tail);
 }
 
-// The order of the checks is Redis's.
+// Validates the arguments in the same order as Redis, so that a bad call gets the same error.
 void restore(DataContext& context) {
   const std::string_view key = context.args[1];
   const std::optional<RestoreOptions> options = options_or_reply(context);

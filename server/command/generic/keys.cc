@@ -35,7 +35,7 @@ void count_found(DataContext& context) {
   context.reply.integer(found);
 }
 
-// The entry that OBJECT asks about. Null after a reply.
+// Returns the entry of the key that OBJECT names. If there is none, replies nil and returns null.
 const data::Entry* object_or_reply(DataContext& context) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_quietly(context, context.args[2]);
@@ -59,7 +59,7 @@ void exists(DataContext& context) {
   count_found(context);
 }
 
-// This counts as a use of the keys even after CLIENT NO-TOUCH.
+// TOUCH updates the LRU/LFU data of the keys even after CLIENT NO-TOUCH.
 void touch(DataContext& context) {
   const data::AccessScope uses(/*lookups=*/true);
   count_found(context);

@@ -10,7 +10,7 @@ constexpr size_t kSingleKeyIndex = 3;
 constexpr size_t kMigrateOptionsIndex = 6;
 constexpr int64_t kDefaultTimeoutMs = 1000;
 
-// The number of arguments that belong to this option.
+// Returns how many credentials follow a MIGRATE option: 1 for AUTH, 2 for AUTH2, else 0.
 size_t credentials_after(std::string_view option) {
   return same_word(option, "AUTH") ? 1 : same_word(option, "AUTH2") ? 2 : 0;
 }
@@ -56,7 +56,7 @@ size_t single_migrated_key(Args args) {
   return first_migrated_key(args) == 0 ? kSingleKeyIndex : 0;
 }
 
-// It may hide a key that follows one named "auth", too.
+// Goes by the preceding words only, so a key after one named "auth" also counts as a password.
 bool is_secret_of_migrate(Args args, size_t index) {
   const auto is_credential = [&](size_t distance) {
     return index >= kMigrateOptionsIndex + distance &&

@@ -10,7 +10,7 @@
 
 namespace raftkv::server::generic {
 
-// Views of the arguments.
+// A parsed MIGRATE call. The views point into the command's arguments, which must outlive it.
 struct MigrateCall {
   std::string_view host{};
   uint16_t port = 0;  // 0: the argument is no port
@@ -22,13 +22,14 @@ struct MigrateCall {
   Args keys{};
 };
 
-// The error has neither '-' nor CRLF.
+// Parses MIGRATE's arguments. On failure returns the error message, without RESP's '-' and CRLF.
 std::expected<MigrateCall, const char*> read_migrate(Args args);
 
-// For KeySpec::find. A call has either its single key, or those after KEYS.
+// For KeySpec::find: return the index of MIGRATE's single key argument, and of the first key after
+// KEYS. A call uses only one of the two forms; the function for the other returns 0.
 size_t single_migrated_key(Args args);
 size_t first_migrated_key(Args args);
-// For CommandSpec::secret.
+// For CommandSpec::secret: true if args[index] is a user name or password after AUTH or AUTH2.
 bool is_secret_of_migrate(Args args, size_t index);
 
 }  // namespace raftkv::server::generic

@@ -1,5 +1,5 @@
-// Reads over the whole keyspace. The order of the keys, and the result of RANDOMKEY, differ between
-// nodes. That is allowed for reads only.
+// KEYS, SCAN, RANDOMKEY and DBSIZE. The order of the keys and the result of RANDOMKEY may differ
+// between nodes, which is harmless because these commands do not write.
 
 #include <algorithm>
 #include <vector>
@@ -18,7 +18,7 @@ bool accepts(const ScanOptions& options, const data::Entry& entry, data::Clock& 
   return is_live(entry, clock);
 }
 
-// A live entry, drawn with nearly equal probabilities; null if there is none.
+// Returns a random key's entry that has not expired, nearly uniformly; null if there is none.
 const data::Entry* draw_live(DataContext& context) {
   constexpr int kDraws = 32;
   const data::Entry* entry = nullptr;
@@ -26,8 +26,8 @@ const data::Entry* draw_live(DataContext& context) {
     entry = context.keyspace.random_entry(context.random());
     if (!entry || is_live(*entry, context.clock)) return entry;
   }
-  // Nearly all keys have expired and will be deleted soon. There may be millions of them, so the
-  // search for a live key must be limited.
+  // All draws hit expired keys, of which there may be millions. Instead of visiting them all, take
+  // a key that expires later, or else scan a bounded number of keys for one without a TTL.
   if (const data::Entry* later = context.keyspace.expiring_after(context.clock.now)) return later;
   if (context.keyspace.size() == context.keyspace.size_with_expiry()) return nullptr;
   constexpr int kSteps = 200;

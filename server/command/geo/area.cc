@@ -15,8 +15,8 @@ constexpr double kEarthRadius = 6372797.560856;
 constexpr double kDegree = 3.14159265358979323846 / 180;
 constexpr double kHalfOfEquator = 20037726.37;
 
-// How often the map may be halved so that the nine cells around a point still cover a circle with
-// the radius `reach`.
+// Returns the geohash precision (halvings of each axis) at which a point's cell and its eight
+// neighbours still cover a circle with a radius of `reach` meters.
 int steps_for(double reach, double latitude) {
   if (reach == 0) return kStepsMax;
   int steps = -1;
@@ -58,8 +58,8 @@ double distance(Point a, Point b) {
   const double from = a.latitude * kDegree;
   const double to = b.latitude * kDegree;
   const double along = sine((b.longitude * kDegree - a.longitude * kDegree) / 2);
-  // The formula below could differ in the last bits, which may decide the order of the results.
-  // Redis makes this exception.
+  // On the same meridian, use the difference of latitudes, as Redis does. The haversine formula
+  // below could differ in the last bits, which may change the order of the results.
   if (along == 0) return kEarthRadius * std::abs(to - from);
   const double up = sine((to - from) / 2);
   const double share = up * up + cosine(from) * cosine(to) * along * along;
@@ -88,7 +88,8 @@ std::vector<Cell> covering_cells(const Area& area) {
   const Point center = area.center;
   Cell cell = cell_of(center, steps_for(reach, center.latitude));
   Bounds bounds{};
-  // If the map has only four cells, all are searched. Bounds of so large an area would be wrong.
+  // With one step the map has only four cells, and all are searched: bounds_of() would be wrong for
+  // so large an area.
   if (cell.steps > 1) {
     bounds = bounds_of(area);
     if (reaches_beyond_neighbours(bounds, cell)) cell = cell_of(center, cell.steps - 1);

@@ -8,13 +8,13 @@
 
 namespace raftkv::server::geo {
 
-// In meters, along a great circle.
+// Returns the great-circle distance between two points, in meters.
 double distance(Point a, Point b);
 
 struct Area {
   Point center;
   bool is_box = false;
-  double radius = 0;  // in meters, as all of these
+  double radius = 0;  // in meters, like width and height
   double width = 0;
   double height = 0;
 };
@@ -22,8 +22,8 @@ struct Area {
 // The distance from the center, if the point lies in the area.
 std::optional<double> distance_within(const Area& area, Point point);
 
-// At most nine cells: the one of the center, and those around it that the area overlaps. They are
-// in Redis's order, since it decides the order of the results.
+// Returns the geohash cells to search: the center's cell, and those of its eight neighbours that
+// the area overlaps. They are in Redis's order, which decides the order of unsorted results.
 std::vector<Cell> covering_cells(const Area& area);
 
 }  // namespace raftkv::server::geo

@@ -29,10 +29,10 @@ struct Cell {
 
   // Returns the neighbour at an offset of `columns` and `rows` (-1 to 1), wrapping around.
   Cell moved(int columns, int rows) const;
-  // The scores of its points: from first_score() on, and below end_score().
+  // The points in this cell have the sorted set scores [first_score(), end_score()).
   double first_score() const;
   double end_score() const;
-  // Its edges.
+  // The cell's edges, in degrees of longitude or latitude.
   double west() const;
   double east() const;
   double south() const;
@@ -42,11 +42,13 @@ struct Cell {
   uint64_t bits() const;
 };
 
-// The cell of a point on a map that ends at this latitude.
+// Returns the cell that contains `point`, on a map from -latitude_max to latitude_max whose axes
+// are halved `steps` times.
 Cell cell_of(Point point, int steps, double latitude_max = kLatitudeMax);
 
 uint64_t score_of(Point point);
-// A client may give any score to a member of the sorted set. All machines compute the same point.
+// Decodes a geohash score. Any double is allowed, since ZADD can set any score, and decodes to the
+// same point on all machines.
 Point point_of(double score);
 // The geohash as an integer, as WITHHASH shows it.
 uint64_t bits_of(double score);

@@ -12,7 +12,7 @@
 
 namespace raftkv::server::geo {
 
-// The point, or the error.
+// Parses a longitude and a latitude in degrees. Returns the point, or the error message.
 std::expected<Point, std::string> parse_point(std::string_view longitude,
                                               std::string_view latitude);
 // How many meters the unit has: M, KM, FT, MI.
@@ -21,7 +21,7 @@ std::expected<double, std::string> parse_unit(std::string_view word);
 std::optional<Point> point_of(const data::SortedSet& set, std::string_view member);
 
 void reply_point(resp::ReplyWriter& reply, Point point);
-// With four decimals.
+// Replies with the distance as a bulk string with four decimals.
 void reply_distance(resp::ReplyWriter& reply, double distance);
 
 }  // namespace raftkv::server::geo

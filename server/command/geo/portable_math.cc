@@ -2,18 +2,18 @@
 
 #include <cmath>
 
-// Compiled with -ffp-contract=off: the compiler must not join a product and a sum to one operation.
+// Compiled with -ffp-contract=off: fused multiply-add would change the rounding on some machines.
 
 namespace raftkv::server::geo {
 namespace {
 
-// A number as the sum of two. `low` is less than the last bit of `high`.
+// A double-double number: the value is high + low, where `low` is below the last bit of `high`.
 struct Wide {
   double high = 0;
   double low = 0;
 };
 
-// These two are exact.
+// sum() and product() are exact: the rounding error of `high` is returned in `low`.
 Wide sum(double a, double b) {
   const double total = a + b;
   const double part = total - a;
@@ -44,14 +44,14 @@ Wide operator*(Wide a, Wide b) {
 
 // --- the series, for angles up to an eighth of the circle ---------------------------------------
 
-// 1 / 3! to 1 / 8!.
+// The Taylor coefficients 1 / 3! to 1 / 8!.
 constexpr Wide kThird = {0.16666666666666666, 9.25185853854297e-18};
 constexpr Wide kFourth = {0.041666666666666664, 2.3129646346357427e-18};
 constexpr Wide kFifth = {0.008333333333333333, 1.1564823173178714e-19};
 constexpr Wide kSixth = {0.001388888888888889, -5.300543954373577e-20};
 constexpr Wide kSeventh = {0.0001984126984126984, 1.7209558293420705e-22};
 constexpr Wide kEighth = {2.48015873015873e-05, 2.1511947866775882e-23};
-// The terms after these, from the last to the first. A double is precise enough for them.
+// The Taylor coefficients from 1 / 9! on, highest order first. A double is precise enough for them.
 constexpr double kSineRest[] = {-1 / 121645100408832000.0, 1 / 355687428096000.0,
                                 -1 / 1307674368000.0,      1 / 6227020800.0,
                                 -1 / 39916800.0,           1 / 362880.0};
@@ -102,8 +102,8 @@ double sine_after(double angle, int quarters) {
 
 // The arcsine for a sine of up to 0.5, and a little more.
 Wide small_arcsine(Wide sine) {
-  // A polynomial for the result, with an error below 1e-13 of it. The sine of its value then gives
-  // the correction.
+  // A polynomial approximates the arcsine with a relative error below 1e-13. One step of Newton's
+  // method then corrects the result.
   constexpr double kNear[] = {0.03196080310674931,  -0.00287414550965602, 0.018646328134526484,
                               0.016470893198077496, 0.022472881657891398, 0.03037502667647575,
                               0.044643127795630184, 0.07499999465541901,  0.16666666670739985,
@@ -128,7 +128,7 @@ double cosine(double angle) {
 
 double arcsine(double sine) {
   if (sine <= 0.5) return small_arcsine({sine, 0}).high;
-  // The result is a quarter of the circle minus a rest. `half` is the sine of half that rest.
+  // Uses asin(x) = pi / 2 - 2 * asin(sqrt((1 - x) / 2)). `half` + `rest` is that square root.
   const double square = (1 - sine) / 2;
   const double half = std::sqrt(square);
   const Wide back = product(half, half);

@@ -40,7 +40,7 @@ class Reader {
     return true;
   }
 
-  // Keeps the value, or the error unless there was one before.
+  // Stores the parsed result in `value`. If parsing failed, records the error unless one is set.
   template <typename T>
   void keep(T& value, const std::expected<T, std::string>& parsed) {
     if (parsed) {
@@ -100,7 +100,7 @@ class Reader {
     area.height *= search_.unit;
   }
 
-  // These return whether the next word was theirs.
+  // Each read_*() below consumes the next option if it is one that it knows, and then returns true.
 
   bool read_shown() {
     if (take("WITHDIST")) return search_.with_distance = true;

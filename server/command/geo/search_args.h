@@ -14,7 +14,7 @@ enum class Order : uint8_t { kNone, kNearest, kFarthest };
 
 struct Search {
   Area area;
-  double unit = 1;  // in which distances are given, in meters
+  double unit = 1;  // meters per unit of the call (M, KM, FT, MI)
   bool with_distance = false;
   bool with_hash = false;
   bool with_point = false;
@@ -22,7 +22,7 @@ struct Search {
   uint64_t count = 0;  // COUNT; 0: all
   bool any = false;    // the first members that are found, not the nearest
   std::optional<std::string_view> destination;
-  bool store_distance = false;  // as the score
+  bool store_distance = false;  // STOREDIST: store distances as the scores
 };
 
 // The forms of the command differ in the arguments after the source.
@@ -33,7 +33,8 @@ enum class Form : uint8_t {
   kMember,       // member radius unit, options
 };
 
-// The arguments, or the error. `set`: the sorted set of the source; empty if there is no such key.
+// Parses a GEOSEARCH or GEORADIUS call, or returns the error message. `set`: the sorted set of the
+// source key; empty if there is no such key.
 std::expected<Search, std::string> parse_search(Args args, Form form, bool may_store,
                                                 const data::SortedSet& set);
 

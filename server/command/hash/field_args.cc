@@ -11,8 +11,8 @@ namespace {
 
 using data::Hash;
 
-// Reads the options and the list of fields, which may come in any order. The errors are those of
-// Redis 8. The first one ends the reading.
+// Parses the options and the FIELDS list of HEXPIRE and its relatives, HGETEX and HSETEX, in any
+// order. Stops at the first error. The error messages are those of Redis 8.
 class TtlCallReader {
  public:
   using Ttl = TtlCall::Ttl;
@@ -93,7 +93,8 @@ class TtlCallReader {
     return true;
   }
 
-  // EX and its relatives, or the word `other`.
+  // Consumes EX, PX, EXAT or PXAT with its time, or the word `other` (PERSIST or KEEPTTL), which
+  // sets the call's TTL to `meaning`. False if the next word is none of these.
   bool take_ttl(const char* other, Ttl meaning) {
     std::optional<TimeForm> form;
     if (take("EX")) {

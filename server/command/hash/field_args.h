@@ -21,16 +21,18 @@ struct Fields {
 // error reply.
 std::optional<data::LiveHash> hash_or_reply(DataContext& context);
 
-// For a write. Deletes those of `fields` that have expired, so that the caller need not check their
-// TTLs. `entry` is the hash of the command's key, or null. Returns the same after the change.
+// Deletes those of `fields` that have expired, so that a write command need not check their TTLs.
+// `entry` is the hash of the command's key, or null. Returns the key's entry afterwards, or null.
 const data::Entry* expire_named(DataContext& context, const data::Entry* entry, Fields fields);
-// may_create_or_reply() for the command's key, with expire_named().
+// Prepares to set `fields` in the hash of the command's key: deletes the expired ones, and sends
+// the "new" event if the key is absent. False after a WRONGTYPE reply.
 bool may_set_or_reply(DataContext& context, Fields fields);
 
-// The arguments of a command without options, from FIELDS on. Nothing after an error reply.
+// Parses "FIELDS numfields field..." right after the key, and returns the fields. Nothing after an
+// error reply.
 std::optional<Args> field_list_or_reply(DataContext& context);
 
-// How a command gives a time.
+// The unit of a time in an argument or reply, and whether it is a Unix time or relative to now.
 struct TimeForm {
   int64_t unit_ms = 1;
   bool absolute = false;
@@ -48,7 +50,8 @@ struct TtlCall {
   Condition key_condition = Condition::kNone;  // HSETEX NX and XX, as in Valkey
 };
 
-// Each returns nothing after an error reply. `command` is for the text of errors.
+// Parse the arguments of HEXPIRE and its relatives, HGETEX and HSETEX. Each returns nothing after
+// an error reply. `command` is the name to use in error messages.
 std::optional<TtlCall> hexpire_call_or_reply(DataContext& context, const char* command,
                                              TimeForm form);
 std::optional<TtlCall> hgetex_call_or_reply(DataContext& context);

@@ -53,7 +53,8 @@ class FieldDraws {
  public:
   FieldDraws(DataContext& context, const data::LiveHash& hash, uint64_t count)
       : context_(context), hash_(hash), size_(hash.size()), count_(count) {
-    // To reject expired fields takes longer than to list the others, if most of those are needed.
+    // If some fields have expired and over a third of the live ones are wanted, list the ranks of
+    // the live ones: that is faster than drawing again after each miss.
     if (size_ == hash.all().size() || count <= size_ / 3) return;
     uint64_t rank = 0;
     for (Cursor at = hash.all().first(); at; at.next(), ++rank) {
@@ -61,7 +62,7 @@ class FieldDraws {
     }
   }
 
-  // These return ranks in the whole hash.
+  // one() and different() return ranks among all fields of the hash, expired ones included.
   uint64_t one() {
     if (!listed_.empty()) return listed_[draw_below(context_, size_)];
     const data::Hash& all = hash_.all();
@@ -97,7 +98,7 @@ void hscan(DataContext& context) {
   if (!cursor) return;
   const auto hash = hash_or_reply(context);
   if (!hash) return;
-  // Without a key, the options are not checked, as in Redis.
+  // If the key does not exist, the options are not validated, as in Redis.
   const Args words = hash->all().size() == 0 ? Args() : context.args.subspan(3);
   const auto options = scan_options_or_reply(context, words, Scanned::kHash);
   if (!options) return;

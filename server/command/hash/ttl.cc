@@ -12,7 +12,7 @@ using data::Hash;
 using data::kNoExpiry;
 using data::TimeMs;
 
-// The replies for a field.
+// The per-field reply codes of HEXPIRE, HTTL, HPERSIST and their relatives.
 constexpr int64_t kNoField = -2;
 constexpr int64_t kNoTtl = -1;
 constexpr int64_t kConditionFails = 0;
@@ -95,7 +95,8 @@ void reply_field_ttls(DataContext& context, TimeForm form) {
   }
 }
 
-// The limit of RepeatedValues. A write can't use that class: a replay has no reply to measure.
+// True if HGETEX repeats fields so often that its reply would exceed the limit of RepeatedValues.
+// That class measures the reply, so a write can't use it: a replay of the log builds no reply.
 bool repeats_too_much(const Hash& hash, Args fields) {
   if (fields.size() <= kRepeatsMax) return false;
   if (!repeats_too_often<std::string_view>({fields.begin(), fields.end()})) return false;

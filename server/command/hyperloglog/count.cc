@@ -39,7 +39,7 @@ std::optional<std::string_view> sketch_or_reply(DataContext& context, const data
   if (!string_or_reply(context, entry)) return std::nullopt;
   data::IntBuffer buffer;
   const std::string_view bytes = data::string_of(*entry, buffer);
-  // An integer is shorter, so the bytes are the entry's own.
+  // The view cannot point into the local `buffer`: a value stored as an integer is no sketch.
   if (is_sketch(bytes)) return bytes;
   context.reply.error("WRONGTYPE Key is not a valid HyperLogLog string value.");
   return std::nullopt;

@@ -45,7 +45,8 @@ void pfdebug(DataContext& context) {
   context.reply.integer(dense ? 0 : 1);
 }
 
-// Checks that the same elements give the same registers in both forms, and about the right count.
+// Checks that the same elements give the same registers in the sparse and the dense encoding, and
+// that the estimated count is within 5%.
 void pfselftest(LocalContext& context) {
   constexpr int kElements = 1000;
   Sketch sparse;

@@ -9,7 +9,8 @@
 namespace raftkv::server::hyperloglog {
 namespace {
 
-// The names sigma and tau are from Ertl's paper: the parts of registers with 0, and of full ones.
+// sigma() and tau() are the correction terms of Ertl's estimator (arXiv:1702.01284), for the share
+// of registers that are 0 and for those at the highest value.
 double sigma(double share) {
   if (share == 1) return std::numeric_limits<double>::infinity();
   double sum = share;

@@ -56,7 +56,7 @@ void set_dense_register(std::string& bytes, RegisterUpdate update) {
 struct Run {
   uint8_t value = 0;
   size_t length = 0;
-  size_t bytes = 0;  // 0: cut off in its middle
+  size_t bytes = 0;  // encoded size; 0: the string ends within the run
 };
 
 Run run_at(std::string_view bytes, size_t at) {
@@ -166,7 +166,7 @@ std::string runs_text(std::string_view bytes) {
 RegisterUpdate register_update_of(std::string_view element) {
   constexpr int kIndexBits = std::countr_zero(kRegisters);
   const uint64_t hash = hash_of(element);
-  // Zeros are counted from the lowest bit on. The bit after the hash's last one ends the count.
+  // Counts the trailing zeros of the hash without its index bits. A sentinel bit bounds the count.
   const uint64_t rest = hash >> kIndexBits | uint64_t{1} << (64 - kIndexBits);
   return {hash % kRegisters, static_cast<uint8_t>(std::countr_zero(rest) + 1)};
 }
@@ -212,8 +212,8 @@ bool Sketch::raise(RegisterUpdate update) {
   return true;
 }
 
-// Splits the run that contains the register. False, without a change, if the sketch would get too
-// long.
+// Sets a register in the sparse encoding by splitting the run that contains it. False, without a
+// change, if the sketch would grow beyond kSparseBytesMax.
 bool Sketch::replace_run(RegisterUpdate update) {
   size_t before = kHeaderBytes;
   size_t at = kHeaderBytes;

@@ -58,7 +58,7 @@ class Sketch {
   // Nothing if the runs are damaged. The bytes must be a sketch.
   static std::optional<Sketch> read(std::string_view bytes);
 
-  // True if the register was lower.
+  // Raises a register to `update.value`. True if the register was lower, and so has changed.
   bool raise(RegisterUpdate update);
   void make_dense();
   // Invalidates the cached cardinality. Call it after a change.
@@ -71,7 +71,7 @@ class Sketch {
   void join_runs(size_t from);
 
   std::string bytes_;
-  Registers registers_{};  // only for a sparse sketch: its runs would have to be searched
+  Registers registers_{};  // decoded copy of a sparse sketch, to avoid searching its runs
 };
 
 }  // namespace raftkv::server::hyperloglog

@@ -14,7 +14,7 @@ struct DatabaseStats {
   size_t keys = 0;
   size_t keys_with_expiry = 0;
   uint64_t average_ttl_ms = 0;    // of the keys with expiry
-  size_t hashes_with_expiry = 0;  // of fields
+  size_t hashes_with_expiry = 0;  // hashes in which a field has a TTL
 };
 
 struct DatasetStats {

@@ -16,7 +16,7 @@
 
 namespace raftkv::server {
 
-// A number of INFO, for the metrics.
+// A numeric field of INFO, as it is exported to the metrics.
 struct InfoNumber {
   std::string field;  // "used_memory", or "raft_peer.lag" for an InfoPart
   std::string label;  // InfoSubject::label, such as "2"; empty for other numbers
@@ -52,13 +52,13 @@ class InfoText {
     fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
     if constexpr (std::integral<Value>) add_number(name, {}, static_cast<double>(value));
   }
-  // With two digits, as Redis prints ratios.
+  // Writes a field with two decimal places, as Redis prints ratios.
   void ratio(std::string_view name, double value) { decimal(name, value, 2); }
   void decimal(std::string_view name, double value, int digits) {
     fmt::format_to(std::back_inserter(text_), "{}:{:.{}f}\r\n", name, value, digits);
     add_number(name, {}, value);
   }
-  // "raft_peer0:id=2,lag=0"
+  // Writes a line with several values, such as "raft_peer0:id=2,lag=0".
   void record(std::string_view name, const InfoSubject& subject,
               std::initializer_list<InfoPart> parts);
   // A number of bytes, and a second, human-readable line ("1.50M").

@@ -107,7 +107,7 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
   text.field("aof_last_rewrite_time_sec", -1);
   text.field("aof_current_rewrite_time_sec", -1);
   text.field("aof_last_bgrewrite_status", "ok");
-  // A write to disk that fails crashes the process, unless the disk is full.
+  // A full disk is the only write error to report: any other one crashes the process.
   text.field("aof_last_write_status", disk.full ? "err" : "ok");
   text.field("aof_current_size", disk.log_bytes);
   text.field("aof_base_size", 0);
@@ -190,7 +190,7 @@ void write_info_latencystats(const InfoSource& source, InfoText& text) {
   if (!percentiles || percentiles->empty()) return;
   for (const auto& [name, one] : source.host.node.stats().commands) {
     if (one.times.count() == 0) continue;
-    // quantile() takes a fraction below 1. This one selects the slowest call.
+    // quantile() needs a fraction below 1, so p100 uses `slowest`, which selects the slowest call.
     const double slowest = 1 - 0.5 / static_cast<double>(one.times.count());
     std::vector<std::string> values;
     for (const double percentile : *percentiles) {

@@ -42,7 +42,8 @@ void write_replicas(const ClusterView& view, const raft::Status& status, InfoTex
   }
 }
 
-// They are not among the slaves: clients would read from them, and a Sentinel might promote one.
+// Lists the Redis or Valkey servers that follow by SYNC or PSYNC. They are not shown as "slaveN",
+// because clients would then read from them, and a Sentinel might promote one.
 void write_external_replicas(const CommandServices& services, InfoText& text) {
   const std::vector<ExternalReplicaStatus> replicas = services.external_replicas();
   text.field("external_replicas", replicas.size());
@@ -59,7 +60,7 @@ void write_master(const ClusterView& view, const Host& host, InfoText& text) {
     text.field("master_host", leader->host);
     text.field("master_port", leader->port);
     text.field("master_link_status", "up");
-    text.field("master_last_io_seconds_ago", 0);  // a silent leader would not be known any more
+    text.field("master_last_io_seconds_ago", 0);  // a silent leader is soon forgotten
   } else {
     text.field("master_link_status", "down");
     text.field("master_last_io_seconds_ago", -1);

@@ -22,7 +22,7 @@ uint64_t resident_bytes() {
   return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
-// getrusage() can't be used: a process inherits its peak from the process that started it.
+// Reads the peak RSS from VmHWM. getrusage()'s ru_maxrss would include the parent process's peak.
 uint64_t resident_bytes_peak() {
   std::ifstream status("/proc/self/status");
   for (std::string word; status >> word;) {

@@ -16,7 +16,7 @@ namespace raftkv::server {
 inline constexpr std::string_view kSyncEvent = "aof-fsync-always";
 inline constexpr std::string_view kLoopEvent = "event-loop";
 
-// One entry takes some kilobytes at most.
+// The upper bound of slowlog-max-len. One entry takes some kilobytes at most.
 inline constexpr uint64_t kSlowLogLengthMax = 1'000'000;
 
 struct CommandTimingOptions {
@@ -32,7 +32,7 @@ class CommandTiming {
   const CommandTimingOptions& options() const { return options_; }
   void configure(const CommandTimingOptions& options);
 
-  // Faster commands are not recorded.
+  // Commands faster than this go neither to the slow log nor to the latency monitor.
   uint64_t threshold_ns() const { return threshold_ns_; }
   // `client`: the client that waits for the reply; null if it is not connected to this node.
   void record_command(const CommandSpec& spec, Args args, uint64_t took_ns,

@@ -24,7 +24,7 @@ void describe_object(LocalContext& context) {
   const data::Entry* entry = keyspace.find(context.args[2], clock);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
   const storage::ValueDump dump = storage::dump_value(data::share(*entry));
-  // The type (1 byte) is before the value, version (2) and checksum (8) are after it.
+  // The bytes of a DUMP payload that are not the value: type (1), RDB version (2), checksum (8).
   constexpr size_t kAround = 1 + 2 + 8;
   const size_t length = dump.head.size() + dump.shared.string().size() + dump.tail.size() - kAround;
   context.reply.simple(fmt::format("Value at:{} refcount:1 encoding:{} serializedlength:{}",
@@ -32,7 +32,7 @@ void describe_object(LocalContext& context) {
                                    length));
 }
 
-// Replies of each type, with the same values as in Redis, for tests of client libraries.
+// DEBUG PROTOCOL: a sample reply of each RESP type, as in Redis, for tests of client libraries.
 struct ProtocolReply {
   std::string_view type;
   void (*write)(resp::ReplyWriter&);

@@ -11,7 +11,7 @@ namespace raftkv::server {
 
 // The time of DEBUG SLEEP in microseconds; nothing if `args` are another command.
 std::optional<uint64_t> debug_sleep_us(Args args);
-// False after an error reply.
+// True if enable-debug-command lets this client run DEBUG. If not, replies with the error.
 bool debug_allowed(LocalContext& context);
 // Handles all subcommands but SLEEP, which the session handles.
 void debug(LocalContext& context);

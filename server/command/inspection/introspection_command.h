@@ -12,6 +12,6 @@ std::span<const CommandSpec> latency_subcommands();  // latency_command.cc
 std::span<const CommandSpec> slowlog_subcommands();  // slow_log.cc
 std::span<const CommandSpec> module_subcommands();
 std::span<const CommandSpec> memory_subcommands();  // memory_command.cc
-std::span<const CommandSpec> acl_subcommands();     // acl/commands.cc
+std::span<const CommandSpec> acl_subcommands();     // admin/acl_command.cc
 
 }  // namespace raftkv::server

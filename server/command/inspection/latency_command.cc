@@ -70,9 +70,8 @@ void latency_reset(LocalContext& context) {
   context.reply.integer(static_cast<int64_t>(forgotten));
 }
 
-// Replies with pairs of a time and the number of calls that took less, for 1024 ns and its doubles.
-// A time is left out if no further calls took less than it. The times are rounded up to the ends of
-// Redis's buckets.
+// Writes one command's cumulative histogram for LATENCY HISTOGRAM. The bounds start at 1024 ns and
+// double; each is rounded up to the end of Redis's bucket. Empty buckets are left out.
 void reply_histogram(resp::ReplyWriter& reply, const DurationHistogram& times) {
   std::vector<std::pair<uint64_t, uint64_t>> steps;
   uint64_t before = 0;

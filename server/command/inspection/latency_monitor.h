@@ -22,18 +22,19 @@ class LatencyMonitor {
   };
   struct Event {
     std::deque<Sample> samples;  // the oldest first, never empty
-    uint64_t worst_ms = 0;       // ever
+    uint64_t worst_ms = 0;       // of all samples, including dropped ones
   };
   using Events = std::map<std::string, Event, std::less<>>;
 
-  // 0: nothing is recorded.
+  // Delays shorter than this are not recorded. 0 turns the monitor off.
   uint64_t threshold_ms() const { return threshold_ms_; }
   void set_threshold_ms(uint64_t ms) { threshold_ms_ = ms; }
 
-  // `kind` must be one of a few names: there is no limit on their number.
+  // Records a delay if it reaches the threshold. `kind` must come from a small fixed set, because
+  // nothing limits the number of kinds that are stored.
   void add(std::string_view kind, uint64_t us, uint64_t time_s);
   const Events& events() const { return events_; }
-  // Both return how many kinds they have reset. `kind` may be in any case.
+  // LATENCY RESET of one event (case-insensitive) or of all. Both return how many were removed.
   size_t forget(std::string_view kind);
   size_t forget_all();
 

@@ -16,8 +16,8 @@ constexpr size_t kRows = 4;
 constexpr std::string_view kLevels = "_o#";  // the characters of a row, from low to high
 
 struct Bar {
-  size_t height = 0;  // in levels
-  std::string label;  // the age, written downwards
+  size_t height = 0;  // in steps of kLevels, three per row
+  std::string label;  // the sample's age, written vertically below the bar
 };
 
 std::string age_text(uint64_t seconds) {

@@ -49,7 +49,7 @@ void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
       fmt::format("+{}.{:06} [{} {}]", now_us / 1'000'000, now_us % 1'000'000, database, source);
   size_t bytes = line.size() + 2;
   for (const std::string_view arg : args) bytes += 3 + 4 * arg.size();
-  line.reserve(bytes);  // to grow step by step would need three times as much
+  line.reserve(bytes);  // the worst case; reallocating would need three times the memory
   for (size_t i = 0; i < args.size(); ++i) {
     line += " \"";
     for (const char c : is_secret(spec, args, i) ? kRedacted : args[i]) append_escaped(line, c);

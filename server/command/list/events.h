@@ -1,4 +1,4 @@
-// The names of the events for changes of lists.
+// The names of the keyspace notifications for pushes and pops.
 #pragma once
 
 #include <string_view>

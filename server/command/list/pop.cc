@@ -117,7 +117,7 @@ void rpoplpush(DataContext& context) {
 
 namespace {
 
-// `words` begins with the number of keys.
+// Implements LMPOP and BLMPOP. `words`: the arguments from numkeys on.
 void multi_pop(DataContext& context, Args words) {
   const auto call = multi_pop_or_reply(context, words, "LEFT", "RIGHT");
   if (!call) return;

@@ -44,7 +44,7 @@ std::vector<uint64_t> matching_indexes(const List& list, std::string_view elemen
       at.next();
     }
   }
-  // The caller can remove elements in this order without moving those that it removes later.
+  // Highest index first, so that removing an element does not shift those still to be removed.
   if (!backward) std::ranges::reverse(indexes);
   return indexes;
 }

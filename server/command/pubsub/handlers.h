@@ -20,7 +20,8 @@ inline bool is_subscribe(const CommandSpec& spec) {
 
 namespace raftkv::server::pubsub {
 
-// What the six handlers below do, in any table. Without names, all subscriptions of the kind end.
+// Implement SUBSCRIBE, UNSUBSCRIBE and their P and S variants on the given `subscriptions`.
+// Unsubscribing without names ends all of the client's subscriptions of `kind`.
 void subscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
 void unsubscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
 

@@ -35,14 +35,16 @@ struct Publication {
 // A connection that can get messages between its replies.
 class Listener {
  public:
-  // Each with the listener's position among all listeners of that name.
+  // The channels or patterns subscribed to, each with this listener's position in that name's list
+  // of listeners, for removal in constant time.
   using Names = std::map<std::string, std::list<Listener*>::iterator, std::less<>>;
 
   virtual ~Listener() = default;
   virtual resp::Protocol push_protocol() const = 0;
   // Sends a message. A client that leaves too many bytes unread is disconnected.
   virtual void push(std::string_view bytes) = 0;
-  // The client has missed a message: closes its connection after what it has got so far.
+  // Closes the connection after the output queued so far. Called if the client has missed a
+  // message.
   virtual void disconnect() = 0;
   // True if the client is in a blocking command, or paused by CLIENT PAUSE.
   virtual bool blocked() const { return false; }
@@ -94,12 +96,13 @@ class Subscriptions {
  private:
   struct Audience {
     std::list<Listener*> listeners;
-    std::optional<Glob> pattern;  // of ChannelKind::kPattern
+    std::optional<Glob> pattern;  // the compiled name; only for ChannelKind::kPattern
   };
   using Table = std::map<std::string, Audience, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }
   const Table& table(ChannelKind kind) const { return tables_[static_cast<size_t>(kind)]; }
-  // Calls visit(listeners, message) for the channel and for each pattern that matches.
+  // Calls visit(listeners, heading) for the channel and for each pattern that matches. `heading`
+  // has the words of the message before its channel, such as "pmessage" and the pattern.
   template <typename Visit>
   void for_each_match(const Publication& publication, Visit visit) const;
 

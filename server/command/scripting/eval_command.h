@@ -22,7 +22,7 @@ struct EvalCall {
   Args keys;
   Args arguments;
 };
-// The error is the one that the client gets.
+// Parses the arguments of EVAL, EVALSHA or FCALL. The error is the reply for the client.
 std::expected<EvalCall, std::string> read_eval(const CommandSpec& spec, Args args);
 
 // If a script is called through RAFT.ONCE, the log holds its outcome instead of the script: the

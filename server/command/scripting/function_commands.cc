@@ -40,7 +40,7 @@ void reply_running_script(const RunningScript& running, uint64_t now_us, resp::R
   reply.integer(static_cast<int64_t>((now_us - running.since_us) / 1000));
 }
 
-// FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
+// Answers FUNCTION STATS while a long script is running, and the state machine can't answer.
 void function_stats_while_busy(LocalContext& context) {
   reply_function_stats(context.host.dataset.script_stats(), context.host.services.running_script(),
                        context.host.node.monotonic_us(), context.reply);

@@ -48,7 +48,7 @@ std::optional<std::vector<Set>> sets_or_reply(DataContext& context, Args keys) {
   return sets;
 }
 
-// Members that all sets have, at most `limit`. Valid until a set changes.
+// Returns up to `limit` members of the intersection. The views are valid until a set changes.
 std::vector<std::string_view> common_members(const std::vector<Set>& sets, uint64_t limit) {
   const Set& smallest = *std::ranges::min_element(sets, {}, &Set::size);
   std::vector<std::string_view> common;

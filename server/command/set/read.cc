@@ -49,7 +49,7 @@ void srandmember(DataContext& context) {
     if (set->size() == 0) return context.reply.null();
     return context.reply.bulk(set->at(draw_below(context, set->size())).key());
   }
-  // Positive: different members. Negative: that many members, with repetition.
+  // A positive count asks for distinct members; a negative one for -count members, with repetition.
   const auto count = integer_or_reply(context, args[2]);
   if (!count) return;
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
@@ -77,7 +77,7 @@ void sscan(DataContext& context) {
   if (!cursor) return;
   const auto set = container_or_reply<Set>(context, context.args[1]);
   if (!set) return;
-  // Without a key, the options are not checked, as in Redis.
+  // If the key does not exist, the options are not validated, as in Redis.
   const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
   const auto options = scan_options_or_reply(context, words, Scanned::kSet);
   if (!options) return;

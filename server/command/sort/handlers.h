@@ -10,9 +10,10 @@ void sort_ro(DataContext& context);
 
 // The index of the key after the last STORE; 0 if there is none.
 size_t stored_key_index(Args args);
-// Always 0. For keys that are not among the arguments: BY and GET make their names from elements.
+// KeySpec::find for the keys that SORT's BY and GET patterns read. Always returns 0 (not found),
+// since these names are made from the elements and are not among the arguments.
 size_t unknown_key_index(Args args);
-// "BY" or "GET" if the call reads such keys; else null.
+// Returns "BY" or "GET" if that option of SORT may read keys named by a pattern; else null.
 const char* option_with_pattern(Args args);
 
 }  // namespace raftkv::server::sort

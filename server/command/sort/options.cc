@@ -31,7 +31,8 @@ std::expected<Options, const char*> parse_options(Args words, bool may_store) {
       used = 2;
     } else if (is("BY", 1)) {
       options.by = words[1];
-      // A later BY with a star does not change this back, as in Redis.
+      // A BY pattern without '*' turns sorting off for good, even if another BY follows, as in
+      // Redis.
       if (words[1].find('*') == std::string_view::npos) options.ordered = false;
       used = 2;
     } else if (is("GET", 1)) {

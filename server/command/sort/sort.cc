@@ -27,8 +27,8 @@ namespace {
 
 using data::Type;
 
-// The limit of values if there are several GETs: otherwise a short call with many GETs for many
-// elements could run for hours. One GET returns no more values than there are elements.
+// The most values that a SORT with several GETs may produce, since a short call with many GETs
+// could run for hours. A single GET is not limited: it yields one value per element.
 constexpr uint64_t kValuesMax = 16 << 20;
 constexpr char kTooManyValues[] = "ERR SORT would return too many values";
 constexpr char kTooLong[] = "ERR SORT would store more than 512 MiB";
@@ -36,8 +36,8 @@ constexpr char kTooLong[] = "ERR SORT would store more than 512 MiB";
 // much memory.
 constexpr uint64_t kCopiedBytesMax = uint64_t{128} << 20;
 constexpr char kTooLongReply[] = "ERR SORT would return more than 128 MiB of copies";
-// The bytes of all names that patterns make from elements. Making and looking up these names takes
-// time: a pattern of a megabyte for a million elements would keep all replicas busy for minutes.
+// The limit on the total bytes of the key names that BY or GET patterns make from the elements.
+// Without it, a 1 MB pattern and a million elements would keep all replicas busy for minutes.
 constexpr uint64_t kNameBytesMax = uint64_t{2} << 30;
 constexpr char kLongNames[] = "ERR SORT would look for too many long names";
 constexpr char kNotNumbers[] = "ERR One or more scores can't be converted into double";
@@ -63,8 +63,8 @@ Elements elements_of(const data::Entry* entry) {
   return elements;
 }
 
-// Reads a number like C's strtod, so it ends at a zero byte. It must not be empty or begin with a
-// space.
+// Parses a sort weight with strtod(), so a zero byte ends the number. Nothing if `text` is empty,
+// begins with white space, or is not a number within the range of a double.
 std::optional<double> weight_of(std::string_view text) {
   constexpr size_t kDigitsMax = 400;  // the largest double has 309
   if (text.empty() || text.size() > kDigitsMax) return std::nullopt;
@@ -93,7 +93,8 @@ class Sorter {
   std::expected<Elements, const char*> sorted(const data::Entry* entry) {
     Elements elements = elements_of(entry);
     const bool is_set = entry != nullptr && data::type_of(*entry) == Type::kSet;
-    // Redis sorts a set for a script even without an order to sort by. An intset has its own.
+    // Pre-sort a set's members so that all replicas get the same order even with BY nosort, as
+    // Redis does in scripts. An intset is in numeric order already.
     if (is_set && data::view_of<data::Set>(entry).encoding() != data::Set::Encoding::kIntset) {
       std::ranges::sort(elements);
     }
@@ -185,9 +186,8 @@ class Sorter {
     });
   }
 
-  // The rank of each text among all of them, 0 for an absent one. Many elements may refer to the
-  // same text in memory. It is compared only as often as one text: a million references to half a
-  // gigabyte would keep all replicas busy for days.
+  // Returns the sort rank of each text, 0 for an absent one. Texts at the same address are sorted
+  // as one, or a million references to a 512 MB value would keep all replicas busy for days.
   static std::vector<double> ranks_of(const std::vector<std::optional<std::string_view>>& texts) {
     using Bytes = std::pair<const char*, size_t>;
     std::map<Bytes, double> rank_of;
@@ -216,8 +216,8 @@ class Sorter {
   const Options& options_;
 };
 
-// The reply refers to long strings, and copies all other values. GET could copy the same value any
-// number of times, so the copied bytes are limited.
+// Replies with SORT's result. Large strings are shared with the reply, other values copied. GET
+// could copy one value any number of times, so beyond kCopiedBytesMax the reply is an error.
 void reply(DataContext& context, Sorter& sorter, const Options& options, const Elements& elements) {
   const resp::ReplyBuffer::Position before = context.reply.buffer().end();
   uint64_t copied = 0;

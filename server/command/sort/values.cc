@@ -8,7 +8,7 @@ Value Values::find(std::string_view pattern, std::string_view element) {
   if (pattern == "#") return {.text = element, .exists = true};
   const size_t star = pattern.find('*');
   if (star == std::string_view::npos) return {};
-  // An arrow at the end of the pattern belongs to the key.
+  // "->" introduces a hash field, except at the end of the pattern, where it is part of the key.
   size_t arrow = pattern.find("->", star + 1);
   if (arrow == std::string_view::npos || arrow + 2 == pattern.size()) arrow = pattern.size();
   key_.assign(pattern.substr(0, star)).append(element);

@@ -11,7 +11,7 @@
 namespace raftkv::server::sort {
 
 struct Value {
-  const data::Entry* entry = nullptr;  // if it is the string of a key
+  const data::Entry* entry = nullptr;  // null unless the value is the string of a key
   std::string_view text;
   bool exists = false;
 };

@@ -36,8 +36,9 @@ std::optional<Bound> member_bound(std::string_view text) {
   return Bound{.member = text.substr(1), .excluded = text.front() == '('};
 }
 
-// How many members come before the bound in a set whose scores differ. Redis does not define such a
-// range, but finds it if the members are in the same order as their scores. Programs rely on that.
+// Counts the members before a BYLEX bound by binary search, for a set whose scores differ. Redis
+// leaves that case unspecified, but it works there if the members' names are in score order, and
+// applications rely on that.
 uint64_t count_before_member(const SortedSet& set, const Bound& bound, bool behind) {
   uint64_t first = 0;
   uint64_t end = set.size();

@@ -35,7 +35,8 @@ class Source {
   uint64_t size() const {
     return std::visit([](const auto& set) { return set.size(); }, set_);
   }
-  // Nothing if there is no such member. It may be NaN (infinity times 0), which joined() handles.
+  // Returns the member's score times the weight; nothing if there is no such member. The product
+  // may be NaN (infinity times 0), which joined() handles.
   std::optional<double> score(std::string_view member) const {
     if (const auto* sorted = std::get_if<SortedSet>(&set_)) {
       const auto score = sorted->score(member);
@@ -72,7 +73,7 @@ struct Call {
   uint64_t limit = std::numeric_limits<uint64_t>::max();
 };
 
-// The use of the result. It decides which options the command has.
+// Whether the command returns, stores or counts its result. This decides which options it accepts.
 enum class Purpose : uint8_t { kReply, kStore, kCount };
 
 double joined(Aggregate aggregate, double a, double b) {
@@ -123,7 +124,7 @@ bool read_options(DataContext& context, Args words, Purpose purpose, Call& call)
   return true;
 }
 
-// Sources can't be assigned, so they are not sorted in place.
+// Returns a copy of `sources` sorted by size. Source is not assignable, so it can't sort in place.
 std::vector<Source> smallest_first(const std::vector<Source>& sources) {
   std::vector<const Source*> order;
   for (const Source& source : sources) order.push_back(&source);
@@ -133,7 +134,8 @@ std::vector<Source> smallest_first(const std::vector<Source>& sources) {
   return sorted;
 }
 
-// `words` begins with the number of keys.
+// Parses the keys and options of ZUNION, ZINTER, ZDIFF and their variants. `words`: the arguments
+// from numkeys on. Nothing after an error reply.
 std::optional<Call> call_or_reply(DataContext& context, Args words, Operation operation,
                                   Purpose purpose) {
   const auto keys = integer_or_reply(context, words[0]);
@@ -161,7 +163,7 @@ std::optional<Call> call_or_reply(DataContext& context, Args words, Operation op
   }
   const Args options = words.subspan(1 + call.sources.size());
   if (!read_options(context, options, purpose, call)) return std::nullopt;
-  // A sum of scores depends on their order. Redis begins with the smallest set.
+  // Begin with the smallest set, as Redis does: a floating-point sum depends on the order of terms.
   if (operation != Operation::kDifference) call.sources = smallest_first(call.sources);
   return call;
 }

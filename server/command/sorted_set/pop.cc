@@ -68,7 +68,7 @@ void zpopmax(DataContext& context) {
 
 namespace {
 
-// `words` begins with the number of keys.
+// Implements ZMPOP and BZMPOP. `words`: the arguments from numkeys on.
 void multi_pop(DataContext& context, Args words) {
   const auto call = multi_pop_or_reply(context, words, "MIN", "MAX");
   if (!call) return;

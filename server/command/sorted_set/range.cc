@@ -20,7 +20,8 @@ struct Query {
   int64_t limit = -1;  // negative: all
 };
 
-// What the name of the command decides. Values that are not set here are options of the call.
+// The ZRANGE options that a command's name implies, such as BYSCORE and REV for ZREVRANGEBYSCORE.
+// The call's arguments may choose only those that are unset here.
 struct Preset {
   std::optional<RangeBy> by = std::nullopt;
   std::optional<bool> from_highest = std::nullopt;
@@ -96,7 +97,7 @@ std::optional<Query> query_or_reply(DataContext& context, Args args, const Prese
 // The ranks that the query selects, counted from the lowest score.
 IndexRange ranks_of(const Query& query, const SortedSet& set) {
   IndexRange range = query.range.in(set);
-  // A range of ranks counts from the end at which the query begins.
+  // With REV, the call's ranks count from the highest score. Convert them to count from the lowest.
   if (query.from_highest && query.range.by == RangeBy::kRank) {
     range.first = set.size() - range.first - range.count;
   }

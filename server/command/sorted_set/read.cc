@@ -125,7 +125,7 @@ void zscan(DataContext& context) {
   if (!cursor) return;
   const auto set = container_or_reply<SortedSet>(context, context.args[1]);
   if (!set) return;
-  // Without a key, the options are not checked, as in Redis.
+  // If the key does not exist, the options are not validated, as in Redis.
   const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
   const auto options = scan_options_or_reply(context, words, Scanned::kSortedSet);
   if (!options) return;

@@ -28,7 +28,7 @@ struct Claim {
 };
 
 struct Outcome {
-  uint64_t consumer = 0;  // the number of the one that claims
+  uint64_t consumer = 0;  // the number that identifies the claiming consumer
   std::vector<StreamId> claimed = {};
   std::vector<StreamId> deleted = {};  // no longer in the stream, and so no longer pending
 };
@@ -98,7 +98,8 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
   for (; index < args.size(); ++index) {
     if (!take_option(context, index, claim)) return std::nullopt;
   }
-  // The time comes from a client, whose clock may be ahead of the log's.
+  // Replace a negative or future delivery time by now: the client's clock may be ahead of the
+  // log's.
   if (claim.terms.time_ms < 0 || claim.terms.time_ms > now) claim.terms.time_ms = now;
   return claim;
 }
@@ -112,13 +113,14 @@ bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
   return repeats.too_many();
 }
 
-// The consumer args[3] is created and counts as seen, also if it gets no entry.
+// Creates the claiming consumer (args[3]) if needed and updates its seen-time, even if it goes on
+// to claim nothing.
 Outcome begin_claim(DataContext& context, Stream::Editor& stream, uint64_t group) {
   StreamGroups::Editor groups = stream.groups();
   return {.consumer = touch_consumer(context, groups, group, context.args[1], context.args[3])};
 }
 
-// Gives the entry to the consumer, if the terms allow it.
+// Makes the entry `id` pending for the claiming consumer, if min-idle-time and FORCE allow it.
 void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, StreamId id,
                  const Terms& terms, Outcome& outcome) {
   StreamGroups::Editor groups = stream.groups();
@@ -131,7 +133,7 @@ void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, S
   // An entry that was not pending counts as delivered once before, as in Redis.
   const uint64_t before = delivery ? delivery->count : 1;
   const uint64_t count = terms.count.value_or(terms.only_ids ? before : one_more_delivery(before));
-  // Only once: this writes the consumer's name, which may be long, and there may be many entries.
+  // Set active-time for the first entry only: it rewrites the consumer's name, which may be long.
   if (outcome.claimed.empty()) groups.set_active(group, outcome.consumer, context.clock.now);
   groups.deliver(group, id, {outcome.consumer, terms.time_ms, count});
   outcome.claimed.push_back(id);
@@ -227,7 +229,7 @@ void xautoclaim(DataContext& context) {
   const auto found_all = [&] {
     return outcome.claimed.size() + outcome.deleted.size() == claim->count;
   };
-  // Entries that are not idle are skipped, but only a limited number of them.
+  // Look at no more than 10 * COUNT pending entries, since those not idle enough are skipped.
   for (uint64_t seen = 0; next && seen < 10 * claim->count && !found_all(); ++seen) {
     const auto entry = stream->groups().pending(group, *next);
     if (!entry) break;

@@ -7,7 +7,7 @@
 namespace raftkv::server::stream {
 namespace {
 
-// RESTORE accepts any time, so the plain difference could overflow.
+// Returns now - since_ms, clamped to [0, now]: RESTORE can store any time, which could overflow.
 int64_t passed_ms(data::TimeMs now, int64_t since_ms) {
   return now - std::clamp<int64_t>(since_ms, 0, now);
 }

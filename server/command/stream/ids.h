@@ -20,7 +20,7 @@ inline constexpr char kInvalidId[] = "ERR Invalid stream ID specified as stream 
 // Reads "5-1", or "5", which gets `missing_seq` as its second number.
 std::optional<StreamId> parse_id(std::string_view text, uint64_t missing_seq = 0);
 std::optional<StreamId> id_or_reply(DataContext& context, std::string_view text);
-// All of them; empty after an error reply.
+// Parses each of `texts` as a stream ID. Returns an empty vector after an error reply.
 std::vector<StreamId> ids_or_reply(DataContext& context, Args texts);
 
 // The first or last ID of a range: "-" and "+" are the lowest and the highest one, and "(" in front
@@ -30,14 +30,16 @@ std::optional<StreamId> bound_or_reply(DataContext& context, std::string_view te
 
 std::string id_text(StreamId id);
 void reply_id(DataContext& context, StreamId id);
-// The ID, and names and values one after the other.
+// Replies with a stream entry: [ID, [field, value, ...]].
 void reply_entry(DataContext& context, const Stream::Iterator& entry);
-// Replies with an entry for XREADGROUP CLAIM, with the entry's state before the call.
+// Replies with an entry for XREADGROUP CLAIM, adding its idle time and delivery count as they were
+// before the call.
 void reply_entry(DataContext& context, const Stream::Iterator& entry, int64_t idle_ms,
                  uint64_t deliveries);
 // Replies with `count` entries from this rank on.
 void reply_entries(DataContext& context, const Stream& stream, uint64_t rank, uint64_t count);
-// For replies with several streams, each with its key and the entries that were read from it.
+// Write the headers of an XREAD or XREADGROUP reply: begin_streams() once, then begin_stream()
+// before the entries of each stream.
 void begin_streams(DataContext& context, size_t streams);
 void begin_stream(DataContext& context, std::string_view key);
 

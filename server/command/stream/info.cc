@@ -33,7 +33,8 @@ std::optional<int64_t> lag_of(const Stream& stream, const StreamGroups::Group& g
   const Stream::Extent extent = stream.extent();
   const uint64_t added = extent.head.entries_added;
   if (added == 0 || extent.size == 0) return 0;
-  // The counter does not know of the entries that were trimmed before the group read them.
+  // If the group is behind the first entry and XDEL has left no gaps, the lag is the whole stream.
+  // entries_read can't tell this: it misses entries trimmed before the group read them.
   if (group.last_id < extent.first_id && !extent.is_fragmented_from(extent.first_id)) {
     return static_cast<int64_t>(extent.size);
   }
@@ -61,8 +62,8 @@ void reply_producers(DataContext& context, const data::StreamProducers& producer
   reply_number(context, "iids-duplicates", state.duplicates);
 }
 
-// Begins the map, which gets `more` further fields. Those of producers come only if they were used,
-// because clients for Valkey don't expect them.
+// Begins the map of XINFO STREAM, to which the caller adds `more` fields. The IDMP fields appear
+// only if the stream has used idempotent producers, because Valkey clients don't expect them.
 void reply_head(DataContext& context, const Stream& stream, size_t more) {
   // Redis keeps a stream in a radix tree. We don't, and report the size of a tree with full nodes.
   constexpr uint64_t kEntriesOfNode = 100;
@@ -121,7 +122,8 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
   }
 }
 
-// Leaves the reply unfinished if there are too many repeats.
+// Replies with one group for XINFO STREAM FULL. Stops midway once repeats.too_many(); the caller
+// must then discard the partial reply.
 void reply_group_in_full(DataContext& context, const Stream& stream, std::string_view name,
                          const StreamGroups::Group& group, uint64_t count, Repeats& repeats) {
   const StreamGroups groups = stream.groups();

@@ -18,7 +18,7 @@ struct PendingRange {
   std::optional<std::string_view> consumer;
 };
 
-// Empty after an error reply. The order of the checks is Redis's.
+// Parses XPENDING's extended form, validating in Redis's order. Nothing after an error reply.
 std::optional<PendingRange> pending_range_or_reply(DataContext& context) {
   Args words = context.args.subspan(3);
   PendingRange range;

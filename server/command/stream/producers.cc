@@ -12,14 +12,14 @@ namespace {
 
 using data::StreamProducers;
 
-// The ID of its entry gives the age of a message.
+// True if an XADD IDMP message is older than IDMP-DURATION, by the timestamp in its entry's `id`.
 bool has_expired(const DataContext& context, const StreamProducers::State& state, StreamId id) {
   const auto now_ms = static_cast<uint64_t>(context.to_unix(context.clock.now));
   return id.ms <= now_ms && now_ms - id.ms >= state.duration_s * 1000;
 }
 
-// Producers come and go, so their messages need not be replaced by newer ones. With three samples
-// for each new message, about a third of the stored ones have expired.
+// Samples three remembered IDMP messages and erases the expired ones, or those of producers that
+// have left would stay for ever. Run for each new message, it keeps the expired share near a third.
 void erase_some_expired(DataContext& context, StreamProducers::Editor& producers) {
   constexpr int kSamples = 3;
   const StreamProducers::State state = producers.state();

@@ -28,7 +28,7 @@ struct LiveMessages {
   uint64_t producers = 0;
   uint64_t messages = 0;
 };
-// O(N log N) with N messages.
+// Counts the unexpired IDMP messages and their producers. O(N log N) with N stored messages.
 LiveMessages count_live_messages(const DataContext& context,
                                  const data::StreamProducers& producers);
 

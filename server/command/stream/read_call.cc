@@ -16,7 +16,7 @@ std::string only_in_groups(std::string_view option) {
                      option);
 }
 
-// These functions set a part of `call`. They return the error, or null.
+// Each take_*() parses one option's arguments into `call`, and returns the error message or null.
 const char* take_timeout(std::string_view text, ReadCall& call) {
   const auto timeout = parse_integer(text);
   if (!timeout) return "ERR timeout is not an integer or out of range";

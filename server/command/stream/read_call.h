@@ -25,7 +25,7 @@ struct ReadCall {
 
 // True if the call has the option CLAIM, even if its arguments are wrong.
 bool has_claim(Args args);
-// The arguments, or the error.
+// Parses an XREAD or XREADGROUP call, or returns the error message.
 std::expected<ReadCall, std::string> parse_read_call(Args args);
 
 }  // namespace raftkv::server::stream

@@ -13,20 +13,20 @@
 namespace raftkv::server::stream {
 namespace {
 
-// The part of the call for one stream.
+// What an XREADGROUP call reads from one of the streams that it names.
 struct Part {
   std::string_view key;
   std::optional<StreamId> pending_after;  // reads pending entries after this ID; nothing: new ones
   uint64_t new_entries = 0;
-  std::vector<StreamId> claimed = {};  // they come before the new ones
+  std::vector<StreamId> claimed = {};  // taken by CLAIM; returned before the new entries
 };
 
-// A stream stores the names of fields once, but a reply has them for each entry, and every replica
-// builds this reply. So a call takes no more new entries once their names have this size. The
-// consumer gets the others with its next call.
+// XREADGROUP takes no more new entries once their field names total this size; the next call gets
+// the rest. A stream stores the names once, but the reply, built on every replica, repeats them.
 constexpr uint64_t kNameBytesMax = uint64_t{128} << 20;
 
-// How many of `wanted` new entries a part takes, at least one. Adds their names to `name_bytes`.
+// Returns how many of `wanted` new entries fit within kNameBytesMax, at least one. Adds the size of
+// their field names to `name_bytes`.
 uint64_t take_new(const Stream& stream, uint64_t wanted, uint64_t& name_bytes) {
   const uint64_t of_entry = std::max<uint64_t>(stream.names().size(), 1);
   const uint64_t fitting = (kNameBytesMax - std::min(name_bytes, kNameBytesMax)) / of_entry;
@@ -76,8 +76,8 @@ std::vector<StreamId> idle_ids(const DataContext& context, const ReadCall& call,
   return ids;
 }
 
-// Counts what a part may return that reads pending entries of a stream that the call has named
-// before. The earlier parts add `taken` new entries to those that are pending now.
+// For a call that names a stream again to read its pending entries: adds to `repeats` the entries
+// that this may return, including the `taken` new ones that the call makes pending before.
 void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after, uint64_t taken,
                    Repeats& repeats) {
   const Stream& stream = found.stream;
@@ -91,11 +91,11 @@ void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after
   }
 }
 
-// The parts for the reply. A part for new entries is left out if there are none. Nothing after an
-// error reply.
+// Plans what XREADGROUP returns from each stream, without changing data. A stream read with ">" is
+// left out if it has nothing to deliver. Nothing after an error reply.
 std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const ReadCall& call) {
   std::vector<Part> parts;
-  std::map<std::string_view, uint64_t> taken_of;  // new entries, by the parts so far
+  std::map<std::string_view, uint64_t> taken_of;  // per key: new entries planned so far
   uint64_t name_bytes = 0;
   Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
@@ -135,10 +135,10 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
 
 // Updates the group after it has read one more entry.
 void advance(const Stream::Extent& stream, StreamGroups::Group& group, StreamId id) {
-  // Counting on is right only if no entry after the last one read was trimmed or deleted.
+  // Incrementing entries_read is right only if no entry after group.last_id was trimmed or deleted.
   if (group.entries_read != -1 && group.last_id >= stream.first_id &&
       !stream.is_fragmented_from(group.last_id)) {
-    // Clients can set the counter to any value. It wraps around, as in Redis.
+    // XGROUP's ENTRIESREAD can set entries_read to INT64_MAX. It then wraps around, as in Redis.
     group.entries_read = static_cast<int64_t>(static_cast<uint64_t>(group.entries_read) + 1);
   } else if (stream.head.entries_added != 0) {
     group.entries_read = stream.entries_added_at(id);
@@ -156,7 +156,7 @@ void claim_idle(DataContext& context, const ReadCall& call, const Part& part) {
   groups.set_active(group, consumer, now);
   for (const StreamId id : part.claimed) {
     const StreamGroups::Delivery before = *groups.delivery(group, id);
-    // For Redis, a released entry was delivered at the Unix time 0.
+    // An entry released by XNACK reports its idle time as if delivered at Unix time 0, as in Redis.
     const int64_t idle =
         before.released() ? context.to_unix(now) : idle_ms(context, before.time_ms);
     reply_entry(context, stream->find(id), idle, before.count);
@@ -201,7 +201,7 @@ void read_pending(DataContext& context, const ReadCall& call, const Part& part) 
       const uint64_t deliveries = groups.delivery(group, id)->count;
       groups.deliver(group, id, {consumer, context.clock.now, one_more_delivery(deliveries)});
     } else {
-      context.reply.array(2);  // it was deleted
+      context.reply.array(2);  // the entry is pending but deleted from the stream
       reply_id(context, id);
       context.reply.null_array();
     }
@@ -216,7 +216,7 @@ void xreadgroup(DataContext& context) {
   if (!call) return context.reply.error(call.error());
   const auto parts = parts_or_reply(context, *call);
   if (!parts) return;
-  // Also without entries: a consumer that polls an empty stream is alive.
+  // Update the consumer's seen-time even if it gets no entries: one that polls is alive.
   for (const std::string_view key : call->keys) {
     auto stream = context.keyspace.edit<Stream>(key);
     StreamGroups::Editor groups = stream->groups();

@@ -20,7 +20,7 @@ std::vector<StreamGroups::Group> groups_of(const Stream& stream) {
   return groups;
 }
 
-// The entries up to `last` are not pending any more.
+// For DELREF: removes the stream's entries up to `last` from the pending lists of all groups.
 void drop_references(Stream::Editor& stream, StreamId last) {
   for (const StreamGroups::Group& group : groups_of(stream)) {
     std::vector<StreamId> ids;
@@ -32,8 +32,8 @@ void drop_references(Stream::Editor& stream, StreamId last) {
   }
 }
 
-// Merges the pending entries of all groups, so that the time does not grow with the product of
-// entries and groups.
+// Returns the first `count` entries before rank `end` that all groups have read and acknowledged.
+// Merges the groups' pending lists, so that the time is not entries times groups.
 std::vector<StreamId> acknowledged_by_all(const Stream& stream, uint64_t count, uint64_t end) {
   std::set<std::pair<StreamId, uint64_t>> next_pending;  // of each group
   const auto seek = [&](uint64_t group, StreamId from) {
@@ -101,7 +101,8 @@ Deleted delete_entry(Stream::Editor& stream, std::span<const StreamGroups::Group
   return Deleted::kYes;
 }
 
-// With `acknowledging`, the number of a group, only its pending entries count.
+// Implements XDELEX and XACKDEL. For XACKDEL, `acknowledging` is the group's number: only entries
+// pending in that group are acknowledged and then considered for deletion.
 void delete_entries(DataContext& context, const Deletion& deletion,
                     std::optional<uint64_t> acknowledging) {
   constexpr uint64_t kLookupsMax = 10'000'000;

@@ -16,8 +16,8 @@ enum class References : uint8_t {
 };
 std::optional<References> references_named(std::string_view word);
 
-// Erases the first `count` entries, and returns their number. With kAcked, these are the first ones
-// that may be erased, of those before the rank `end`.
+// Erases the oldest `count` entries, and returns how many it erased. With kAcked it skips entries
+// that some group has not acknowledged, and looks only at those before the rank `end`.
 uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end, References references);
 
 }  // namespace raftkv::server::stream

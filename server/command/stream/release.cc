@@ -9,7 +9,8 @@
 namespace raftkv::server::stream {
 namespace {
 
-// Redis has no notification for XNACK. But blocked clients must know of it.
+// An event class that no subscriber gets. Redis publishes no keyspace notification for XNACK, but
+// clients blocked in XREADGROUP CLAIM must still be woken.
 constexpr EventClass kUnpublished{};
 
 struct Release {

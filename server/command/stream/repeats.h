@@ -1,6 +1,7 @@
-// Limits what the reply to a stream command has more than once. Otherwise a short call could need
-// more memory than there is, and a write would do so on every replica. The count depends only on
-// the content of the stream, so all replicas refuse the same calls.
+// Counts the bytes that a stream command's reply would repeat (entries, consumer names), so that a
+// short call can't exhaust the memory of every replica. The count depends only on the stream's
+// content, so all replicas refuse the same calls. RepeatedValues has the same limit, but measures
+// the finished reply, which is too late for a write.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +16,7 @@ class Repeats {
  public:
   static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
 
-  // An entry that the call asks for again. It may be one that does not exist.
+  // Counts an entry that the call asks for again. If the entry does not exist, only its ID counts.
   void add_entry(const data::Stream::Iterator& entry) {
     bytes_ += kIdBytes;
     if (!entry) return;
@@ -24,13 +25,13 @@ class Repeats {
       bytes_ += field.name.size() + field.value.size() + data::Stream::kFieldBytes;
     }
   }
-  // `count` entries from this rank on.
+  // Counts `count` entries, from `rank` on, as repeated.
   void add_entries(const data::Stream& stream, uint64_t rank, uint64_t count) {
     for (auto entry = stream.at(rank); count != 0 && !too_many(); --count, entry.next()) {
       add_entry(entry);
     }
   }
-  // The name of a consumer beside one of its pending entries. Short names do not count.
+  // Counts a consumer's name, which the reply repeats for each pending entry. Short names are free.
   void add_consumer(std::string_view name) {
     if (name.size() > kShortNameBytesMax) bytes_ += name.size();
   }

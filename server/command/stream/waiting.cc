@@ -67,7 +67,7 @@ bool has_entries(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
 
 uint64_t claim_delay_us(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
   const auto call = parse_read_call(args);
-  // An entry that is delivered from now on can't be idle earlier.
+  // Check again after min-idle-time (clamped): no entry delivered from now on is claimable sooner.
   uint64_t delay_ms = std::clamp<uint64_t>(*call->claim_idle_ms, 100, 60'000);
   for (const std::string_view key : call->keys) {
     const data::Entry* entry = find(keyspace, now, key);

@@ -20,11 +20,11 @@ std::string_view group_of(Args args);
 // True if the call would return entries now, by the log's time. For XREADGROUP an error counts as
 // well. XREAD ignores keys of another type while it waits.
 bool has_entries(const data::Keyspace& keyspace, data::TimeMs now, Args args);
-// A call with CLAIM may find entries without a change of its keys. This is how long after `now` it
-// should look again; never 0.
+// Returns how long after `now` a blocked XREADGROUP CLAIM should check again; never 0. Pending
+// entries become claimable as time passes, without a write that would wake the client.
 uint64_t claim_delay_us(const data::Keyspace& keyspace, data::TimeMs now, Args args);
-// The arguments with the current last IDs of the streams instead of "$" and "+", which would mean
-// other IDs later. For a call that has found nothing.
+// Returns the arguments of an XREAD that is about to block, with "$" and "+" replaced by each
+// stream's current last ID, so that a retry returns the entries added since.
 std::vector<std::string> with_last_ids(const data::Keyspace& keyspace, data::TimeMs now, Args args);
 
 }  // namespace raftkv::server::stream

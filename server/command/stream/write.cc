@@ -77,7 +77,8 @@ bool take_id(DataContext& context, std::string_view text, Options& options) {
   const size_t dash = text.find('-');
   options.any_seq = dash != std::string_view::npos && text.substr(dash) == "-*";
   options.id = id_or_reply(context, options.any_seq ? text.substr(0, dash) : text);
-  // Redis sends its replicas the ID that it has generated.
+  // IDMP with an explicit ID is allowed only in commands imported from a Redis primary, which sends
+  // its replicas the ID that it has generated.
   if (options.id && options.message && !context.clock.imported) {
     context.reply.error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
     return false;
@@ -133,9 +134,9 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
   return may_trim(context, options.trim, add) ? std::optional(options) : std::nullopt;
 }
 
-// How many of the first entries must be removed. With "~", Redis removes only whole nodes of its
-// tree, whose sizes depend on earlier writes. Here the result is a multiple of 100, or all entries.
-// It is the same as for full nodes in Redis, and depends only on the number of entries.
+// Returns how many of the oldest entries MAXLEN or MINID removes. With "~", Redis removes only
+// whole radix tree nodes, whose sizes depend on earlier writes. Here "~" rounds down to a multiple
+// of 100, as if all nodes were full, unless all entries go.
 uint64_t surplus(const Stream& stream, const Trim& trim) {
   constexpr uint64_t kTogether = 100;
   constexpr uint64_t kLimit = 100 * kTogether;
@@ -149,7 +150,7 @@ uint64_t surplus(const Stream& stream, const Trim& trim) {
   return more == size ? more : more / kTogether * kTogether;
 }
 
-// Returns how many entries of the stream args[1] it has removed.
+// Trims the stream of the command's key, and returns how many entries were removed.
 uint64_t apply_trim(DataContext& context, Stream::Editor& stream, const Trim& trim) {
   const uint64_t end = trim.by == Trim::By::kId ? stream.count_before(trim.id) : stream.size();
   const uint64_t removed =

@@ -42,7 +42,7 @@ void reply_part(DataContext& context, const data::Entry& entry, size_t first, si
   data::IntBuffer buffer;
   const std::string_view whole = data::string_of(entry, buffer);
   const std::string_view part = whole.substr(first, count);
-  // A small part is copied, or a client that does not read it would keep the whole value alive.
+  // Copy a small substring: sharing it would let a slow client keep the whole value in memory.
   if (part.size() < data::kLargeStringBytes || part.size() < whole.size() / 4 * 3) [[likely]]
     return context.reply.bulk(part);
   const auto value = std::make_shared<const data::ValueRef>(data::share(entry));

@@ -53,7 +53,8 @@ std::optional<IncrexCall> parse_increx(Args words) {
   return call;
 }
 
-// The two kinds of numbers. A sum of two never overflows `Sum` unnoticed.
+// ByInteger and ByFloat are the arithmetic of INCREX BYINT and BYFLOAT. In `Sum`, adding two
+// Numbers is exact (128 bits) or overflows to infinity, so an overflow can be detected.
 struct ByInteger {
   using Number = int64_t;
   __extension__ using Sum = __int128;
@@ -75,7 +76,7 @@ struct ByFloat {
 
   static std::optional<Number> parse(std::string_view text) { return parse_long_double(text); }
   static std::string text(Number number) { return format_long_double(number); }
-  // Not double_value(), which would lose digits.
+  // Writes the long double as text itself: ReplyWriter::double_value() would round it to a double.
   static void reply(resp::ReplyWriter& reply, Number number) {
     if (reply.protocol() == resp::Protocol::kResp2) return reply.bulk(text(number));
     reply.buffer().text().append(",").append(text(number)).append("\r\n");

@@ -116,7 +116,7 @@ class Table {
   std::vector<uint64_t> grows_;
 };
 
-// A cell of the table on the way from the last to the first one.
+// A position in the LCS table, for backtracking from the last cell to the first.
 class LcsCursor {
  public:
   LcsCursor(const Table& table, size_t row, size_t column)
@@ -136,7 +136,7 @@ class LcsCursor {
     above_ -= table_.grows(row_ - 1, column_) ? 1 : 0;
     --column_;
   }
-  // For a cell where both strings have the same byte, which belongs to the subsequence.
+  // Moves diagonally, for a cell where both strings have the same byte: it is part of the LCS.
   void take_both() {
     --here_;
     --row_;
@@ -218,8 +218,8 @@ void reply_runs(DataContext& context, std::vector<Run> runs, size_t total,
   reply.integer(static_cast<int64_t>(total));
 }
 
-// The size of the table in Redis. It is compared with Redis's limit, so that the same strings are
-// refused.
+// Returns the bytes that Redis would allocate for its LCS table, so that LCS can refuse the same
+// strings as Redis does.
 uint64_t bytes_in_redis(std::string_view a, std::string_view b) {
   return (a.size() + 1) * (b.size() + 1) * sizeof(uint32_t);
 }
@@ -245,7 +245,7 @@ void lcs(DataContext& context) {
     return context.reply.error(
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
-  // The shorter string makes the rows: with short rows, most bits of their words would be unused.
+  // One row per byte of the shorter string, one bit per byte of the longer: this fills words best.
   const bool transposed = b.size() < a.size();
   const Table table(transposed ? b : a, transposed ? a : b, !options->length_only);
   const size_t total = table.length();

@@ -1,5 +1,5 @@
-// Conditions of later releases of Redis on the current value of a string, such as IFEQ.
-// Clients use them for locks.
+// The conditions IFEQ, IFNE, IFDEQ and IFDNE (Redis 8.4) of SET and DELEX, which compare a key's
+// current string or its digest with an operand. Clients use them for locks.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +16,9 @@ enum class Match : uint8_t { kEqual, kDifferent, kDigestEqual, kDigestDifferent 
 
 // IFEQ, IFNE, IFDEQ, IFDNE.
 std::optional<Match> match_named(std::string_view word);
-// The error if the operand can't be right for any string, else null.
+// Returns the error if IFDEQ or IFDNE has an operand that is not 16 characters long, else null.
 const char* validate_operand(Match match, std::string_view operand);
-// The entry must hold a string.
+// True if the entry's value, which must be a string, meets the condition `match` with `operand`.
 bool matches(const data::Entry& entry, Match match, std::string_view operand);
 
 // XXH3 of the string in 16 hexadecimal digits.

@@ -100,7 +100,8 @@ void set_until(DataContext& context, TtlOption kind, std::string_view command) {
   context.reply.ok();
 }
 
-// Whether keys and values come in pairs. As in Redis, the arity does not express this.
+// True if the arguments of MSET or MSETNX are key-value pairs, which the command's arity can't
+// express. Else replies with an error.
 bool pairs_or_reply(DataContext& context, const char* command) {
   if (context.args.size() % 2 == 1) return true;
   context.reply.error(wrong_number_of_arguments(command));

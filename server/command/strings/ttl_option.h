@@ -27,7 +27,8 @@ inline bool takes_time(TtlOption kind) {
 // kNone if the word is no such option.
 TtlOption ttl_option_named(std::string_view word);
 
-// The expiry by the log's clock. Empty after an error reply.
+// Converts `text`, the argument of EX, PX, EXAT or PXAT, to an absolute expire time on the clock of
+// the Raft log. Nothing after an error reply.
 std::optional<data::TimeMs> expiry_or_reply(DataContext& context, TtlOption kind,
                                             std::string_view text, std::string_view command);
 

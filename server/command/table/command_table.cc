@@ -79,7 +79,8 @@ void check(const CommandSpec& spec, bool has_parent) {
   const int handlers = (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr);
   if (spec.arity == 0) refuse_table("no arity", spec.name);
   if (handlers > 1) refuse_table("two handlers", spec.name);
-  // In a transaction, PUBLISH is a part of its item.
+  // A session command that MULTI queues needs a handler for EXEC. PUBLISH needs none, because it is
+  // replicated as a part of the transaction.
   const bool queued =
       spec.session != nullptr && !(spec.flags & (kNotQueuedInMulti | kNoMulti | kPubsub));
   if (queued != (spec.session_in_exec != nullptr)) refuse_table("EXEC needs a handler", spec.name);
@@ -102,7 +103,8 @@ void check(const CommandSpec& spec, bool has_parent) {
   }
   if (std::strlen(spec.name) > kNameBytesMax) refuse_table("name too long", spec.name);
   if (has_parent && container) refuse_table("nested container", spec.name);
-  // The session may write by data commands, but not from a transaction or a script (MIGRATE).
+  // A write must be a data command, unless the session runs it by issuing data commands (MIGRATE).
+  // Such a command must be forbidden in transactions and scripts.
   const bool alone = spec.session != nullptr && (spec.flags & kNoMulti) && (spec.flags & kNoScript);
   if (spec.is_write() && !spec.is_data() && !alone) refuse_table("a write without data", spec.name);
   for (const CommandSpec& subcommand : spec.subcommands) check(subcommand, true);

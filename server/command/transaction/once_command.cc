@@ -21,7 +21,7 @@ std::optional<uint64_t> positive(std::string_view text) {
   return static_cast<uint64_t>(*value);
 }
 
-// Reads a number that admission has already checked.
+// Parses a number that the command's validate function has already checked.
 uint64_t known_number(std::string_view text) {
   uint64_t value = 0;
   std::from_chars(text.data(), text.data() + text.size(), value);
@@ -41,8 +41,8 @@ size_t once_wrapped_at(Args args) {
 std::string validate_wrapped(Args inner) {
   if (inner.empty()) return "ERR RAFT.ONCE carries no command: add one after the numbers";
   const CommandSpec* spec = CommandTable::instance().resolve(inner);
-  // This is checked first: admission_error() of a nested RAFT.ONCE would call this function again,
-  // as deep as the calls are nested.
+  // Detect a nested RAFT.ONCE before calling admission_error(), which would recurse into this
+  // function once per level of nesting.
   const bool script =
       spec != nullptr && spec->runs_script() && !spec->is_write() && !(spec->flags & kReadonly);
   const bool nested = spec != nullptr && (spec->flags & kStateMachine) && !script;

@@ -24,7 +24,7 @@ struct OnceLimits {
 
 inline constexpr uint64_t kSessionTtlMaxS = uint64_t{10} * 365 * 24 * 3600;
 
-// The arguments of a call of RAFT.ONCE that admission has accepted.
+// The parsed arguments of a validated RAFT.ONCE.
 struct OnceCall {
   uint64_t session = 0;
   uint64_t sequence = 0;
@@ -42,17 +42,17 @@ uint64_t used_session(const CommandSpec& spec, Args args);
 // RAFT.SESSION OPEN as the log has it, with everything that its result depends on.
 struct SessionOpening {
   uint64_t ttl_s = 0;
-  resp::Protocol protocol = resp::Protocol::kResp2;  // in which the session's replies are kept
+  resp::Protocol protocol = resp::Protocol::kResp2;  // of the replies kept for retries
   uint64_t replies_max = 0;
   uint64_t reply_bytes_max = 0;
   uint64_t sessions_max = 0;
   uint64_t table_bytes_max = 0;  // 0: no limit, in entries of releases that had none
-  uint64_t owner = 0;            // stands for the user's name; 0: `default`
+  uint64_t owner = 0;            // identifies the ACL user that opened it; 0: `default`
 };
-// Converts a client's call, which admission has accepted, to the form for the log.
+// Converts a validated RAFT.SESSION OPEN to its form in the log, which includes the limits.
 std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
                                          resp::Protocol protocol, uint64_t owner);
-// Reads that form. Nothing if opening_for_log() did not make it.
+// Parses a logged RAFT.SESSION OPEN. Returns nothing if opening_for_log() did not make it.
 std::optional<SessionOpening> read_opening(Args args);
 
 }  // namespace raftkv::server

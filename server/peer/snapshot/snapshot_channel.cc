@@ -11,7 +11,8 @@
 namespace raftkv::server {
 namespace {
 
-// Accepted connections for snapshots; one delivers, the others are about to be refused or closed.
+// The most incoming snapshot connections. Only one at a time transfers data; the rest are about to
+// be refused or closed.
 constexpr size_t kReceiversMax = 16;
 
 }  // namespace
@@ -160,7 +161,8 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
       return receiver.refuse(
           fmt::format("it is installing a snapshot of node {}", installing_->from));
     }
-    // Only the connection was lost. The installation still goes on.
+    // The sender of the snapshot that is being installed has reconnected. Its new connection waits
+    // for the result.
     if (current_ != nullptr) current_->replace();
     current_ = &receiver;
     return receiver.wait_for_installation();
@@ -175,7 +177,8 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
   if (ending_sinks_ == 0) begin();
 }
 
-// No sink of an earlier connection touches the disk any more.
+// Asks the host for a sink and starts the current receiver. Call this only when the sinks of
+// earlier connections have finished their disk work.
 void SnapshotChannel::begin() {
   current_waits_ = false;
   auto sink = options_.snapshots.offered(current_->from(), current_->offer());
@@ -219,7 +222,7 @@ void SnapshotChannel::over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotS
   if (sink == nullptr) return;
   ++ending_sinks_;
   SnapshotSink& ending = *sink;
-  // The sink lives until it says that it is done.
+  // The callback owns the sink, and so keeps it alive until abort() has completed.
   ending.abort(keep,
                [this, owned = std::make_shared<std::unique_ptr<SnapshotSink>>(std::move(sink))] {
                  --ending_sinks_;

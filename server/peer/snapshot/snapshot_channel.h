@@ -80,14 +80,15 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   std::list<Outgoing> outgoing_;                // in the order in which they were asked for
   std::map<uint64_t, uint64_t> not_before_ms_;  // after a failure: loop time, by member
 
-  size_t receivers_ = 0;                 // connections
-  SnapshotReceiver* current_ = nullptr;  // the one that may deliver
-  bool current_waits_ = false;           // for earlier sinks to end
+  size_t receivers_ = 0;                 // open incoming snapshot connections
+  SnapshotReceiver* current_ = nullptr;  // the only receiver that may transfer a snapshot
+  bool current_waits_ = false;           // current_ can't start until ending_sinks_ is 0
   std::optional<Installing> installing_;
   size_t ending_sinks_ = 0;
   bool stopping_ = false;
   std::function<void()> stopped_;
-  // Lets the host's late answer find out that the channel is gone.
+  // Points to this channel, and is set to null by the destructor. The callback that reports an
+  // installation's result checks it, because it may run later.
   std::shared_ptr<SnapshotChannel*> alive_;
 };
 

@@ -27,7 +27,7 @@ constexpr size_t kHashBytes = size_t{1} << 20;
 constexpr uint64_t kSyncBytes = uint64_t{8} << 20;
 constexpr std::string_view kPartialPrefix = "incoming-";
 
-// Exactly `bytes`; the error is the system's, 0 for the end of the file.
+// Reads exactly `bytes` with pread(). The error is errno, or 0 if the file ends too early.
 std::expected<void, int> read_at(int fd, char* out, size_t bytes, uint64_t offset) {
   while (bytes != 0) {
     const ssize_t got = ::pread(fd, out, bytes, static_cast<off_t>(offset));
@@ -165,10 +165,11 @@ std::string partial_snapshot_name(const SnapshotOffer& offer) {
                      XXH3_64bits(offer.meta.data(), offer.meta.size()), offer.size);
 }
 
-// Used by one operation at a time, on the pool or, between two of them, in the loop.
+// The file being received. Needs no lock: one operation at a time uses it on libuv's thread pool,
+// and the loop uses it only between operations.
 struct FileSnapshotSink::State {
   std::string path;
-  uint64_t size = 0;  // of the whole
+  uint64_t size = 0;  // of the complete snapshot, in bytes
   uint64_t checksum = 0;
   Descriptor fd;
   FileDigest digest;
@@ -178,7 +179,7 @@ struct FileSnapshotSink::State {
 
   // Loop only.
   bool busy = false;
-  bool ended = false;           // abort() or the destructor: no `done` but abort()'s
+  bool ended = false;           // aborted or destroyed: only abort()'s callback may still run
   std::function<void()> abort;  // begins when the operation in flight is over
 
   void fail(int number) { error = fmt::format("{}: {}", path, reason(number)); }

@@ -48,7 +48,7 @@ void encode_ack(uint64_t offset, std::string& out);
 std::expected<uint64_t, std::string> decode_ack(std::string_view payload);
 // The text of a failure is made printable, and limited in length.
 void encode_result(const SnapshotResult& result, std::string& out);
-// The outer error: the payload can't be read.
+// Fails if the payload is malformed. A failed installation is an error inside the SnapshotResult.
 std::expected<SnapshotResult, std::string> decode_result(std::string_view payload);
 
 }  // namespace raftkv::server

@@ -147,8 +147,8 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
   leave(false);
 }
 
-// The bytes are not kept if they could not be written or differ from the offer. A full disk needs
-// the space back.
+// Reports the failure to the sender and discards the partial snapshot: it is corrupt or could not
+// be written, and a full disk needs the space back.
 void SnapshotReceiver::fail(const std::string& reason) {
   conclude(fault(reason));
 }
@@ -184,7 +184,7 @@ void SnapshotReceiver::check() {
     case State::kOpening:
     case State::kFinishing:
     case State::kInstalling:
-      return;  // this node has the next step
+      return;  // no timeout: the sender is waiting for this node
   }
 }
 

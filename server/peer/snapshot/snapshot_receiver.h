@@ -21,14 +21,15 @@ class SnapshotReceiver;
 class SnapshotReceiverOwner {
  public:
   virtual ~SnapshotReceiverOwner() = default;
-  // Answered, now or later, with one of start(), wait_for_installation() and refuse().
+  // A sender has offered a snapshot. The owner must call start(), wait_for_installation() or
+  // refuse() on `receiver`, now or later.
   virtual void offered(SnapshotReceiver& receiver) = 0;
   // The sink has finished. The owner installs the snapshot, and reports the result by conclude().
   virtual void complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) = 0;
-  // The receiver needs no answer any more. `sink` is its sink, if it had one. The last argument
-  // says whether the written bytes are worth keeping.
+  // The receiver's transfer has ended, so the owner must not call it any more. The owner aborts
+  // `sink`, if not null. `keep`: the partial file is worth keeping for a resumed transfer.
   virtual void over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink, bool keep) = 0;
-  // The receiver's connection is closed, too.
+  // A receiver was destroyed, because its connection has closed.
   virtual void closed() = 0;
 };
 
@@ -37,7 +38,7 @@ class SnapshotReceiver {
   // For a connection whose handshake is over. The arguments must outlive this object.
   SnapshotReceiver(uv_loop_t* loop, FrameStream& stream, const PeerOptions& options, uint64_t from,
                    SnapshotReceiverOwner& owner);
-  // The connection is closed.
+  // Runs when the connection has closed. Keeps a partial snapshot for a resumed transfer.
   ~SnapshotReceiver();
   SnapshotReceiver(const SnapshotReceiver&) = delete;
   SnapshotReceiver& operator=(const SnapshotReceiver&) = delete;
@@ -51,7 +52,8 @@ class SnapshotReceiver {
   void wait_for_installation();
   void refuse(const std::string& reason);
 
-  // After complete() or wait_for_installation().
+  // Sends the transfer's result to the sender, and closes the connection. The owner calls this
+  // after complete() or wait_for_installation().
   void conclude(const SnapshotResult& result);
   // Closes the connection in favour of a newer one from the same member.
   void replace();
@@ -63,10 +65,10 @@ class SnapshotReceiver {
  private:
   enum class State : uint8_t {
     kAwaitingOffer,  // no offer yet
-    kOffered,        // and not answered
-    kOpening,        // the sink
+    kOffered,        // the owner has not answered the offer yet
+    kOpening,        // waiting for SnapshotSink::open()
     kReceiving,      // chunks
-    kFinishing,      // the sink
+    kFinishing,      // waiting for SnapshotSink::finish()
     kInstalling,     // the host installs the snapshot
     kOver,
   };

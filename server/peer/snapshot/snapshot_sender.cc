@@ -136,8 +136,8 @@ std::expected<void, std::string> SnapshotSender::accepted(std::string_view paylo
   if (accept->offset != 0 || attempts_ > 1) {
     LOG(INFO) << name() << ": going on at byte " << accept->offset << " of " << size();
   }
-  // Bytes from an earlier connection are not always progress: the receiver may have lost them
-  // again.
+  // Resuming counts as progress only beyond the offset acknowledged before: the receiver may have
+  // lost its partial file.
   if (accept->offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
   next_ = acknowledged_ = accept->offset;
   state_ = State::kSending;
@@ -226,7 +226,8 @@ void SnapshotSender::tick() {
 // --- the end ----------------------------------------------------------------------------------
 
 void SnapshotSender::disconnect(std::string reason) {
-  // The receiver goes on loading the snapshot without the connection.
+  // Restarts the give-up timeout if all bytes have arrived: the receiver goes on loading the
+  // snapshot without the connection.
   if (all_acknowledged()) progress_ms_ = uv_now(shared_.loop);
   state_ = State::kDisconnecting;
   uv_timer_stop(&timer_);

@@ -51,7 +51,7 @@ class SnapshotSender final : public FrameStream::Owner {
     kWaiting,  // until the timer says to dial
     kDialling,
     kOffering,       // offer sent
-    kSending,        // or, with all acknowledged, waiting for the result
+    kSending,        // sending chunks, then waiting for the result
     kDisconnecting,  // until on_closed(), then dials again
     kEnding,         // until no handle is left
   };
@@ -82,7 +82,7 @@ class SnapshotSender final : public FrameStream::Owner {
   std::function<void(SnapshotSender&)> finished_;
 
   State state_ = State::kWaiting;
-  uv_timer_t timer_{};       // its meaning depends on the state
+  uv_timer_t timer_{};       // redials in kWaiting; pings while connected
   uv_timer_t pace_timer_{};  // until the next chunk may leave
   int timers_open_ = 0;
   Dialer::Id dial_ = 0;  // in kDialling
@@ -93,7 +93,7 @@ class SnapshotSender final : public FrameStream::Owner {
   uint64_t delay_ms_ = 0;     // before the next attempt
   uint64_t progress_ms_ = 0;  // loop time of the last step forward
   uint64_t moved_ms_ = 0;     // loop time of the last activity on the connection
-  uint64_t taken_ = 0;        // by the kernel, when last looked at
+  uint64_t taken_ = 0;        // stream_->sent_total() at the last tick()
   uint64_t pings_ = 0;
 
   uint64_t window_ = 0;
@@ -101,7 +101,8 @@ class SnapshotSender final : public FrameStream::Owner {
   uint64_t next_ = 0;          // offset of the next chunk
   uint64_t acknowledged_ = 0;  // written by the receiver
   bool reading_ = false;       // a chunk is being read
-  // A read that was begun for an earlier connection is not sent on a later one.
+  // Counts the connections. `read_for_` is the count when the pending file read began: a chunk read
+  // for an earlier connection is dropped.
   uint64_t connection_ = 0;
   uint64_t read_for_ = 0;
   // Lets a read that outlives the sender find out that the sender is gone.

@@ -154,7 +154,8 @@ void Inbound::check_silence() {
     }
     return;
   }
-  // The dialler sends pings. Both sides have the same limit for silence.
+  // The dialler pings once per interval, so a connection that is silent for that plus
+  // silence_max_ms is dead.
   if (now - stream_.received_ms() >= options_.ping_interval_ms + options_.silence_max_ms) {
     return stream_.close(fmt::format("silent for {} ms", now - stream_.received_ms()));
   }

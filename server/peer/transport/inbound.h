@@ -59,7 +59,8 @@ class Inbound final : public FrameStream::Owner {
   uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
   const Hello& hello() const { return hello_; }
   bool is_for_snapshot() const { return snapshot_ != nullptr; }
-  // It was for a client or an inquiry, so it ends without being established.
+  // True if the connection was handed to a proxied client or has answered an inquiry. It then
+  // closes without is_established(), but was not refused.
   bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }
   uint64_t received_bytes() const { return stream_.received_total(); }

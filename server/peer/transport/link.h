@@ -67,7 +67,8 @@ class Link final : public FrameStream::Owner {
   bool refused_with(std::string_view words) const {
     return refused_ && last_error_.starts_with(kRefusedByPeer) && last_error_.contains(words);
   }
-  // Of the node that has answered; null unless the link is connected.
+  // Returns the hello with which the peer answered the handshake; null unless the link is
+  // connected.
   const Hello* welcome() const { return connected() ? &welcome_ : nullptr; }
 
  private:
@@ -104,7 +105,7 @@ class Link final : public FrameStream::Owner {
   const std::function<void()> on_port_closed_;
 
   State state_ = State::kWaiting;
-  uv_timer_t timer_{};  // its meaning depends on the state
+  uv_timer_t timer_{};  // by state: the redial delay, ping interval or drain timeout
   bool timer_open_ = false;
   std::unique_ptr<FrameStream> stream_;
   Dialer::Id dial_ = 0;  // in kDialling
@@ -121,8 +122,8 @@ class Link final : public FrameStream::Owner {
   uint64_t pings_ = 0;
   uint64_t ping_sent_ns_ = 0;
   uint64_t ping_end_ = 0;       // its last byte's offset in the stream
-  uint64_t ping_taken_ = 0;     // how many bytes up to there the kernel had taken
-  uint64_t ping_since_ms_ = 0;  // the time of the last progress
+  uint64_t ping_taken_ = 0;     // stream bytes up to ping_end_ that the kernel has taken
+  uint64_t ping_since_ms_ = 0;  // when the ping was queued or ping_taken_ last grew
 
   uint64_t closed_sent_bytes_ = 0;  // by earlier connections
   uint64_t dropped_ = 0;

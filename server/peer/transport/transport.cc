@@ -54,7 +54,8 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
       snapshots_(loop, options_, registry_, dialer_) {
   if (options_.tls == PeerTls::kOff) return;
   options_.tls_context = tls::Context::self_signed();
-  // Inbound refuses plain text, because it can tell a member why.
+  // The listener accepts plain text even under --peer_tls=require. Inbound refuses it later, in the
+  // handshake, where it can tell the member why.
   tls_.terms = {.mode = TlsMode::kAllow, .context = options_.tls_context};
   tls_.handshake_timeout_ms = options_.handshake_timeout_ms;
   tls_.handshakes_max = [this] { return kUnauthenticatedMax - unauthenticated_.size(); };
@@ -89,7 +90,7 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->check(); }, interval_ms,
       interval_ms);
-  open_ = 4;  // and the dialer and the snapshots
+  open_ = 4;  // the listener, the timer, the dialer and the snapshot channel
   update_links();
   return {};
 }

@@ -52,7 +52,8 @@ class PeerTransport {
   // `on_message` is called from socket reads, in the loop's thread.
   PeerTransport(uv_loop_t* loop, PeerOptions options,
                 std::function<void(raft::Message)> on_message);
-  // Before start(), after a failed start(), or after stop() is done.
+  // The transport may be destroyed only before start(), after a failed start(), or once stop() has
+  // completed.
   ~PeerTransport();
 
   // Binds and starts to dial. Ignores SIGPIPE. The error is one line for the operator ("can't
@@ -83,7 +84,8 @@ class PeerTransport {
   // A dialer for such requests in the clients' loop. It must not outlive the transport.
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 
-  // `done` gets the answer, or why there is none. It is called as for send_snapshot().
+  // Sends an inquiry (server/cluster/inquiry.h) on a new connection. `done` gets the answer or an
+  // error, once, from the loop, and not at all after stop().
   void inquire(Dialer::Request request,
                std::function<void(const std::expected<std::string, std::string>&)> done);
 
@@ -96,7 +98,7 @@ class PeerTransport {
   // See PeerRegistry::reached().
   Member reached(const Member& logged) const;
 
-  // By ascending id.
+  // Returns the state of the link to each peer, sorted by node id.
   std::vector<PeerLinkStatus> status() const;
 
  private:

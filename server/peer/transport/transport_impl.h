@@ -62,11 +62,12 @@ class PeerTransport::Impl final : public InboundOwner {
     std::unique_ptr<Link> link;            // outgoing, to the registry's address
     std::unique_ptr<Link> earlier;         // to where the peer was, until `link` is connected
     Inbound* inbound = nullptr;            // incoming, once it is established
-    // Of the last `inbound`, from its end until there is another or the peer is reported down.
+    // The hello of the peer's incoming connection after that has closed. Cleared when the peer
+    // reconnects or is reported down.
     std::optional<Hello> closed_hello;
     uint64_t leaving_since_ms = 0;
-    // Without an answer, at the address of `link`. Set by the next check, because the loop's clock
-    // stands still while the node starts.
+    // Since when `link` has been dialling its address without an answer. Set by the next check(),
+    // not at the dial, because the loop's clock stands still while the node starts.
     std::optional<uint64_t> dialling_since_ms;
     unsigned addresses_tried = 0;        // since the peer was last heard
     uint64_t closed_received_bytes = 0;  // on earlier connections
@@ -116,9 +117,9 @@ class PeerTransport::Impl final : public InboundOwner {
   ListeningSocket listener_;
   uv_timer_t timer_{};
   std::map<uint64_t, Contact> contacts_;
-  std::list<std::unique_ptr<Link>> retired_;  // until what they had queued is sent
+  std::list<std::unique_ptr<Link>> retired_;  // replaced links, kept until their queues are sent
   std::unordered_map<Inbound*, std::unique_ptr<Inbound>> inbound_;
-  ShedQueue<Inbound> unauthenticated_;  // of them, before the handshake
+  ShedQueue<Inbound> unauthenticated_;  // those in inbound_ that are before the handshake
   LogThrottle refusals_;
 
   size_t open_ = 0;  // listener, timer, dialer, links and the snapshots: open or closing

@@ -15,7 +15,8 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
                                       const MembershipStatus& membership) {
   RAFTKV_CHECK(open_ != 0 && !stopping_, "the members change before start() or after stop()");
   const bool moved = registry_.set_members(members, membership);
-  // An id may belong to another node now than the one that was let in.
+  // Validates all open connections again: the new membership may give an id to another node than
+  // the connected one.
   for (auto& [id, contact] : contacts_) {
     if (registry_.reachable_member(id) == nullptr) continue;
     contact.link->revalidate();
@@ -59,8 +60,9 @@ void PeerTransport::Impl::update_links() {
   drop_removed_peers();
 }
 
-// Members are told first that a node moves, and then it is started at its new address. Until it
-// answers there, its old connection is used: this change may need its vote.
+// Points the contact's link at the address `where`. A member's address is changed before its
+// process moves, so a working old link stays in use until the new one connects: committing the
+// change may need that member.
 void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   std::unique_ptr<Link> old = std::move(contact.link);
   if (old != nullptr && old->connected()) std::swap(old, contact.earlier);
@@ -76,7 +78,8 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   if (old != nullptr) retire(std::move(old));
 }
 
-// What is queued for the old address still goes there: the peer may listen at both.
+// Retires each link to a peer's former address once the new link is connected or the old one is
+// down. Its queued messages are still sent, as the peer may listen at both.
 void PeerTransport::Impl::leave_old_addresses() {
   for (auto& [id, contact] : contacts_) {
     if (contact.earlier == nullptr) continue;
@@ -86,15 +89,17 @@ void PeerTransport::Impl::leave_old_addresses() {
   }
 }
 
-// Each address gets one whole attempt, which may include a lookup, and at least the time of a
-// handshake. That time grows, so that a member that stays down does not fill the log.
+// Switches each unreachable peer to its next known address, after a failed attempt and at least the
+// handshake timeout. That wait grows, so that a member that stays down does not flood the
+// operator's log.
 void PeerTransport::Impl::try_other_addresses() {
   constexpr unsigned kAddressesPerDoubling = 4;
   constexpr unsigned kDoublingsMax = 4;
   const uint64_t now_ms = uv_now(loop_);
   for (auto& [id, contact] : contacts_) {
-    // A copy of a running member must stay until it is told to exit. At another address it could
-    // find copies of the other members, and form a second cluster with them.
+    // A temporary refusal counts as an answer. If this process is a duplicate of a running member,
+    // it must keep dialling here until it is told to exit: at other addresses it could find copies
+    // of the other members, and form a second cluster with them.
     const bool answers = contact.in_use().connected() ||
                          contact.link->refused_with(kSecondProcessRefusal) ||
                          contact.link->refused_with(kProbeRefusal);
@@ -110,8 +115,8 @@ void PeerTransport::Impl::try_other_addresses() {
   update_links();
 }
 
-// Ends the connections with a removed member after a moment, and those with nodes that the registry
-// does not list at once.
+// Disconnects removed members after PeerOptions::leave_ms, or sooner if they have no connection
+// left. Nodes that the registry does not list are disconnected at once.
 void PeerTransport::Impl::drop_removed_peers() {
   std::vector<std::pair<uint64_t, const char*>> over;
   for (const auto& [id, contact] : contacts_) {
@@ -141,8 +146,9 @@ void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
   });
 }
 
-// Neither sign is enough alone. A live peer closes connections, too, and the port is also closed at
-// an address to which a member has yet to move.
+// Reports a peer as down if its port rejects us and its connection to us has closed. Both are
+// needed: a live peer closes connections too, and the port is also closed at an address to which a
+// member has yet to move.
 void PeerTransport::Impl::on_port_closed(uint64_t id) {
   Contact& contact = contacts_.at(id);
   if (!contact.closed_hello || contact.in_use().connected()) return;
@@ -198,7 +204,8 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
               << contact.arrivals.suffix();
   }
   contact.addresses_tried = 0;
-  // These may lead to another process than the one that has just connected.
+  // Validates the outgoing links again: they may lead to another process than the one that has just
+  // connected.
   contact.link->revalidate();
   if (contact.earlier != nullptr) contact.earlier->revalidate();
   contact.link->redial_soon();

@@ -91,7 +91,7 @@ void Applier::replay(const raft::Entry& entry) {
   reader_.reset(payload);
   prefetcher_.begin(payload);
   state_.set_stamp({.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
-  // The key events of entries that were committed before the start have been sent already.
+  // Entries that were committed before this process started send no keyspace events again.
   const bool notifies = entry.index > dataset_.load_until();
   for (CommandPosition position{.index = entry.index}; !reader_.done();) {
     KeyListener* listener = notifies ? observers_.listener() : nullptr;
@@ -148,8 +148,9 @@ void Applier::apply_internal(const raft::Entry& entry) {
   } else if (const auto* upgrade = std::get_if<Upgrade>(&what)) {
     state_.databases().set_cluster_version(std::max(state_.cluster_version(), upgrade->version));
   } else {
-    // A command was skipped. From now on a follower that lacks it gets a snapshot instead. The next
-    // digest check finds a member that has applied the command.
+    // A poison command was skipped. Compacts its entry away, so that a follower that lacks the
+    // entry gets a snapshot instead. An early digest check finds any member that has applied the
+    // command.
     dataset_.snapshots().compact_log_through(std::get<PoisonDecision>(what).command.index);
     dataset_.request_snapshot();
     digests_.hurry();

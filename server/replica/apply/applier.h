@@ -28,7 +28,7 @@ class Applier {
           const PoisonVote& poison_vote, raft::Index last_index);
 
   void begin_turn() { budget_.begin_turn(); }
-  // While this is false, committed entries stay in the core.
+  // True if take() may be called. While false, committed entries stay in the Raft core.
   bool takes_entries() const { return unapplied_.empty() && dataset_.may_apply(); }
   // Queues committed entries, and commits this leader's batches among them at once, so their
   // clients get their replies even if this node was deposed in the meantime.
@@ -41,8 +41,8 @@ class Applier {
   void forget() { unapplied_.clear(); }
 
  private:
-  // Only a replay changes the data. Other entries must not wait for a snapshot: reads wait for
-  // them.
+  // True if the next entry must be replayed, but the snapshot in progress forbids changes to the
+  // data for now. Entries that change no data never wait, because reads wait for them.
   bool next_waits() const {
     return unapplied_.front().kind == raft::EntryKind::kCommands && batches_.in_flight() == 0 &&
            dataset_.waits_for_snapshot();
@@ -60,13 +60,13 @@ class Applier {
   KeyObservers& observers_;
   DigestChecks& digests_;
   const PoisonVote& poison_vote_;
-  const raft::Index record_until_;  // see ReplicaOptions::progress
+  const raft::Index record_until_;  // the last index recorded in ReplicaOptions::progress
 
   TurnBudget budget_;
   std::deque<raft::Entry> unapplied_;
   PayloadReader reader_{""};
   KeyPrefetcher prefetcher_;
-  std::optional<Flush> flush_;  // in the entry that is being applied
+  std::optional<Flush> flush_;  // a FLUSHALL or FLUSHDB in the entry being applied
   resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
 };
 

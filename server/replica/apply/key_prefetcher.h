@@ -15,7 +15,7 @@ class KeyPrefetcher {
  public:
   static constexpr size_t kCommands = 16;  // are prefetched together
 
-  // The first argument is a key in nearly all commands. For others the prefetch does no harm.
+  // Treats each command's first argument as a key. If it is none, the prefetch does no harm.
   explicit KeyPrefetcher(const data::Databases& databases) : databases_(databases) {}
 
   void begin(std::string_view payload) {

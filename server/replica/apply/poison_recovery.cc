@@ -53,7 +53,8 @@ void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& comman
   if (poison_vote_.skips(command)) return;  // that node will find the decision in its log, too
   const bool waits = dataset_.waits_to_skip();
   if (state_.applied_index() >= command.index) {
-    // A node that waits before a later entry has complete data up to there.
+    // This node offers its data even while it waits before a later poison command, because they are
+    // complete up to there.
     if (!dataset_.loading() || (waits && !dataset_.diverged())) offer_own_data(from, command);
   } else if (waits && poison_vote_.record_waiting(from, command, consensus_.monotonic_us())) {
     consensus_.ports().log_poison_recovery(fmt::format(
@@ -64,8 +65,9 @@ void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& comman
   }
 }
 
-// This node has applied the command before which `to` waits. Only one voter at a time may discard
-// its data, because it can't vote before it has them again.
+// Tells `to`, which waits to skip `command`, that this node has applied it. A leader compacts the
+// entry away, and then orders `to` to discard its data and resync. Only one voter at a time may do
+// so, because it can't vote until it has the data again.
 void PoisonRecovery::offer_own_data(raft::NodeId to, const CommandPosition& command) {
   PoisonVote::Message answer{.kind = PoisonVote::Message::Kind::kApplied, .command = command};
   if (consensus_.leading()) {

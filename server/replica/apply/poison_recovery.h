@@ -23,8 +23,9 @@ class PoisonRecovery {
         poison_vote_(poison_vote),
         log_reader_(log_reader) {}
 
-  // Call this once a turn. While this node waits before the command, it notifies the others and
-  // looks for the decision in the log. The leader proposes the decision when all wait.
+  // Call this once a turn. While this node waits before a poison command, tells the other members
+  // and searches the log for the decision to skip it. The leader proposes that decision once all
+  // reachable voters wait.
   void advance();
   void on_message(raft::NodeId from, const PoisonVote::Message& message);
 

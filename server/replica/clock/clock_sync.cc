@@ -12,7 +12,7 @@ namespace {
 
 // The type of the side message. The wall clock follows, in microseconds.
 constexpr auto kWallClockMessageType = static_cast<uint8_t>(SideMessageType::kWallClock);
-// Later times count as this one, the year 20,000 or so, which keeps sums of times within 63 bits.
+// Reported wall clock times are capped at this, about the year 20,000, so that sums fit in 63 bits.
 constexpr uint64_t kWallUsMax = uint64_t{1} << 59;
 
 constexpr uint64_t kReportIntervalUs = 500'000;
@@ -57,7 +57,7 @@ std::optional<WallClocks::Verdict> ClockSync::estimate() const {
 }
 
 void ClockSync::steer() {
-  // An entry of an earlier term may still reset the clock.
+  // Waits until earlier terms are applied, because they may contain a ClockReset entry.
   if (state_.applied_index() < first_index_) return;
   const LogClock& clock = consensus_.clock();
   if (clock.known() && consensus_.monotonic_us() < next_us_) return;

@@ -22,7 +22,7 @@ class ClockSync {
   void begin_leading();
   // Call this in each turn, after entries were applied.
   void advance();
-  // Takes another member's report of its wall clock.
+  // Records another member's report of its wall clock time.
   void on_side_message(raft::NodeId from, std::string_view message, raft::MonotonicUs arrived_us);
 
   // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
@@ -41,7 +41,7 @@ class ClockSync {
   WallClocks clocks_;
   raft::Term reported_in_ = 0;
   raft::MonotonicUs next_us_ = 0;  // of the next report or correction
-  raft::Index first_index_ = 0;    // of the term that this node leads
+  raft::Index first_index_ = 0;    // the first entry of the term that this node leads
   raft::MonotonicUs leads_since_us_ = 0;
 };
 

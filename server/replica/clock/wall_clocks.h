@@ -16,7 +16,7 @@ class WallClocks {
  public:
   // Two clocks agree if they differ by at most this. It covers the delay of a message.
   static constexpr int64_t kToleranceUs = 1'000'000;
-  // An older reading does not count.
+  // A member's reported wall clock time is ignored once the report is older than this.
   static constexpr uint64_t kReadingLifeUs = 5'000'000;
 
   // A quorum of the clocks shows `earliest_us` or later, and a quorum shows `latest_us` or earlier.
@@ -24,7 +24,8 @@ class WallClocks {
   struct Verdict {
     int64_t earliest_us = 0;
     int64_t latest_us = 0;
-    // A quorum agrees with the node `self`. Both times are then its own, which has no delay.
+    // True if a quorum of the clocks agrees with this node's. `earliest_us` and `latest_us` are
+    // then this node's own time, which is free of network delay.
     bool confirmed = false;
     bool complete = false;  // every voter's clock is known
   };

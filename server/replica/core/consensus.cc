@@ -53,7 +53,8 @@ SharedCore::Inbox Consensus::visit() {
   });
 }
 
-// The shared clock first catches up with the copy, so that the change does not reach into the past.
+// Applies `change` to the LogClock in SharedCore. That clock is first advanced to the main thread's
+// time, so that the change does not apply to time that has already passed.
 void Consensus::change_clock(const std::function<void(LogClock&)>& change) {
   const std::lock_guard lock(ports_.consensus_lock());
   shared_.clock().advance(monotonic_us_, shared_.node().last_time_us());
@@ -77,8 +78,8 @@ void Consensus::send_side_message(raft::NodeId to, std::string bytes) {
                .body = raft::SideMessage{.bytes = std::move(bytes)}});
 }
 
-// Uses the time of the last entry: batches that wait to be proposed have their times already, and
-// the log's time must not go backwards.
+// Gives the entry the time of the last log entry, not the current time: write batches that are
+// proposed later have their times already, and the log's time must not go backwards.
 raft::Index Consensus::propose(const InternalEntry& entry) {
   auto payload = std::make_shared<const std::string>(encode_internal_entry(entry));
   return node_.propose(std::move(payload), node_.last_time_us(), raft::EntryKind::kInternal)

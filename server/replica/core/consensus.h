@@ -26,14 +26,14 @@ class Consensus {
 
   CoreHandle& node() { return node_; }
   const CoreHandle& node() const { return node_; }
-  // For the host, under ReplicaPorts::consensus_lock().
+  // Direct access for the server or simulator, which must hold ReplicaPorts::consensus_lock().
   SharedCore& shared() { return shared_; }
   raft::NodeId id() const { return options_.raft.id; }
   const ReplicaOptions& options() const { return options_; }
   ReplicaPorts& ports() const { return ports_; }
 
-  // The term in which the parts of the replica act as a leader; 0 if they do not. The value follows
-  // the core only in Turn::follow_core(), because a change answers all waiting commands.
+  // The term in which the main thread acts as leader; 0 if it does not. Lags behind the Raft core
+  // until Turn::follow_core(), because a change of role must answer all waiting commands.
   raft::Term leading_term() const { return leading_term_; }
   bool leading() const { return leading_term_ != 0; }
   void set_leading_term(raft::Term term);
@@ -57,7 +57,7 @@ class Consensus {
   // See LogClock::steer_by() and start_at().
   void steer_clock_by(int64_t us);
   void start_clock_at(uint64_t time_us);
-  // The time that this node's entries get when it leads.
+  // The current time on the log's clock (log_clock.h). A leader writes it into its entries.
   uint64_t log_now_us() const { return clock_.now_us(); }
   data::TimeMs log_now_ms() const { return static_cast<data::TimeMs>(log_now_us() / 1000); }
 

@@ -54,13 +54,15 @@ class CoreHandle {
 
   // --- changes ------------------------------------------------------------------------------
 
-  // These three succeed only in the term in which the main thread believes that it leads. The core
-  // may have lost its leadership and won another while the standby thread ran it.
+  // propose(), change_members() and read() succeed only in the term in which the main thread
+  // believes that it leads. The core may have lost leadership and won it again while the standby
+  // thread ran it.
   std::expected<raft::Index, raft::ProposeError> propose(
       raft::Payload payload, uint64_t time_us, raft::EntryKind kind = raft::EntryKind::kCommands);
   std::expected<raft::Index, raft::ChangeError> change_members(
       const std::vector<raft::MemberChange>& changes);
-  // Reads the clock itself: a lease must be checked against a time after this call began.
+  // Starts a ReadIndex or lease read, and returns its number; 0 if not the leader. Reads the clock
+  // again, because a lease must be checked against a time after this call began.
   uint64_t read();
 
   uint64_t read_from_leader();
@@ -78,7 +80,7 @@ class CoreHandle {
     ~CopyAtEnd() { handle.copy(); }
   };
 
-  // These need the lock.
+  // These private functions need the consensus lock.
   void copy();
   bool leads() const { return core_.node().is_leader() && core_.node().term() == leading_term_; }
   uint64_t read_as_leader();

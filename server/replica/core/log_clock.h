@@ -34,7 +34,7 @@ class LogClock {
 
   // For a leader: the clock runs faster or slower until it has gained `us`, which may be negative.
   void steer_by(int64_t us) { steer_us_ = us; }
-  // For a leader that does not know the time.
+  // Sets the clock and makes it known(), as a leader does after all nodes were down.
   void start_at(uint64_t time_us) {
     known_ = true;
     now_us_ = time_us;
@@ -48,9 +48,8 @@ class LogClock {
       restart_window();
       return;
     }
-    // The message took some time, or this clock is ahead of the leader's, or both. The fastest
-    // message of a one-second window has the smallest difference, and this clock is set back by
-    // that.
+    // This clock is later than the message's time: by network delay, by running ahead, or both.
+    // Once a second it is set back by the smallest difference seen, which includes the least delay.
     ahead_us_ = std::min(ahead_us_, now_us_ - time_us);
     if (monotonic_us_ < window_start_us_ + kWindowUs) return;
     now_us_ -= ahead_us_;
@@ -76,7 +75,7 @@ class LogClock {
   uint64_t monotonic_us_ = 0;
   uint64_t now_us_ = 0;
   uint64_t window_start_us_ = 0;
-  uint64_t ahead_us_ = UINT64_MAX;  // the smallest difference to the leader's time since then
+  uint64_t ahead_us_ = UINT64_MAX;  // the smallest lead over the leader's time in this window
 };
 
 }  // namespace raftkv::server

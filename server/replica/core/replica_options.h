@@ -43,7 +43,7 @@ struct ReplicaOptions {
   raft::Options raft;
   ReadMode read_mode = ReadMode::kReadIndex;
   FollowerReads follower_reads = FollowerReads::kLinearizable;
-  // A batch of this size is closed, and the next one begins.
+  // A batch of writes (one log entry) is closed at this size, and the next batch begins.
   size_t batch_bytes = size_t{1} << 20;
   // The largest command, or transaction, that is accepted.
   size_t command_bytes_max = size_t{64} << 20;
@@ -71,7 +71,7 @@ struct ReplicaOptions {
   // Time between two checks that the replicas have equal data. The leader's value counts. 0: no
   // checks.
   uint64_t digest_interval_us = 0;
-  // Time that a turn may spend on the digest.
+  // Time that a turn may spend on hashing the dataset for the check that replicas have equal data.
   uint64_t digest_slice_us = 500;
   // An entry that only expires keys is proposed at most this often.
   uint64_t expire_interval_us = 20'000;
@@ -87,8 +87,8 @@ struct ReplicaOptions {
   uint64_t apply_slice_us = 10'000;
   // A script yields to the loop whenever it has run for this time.
   uint64_t script_slice_us = 10'000;
-  // A leader rolls back its writes in flight if reads wait for them, and the oldest is uncommitted
-  // for this time. Large entries get longer.
+  // A leader rolls back its uncommitted writes if reads wait for them, and the oldest entry has not
+  // committed within this time. Large entries are given more time.
   uint64_t commit_stall_us = 2'000'000;
   // After a script has run for this time, other clients get the error BUSY instead of waiting for
   // its end. 0: they always wait.

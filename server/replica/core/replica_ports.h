@@ -30,7 +30,8 @@ class ReplicaPorts {
   // Submits the write to the log writer. When it is durable, the host calls
   // SharedCore::persisted().
   virtual void persist(raft::DiskWrite persist) = 0;
-  // A side message for the host has arrived, `waited_us` ago. True if it was understood.
+  // Handles a node report or a Sentinel message that `from` has sent outside of Raft, and that
+  // arrived `waited_us` ago. True if it was understood.
   virtual bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) {
     (void)from, (void)message, (void)waited_us;
     return false;
@@ -45,7 +46,7 @@ class ReplicaPorts {
   virtual std::string why_rejected_by_members() const { return ""; }
   // Why this node can't have peers. Empty if it can.
   virtual std::string why_peers_impossible() const { return ""; }
-  // `logged` with the addresses at which it is reached now, for redirects.
+  // Returns the member `logged`, as the log has it, with its current addresses, for redirects.
   virtual Member reached(const Member& logged) const { return logged; }
   // For MIGRATE. Null if the host can't have another such connection.
   virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address&) { return nullptr; }
@@ -82,7 +83,8 @@ class ReplicaPorts {
   }
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
   virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
-  // An entry with a flush was applied, on any replica. No snapshot has begun since.
+  // Reports that this node has applied an entry with FLUSHALL or FLUSHDB. Called before any
+  // snapshot of the flushed data begins.
   virtual void flush_applied(const Flush& flush) { (void)flush; }
   // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
   // right, so all replicas go on.

@@ -46,8 +46,8 @@ void SharedCore::step(raft::Message message) {
   if (auto* side = std::get_if<raft::SideMessage>(&message.body)) {
     return queue_side_message(message.from, std::move(side->bytes));
   }
-  // A node that has no room for its own vote cannot take over. If it campaigned, it would only
-  // depose the current leader, and no client could read any more.
+  // A node whose disk is full declines a leadership transfer, because it can't persist its own
+  // vote. Its campaign would only depose the current leader, and no client could read any more.
   if (std::holds_alternative<raft::TimeoutNow>(message.body) && ports_.disk_full()) {
     return send({.from = message.to,
                  .to = message.from,
@@ -57,7 +57,8 @@ void SharedCore::step(raft::Message message) {
   const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
   const uint64_t floor_us = node_.last_time_us();
   node_.step(std::move(message));
-  // Entries that are truncated now have held the clock above the leader's, so it is reset.
+  // If the log's suffix was truncated, its times may have held this clock ahead of the leader's. So
+  // the clock is set from the leader's next time, as in a new term.
   if (node_.last_time_us() < floor_us) clock_synced_term_ = 0;
   sync_clock(from, term, time_us);
 }
@@ -99,9 +100,9 @@ void SharedCore::persisted(raft::DiskWrite write) {
 }
 
 void SharedCore::send(raft::Message message) {
-  // If no follower takes over from a leader that hangs, it stops sending. Then the followers start
-  // an election, and the leader steps down for lack of a quorum. A heartbeat may have been queued
-  // just before that.
+  // A leader whose main thread hangs stops sending if its leadership transfer has failed. Then the
+  // followers start an election, and it steps down for lack of a quorum. Heartbeats that were
+  // queued before it stepped down are dropped, too.
   const auto leads = [&] {
     return node_.is_leader() || std::holds_alternative<raft::Heartbeat>(message.body);
   };
@@ -170,8 +171,8 @@ void SharedCore::watch_absence(uint64_t main_cpu_us) {
     absence_->hangs = true;
     node_.transfer(0);
   }
-  // Short absences are frequent under load. If they barred elections, too, busy followers would
-  // decline transfers, and might never replace a dead leader.
+  // Only a long absence of the main thread makes this node unelectable. Short ones are frequent
+  // under load: busy followers would decline transfers, and might never replace a dead leader.
   const bool is_long = absence_->hangs || away_us() >= options_.raft.election_timeout_us / 2;
   if (is_long && !std::exchange(absence_->bars_election, true)) follow_electable();
 }

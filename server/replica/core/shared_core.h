@@ -23,7 +23,8 @@ namespace raftkv::server {
 
 class SharedCore {
  public:
-  // Side messages beyond this are dropped. Their senders expect losses.
+  // Side messages are dropped while this many bytes of them wait for the main thread. Their senders
+  // expect losses.
   static constexpr size_t kQueuedSideMessageBytesMax = size_t{16} << 20;
 
   struct ReceivedSideMessage {
@@ -65,9 +66,10 @@ class SharedCore {
   void record_progress(raft::MonotonicUs now) {
     progress_us_.store(now, std::memory_order_relaxed);
   }
-  // True if the standby has run since the last visit. Needs no lock.
+  // True if the standby thread has run the core since the main thread's last visit(). Needs no
+  // lock.
   bool standby_ran() const { return standby_ran_.load(std::memory_order_relaxed); }
-  // Ends an absence, and returns the queued input.
+  // Takes the core back from the standby thread, and returns the input queued for the main thread.
   Inbox visit();
   void set_electable(bool electable);
   // As in raft::Node, but the messages are sent and the disk write is submitted here, under the
@@ -78,12 +80,13 @@ class SharedCore {
 
   // --- for the standby ----------------------------------------------------------------------
 
-  // Ticks, sends and persists. The first call after a visit begins an absence. `main_cpu_us`: the
-  // processor time that the main thread has used so far.
+  // Runs the core in place of the main thread: ticks, sends and persists. The first call after
+  // visit() begins an Absence. `main_cpu_us`: the CPU time that the main thread has used so far.
   void standby_turn(uint64_t main_cpu_us);
   // How long the main thread had been away at the last standby turn.
   uint64_t away_us() const { return absence_ ? monotonic_us_ - absence_->since_us : 0; }
-  // True if the absence has exceeded one of its bounds, so this node gives up its leadership.
+  // True if the main thread has been blocked for `main_stall_us`, or busy with one command for
+  // `main_busy_us`. This node then gives up its leadership.
   bool main_thread_hangs() const { return absence_ && absence_->hangs; }
 
  private:
@@ -113,7 +116,8 @@ class SharedCore {
   std::atomic<raft::MonotonicUs> progress_us_ = 0;
   std::atomic<bool> standby_ran_ = false;
   Inbox inbox_;
-  // At most one for each read that the main thread has registered, and one for each follower.
+  // ReadIndex grants and snapshot requests that the standby thread has collected for the main
+  // thread. Bounded: at most one grant per registered read, and one request per follower.
   std::vector<raft::ReadGrant> grants_;
   std::vector<raft::SnapshotRequest> snapshot_requests_;
   raft::Term requests_term_ = 0;

@@ -14,12 +14,12 @@ struct SnapshotLimits {
   // Both 0: snapshots are taken only on request.
   uint64_t log_bytes = uint64_t{1} << 30;
   uint64_t log_entries = 0;
-  // It is also due when these entries have taken this long to apply, which bounds the time of a
-  // replay: a short command may take seconds. Disabled if it is 0, or if both limits above are.
+  // A snapshot is also due when the entries since the last one have taken this long to apply, which
+  // bounds the replay at a restart. Disabled if 0, or if `log_bytes` and `log_entries` are both 0.
   uint64_t apply_us = 30'000'000;
-  // The limit for the first snapshot of a node, and for the first after one from another node. If
-  // it differs between the nodes, they don't all take their snapshots at the same time. 0: as
-  // log_bytes.
+  // Replaces `log_bytes` for a node's first snapshot, and for its first after installing another
+  // node's. Different values keep the nodes from taking snapshots at the same time. 0: as
+  // `log_bytes`.
   uint64_t first_log_bytes = 0;
   // How much of the log before a snapshot is kept for followers that are a little behind. It never
   // exceeds either limit.
@@ -79,8 +79,8 @@ class SnapshotTrigger {
 
   SnapshotLimits limits_;
   raft::Index applied_;
-  raft::Index snapshot_;         // index of the last one that was begun
-  raft::Index before_snapshot_;  // index of the one before that
+  raft::Index snapshot_;         // index of the last snapshot that was begun
+  raft::Index before_snapshot_;  // index of the snapshot before snapshot_
   bool first_;                   // the next snapshot is the first: see first_log_bytes
   bool before_first_ = false;
   uint64_t bytes_total_ = 0;

@@ -49,7 +49,7 @@ void DatasetLifecycle::install(LoadedState state) {
   const raft::SnapshotMeta meta = state.meta;
   state_.restore(std::move(state));
   snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
-  // A snapshot that is still being loaded is older than this one.
+  // Stops waiting for the snapshot that is being loaded at startup: the installed one is newer.
   if (std::exchange(awaited_index_, 0) != 0) consensus_.node().set_electable(true);
 }
 
@@ -70,7 +70,7 @@ bool DatasetLifecycle::advance_snapshot() {
   return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
 }
 
-// An idle group of one node runs no turns, so the next attempt needs a deadline.
+// Returns when to retry a failed snapshot. Without this timer an idle single node would never wake.
 raft::MonotonicUs DatasetLifecycle::next_deadline() const {
   const SnapshotStatus& status = snapshots_.status();
   if (status.error.empty() || status.in_progress) return UINT64_MAX;

@@ -53,8 +53,8 @@ class DatasetLifecycle {
   // log, so it will vote as if it still had them (RecoveredState::repair_until).
   void mark_diverged(const DigestDifference& difference);
   bool diverged() const { return diverged_; }
-  // True if the data are wrong, and this node either does not lead any more or failed to transfer
-  // leadership.
+  // True if this node's data have diverged and may be deleted now: it does not lead any more, or
+  // its leadership transfer has failed.
   bool may_be_discarded() const;
 
   // Loads the snapshot from which this process starts.
@@ -71,10 +71,10 @@ class DatasetLifecycle {
   bool request_snapshot();
   // While this is set, snapshots are written as fast as the disk allows.
   void hurry_snapshot(bool hurry) { hurry_ = hurry; }
-  // Somebody waits for a snapshot that includes `index`. Until that exists, the rate limit applies
-  // only while there are writes that it protects.
+  // Speeds up the snapshot that will include `index`, because a client waits for it (SAVE). Until
+  // it exists, the write rate limit applies only while the log is growing.
   void expedite_snapshot(raft::Index index) { expedited_ = std::max(expedited_, index); }
-  // This process is about to exit: from now on no rate limit applies.
+  // Removes the rate limit for writing snapshots, because this process is about to exit.
   void lift_snapshot_limit() { limit_lifted_ = true; }
   // Does a slice of the snapshot that is being taken. True if there is more to do at once.
   bool advance_snapshot();
@@ -96,7 +96,7 @@ class DatasetLifecycle {
   bool hurry_ = false;
   bool limit_lifted_ = false;
   raft::Index expedited_ = 0;
-  raft::Index last_seen_index_ = 0;  // of the log, and when it last changed
+  raft::Index last_seen_index_ = 0;  // the log's last index; it last changed at last_write_us_
   raft::MonotonicUs last_write_us_ = 0;
 };
 

@@ -12,8 +12,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr raft::MonotonicUs kSecondUs = 1'000'000;
-// After a start, the leader soon says how far the log is committed. If a decision is in there
-// already, this node finds it before it sends any message.
+// The delay before a node first announces that it waits. Meanwhile it learns the commit index, and
+// finds a decision to skip the command if the log has one already.
 constexpr raft::MonotonicUs kFirstMessageDelayUs = 2 * kSecondUs;
 constexpr raft::MonotonicUs kResendUs = kSecondUs;
 constexpr raft::MonotonicUs kVoteValidUs = 4 * kSecondUs;

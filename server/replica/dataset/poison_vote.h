@@ -39,7 +39,7 @@ class PoisonVote {
   CommandPosition command() const {
     return undecided_.empty() ? CommandPosition{} : *undecided_.begin();
   }
-  // True while no command of this entry may be applied.
+  // True if the entry at `index` has the next undecided poison command, and so must not be applied.
   bool holds(raft::Index index) const { return index == command().index; }
   bool skips(CommandPosition position) const { return decided_.contains(position); }
 
@@ -52,9 +52,10 @@ class PoisonVote {
     enum class Kind : uint8_t {
       // The sender waits before the command.
       kWaits = static_cast<uint8_t>(SideMessageType::kPoisonWaiting),
-      // The sender has applied it.
+      // The sender has applied the command.
       kApplied = static_cast<uint8_t>(SideMessageType::kPoisonApplied),
-      // The sender has applied it, leads, and has compacted it away: the receiver must resync.
+      // The sender leads, has applied the command, and has compacted its entry away: the receiver
+      // must discard its data and get a snapshot.
       kResync = static_cast<uint8_t>(SideMessageType::kPoisonResync),
     };
     Kind kind = Kind::kWaits;
@@ -81,7 +82,7 @@ class PoisonVote {
 
   std::set<CommandPosition> undecided_;
   std::set<CommandPosition> decided_;
-  // The rest is about command().
+  // The fields below belong to the vote on command(), and start anew for the next poison command.
   raft::Index scanned_to_ = 0;
   raft::MonotonicUs since_us_ = 0;  // when this node first says that it waits
   raft::MonotonicUs resend_at_us_ = 0;

@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 namespace {
 
-// How many entries are scanned between two reads of the clock.
+// How many keys the snapshot scans between two reads of the clock.
 constexpr size_t kStep = 16;
 // The log is kept for a follower that is behind, but only up to the larger of kLogFactor times the
 // snapshot threshold and kSnapshotFactor times the snapshot's size. Beyond that, the snapshot is
@@ -212,7 +212,8 @@ raft::Index SnapshotManager::first_needed(const CoreHandle& node) const {
     const Transfer transfer = found == transfers_.end() ? Transfer() : found->second;
     // A follower that has acknowledged nothing yet is assumed to have all entries before `next`.
     raft::Index has = std::max(peer.match != 0 ? peer.match : peer.next - 1, transfer.installed);
-    // A follower that can go on from the log may not need the snapshot that is in flight.
+    // Only if the log is not kept for the follower's own position, keeps it after the snapshot that
+    // is being sent to that follower.
     if (!worth_keeping(has) && peer.snapshotting) has = std::max(has, transfer.in_flight);
     if (worth_keeping(has)) first = std::min(first, has + 1);
   }
@@ -224,9 +225,8 @@ void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
   if (index != 0) transfers_[to].installed = index;
 }
 
-// A file that can't be removed now is tried again after the next snapshot. Newer files than newest_
-// have come from other nodes and are about to be installed. If one never is, it is removed when
-// there is a later snapshot.
+// Removes the snapshot files older than newest_, except previous_. A failure is retried after the
+// next snapshot. Newer files have come from other nodes, and are about to be installed.
 void SnapshotManager::remove_old_files() {
   const auto files = store_.list();
   if (!files) return;

@@ -51,7 +51,7 @@ class SnapshotManager {
                                    recorded_ && !status_.in_progress);
   }
   bool is_due(const StateMachine& state) const { return !suspended_ && is_wanted(state); }
-  // While this is set, no snapshot begins. So the newest one stays, with the log after it.
+  // While suspended, no snapshot begins. So the newest snapshot stays, with the log after it.
   void set_suspended(bool suspended) { suspended_ = suspended; }
   bool is_suspended() const { return suspended_; }
   // True if a snapshot is due, or would be if snapshots were not suspended.
@@ -85,7 +85,7 @@ class SnapshotManager {
   bool request(const StateMachine& state, uint64_t wall_us);
   // Abandons the snapshot in progress, if any, because the dataset is about to be replaced.
   void abandon();
-  // Abandons it, and joins its writer.
+  // Abandons the snapshot in progress, and joins its writer thread.
   void end() { job_.reset(); }
   // The dataset was replaced by a snapshot from another node, whose file is in the store. Compacts
   // the log as after a snapshot of this node.
@@ -96,13 +96,13 @@ class SnapshotManager {
 
   // The newest snapshot, whose file can be sent to others. Index 0: there is none.
   const raft::SnapshotMeta& newest() const { return newest_; }
-  // The one that is being taken, or else the newest.
+  // The snapshot in progress, or else the newest finished snapshot.
   const raft::SnapshotMeta& latest_begun() const { return status_.in_progress ? meta_ : newest_; }
   // The snapshot at `index` is being sent to `to`, which will need the log after it.
   void transfer_began(raft::NodeId to, raft::Index index) { transfers_[to].in_flight = index; }
   // `to` has installed the snapshot at `index`. 0: the transfer has failed.
   void transfer_ended(raft::NodeId to, raft::Index index);
-  // The log is kept from each of these entries on, as for a follower that needs it next.
+  // Keeps the log from each index in `needed` on, as for a follower that needs that entry next.
   void keep_for_readers(std::vector<raft::Index> needed) { readers_ = std::move(needed); }
   // Call this once a turn. Compacts the entries that were retained for followers and are no longer
   // needed, or all of them if the disk is full.

@@ -6,8 +6,8 @@
 namespace raftkv::server {
 namespace {
 
-// The digest of the sessions is computed at once, and everything else waits. So larger tables of
-// sessions are left out of the check.
+// A table of RAFT.ONCE sessions above this size is left out of the digest, because it is hashed in
+// one step, which blocks the loop.
 constexpr size_t kSessionBytesMax = size_t{16} << 20;
 // A report may be lost, or the leader may change. So the report is repeated, at growing intervals.
 constexpr uint64_t kReportResendUs = 1'000'000;
@@ -67,8 +67,8 @@ void DigestChecks::lead_digests() {
     poll_.report(consensus_.id(), *own);
   }
   if (!poll_.has_new_reports() && !poll_.check_due(consensus_.monotonic_us())) return;
-  // Only one entry at a time. None while the disk is full, and none that a leadership transfer
-  // would have to wait for.
+  // Proposes no check or verdict while the last one is unapplied, while the disk is full, or during
+  // a leadership transfer, which would have to wait for the entry.
   const bool in_flight =
       proposed_term_ == consensus_.leading_term() && proposed_index_ > state_.applied_index();
   if (in_flight || leadership_.transferring() || consensus_.ports().disk_full()) return;

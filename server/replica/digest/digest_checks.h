@@ -24,7 +24,7 @@ class DigestChecks {
                DatasetLifecycle& dataset, const Members& members, const Leadership& leadership,
                Executor& executor);
 
-  // Call one of these for each entry that is applied.
+  // Call apply() or other_entry_applied() for each log entry that is applied.
   void apply(raft::Index index, const DigestCheck& check);
   void apply(const DigestVerdict& verdict);
   void other_entry_applied();
@@ -32,7 +32,7 @@ class DigestChecks {
   // Computes a slice of the digest, reports it, and on the leader proposes checks and verdicts.
   // True if there is more to do at once.
   bool advance();
-  // Takes another member's report.
+  // Records the digest that another member reports for a check.
   void on_side_message(raft::NodeId from, std::string_view message);
   // Makes the next check due now.
   void hurry() { poll_.hurry(); }

@@ -40,8 +40,8 @@ std::optional<DigestVerdict> DigestPoll::verdict(const raft::Membership& members
       return report->second == digest ? raft::Vote::kGranted : raft::Vote::kRefused;
     });
   };
-  // Only reported digests are checked. If the silent voters could still be a majority for another
-  // digest, they could also be one for each of these.
+  // Tallies only the digests that were reported. If the silent voters alone could be a majority for
+  // an unreported digest, then no reported digest has lost yet either.
   bool open = false;
   for (const auto& [from, digest] : reports_) {
     const raft::Tally tally = tally_of(digest);

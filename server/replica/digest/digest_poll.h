@@ -30,10 +30,10 @@ class DigestPoll {
   bool check_due(raft::MonotonicUs now) const {
     return interval_us_ != 0 && changed_ && now >= next_check_us_;
   }
-  // A report counts only for the newest check. Another one is late, or it is early and will be
-  // repeated. If a replica reports twice, the last report counts.
+  // Records a replica's digest if it is for the newest check. Other reports are late, or early and
+  // will be repeated. If a replica reports twice, the last report counts.
   void report(raft::NodeId from, const DigestReport& report);
-  // False if the check at `index` is the newest one, and this replica has not reported yet.
+  // False if the check at `index` is the newest one, and `from` has not reported its digest yet.
   bool knows(raft::NodeId from, raft::Index index) const;
   // True if verdict() may have a new answer.
   bool has_new_reports() const { return new_reports_; }

@@ -6,9 +6,9 @@ namespace raftkv::server {
 
 namespace {
 
-// How many entries are scanned between two reads of the clock. Values may be large.
+// How many keys the digest scans between two reads of the clock. Values may be large.
 constexpr size_t kEntryStep = 32;
-constexpr uint64_t kElementStep = 512;  // the same within a container
+constexpr uint64_t kElementStep = 512;  // elements of a container per read of the clock
 
 }  // namespace
 

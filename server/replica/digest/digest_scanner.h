@@ -50,9 +50,9 @@ class DigestScanner {
   BackgroundBudget slices_;
   Clock clock_;
   raft::Index index_ = 0;               // of the check that the members below belong to
-  Digest sessions_;                     // of the state beside the keys
-  std::optional<data::DigestSum> sum_;  // during the scan
-  std::optional<Digest> own_;           // once it is finished
+  Digest sessions_;                     // digest of the replicated state other than keys
+  std::optional<data::DigestSum> sum_;  // the running sum, during the scan
+  std::optional<Digest> own_;           // this node's digest, once the scan is finished
   std::optional<DigestVerdict> verdict_;
   std::optional<DigestDifference> difference_;
   DigestStatus status_;

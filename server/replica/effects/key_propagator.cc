@@ -71,7 +71,8 @@ void KeyPropagator::send_string() {
 
 void KeyPropagator::send_container() {
   const data::ValueRef value = data::share(*entry_);
-  // Redis and Valkey have different payloads for these, but the same commands.
+  // A hash with field TTLs is sent as HSET and HPEXPIREAT, because Redis and Valkey have different
+  // RESTORE payloads for it.
   if (storage::has_field_ttls(value)) {
     Words fields;
     for (auto at = data::view_of<data::Hash>(entry_).first(); at; at.next()) {
@@ -109,7 +110,8 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
   }
 }
 
-// HSET removes a field's TTL. HDEL comes last, or the replica might delete the key and its TTL.
+// Sends the current state of hash fields: HSET, then HPEXPIREAT, because HSET removes a field's
+// TTL. HDEL comes last, or the replica might delete the emptied key and lose its TTL.
 void KeyPropagator::send_fields(const Words& fields) {
   const auto hash = data::view_of<data::Hash>(entry_);
   Words pairs;

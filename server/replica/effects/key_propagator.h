@@ -21,13 +21,13 @@ struct EditedKey {
   std::vector<std::string> elements{};
   std::vector<data::StreamId> added{};
   std::vector<data::StreamId> erased{};
-  // Of consumer groups, by their numbers.
+  // Changes of stream consumer groups, by group number. `moved`: the last delivered ID has changed.
   std::vector<uint64_t> moved{};
   std::vector<std::pair<uint64_t, std::string>> consumers{};
   std::vector<std::pair<uint64_t, data::StreamId>> pending{};
 };
 
-// Each function sends DEL if the key is absent.
+// Writes the commands that bring one key up to date on an external replica; DEL if it is absent.
 class KeyPropagator {
  public:
   // `context`: that of the write that has just run. The keyspace must not change meanwhile.

@@ -78,7 +78,8 @@ bool RecordingWriter::has_room_for(size_t bytes) {
 
 Recording RecordingWriter::take() {
   if (item_.obstacle.kind == Obstacle::Kind::kForAll) {
-    // Nobody gets this byte. It gives the obstacle an offset of its own.
+    // Replaces the commands with one placeholder byte, which is never sent. It gives the obstacle
+    // an offset in the backlog, at which each replica is dropped.
     std::string("\n").swap(item_.bytes);
     forget_database();
   } else if (commands_ > 1) {

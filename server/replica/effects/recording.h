@@ -15,7 +15,7 @@ namespace raftkv::server {
 
 // Why an external replica can't be served.
 struct Obstacle {
-  // Each kind stops more replicas than the one before.
+  // Which external replicas can't be served: none, those without hash field TTLs, or all.
   enum class Kind : uint8_t { kNone, kFieldTtls, kForAll };
 
   Kind kind = Kind::kNone;
@@ -31,13 +31,14 @@ struct Obstacle {
   std::string text_with_key() const;
 };
 
-// The commands of one or more complete items.
+// The RESP commands that external replicas get for one or more complete items (commands,
+// transactions or scripts).
 struct Recording {
   std::string bytes;
   Obstacle obstacle{};
 };
 
-// Builds the recordings, one item at a time.
+// Builds a Recording from the writes of one item (command, transaction or script) at a time.
 class RecordingWriter {
  public:
   void add(uint32_t database, Args words);
@@ -51,7 +52,7 @@ class RecordingWriter {
 
   // Ends the item. Several commands are enclosed in MULTI and EXEC.
   Recording take();
-  // Drops the item.
+  // Drops the commands added since the last take().
   void discard();
   // The next command begins with SELECT, for a replica that starts there.
   void forget_database() { database_.reset(); }

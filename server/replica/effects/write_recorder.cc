@@ -20,7 +20,8 @@ KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
 void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                                  std::string_view key) {
   if (next_ != nullptr) next_->on_key_event(database, event_class, event, key);
-  // A replica deletes nothing by its own clock, and its master's commands see expired keys.
+  // Sends DEL for an expired key: a Redis replica never expires keys itself, and the commands from
+  // its master would still see the key.
   if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
   if (event_class == EventClass::kMiss) return;
   if (form_ == Propagation::kExpiration) {
@@ -50,7 +51,7 @@ void WriteRecorder::element_changes(std::string_view name) {
   if (elements.empty() || elements.back() != name) elements.emplace_back(name);
 }
 
-// A hash whose fields have all expired is deleted without an edit.
+// Sends HDEL for the expired fields of a hash. If all have expired there is no edit: DEL follows.
 void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key) {
   if (edits_.empty()) return;
   std::vector<std::string_view> words = {"HDEL", key};
@@ -66,12 +67,13 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
   // A write that fails may still have deleted keys or fields that had expired. The replica must not
   // get the command itself.
   if (context != nullptr && (!failed || form_ == Propagation::kElements)) {
-    // The recording has a limit of its own, and must not make the write fail.
+    // Pauses the write's memory limit: the recording has its own, and must not make the write fail.
     if (ceiling != nullptr) ceiling->pause();
     send(*context);
     if (ceiling != nullptr) ceiling->resume();
   }
-  // The ceiling has counted these, so it must also see that they are freed.
+  // Frees the vectors instead of clearing them: the MemoryCeiling has counted their allocations,
+  // and must see them freed.
   events_ = std::vector<Event>();
   edits_ = std::vector<EditedKey>();
 }
@@ -119,7 +121,7 @@ void WriteRecorder::send_unblocked(const DataContext& context) {
 }
 
 void WriteRecorder::send_elements(const DataContext& context) {
-  // Only commands with one key delete it, or trim it.
+  // The first event suffices, because only single-key commands delete or trim their key here.
   const Event event = events_.empty() ? Event() : events_.front();
   for (const EditedKey& edited : edits_) {
     KeyPropagator propagator(context, context.database, edited.key, out_);

@@ -26,8 +26,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void set_on(bool on) { on_ = on; }
   RecordingWriter& out() { return out_; }
 
-  // These two enclose a write. It must report its key events to the result, which passes them on to
-  // `next`, unless that is null.
+  // Call begin() before a write, and end() after it. The write must report its key events to the
+  // returned listener, which passes them on to `next`, unless that is null.
   KeyListener* begin(Propagation form, KeyListener* next);
   // `context`: null if the write was stopped or has changed nothing, and for an expiration.
   // `failed`: it has replied with an error. `ceiling`: that of the write, if any.
@@ -68,7 +68,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   // Of the current write.
   Propagation form_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;
-  std::vector<Event> events_;  // successive events of a key share one
+  std::vector<Event> events_;  // successive events of a key are merged
   std::vector<EditedKey> edits_;
 };
 

@@ -21,7 +21,8 @@ const CommandSpec& evict_command() {
   return spec;
 }
 
-// A write that is acknowledged should not have evicted its own keys.
+// Returns the sorted keys of the commands in `records`, so that a write does not evict its own
+// keys.
 std::vector<DatabaseKey> keys_of(std::string_view records) {
   std::vector<DatabaseKey> keys;
   for_each_command(records, [&](const CommandSpec& spec, Args args, uint32_t database) {
@@ -58,7 +59,8 @@ size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
     const auto key = evictor_.choose(item.clock().now, spared);
     if (!key) break;
     const std::string_view words[] = {kEvictCommand, scope, key->key};
-    // An entry must fit into a frame, and the name of a key may be as large as a command.
+    // Stops before the log entry exceeds --max_entry_bytes: a key's name may be as large as a
+    // command.
     const size_t bytes = item.records().size() + encoded_size(words);
     if (item.wrote() && bytes > options_.command_bytes_max) break;
     resp::ReplyWriter reply(unread_);

@@ -21,14 +21,15 @@ class Evictions {
   // True if the data exceed the limit without a write asking for more, as after it was lowered.
   bool has_excess() const { return memory_.exhausted() && evictor_.has_candidates(); }
 
-  // Evicts keys, as a part of the item, to offset its growth since `used_before`. Aborts the item
-  // if the data stay too large, which also rolls back these evictions.
+  // Evicts keys within `item` to offset the memory it has added since `used_before`. Aborts the
+  // item with OOM if the data stay too large, which also rolls back these evictions.
   void make_room(Item& item, size_t used_before);
-  // Evicts a part of the excess, which takes about a millisecond.
+  // Evicts keys for about a millisecond, towards bringing the data back under `maxmemory`.
   void evict_excess(Item& item);
 
  private:
-  // Returns the number of keys.
+  // Evicts up to `keys_max` keys, but none of `spared`, until at most `target` bytes are used.
+  // Returns how many it has evicted.
   size_t evict(Item& item, size_t target, size_t keys_max, std::span<const DatabaseKey> spared);
 
   const ReplicaOptions& options_;

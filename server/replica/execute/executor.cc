@@ -84,7 +84,7 @@ void Executor::begin(Requester* requester, const View& view) {
 
 // True if the item has taken so long that the standby thread has transferred leadership.
 bool Executor::caused_leadership_loss() {
-  // This saves a reading of the clock for nearly all commands.
+  // Unless the standby thread has run, the command was short, and the clock need not be read.
   if (item_.view() != View::Kind::kExecuted || !consensus_.shared().standby_ran()) return false;
   const uint64_t took_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
   if (took_us < consensus_.options().main_busy_us) return false;
@@ -93,7 +93,8 @@ bool Executor::caused_leadership_loss() {
 }
 
 Outcome Executor::end() {
-  // Clients repeat a command after a redirect, so it would depose one leader after the other.
+  // A command that ran so long that leadership was transferred gets an error, not a redirect. Its
+  // client would repeat it, and depose one leader after the other.
   if (caused_leadership_loss()) {
     item_.stop(kTookTooLong);
     item_.end();
@@ -124,8 +125,8 @@ Outcome Executor::end() {
   return outcome;
 }
 
-// Adds the proof that this node led when the read ran. The commit of a batch that is proposed only
-// after the read is such a proof, too.
+// Adds a ReadIndex round to `gate`, to prove that this node led when the read ran. Not needed if
+// the gate's batch is yet to be proposed: its commit proves the same.
 Gate Executor::gate_of_read(Gate gate) {
   if (consensus_.options().read_mode != ReadMode::kStale && gates_.is_proposed(gate.batch)) {
     gate.round = barrier_.request();
@@ -171,7 +172,7 @@ raft::Index Executor::propose_barrier(const InternalEntry& entry) {
 
 // --- the node's own items -----------------------------------------------------------------------
 
-// True if the item has changed something.
+// Executes an expiry or eviction, which has no client. True if it has changed something.
 template <typename Run>
 bool Executor::execute_own(Run run) {
   begin(nullptr, {.kind = View::Kind::kExecuted});
@@ -201,7 +202,8 @@ void Executor::expire_keys() {
       state_.once().has_expired(consensus_.log_now_us())) {
     last_expiry_us_ = consensus_.monotonic_us();
     const size_t ttls = ttls_in(databases);
-    // A COPY adds any number of TTLs in no time, so it must not buy a long pause.
+    // Raises the expiry limit by the TTLs that writes have added, but by at most the bytes they
+    // have logged: one COPY of a hash adds any number of TTLs, and must not cause a long pause.
     const size_t added = std::min(ttls - std::min(ttls, ttls_after_expiry_), bytes_since_expiry_);
     const size_t limit = kExpiredPerTurn + added;
     execute_own([limit](Item& item) { item.expire(limit); });

@@ -22,10 +22,10 @@
 
 namespace raftkv::server {
 
-// Says when the reply of an item may be sent.
+// Says when the reply of an item (a command, transaction or script) may be sent.
 struct Outcome {
   Gate gate{};
-  bool logged = false;  // the item is in the gate's batch
+  bool logged = false;  // the item has written, and is in the batch `gate.batch`
 };
 
 class Executor {
@@ -37,9 +37,10 @@ class Executor {
 
   // --- whether an item may run now; if not, its command waits unexecuted
 
-  // True if no script is paused, and no rollback is pending. Each item needs this.
+  // True if no script is paused, and no rollback is pending. No command on data may run otherwise.
   bool idle() const { return !scripts_.paused() && !deposed(); }
-  // True if this node leads and has applied all earlier terms, so items may use View::kExecuted.
+  // True if this node leads and has applied all earlier terms, so commands may run on the state
+  // with its uncommitted writes (View::kExecuted).
   bool is_current() const {
     return consensus_.leading() && state_.applied_index() >= replay_until_ &&
            consensus_.clock().known() && !dataset_.diverged();
@@ -53,8 +54,8 @@ class Executor {
 
   // --- items
 
-  // Calls run(item), and then answer(item, outcome), which takes the item's reply or error. Then
-  // other clients get the item's effects.
+  // Executes one command or transaction: calls run(item), and then answer(item, outcome), which
+  // takes the reply or error. Then notifies other clients, and serves those that it has unblocked.
   template <typename Run, typename Answer>
   void execute(Requester& requester, const View& view, Run run, Answer answer) {
     begin(&requester, view);
@@ -67,9 +68,11 @@ class Executor {
   // turn calls `answer`, and the caller must call after_scripts().
   using Answer = std::function<void(Item&, const Outcome&)>;
   bool execute_scripts(Requester& requester, std::function<void(Item&)> run, Answer answer);
-  // `then` is called when the paused item is complete. Its requester must live until then.
+  // Calls `then` when the paused script, or its transaction, has ended. The Requester must live
+  // until then.
   void after_scripts(std::function<void()> then) { after_scripts_ = std::move(then); }
-  // The gate for a reply that comes from no item, such as a timeout.
+  // Returns the condition under which a reply that ran no command, such as the timeout of BLPOP,
+  // may be sent: all writes so far are committed, and leadership is confirmed.
   Gate gate_of_read();
 
   ScriptRunner& scripts() { return scripts_; }
@@ -86,7 +89,8 @@ class Executor {
   // --- for the turn
 
   void begin_leading();
-  // Runs a slice of a paused script, and the node's own items. `may_evict` is false during a pause.
+  // Runs a slice of a paused script, evicts keys, and deletes expired keys. `may_evict` is false
+  // during CLIENT PAUSE.
   void advance(bool may_evict);
   // Call this when the turn has learned all commits, and has begun a snapshot if it could.
   void end_turn();
@@ -125,15 +129,15 @@ class Executor {
   Evictions evictions_;
   ScriptRunner scripts_;
 
-  Requester* requester_ = nullptr;  // of the current item
-  size_t used_before_ = 0;          // MemoryBudget::used() when it began
+  Requester* requester_ = nullptr;  // the client whose command is running
+  size_t used_before_ = 0;          // MemoryBudget::used() before that command
   std::function<void(Item&)> run_scripts_;
   Answer answer_scripts_;
   std::function<void()> after_scripts_;
 
   raft::Index replay_until_ = 0;   // the entries up to here are applied like those of other leaders
-  raft::Index barrier_index_ = 0;  // of propose_barrier()
-  bool stalled_ = false;           // it has undone its own entries, which may still commit
+  raft::Index barrier_index_ = 0;  // the last entry from propose_barrier()
+  bool stalled_ = false;           // the leader has undone entries that may still commit
   bool snapshot_due_ = false;      // a snapshot waits until no write is in flight
   BatchNumber read_batch_ = 0;     // the newest batch that a read has seen
 
@@ -141,7 +145,7 @@ class Executor {
   bool active_expiry_ = true;
   raft::MonotonicUs last_expiry_us_ = 0;
   size_t ttls_after_expiry_ = 0;
-  size_t bytes_since_expiry_ = 0;  // of the records of writes
+  size_t bytes_since_expiry_ = 0;  // bytes logged since expire_keys() last ran
 };
 
 }  // namespace raftkv::server

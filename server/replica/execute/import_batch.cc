@@ -35,7 +35,7 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   }
 }
 
-// Returns the command's error, or an empty text.
+// Runs one command of a RAFT.IMPORT APPLY batch. Returns its error, or an empty string.
 std::string Item::run_imported(Args args, uint32_t& database) {
   const CommandSpec* spec = nullptr;
   if (std::string error = CommandTable::instance().admission_error(args, &spec); !error.empty()) {

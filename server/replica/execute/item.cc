@@ -114,7 +114,8 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
   run_own_write(spec, args, database, reply, caller);
 }
 
-// A write of the state machine itself. The log gets some of them in another form.
+// Runs a write to state other than keys: users, import mode, settings, scripts or RAFT.ONCE
+// sessions. Some of these are rewritten before they are logged.
 void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
                          resp::ReplyWriter& reply, const Caller& caller) {
   const StateOperation operation = spec.operation;
@@ -146,7 +147,8 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
     return;
   }
   const std::vector<std::string_view> logged(planned.begin(), planned.end());
-  // Not the rules, which may have passwords. Each node reports their result after the commit.
+  // Audits ACL SETUSER without its rules, which may contain passwords. Each node reports the
+  // resulting user after the commit.
   const size_t named = same_word(args[1], "setuser") ? 3 : args.size();
   audit(acl::Audit::describe(requester_->client, args.first(named)));
   auto unread = resp::ReplyBuffer::unread();
@@ -207,8 +209,8 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   }
 }
 
-// Records have their own limit. They don't count for the ceiling, so that a DEL of many keys runs
-// even if there is no memory.
+// Adds a command to the item's log records. They are limited by --max_entry_bytes, and not charged
+// to the item's memory limit, so that a DEL of many keys runs even if memory is full.
 void Item::add_record(Args args, uint32_t database) {
   if (!ceiling_) return append_command(records_, args, database);
   ceiling_->pause();
@@ -253,8 +255,8 @@ size_t Item::publish(Publication publication) {
   return receivers;
 }
 
-// Deferred like the events, so that a transaction that reads a key and then changes it invalidates
-// the key, and one that does it the other way round does not.
+// Starts CLIENT TRACKING of the keys, deferred in order with the key events. So a transaction that
+// reads a key and then changes it invalidates the key, but not one that changes and then reads it.
 void Item::remember_keys(const CommandSpec& spec, Args args) {
   for_each_key(spec, args, [this](std::string_view key) {
     observers_.defer([this, name = std::string(key)] {

@@ -27,19 +27,20 @@
 
 namespace raftkv::server {
 
-// The client on whose behalf items run.
+// The client on whose behalf commands, transactions and scripts run.
 struct Requester {
   ClientState& client;
   Host& host;
   SessionCommands* session = nullptr;  // set before its first item
   Writer writer{};
-  // The gate of its last reply. Later replies and messages can't leave before that one.
+  // What the client's last reply waits for. Its later replies and messages can't be sent earlier.
   Gate last_gate{};
-  // One of its scripts has published. So its scripts wait like PUBLISH while the bus is full.
+  // A script of this client has called PUBLISH. So its later scripts wait, as PUBLISH does, while
+  // too many messages are queued for other nodes.
   bool scripts_publish = false;
 };
 
-// Which data an item sees.
+// Which data a command, transaction or script sees.
 struct View {
   enum class Kind : uint8_t {
     kNone,       // it needs no data
@@ -72,14 +73,14 @@ class Item {
   // Checks the ACL for a call that has not just passed admission. A denial is recorded with
   // `context` (acl::DenialLog).
   acl::Denial check_permission(const CommandSpec& spec, Args args, std::string_view context);
-  // True after an error reply: the call uses a session of RAFT.ONCE that another user has opened.
-  // Its cached replies may show keys of that user.
+  // Replies NOPERM and returns true if the call uses a RAFT.ONCE session that another user has
+  // opened. The session's cached replies may show keys of that user.
   bool refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-  // True if the key is live. The item's reply depends on that.
+  // True if the key exists and has not expired. The reply then waits for uncommitted writes to it.
   bool exists(const DatabaseKeyView& key);
-  // Makes the reply depend on all writes so far.
+  // Holds the reply back until all writes executed so far are committed.
   void depend_on_all();
-  // Makes it depend on the change before this position of the undo log.
+  // Holds the reply back until the changes before `position` in the undo log are committed.
   void depend_on(data::UndoLog::Position position) {
     used_data_ = true;
     dependency_ = std::max(dependency_, position);
@@ -96,7 +97,7 @@ class Item {
   void stop(std::string_view error);
   bool stopped() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
-  // Stops the item if its memory is above the ceiling. For work outside of run().
+  // Aborts the item with OOM if it has allocated more than its limit. For work outside of run().
   void check_memory();
   // Raises the item's memory class to at least `write`.
   void raise_memory_class(MemoryClass write) { memory_class_ = std::max(memory_class_, write); }
@@ -111,10 +112,11 @@ class Item {
   // `requester`: null for an item of the node itself, which has no ceiling. For View::kExecuted the
   // state's stamp must be set.
   void begin(Requester* requester, const View& view);
-  // What the loop allocates between these two calls does not count.
+  // Memory allocated between pause() and resume(), while a script yields, is not charged to the
+  // item.
   void pause() { ceiling_->pause(); }
   void resume() { ceiling_->resume(); }
-  // Later commands, such as evictions, run without a ceiling.
+  // Removes the item's memory limit, for the evictions that follow its commands.
   void lift_ceiling() { ceiling_.reset(); }
   // Rolls back a stopped item. No command may run in it afterwards.
   void end();
@@ -122,7 +124,7 @@ class Item {
   View::Kind view() const { return view_; }
   bool used_data() const { return used_data_; }
   data::UndoLog::Position dependency() const { return dependency_; }
-  // True if it saw a key as expired that has not yet expired at the log's committed time.
+  // True if the item saw a key as expired that has not yet expired at the log's committed time.
   bool unsettled() const { return unsettled_; }
   MemoryClass memory_class() const { return memory_class_; }
   std::string_view records() const { return records_; }

@@ -8,7 +8,8 @@ namespace raftkv::server {
 
 class StateMachine;
 
-// Such a call runs as a read: it does not wait for room in the log, and counts as an access.
+// True if this call of a write command changes nothing. It then runs as a read: it does not wait
+// for room in the log, and counts as an access to its keys.
 inline bool only_reads(const CommandSpec& spec, Args args) {
   return spec.only_reads != nullptr && spec.only_reads(args);
 }

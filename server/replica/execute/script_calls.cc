@@ -33,7 +33,8 @@ void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
       if (text.starts_with('-')) counter.count_error(text);
     }
   }
-  // A script that catches this error ends with its slice.
+  // If the script was aborted, redis.call() fails. A script that catches the error with pcall is
+  // ended when its time slice is over.
   if (item_.stopped()) {
     reply.buffer().truncate_to(begin);
     reply.error(item_.error());
@@ -86,7 +87,7 @@ void ScriptRunner::show(const CommandSpec& spec, Args args) {
 
 void ScriptRunner::call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   item_.run(spec, args, script_.database, reply, nullptr);
-  // As in Redis, also if the write has changed nothing.
+  // As in Redis, a script gets no OOM error after its first write, even if that changed nothing.
   if (spec.is_write()) script_.may_exceed_memory = true;
   if (script_.tracked && !spec.is_write()) item_.remember_keys(spec, args);
 }

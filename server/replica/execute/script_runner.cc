@@ -17,8 +17,8 @@ namespace {
 // The time that the code of a library may take to register its functions, as in Redis.
 constexpr uint64_t kLoadUs = 500'000;
 
-// The status page and the alerts read the count of OOM errors as memory pressure, so an error that
-// a script has made up must not count there.
+// True for an OOM error that a script has made up. It must not be counted as OOM, because the
+// status page and the alerts read that count as memory pressure.
 bool imitates_oom(std::string_view error) {
   return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
          !error.substr(1).starts_with(kOutOfMemoryError);
@@ -91,7 +91,7 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
     run_script({.spec = once.command.spec, .args = once.command.args, .in_once = true}, writer);
   }
   const std::string text = outcome.str();
-  // A refusal for lack of memory is not kept, or each retry would get it again.
+  // An OOM error is not cached as the RAFT.ONCE reply, or each retry would get it again.
   if (lacked_memory_ && state_.stamp().writes == writes && text.starts_with('-') &&
       std::string_view(text).substr(1).starts_with(kOutOfMemoryError)) {
     item_.depend_on_all();
@@ -108,7 +108,8 @@ void ScriptRunner::run_script(Script script, resp::ReplyWriter& reply) {
   script_.database = item_.requester().client.database;
   script_.time_us = interpreter_.next_time_us(item_.stamp().time_us);
   const CommandSpec& spec = *script_.spec;
-  // Each script of a transaction may be short, but there can be a million.
+  // Yields between the scripts of a transaction, too: each may be short, but there can be a
+  // million.
   if (slice_ns_ > consensus_.options().script_slice_us * 1000 && !should_continue()) return;
   const auto clock_ns = consensus_.options().precise_clock_ns;
   const auto now_ns = [&] { return clock_ns != nullptr ? clock_ns() : interpreter_.busy_ns(); };

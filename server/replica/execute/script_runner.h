@@ -35,7 +35,7 @@ class ScriptRunner final : private lua::Caller {
   void resume();
   // The script that has paused at least once, and has not ended; null if there is none.
   const RunningScript* running() const { return running_ ? &*running_ : nullptr; }
-  // Aborts that script in its next slice, without an effect.
+  // Aborts the running() script in its next time slice, and undoes its writes (SCRIPT KILL).
   void kill();
 
   // Runs a command with runs_script() in the item, or a RAFT.ONCE that carries one. `tracked`: the
@@ -51,7 +51,8 @@ class ScriptRunner final : private lua::Caller {
     uint64_t time_us = 0;   // what TIME replies, and the seed of its random numbers
     bool in_once = false;
     bool read_only = false;
-    // It has the flag allow-oom, or has written: an error now would leave its work half done.
+    // True if the script's commands get no OOM error: it has declared flags, which were checked
+    // before it ran, or it has written, and an error would leave its work half done.
     bool may_exceed_memory = false;
     bool tracked = false;      // its client may cache the keys that it reads
     std::string last_error{};  // of the commands that it has called, without the line end
@@ -91,12 +92,13 @@ class ScriptRunner final : private lua::Caller {
   Fiber fiber_;
   Script script_;
   resp::ReplyBuffer script_reply_;
-  // Of the item. As in Redis, the OOM check uses the memory at its start.
+  // When the script or its transaction began, and whether memory was full then. As in Redis, that
+  // decides the OOM check for all of its commands.
   raft::MonotonicUs began_us_ = 0;
   bool lacked_memory_ = false;
   uint64_t slice_ns_ = 0;  // run time of the scripts that have finished since the last pause
   std::optional<RunningScript> running_;
-  std::string last_source_;  // of sha_of()
+  std::string last_source_;  // sha_of() caches its last argument and result
   std::string last_sha_;
 };
 

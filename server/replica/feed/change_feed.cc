@@ -13,7 +13,7 @@ namespace {
 
 using LinkPhase = ReplicaLink::Phase;
 
-// Each may have a thread, and some MiB of buffers.
+// The limit for external replicas. Each may need a thread, and some MiB of buffers.
 constexpr size_t kLinksMax = 8;
 // How long the feed runs, and how much backlog it keeps, for a replica that has disconnected.
 constexpr uint64_t kFeedKeptUs = 60'000'000;
@@ -26,7 +26,7 @@ constexpr uint64_t kFirstPauseUs = 10'000'000;
 constexpr uint64_t kLongestPauseUs = 3'600'000'000;
 constexpr size_t kBackoffsMax = 256;
 
-// A replica that was upgraded need not wait.
+// The key of a replica's backoff: its address and kind of server, so an upgrade ends the backoff.
 std::string identity_of(const ReplicaLink& link) {
   return fmt::format("{} {}", link.name(), static_cast<int>(link.handshake().server));
 }
@@ -88,7 +88,7 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) const {
     return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
                        (known->second.until_us - now_us) / 1'000'000 + 1, known->second.reason);
   }
-  // The transfer would find this, too, but only after a snapshot.
+  // Refuses a replica that lacks hash field TTLs now. RdbTransfer would, too, but after a snapshot.
   if (state_.databases().fields_with_expiry() == 0) return "";
   const Obstacle obstacle = Obstacle::field_ttls("");
   return obstacle.stops(link.handshake().server) ? "ERR " + obstacle.reason : "";
@@ -229,8 +229,9 @@ std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
                   bytes_max())));
 }
 
-// A snapshot begins only while no write is in flight. So in that turn it has exactly the writes up
-// to the end of the backlog. An older one is as good if nothing was written since.
+// Chooses the snapshot for a full resync, and sends its file once that is written. A snapshot
+// begins only while no write is in flight, so in that turn it has exactly the writes up to the end
+// of the backlog. An older snapshot is as good if nothing was written since.
 std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
   const SnapshotManager& snapshots = dataset_.snapshots();
   if (snapshots.status().failures != snapshot_failures_) {
@@ -269,7 +270,7 @@ void ChangeFeed::trim_and_schedule() {
     hurry |= link.phase() == LinkPhase::kSaving && end - link.offset() > bytes_max() / 8;
   }
   backlog_.drop_before(needed);
-  // Snapshots are written slowly, but this one must be sent before the backlog is full.
+  // Lifts the snapshot's rate limit if the backlog fills up while a replica waits for the file.
   dataset_.hurry_snapshot(hurry);
 }
 

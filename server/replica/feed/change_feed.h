@@ -33,8 +33,8 @@ class ChangeFeed {
 
   // --- for sessions
 
-  // `args`: those of SYNC or PSYNC. Only if Executor::is_current(). The link exists until detach().
-  // The error has neither '-' nor CRLF.
+  // Adds an external replica that has sent SYNC or PSYNC with `args`. Requires
+  // Executor::is_current(). The link exists until detach(). The error has neither '-' nor CRLF.
   std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
   void detach(const ReplicaLink& link);
   std::vector<ExternalReplicaStatus> replicas() const;
@@ -42,13 +42,14 @@ class ChangeFeed {
   // --- for the executor
 
   WriteRecorder& recorder() { return recorder_; }
-  // `batch`: the one that has the item, or 0 if it has changed nothing.
+  // Queues what was recorded for a command, transaction or script until `batch` commits. If `batch`
+  // is 0, nothing was changed, and the recording is dropped.
   void end_item(BatchNumber batch) {
     if (recorder_.if_on() != nullptr) [[unlikely]]
       record_item(batch);
   }
-  // Closes all links, and drops the backlog. Call this whenever the state may change other than by
-  // items that are recorded and then committed.
+  // Disconnects all external replicas, and drops the backlog. Call this whenever the data may
+  // change other than by recorded and committed writes, as in a rollback.
   void stop();
 
   // --- for the turn
@@ -100,7 +101,7 @@ class ChangeFeed {
   uint64_t starts_ = 0;
   raft::MonotonicUs deadline_us_ = UINT64_MAX;
 
-  // While it runs.
+  // The fields below are valid between start() and stop().
   std::string replication_id_;
   data::TimeMs unix_epoch_ = 0;
   std::deque<Uncommitted> uncommitted_;
@@ -109,7 +110,7 @@ class ChangeFeed {
   raft::Index last_write_ = 0;      // no later entry that is applied has a write
   uint64_t snapshot_failures_ = 0;  // at the end of the last turn
   raft::MonotonicUs ping_us_ = 0;
-  raft::MonotonicUs keep_until_us_ = 0;  // even without links
+  raft::MonotonicUs keep_until_us_ = 0;  // the backlog is kept until then, even without replicas
 };
 
 }  // namespace raftkv::server

@@ -21,13 +21,14 @@ namespace {
 constexpr size_t kTransferPieceBytes = size_t{256} << 10;
 constexpr size_t kTransferPiecesMax = 8;
 constexpr uint64_t kRdbHeaderBytes = 9;
-// The other AUX fields are the cluster's own.
+// The RDB AUX fields that replicas get. The rest hold RaftKV's own state, and are left out.
 constexpr std::string_view kPublicFields[] = {"redis-ver", "redis-bits", "ctime", "used-mem"};
 
 // A record with more bytes in the file is decoded by only one transfer of the process at a time.
 constexpr uint64_t kLargeRecordBytes = uint64_t{1} << 20;
 std::mutex large_record_mutex;
-// The allocator would keep the freed pages of each thread for a minute.
+// After a record of this size, freed memory is returned to the OS at once. The allocator would keep
+// each thread's freed pages for a minute.
 constexpr uint64_t kPurgedRecordBytes = uint64_t{16} << 20;
 
 std::unexpected<Obstacle> unreadable(std::string_view why) {
@@ -73,7 +74,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
  private:
   using Item = storage::RdbReader::Item;
   using Server = ReplicaHandshake::Server;
-  // Nothing: the record stays as it is.
+  // The bytes to send instead of an RDB record; nullopt if the record is copied unchanged.
   using Replacement = std::expected<std::optional<std::string>, Obstacle>;
 
   std::expected<size_t, Error> read(char* to, size_t size) override {
@@ -95,7 +96,8 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     if (large_record_.owns_lock()) large_record_.unlock();
   }
 
-  // A tool that only wants the file gets the values as an export has them.
+  // True if values are converted to the replica's RDB format. A tool that only fetches the file
+  // (redis-cli --rdb) and is not a known newer server gets them unchanged.
   bool converts() const { return !replica_.rdb_only || replica_.server != Server::kRedis7; }
 
   void write_header() {

@@ -73,7 +73,7 @@ std::expected<void, Obstacle> ReplicaLink::advance(const Backlog& backlog, uint6
   if (now_us - alive_us_ >= kLinkTimeoutUs) {
     return std::unexpected(Obstacle::for_all("it has read nothing for 60 s"));
   }
-  // These keep the replica from timing out while it waits for the reply.
+  // Newlines keep the replica from timing out while it waits for the reply to SYNC or PSYNC.
   if (phase_ < Phase::kSending && now_us - newline_us_ >= kNewlineUs) {
     newline_us_ = now_us;
     send("\n");
@@ -88,7 +88,8 @@ std::expected<void, Obstacle> ReplicaLink::send_snapshot() {
     const auto piece = transfer_->take();
     if (!piece) return std::unexpected(piece.error());
     if (piece->empty()) break;
-    // Not earlier, because the replica forgets its old offset at this reply.
+    // Sends +FULLRESYNC only with the file's first bytes, because the replica forgets its old
+    // offset at this reply.
     if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty()) {
       send(fmt::format("+FULLRESYNC {} {}\r\n", replication_id_, offset_));
     }

@@ -19,7 +19,7 @@ namespace raftkv::server {
 
 class ReplicaLink {
  public:
-  // All of it must outlive the link.
+  // The parts of the replica's client connection. They must outlive the link.
   struct Connection {
     ClientState& client;
     Host& host;
@@ -43,12 +43,12 @@ class ReplicaLink {
   // "10.0.0.5:6379", with the port at which the replica listens.
   std::string name() const;
   ExternalReplicaStatus status(const Backlog& backlog) const;
-  // True if it will need the backlog from offset() on.
+  // True if the replica will need the backlog from offset() on.
   bool follows() const {
     return phase_ != Phase::kWaiting && phase_ != Phase::kEnded && !handshake().rdb_only;
   }
-  // True if it has received the whole file, but has never acknowledged an offset, as it would after
-  // loading.
+  // True if the replica was sent the whole RDB file, but has never sent REPLCONF ACK, as it would
+  // after loading the file.
   bool has_not_loaded() const {
     return phase_ == Phase::kOnline && !replication_id_.empty() && !acknowledged_;
   }
@@ -82,9 +82,9 @@ class ReplicaLink {
   std::unique_ptr<RdbTransfer> transfer_;
   uint64_t offset_ = 0;  // of the next byte to send
   std::optional<uint64_t> acknowledged_;
-  uint64_t newline_us_;   // when the last one was sent
+  uint64_t newline_us_;   // when the last keep-alive newline was sent
   uint64_t alive_us_;     // when bytes last moved, or the connection had room
-  uint64_t traffic_ = 0;  // of the connection, at that time
+  uint64_t traffic_ = 0;  // bytes read and written on the connection at alive_us_
 };
 
 }  // namespace raftkv::server

@@ -13,9 +13,9 @@ namespace raftkv::server {
 // Several flushes in one entry count as one.
 struct Flush {
   const CommandSpec* command = nullptr;
-  uint64_t keys = 0;     // that it has deleted
+  uint64_t keys = 0;     // how many keys the flush has deleted
   std::string client{};  // its address; known only to the leader that has executed the command
-  // Of its entry, once that is committed.
+  // The index and time of the log entry with the flush, once that is committed.
   raft::Index index = 0;
   uint64_t time_us = 0;
 };

@@ -10,7 +10,7 @@ namespace raftkv::server {
 
 namespace {
 
-// If a database follows, this is added to the number of arguments, which is always smaller.
+// A flag in a command's argument count: a database number follows the count.
 constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
 
 constexpr uint64_t kStampRecord = 1;

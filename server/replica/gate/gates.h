@@ -19,7 +19,8 @@ namespace raftkv::server {
 using BatchNumber = uint64_t;
 using ReadRound = uint64_t;
 
-// Opens when the batch is committed and the round is confirmed. 0: there is no such condition.
+// The condition for sending a reply or message. A gate is "open" once the batch of writes is
+// committed and the ReadIndex round is confirmed. 0: there is no such condition.
 struct Gate {
   BatchNumber batch = 0;
   ReadRound round = 0;
@@ -31,13 +32,14 @@ struct Gate {
   friend bool operator==(const Gate&, const Gate&) = default;
 };
 
-// Output that waits behind gates.
+// Replies or messages that are held back until their Gate opens: a commit or a ReadIndex round.
 class GatedOutput {
  public:
   // Sends what is behind open gates. Returns the gate that must open before the next call, or
   // nothing if no output is left.
   virtual std::optional<Gate> release() = 0;
-  // The gates that are closed now will never open. No output may be left afterwards.
+  // Called when the leader rolls back its writes, so closed gates will never open. Must drop or
+  // replace all held output.
   virtual void roll_back() = 0;
 
   virtual ~GatedOutput() = default;
@@ -56,7 +58,7 @@ class Gates {
   // The log index of the last committed batch.
   raft::Index committed_index() const { return committed_index_; }
 
-  // `output` has something behind `gate`. Does nothing if it waits for an earlier gate already.
+  // Calls output.release() once `gate` opens. Does nothing if `output` waits for a gate already.
   void wait(GatedOutput& output, Gate gate);
   // Call this before `output` is destroyed.
   void forget(GatedOutput& output);
@@ -80,7 +82,8 @@ class Gates {
   Gate push_gate() const { return push_gate_; }
 
  private:
-  // The gate is kept here, so that a scan does not touch the memory of each connection.
+  // A held output and its gate. The gate is copied here, so that release() need not touch the
+  // memory of each connection.
   struct Waiting {
     GatedOutput* output = nullptr;  // null: forgotten
     Gate gate;

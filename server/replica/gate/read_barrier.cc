@@ -4,7 +4,7 @@ namespace raftkv::server {
 
 namespace {
 
-// A round that is forgotten is confirmed with a later one.
+// The most ReadIndex rounds that are tracked. A dropped round is confirmed along with a later one.
 constexpr size_t kRoundsMax = 4096;
 
 }  // namespace

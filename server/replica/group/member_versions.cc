@@ -14,7 +14,7 @@ namespace {
 
 constexpr auto kVersionMessageType = static_cast<uint8_t>(SideMessageType::kVersion);
 constexpr raft::MonotonicUs kVersionResendUs = 1'000'000;
-// A member that is silent for longer may be in the middle of a downgrade.
+// How long a member's version report counts. After a longer silence it may have been downgraded.
 constexpr raft::MonotonicUs kVersionValidUs = 2'500'000;
 
 }  // namespace
@@ -58,7 +58,7 @@ void MemberVersions::advance() {
   std::erase_if(reports_, [this](const auto& one) { return members_.find(one.first) == nullptr; });
 }
 
-// 0 if it is not known.
+// The newest cluster version that the member supports; 0 if it has not reported that recently.
 uint32_t MemberVersions::supported_by(raft::NodeId id) const {
   if (id == consensus_.id()) return own();
   const auto report = reports_.find(id);

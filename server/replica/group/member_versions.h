@@ -59,8 +59,8 @@ class MemberVersions {
   const StateMachine& state_;
   Members& members_;
   std::map<raft::NodeId, Report> reports_;  // of members
-  uint32_t newest_reported_ = 0;            // cluster version
-  // The state at the last broadcast.
+  uint32_t newest_reported_ = 0;            // the highest cluster version reported
+  // The leader and membership index at the last broadcast, and when the next broadcast is due.
   raft::NodeId leader_ = 0;
   raft::Index membership_ = 0;
   raft::MonotonicUs resend_at_us_ = 0;

@@ -45,7 +45,7 @@ class Members {
   // a round lasts no longer than an election timeout, the learner would not delay the others for
   // longer than that as a voter (thesis 4.2.1).
   raft::NodeId promotable();
-  // The next leader measures rounds of its own.
+  // Forgets the learners' catch-up rounds; the next leader measures its own.
   void stop_leading() { rounds_.clear(); }
 
  private:

@@ -15,7 +15,7 @@ constexpr size_t kPoolMax = 16;
 constexpr size_t kSamplesMax = 64;
 // If few keys have a TTL, this bounds the keys that are visited for one sample.
 constexpr size_t kVisitsPerSample = 16;
-// A key that is drawn may be spared or expired.
+// How often to sample for one eviction. The sampled keys may all be spared or expired.
 constexpr int kDrawsMax = 16;
 
 size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
@@ -61,7 +61,7 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
   return 0;
 }
 
-// Gives each key the same chance, whichever database it is in.
+// Picks a random database, weighted by its evictable keys, so that each key has the same chance.
 std::optional<uint32_t> Evictor::draw_database() {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
   size_t total = 0;
@@ -78,7 +78,7 @@ std::optional<uint32_t> Evictor::draw_database() {
   return drawn;
 }
 
-// False if there is nothing to draw from.
+// Samples keys of a random database into the pool of candidates. False if no key is evictable.
 bool Evictor::draw(data::TimeMs now) {
   const std::optional<uint32_t> database = draw_database();
   if (!database) return false;
@@ -123,8 +123,8 @@ void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs
                {DatabaseKey(key), score});
 }
 
-// A key that was used since it was drawn has a lower score now. It is dropped, and may be drawn
-// again.
+// Removes and returns the pool's best candidate. A key that was accessed since it was sampled has a
+// lower score now, and is dropped from the pool.
 std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
                                               std::span<const DatabaseKey> spared) {
   while (!pool_.empty()) {

@@ -8,7 +8,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kHeadroomMin = size_t{64} << 20;
-// For code and stacks, the log's cache and memtables, and the copies of a large entry in flight.
+// Memory that the process needs besides the dataset: code, stacks, the log's cache and memtables,
+// and the copies of a large entry in flight.
 constexpr size_t kProcessBytes = size_t{512} << 20;
 constexpr size_t kSlackMin = size_t{16} << 20;
 // Small commands always run: clients must be able to delete keys, whatever takes the memory.
@@ -60,7 +61,8 @@ size_t MemoryBudget::taken() const {
   const size_t stored = databases.memory_used();
   const size_t old =
       std::max(databases.undo().bytes(), excess(ports_.dataset_heap_bytes(), stored));
-  // The data exceed their bound if the limit was lowered. Reads must go on then.
+  // Caps the data at their limit, which they exceed after `maxmemory` was lowered. Otherwise no
+  // memory would be left for reads.
   const size_t data = std::min(stored + table_bytes(), max_used_after(MemoryClass::kLimited));
   return data + old + *reply_bytes_;
 }
@@ -108,7 +110,8 @@ void MemoryBudget::append_message(std::string_view bytes, resp::ReplyBuffer& to)
 }
 
 void MemoryBudget::count_large_reply(resp::ReplyBuffer& reply) {
-  // Beyond this, a second list of the pieces could outgrow the reply, so its client is charged.
+  // A reply of more shared pieces is left to its client's own accounting, because a second list of
+  // the pieces could be larger than the reply.
   constexpr size_t kPiecesMax = 1024;
   if (reply.shared_count() > kPiecesMax) return;
   const auto owner = std::make_shared<CountedReply>(std::exchange(reply, {}), reply_bytes_);

@@ -62,10 +62,11 @@ class MemoryBudget {
   // True if writes should wait until the undo log has shrunk, so that they don't hit the ceiling
   // only because of earlier writes.
   bool undo_log_is_full() const { return state_.databases().undo().bytes() > headroom() / 4; }
-  // Bytes of retained values. Too low if keys share their values, as they do after COPY.
+  // Bytes of changed or deleted values that a snapshot, a digest or an unsent reply keeps alive.
+  // Too low if keys share their values, as they do after COPY.
   size_t retained() const;
-  // Above this limit, snapshots and digests must release their old values before the data change
-  // again.
+  // The limit for retained(). Above it, snapshots and digests must release their old values before
+  // the data change again.
   size_t retained_max() const { return limits_.smallest() == 0 ? SIZE_MAX : headroom() / 4; }
   // True if large unsent replies take so much that commands may get OOM because of them.
   bool replies_over_budget() const { return *reply_bytes_ > retained_max(); }
@@ -77,10 +78,10 @@ class MemoryBudget {
   // Appends a message for a subscriber. If it is large, it is counted like a reply, and successive
   // calls with the same bytes share one copy.
   void append_message(std::string_view bytes, resp::ReplyBuffer& to);
-  // True if that would need no new copy.
+  // True if append_message() would share the previous message's copy of `bytes`.
   bool shares_message(std::string_view bytes) const;
-  // Bytes of counted replies beyond their bound. Small commands and those without data run anyway,
-  // so only the eviction of clients limits these.
+  // By how many bytes large unsent replies exceed their share of memory. Small commands run even
+  // then, so only the eviction of clients limits this excess.
   size_t excess_reply_bytes(bool leads) const;
 
  private:
@@ -88,7 +89,7 @@ class MemoryBudget {
 
   size_t table_bytes() const { return state_.once().bytes() + state_.scripts().bytes(); }
   size_t headroom() const;
-  size_t taken() const;  // of the ceiling
+  size_t taken() const;  // bytes that count against maxmemory + headroom()
   void count_large_reply(resp::ReplyBuffer& reply);
 
   const StateMachine& state_;

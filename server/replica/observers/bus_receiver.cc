@@ -16,8 +16,9 @@ void BusReceiver::on_fragment(raft::NodeId from, const BusFragment& fragment) {
   assemble(sender, fragment);
 }
 
-// If this node was restarted, it has missed only what it had not acknowledged before. If the sender
-// was restarted, the rest of its old stream will never come.
+// Returns the receive state for `from`, and resets it for a new stream. After a restart of this
+// node, it resumes at the offset acknowledged before. After a restart of the sender, the rest of
+// the old stream is lost.
 BusReceiver::Sender& BusReceiver::sender_of(raft::NodeId from, const BusFragment& fragment) {
   const auto [at, fresh] = senders_.try_emplace(from);
   Sender& sender = at->second;

@@ -28,7 +28,7 @@ class BusReceiver {
   struct Sender {
     uint64_t stream = 0;
     uint64_t offset = 0;  // of the fragment that must come next
-    uint64_t end = 0;     // of what it has announced
+    uint64_t end = 0;     // the end of the stream, as the sender has announced it
     raft::MonotonicUs timeout_us = 0;
     bool ack_due = false;
     // The fragments of a message that is not complete. The sender's --max_entry_bytes limits it.

@@ -94,8 +94,8 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
     peer.sent = fragment.next_offset();
     peer.announced_backlog = peer.sent != end_;
   }
-  // A member must learn at once that messages wait behind its window. Otherwise it would not notice
-  // their loss if this process crashed.
+  // Tells the member at once, by a probe, that more messages wait behind its full send window.
+  // Otherwise it would not notice their loss if this process crashed.
   const bool must_announce = peer.sent != end_ && !std::exchange(peer.announced_backlog, true);
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   // Publishers do not wait for a member that is down. It misses what does not fit into its window.

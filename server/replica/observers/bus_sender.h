@@ -15,7 +15,8 @@ namespace raftkv::server {
 
 class BusSender {
  public:
-  // In flight to one member. Raft's messages use the same connection, and wait behind these bytes.
+  // The limit for unacknowledged pub/sub bytes to one member. Raft's messages use the same
+  // connection, and wait behind these bytes.
   static constexpr uint64_t kWindowBytes = uint64_t{2} << 20;
   // Publishers wait while the backlog of the slowest member is at least this large.
   static constexpr uint64_t kBacklogBytes = uint64_t{8} << 20;

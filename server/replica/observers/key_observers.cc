@@ -21,7 +21,7 @@ void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::
   const DatabaseKeyView key{database, name};
   const bool change = event_class != EventClass::kMiss &&
                       (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));
-  // A later command of the same transaction may change the setting.
+  // Captures notify-keyspace-events now: a later command of the same transaction may change it.
   const EventClasses wanted = state_.settings().events;
   const bool notifies = wanted.has(event_class) && !subscriptions_.empty();
   if (!change && !notifies) return;
@@ -33,7 +33,8 @@ void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::
 
 void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_class,
                                  std::string_view event) {
-  // Another event follows, but that of XGROUP CREATE ... MKSTREAM breaks no WATCH.
+  // A "new" event only breaks WATCH; the command's own event follows and does the rest. That alone
+  // would miss XGROUP CREATE ... MKSTREAM, whose event breaks no WATCH.
   if (event_class == EventClass::kNew) return watches_.changed(key);
   key_waits_.mark_ready(key);
   if (tracking_.active()) tracking_.changed(key.key, author_);

@@ -41,7 +41,7 @@ class KeyObservers final : private KeyListener {
     return observed ? this : nullptr;
   }
 
-  // Adds an effect after those of the key events so far.
+  // Queues `effect` for deliver(), in order with the notifications of the key events so far.
   void defer(std::function<void()> effect) { deferred_.push_back(std::move(effect)); }
   // Runs the deferred effects. Their pushes wait behind `gate`. `author`: the id of the client of
   // this node that has caused them, or 0.
@@ -52,7 +52,8 @@ class KeyObservers final : private KeyListener {
 
   // The dataset was replaced by another node's, so any key may have changed.
   void snapshot_installed();
-  // `newest`: the gate of the last write that this node has executed.
+  // Sends the invalidations of CLIENT TRACKING BCAST, and handles the loss of the leader. `newest`:
+  // the gate of the last write that this node has executed.
   void end_turn(Gate newest);
 
  private:

@@ -25,7 +25,7 @@ class KeyWaiter {
   virtual bool serve(const DatabaseKeyView& key) = 0;
   // Called at its deadline. Ends the command, or sets a later deadline.
   virtual void time_out() = 0;
-  // Ends the command.
+  // Ends the command with MOVED or CLUSTERDOWN, because this node can't serve it any more.
   virtual void redirect() = 0;
 
  protected:
@@ -37,13 +37,14 @@ class KeyWaits {
   // The clients of a key that wait for the same thing.
   struct Queue {
     data::Type type = data::Type::kList;
-    // True if they compete for elements. Then none is served unless the first one is.
+    // True if serving a client consumes elements, as BLPOP does. Then later clients are not tried
+    // once one finds nothing.
     bool competes = true;
     std::string group{};  // of XREADGROUP
 
     friend auto operator<=>(const Queue&, const Queue&) = default;
   };
-  // Grows with each client that blocks.
+  // Identifies a blocked command. Tickets increase, and so give the order of blocking.
   using Ticket = uint64_t;
 
   // `deadline_us` is on the monotonic clock; UINT64_MAX: none.

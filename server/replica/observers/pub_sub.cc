@@ -17,8 +17,8 @@ void PubSub::publish(Publication publication, Gate gate) {
   }
 }
 
-// The gates of different clients open in any order, so all messages are checked each time. Those of
-// one client open in the order of its messages.
+// Sends the held messages whose writes have committed to the other members. All are checked,
+// because only the messages of one client become ready in order.
 std::optional<Gate> PubSub::release() {
   std::erase_if(held_, [this](const Held& held) {
     if (!gates_.is_open(held.gate)) return false;

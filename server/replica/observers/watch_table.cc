@@ -23,7 +23,7 @@ void WatchTable::expired(const DatabaseKeyView& key) {
 void WatchTable::replaced(const AffectedDatabases& databases, const Exists& exists) {
   for (const auto& [key, watchers] : keys_) {
     if (!databases.covers(key.database)) continue;
-    // In both databases, because a transaction may have swapped them back.
+    // After SWAPDB, looks in both databases, because a transaction may have swapped them back.
     const bool exists_now =
         databases.all ? exists(key)
                       : exists({databases.first, key.key}) || exists({databases.second, key.key});

@@ -23,7 +23,7 @@ class WatchTable {
   bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
 
   void changed(const DatabaseKeyView& key);
-  // As in Redis, this is no change for a client that found the key expired at WATCH.
+  // Breaks the watches of an expired key. As in Redis, not those that found it expired at WATCH.
   void expired(const DatabaseKeyView& key);
   // Databases were flushed or swapped. That does not change a key that was absent and still is.
   void replaced(const AffectedDatabases& databases, const Exists& exists);

@@ -25,8 +25,8 @@ class ImportState final : public storage::SnapshotPart {
   bool active() const { return !values_.token.empty(); }
   const std::string& source() const { return values_.source; }  // empty unless active()
 
-  // Executes a call that admission has accepted. Of APPLY it ignores the commands: they follow in
-  // the log, if the call has changed this state. `empty`: the cluster has no key and no library.
+  // Executes a RAFT.IMPORT subcommand. Ignores the commands inside APPLY: they follow in the log,
+  // if the batch was accepted. `empty`: the cluster has no key and no library.
   void run(StateOperation operation, DataContext& context, bool empty);
 
   // The error says what is wrong with the bytes.
@@ -36,7 +36,7 @@ class ImportState final : public storage::SnapshotPart {
 
  private:
   struct Values {
-    std::string token{};  // of the writer
+    std::string token{};  // identifies the importing client (the "writer")
     std::string source{};
     uint64_t sequence = 0;  // of the writer's last batch
     data::TimeMs changed_ms = 0;

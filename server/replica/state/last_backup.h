@@ -25,7 +25,7 @@ class LastBackup final : public storage::SnapshotPart {
 
   // On the log's clock; 0: no backup was ever made.
   uint64_t time_us() const { return time_us_; }
-  // Of several archives, the most recent one counts.
+  // Records a finished backup. The time never goes back, so of several backups the latest counts.
   void advance_to(uint64_t time_us, data::UndoLog& undo) {
     if (undo.needs_record()) undo.add([this, before = time_us_] { time_us_ = before; }, 0);
     time_us_ = std::max(time_us_, time_us);

@@ -54,7 +54,7 @@ struct ListOptions {
   bool with_code = false;
 };
 
-// Nothing after an error reply.
+// Parses the options of FUNCTION LIST. If they are invalid, replies an error and returns nothing.
 std::optional<ListOptions> read_list_options(Args args, resp::ReplyWriter& reply) {
   ListOptions options;
   for (size_t i = 2; i < args.size(); ++i) {

@@ -16,10 +16,10 @@ namespace raftkv::server {
 // leader has checked already whether the library may replace another one.
 std::vector<std::string> load_command_for(const Library& library);
 
-// Executes LOAD in that form, DELETE or FLUSH.
+// Executes FUNCTION DELETE, FUNCTION FLUSH, or FUNCTION LOAD in the form of load_command_for().
 void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
 void change_libraries(LibraryTable& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
-// Executes LIST, DUMP or STATS.
+// Executes FUNCTION LIST, DUMP or STATS.
 void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,
                         resp::ReplyWriter& reply);
 

@@ -14,7 +14,7 @@
 
 namespace raftkv::server {
 
-// Immutable.
+// One library of FUNCTION LOAD. Immutable.
 struct Library {
   std::string name;
   std::string code;  // with its first line
@@ -30,13 +30,12 @@ LibraryRef make_library(lua::LibraryHead head, std::string_view code, lua::Funct
 
 class LibrarySet {
  public:
-  // There are limits because some replies copy all libraries, and so does each batch that changes
-  // them.
+  // Limits for all function libraries together: FUNCTION LIST and DUMP copy them all.
   static constexpr size_t kCountMax = 1000;
   static constexpr size_t kBytesMax = size_t{16} << 20;
   using Libraries = std::map<std::string, LibraryRef, std::less<>>;  // by name
 
-  // Null if there is none.
+  // Returns the library with this name, or null.
   LibraryRef find(std::string_view name) const;
   struct Callee {
     LibraryRef library;  // null: there is no such function

@@ -137,7 +137,8 @@ bool StateMachine::is_fresh(const OnceCall& call) {
   return verdict == OnceTable::Verdict::kFresh;
 }
 
-// False if the command that it carries was stopped.
+// Executes RAFT.ONCE: runs the wrapped command, or repeats its cached reply. False if the wrapped
+// command was aborted, for lack of memory or because it needs a newer cluster version.
 bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   const OnceCall call = read_once(context.args);
   const OnceTable::Answer answer =
@@ -178,7 +179,8 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   return true;
 }
 
-// For a script, the log has only its reply here. Its writes are the commands before this one.
+// Runs the command that RAFT.ONCE wraps. For a script it only repeats the logged reply: the
+// script's writes precede this command in the log.
 bool StateMachine::run_carried(const WrappedCommand& command, DataContext& context,
                                resp::ReplyWriter& reply, const Caller& caller) {
   const CommandSpec* spec = command.spec;

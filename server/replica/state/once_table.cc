@@ -16,7 +16,7 @@ constexpr size_t kSessionBytes = 320;
 constexpr size_t kReplyBytes = 128;
 constexpr size_t kGapBytes = 64;
 
-// How many replies one command or entry may drop. All replicas wait for that, so it must be quick.
+// How many cached replies one command may drop to make room. Dropping blocks every replica's loop.
 constexpr size_t kDroppedAtOnce = 1000;
 
 }  // namespace

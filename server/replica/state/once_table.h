@@ -179,7 +179,7 @@ class OnceTable final : public storage::SnapshotPart {
   void add_gap(Numbered& session, uint64_t first, uint64_t last);
   void remove_gap(Numbered& session, uint64_t first);
   void record_numbers(Numbered& session);
-  // These leave no record in the undo log.
+  // These four change sessions and cached replies without a record in the undo log.
   void link(Sessions::node_type session);
   Sessions::node_type unlink(Sessions::iterator at);
   void insert_reply(Numbered& session, std::list<CachedReply>::iterator before, CachedReply reply);
@@ -191,7 +191,7 @@ class OnceTable final : public storage::SnapshotPart {
 
   Sessions sessions_;
   std::set<ExpiryKey> by_expiry_;     // of all sessions
-  std::set<ExpiryKey> with_replies_;  // of those that keep replies
+  std::set<ExpiryKey> with_replies_;  // of the sessions that have cached replies
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;

@@ -63,7 +63,7 @@ class ScriptTable final : public storage::SnapshotPart {
   };
   using Scripts = std::map<std::string, Script, std::less<>>;
 
-  // These two leave no record in the undo log.
+  // put() and remove() leave no record in the undo log.
   void put(std::string sha, Script script);
   Script remove(std::string_view sha);
   void forget(std::string sha);

@@ -148,7 +148,7 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
   applied_index_ = entry.index;
   users_.applied(entry.index);
-  // Imported keys are older than the log's clock.
+  // Starts the idle times of keys at the first entry's time, because imported keys predate the log.
   if (log_time_us_ == 0) access_meter_.set_start(static_cast<data::TimeMs>(entry.time_us / 1000));
   log_time_us_ = entry.time_us;
   ++counter_.stats().entries_applied;

@@ -49,7 +49,7 @@ std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snaps
 
 class WriteRecorder;
 
-// On whose behalf a command runs. Each may be null.
+// The client of a command, and the hooks that observe or limit it. Each pointer may be null.
 struct Caller {
   const ClientState* client = nullptr;  // for the slow log
   KeyListener* listener = nullptr;
@@ -59,9 +59,9 @@ struct Caller {
 
 enum class RunResult : uint8_t {
   kDone,
-  // It saw a key as expired that has not yet expired at the log's committed time (data::Clock).
+  // The command saw a key as expired that has not yet expired at the log's committed time.
   kUnsettled,
-  // The ceiling has stopped it. The reply is incomplete, and its changes must be undone.
+  // The command has exceeded its memory limit. The reply is incomplete; its changes must be undone.
   kStopped,
   // Like kStopped, but because it needs a newer cluster version.
   kNeedsUpgrade,
@@ -90,8 +90,8 @@ class StateMachine {
   // before, set the stamp and run its records afterwards.
   void advance_to(const raft::Entry& entry);
 
-  // Writes run at this stamp. Each write counts in it, unless the undo log shows that it has
-  // changed nothing.
+  // The time and random seed with which writes run. Each write increments Stamp::writes, unless the
+  // undo log shows that it has changed nothing.
   const Stamp& stamp() const { return stamp_; }
   void set_stamp(const Stamp& stamp) { stamp_ = stamp; }
   // Call this instead of run_write() for a poison command. Later commands keep the random numbers
@@ -159,7 +159,8 @@ class StateMachine {
 
  private:
   void connect_undo_log();
-  // Runs and counts a command. False if the ceiling has stopped it, or if it needs an upgrade.
+  // Runs a command and updates its statistics. False if it has exceeded its memory limit, or needs
+  // a newer cluster version.
   bool run(const CommandSpec& spec, DataContext& context, const Caller& caller);
   bool run_recorded(const CommandSpec& spec, DataContext& context, const Caller& caller);
   // once_apply.cc: commands of the state machine itself

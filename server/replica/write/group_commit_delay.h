@@ -57,8 +57,8 @@ class GroupCommitDelay {
  private:
   static constexpr uint64_t kPeriodUs = 10'000;   // clients that wrote in one will soon write again
   static constexpr uint64_t kShareThatWaits = 3;  // a third
-  static constexpr uint64_t kWeight = 8;          // of the past, compared with one commit
-  static constexpr uint64_t kWorthwhile = 4;      // writes that a pause must bring
+  static constexpr uint64_t kWeight = 8;          // a new commit is 1/kWeight of the average
+  static constexpr uint64_t kWorthwhile = 4;      // expected writes that justify a delay
 
   uint64_t pause_us() const { return std::min(longest_us_, 2 * commit_us_); }
 

@@ -44,7 +44,8 @@ void ReturningClients::record_latency(uint64_t commit_us, uint64_t sync_us) {
   sync_us_ = moving_average(sync_us_, sync_us);
 }
 
-// Between distant nodes a commit takes much longer than a sync, so batches overlap there.
+// Holds a batch back only if a commit plus the clients' return is faster than two syncs. Between
+// distant nodes a commit takes much longer than a sync, so batches overlap there.
 uint64_t ReturningClients::merge_timeout_us(size_t writers) const {
   const uint64_t return_us = writers * ns_per_return_ / 1000;
   return return_us < window_us() && commit_us_ + return_us < 2 * sync_us_ ? 2 * commit_us_ : 0;

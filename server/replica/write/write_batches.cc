@@ -11,10 +11,10 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kReservedBytesMax = size_t{64} << 10;
-// If the nodes are far apart, a write that waited for one of the usual few entries would take two
-// round trips. So further entries follow at this interval, up to a multiple of the usual number.
+// Beyond `entries_inflight_max`, further entries are proposed at this interval, up to kPacedFactor
+// times as many. Otherwise a write between distant nodes would take two round trips.
 constexpr uint64_t kPaceUs = 2'000;
-// A batch is not stalled as long as it could be on its way at this rate: 16 MB a second.
+// A large batch gets its transfer time at this rate, 16 MB/s, before it counts as stalled.
 constexpr size_t kSlowBytesPerUs = 16;
 
 }  // namespace
@@ -69,7 +69,7 @@ BatchNumber WriteBatches::add_time(const Stamp& stamp) {
 WriteBatches::Batch& WriteBatches::open_batch(data::UndoLog::Position begin) {
   if (!has_open()) {
     batches_.push_back({.number = ++newest_, .begin = begin});
-    // It will probably be as large as the last one. To grow step by step would copy it twice.
+    // Reserves the size of the last batch, to avoid reallocations while the payload grows.
     batches_.back().payload.reserve(std::min(last_bytes_, kReservedBytesMax));
   }
   return batches_.back();
@@ -116,8 +116,8 @@ bool WriteBatches::propose_all() {
   return true;
 }
 
-// A client with writes in several batches counts once for each, so a client that pipelines waits
-// less.
+// True if the open batch should wait for more writes, until delay_until_. A client with writes in
+// several batches counts as waiting once for each, so pipelining clients are delayed less.
 bool WriteBatches::should_delay() {
   size_t waiting = 0;
   for (const Batch& batch : batches_) waiting += batch.writers;
@@ -181,7 +181,7 @@ std::optional<Flush> WriteBatches::commit_oldest() {
 bool WriteBatches::is_stalled(BatchNumber last) const {
   if (in_flight_ == 0 || batches_.front().number > last) return false;
   const Batch& batch = batches_.front();
-  // It may have waited behind a large batch.
+  // Measures from the last commit if that is later: the batch may have waited behind a large one.
   return consensus_.monotonic_us() - std::max(batch.proposed_us, committed_us_) >=
          consensus_.options().commit_stall_us + batch.sealed->size() / kSlowBytesPerUs;
 }

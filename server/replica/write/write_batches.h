@@ -35,11 +35,13 @@ class WriteBatches {
 
   WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates, ReadBarrier& barrier);
 
-  // Adds the records of an item that has just run at `stamp`, and whose undo records begin at
-  // `begin`. `writer` is null for an item of the node itself. Returns the item's batch.
+  // Adds the log records of a command, transaction or script that has just run at `stamp`, and
+  // whose undo records start at `begin`. `writer` is null for expiry and eviction. Returns the
+  // batch.
   BatchNumber add(const Stamp& stamp, std::string_view records, data::UndoLog::Position begin,
                   Writer* writer);
-  // Call this before add() for an item with a flush. It begins a new batch: see flush.h.
+  // Call this before add() for FLUSHALL or FLUSHDB. It begins a new batch, so that the state before
+  // that log entry has every earlier write.
   void begin_flush(Flush flush, data::UndoLog::Position begin);
   // Returns a batch whose commit moves the log's time to that of `stamp`.
   BatchNumber add_time(const Stamp& stamp);
@@ -63,7 +65,8 @@ class WriteBatches {
 
   // True if the committed `entry` is the oldest batch.
   bool is_oldest(const raft::Entry& entry) const;
-  // Drops the undo records of the oldest batch, and opens its gates. Returns its flush.
+  // Commits the oldest batch: drops its undo records, and lets its replies be sent. Returns its
+  // FLUSHALL or FLUSHDB, if any.
   std::optional<Flush> commit_oldest();
   // True if the oldest batch is at most `last`, and has been in flight for far too long.
   bool is_stalled(BatchNumber last) const;

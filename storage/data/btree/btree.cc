@@ -77,7 +77,7 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
   constexpr int kDroppedBits = 64 - 31;
   at.go_to_key(Probe("", cursor << kDroppedBits));  // no key comes before the empty one
   at.settle();
-  // Keys with the same cursor are visited together.
+  // Stop only where the cursor value changes: a scan can't resume among keys that share one.
   for (uint64_t before = cursor; at; at.next()) {
     const Record record = at.record();
     const uint64_t own = key_hint_of(Order::kHash, record.key) >> kDroppedBits;
@@ -162,7 +162,7 @@ void BTree::order_by_hash() {
   *this = std::move(ordered);
 }
 
-// A root with a single child is not needed.
+// Replaces the root by its child for as long as it has only one.
 void BTree::lower_root() {
   while (root_->level != 0 && root_->count == 1) {
     Page* only = add_ref(as_inner(*root_).children()[0].page);

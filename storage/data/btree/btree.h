@@ -27,7 +27,7 @@ namespace raftkv::data {
 // whole or not at all.
 class BTree {
  public:
-  // A null tree without a form: assign another BTree before changing it.
+  // A null tree, with no root page and no Form: assign another BTree before changing it.
   BTree() = default;
   // Empty, with room for this record.
   explicit BTree(Form form, const Record& first = {});
@@ -35,7 +35,7 @@ class BTree {
   ~BTree();
   BTree(BTree&& other) noexcept : root_(std::exchange(other.root_, nullptr)) {}
   BTree& operator=(BTree&& other) noexcept;
-  // Not recorded by a Journal.
+  // Exchanges two trees. Unlike assignment, this is not recorded for undo by a Journal.
   friend void swap(BTree& a, BTree& b) noexcept { std::swap(a.root_, b.root_); }
 
   // Returns a copy-on-write copy, in O(1). Changes of this object do not affect it. Any thread may
@@ -54,7 +54,7 @@ class BTree {
   Cursor at(uint64_t rank) const;
   Cursor first() const { return at(0); }
   Cursor last() const { return at(size() - 1); }
-  // Not with Order::kRank.
+  // Finds the record with this key. Not allowed with Order::kRank (lists), which has no keys.
   Cursor find(std::string_view key) const;
   // The first record with this key or a later one. Only with kHash and kBytes.
   Cursor find_from(std::string_view key) const;

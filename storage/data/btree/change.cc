@@ -20,7 +20,8 @@ Page* split_leaf(Page*& page, unsigned at) {
   return right;
 }
 
-// If records arrive in order, pages get full: at the ends of the tree, only one child is moved.
+// Splits an inner page in half and returns the right part. At either end of the tree it splits off
+// only one child, so that sequential inserts leave full pages.
 Page* split_inner(Page*& page, Edges edges, unsigned changed) {
   InnerPage& left = as_inner(*page);
   unsigned at = left.count / 2u;
@@ -35,7 +36,7 @@ Page* split_inner(Page*& page, Edges edges, unsigned changed) {
 
 // --- joining -----------------------------------------------------------------------------------
 
-// Joined pages have room for some more records before they are split again.
+// Neighbours are merged only up to 3/4 of a page, so that the next insert does not split them.
 constexpr size_t kJoinedSizeMax = LeafPage::kSizeMax / 4 * 3;
 constexpr unsigned kJoinedChildrenMax = InnerPage::kChildrenMax / 4 * 3;
 
@@ -64,8 +65,7 @@ void join_children(InnerPage& page, unsigned left) {
   release(second);
 }
 
-// Two neighbours can fit into one page only if one of them is small. So the neighbours matter only
-// if the changed page is small.
+// Merges child `at` with a neighbour, if the child is small and both fit into one page.
 void join_if_small(InnerPage& page, unsigned at) {
   const InnerPage::Child* const children = page.children();
   if (at >= page.count || !is_small(*children[at].page)) return;
@@ -90,7 +90,8 @@ Page* change_leaf(Page*& page, const Change& change, Edges edges) {
     page = leaf = LeafPage::replace(leaf, at, change.record);
   } else {
     const bool full = leaf->count != 0 && leaf->size_with(change.record) > LeafPage::kSizeMax;
-    // If records arrive in order, pages get full: a new page begins instead of a split.
+    // At either end of the tree, start a new leaf instead of splitting the full one, so that
+    // sequential inserts leave full pages.
     if (full && edges.last && at.index == leaf->count) return single_record(change, leaf->form());
     if (full && edges.first && at.index == 0) {
       return std::exchange(page, single_record(change, leaf->form()));

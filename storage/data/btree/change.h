@@ -26,8 +26,8 @@ struct Edges {
   bool last = true;
 };
 
-// Stores the record below `page`. If that takes another page of the same level, returns the right
-// one of the two.
+// Stores the record in the subtree of `page`. If `page` splits, returns its new right sibling, else
+// null.
 [[nodiscard]] Page* change_page(Page*& page, const Change& change, Edges edges = {});
 
 // Erases records below `page`, but never all of them.

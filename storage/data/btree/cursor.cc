@@ -58,7 +58,8 @@ unsigned last_not_above(const InnerPage& page, uint64_t key_hint, const Range& r
 unsigned child_for(const InnerPage& page, const Probe& probe, Range& range) {
   const InnerPage::Child* const children = page.children();
   unsigned at = last_not_above(page, probe.key_hint, range);
-  // Several children may have this key hint. Only their keys tell them apart.
+  // Several children may have the same key hint (hash or key prefix): binary-search their full
+  // keys.
   unsigned first = at;
   while (first > 0 && children[first].key_hint == probe.key_hint) --first;
   while (first < at) {
@@ -74,8 +75,8 @@ unsigned child_for(const InnerPage& page, const Probe& probe, Range& range) {
   return at;
 }
 
-// Fetches all memory of a leaf page that a search will need, in parallel: the bytes of hash, and
-// the estimated offset of the record.
+// Prefetches the cache lines of a leaf that a search will need: its hash tags, and the record's
+// estimated position, which is `share` (0 to 1) of the way through the records.
 void fetch_ahead(const InnerPage::Child& leaf, Form form, double share) {
   constexpr size_t kLine = 64;
   const char* const begin = reinterpret_cast<const char*>(leaf.page);
@@ -144,7 +145,8 @@ bool Cursor::go_to_key(const Probe& probe) {
   return position_.index != leaf_->count && record().key == probe.key;
 }
 
-// Stops after the last record if the key is not there.
+// Searches the leaves one by one (Order::kInserted). If the key is absent, returns false and stops
+// after the last record.
 bool Cursor::scan_for_key(const Page* page, const Probe& probe) {
   if (page->level == 0) {
     leaf_ = &as_leaf(*page);

@@ -38,7 +38,7 @@ class Cursor {
 
   explicit Cursor(const Page* root) : root_(root) {}
 
-  // These may stop after the last record of a page, where another one can be inserted.
+  // The go_to functions may stop after the last record of a leaf, as a position for an insert.
   void go_to(uint64_t rank);
   void go_to_leaf_of(const Probe& probe);  // where the key is, or else where it would be
   bool go_to_key(const Probe& probe);      // to the key or the next one; true if the key is there

@@ -21,7 +21,7 @@ class InnerPage : public Page {
   };
 
   static InnerPage* create(unsigned level, Form form, unsigned children);
-  // A page with some of the children. Both pages share them.
+  // Returns a new page with `count` children of `from`, from `first` on. Both pages share them.
   static InnerPage* copy(const InnerPage& from, unsigned first, unsigned count);
   static InnerPage* join(const InnerPage& left, const InnerPage& right);
   static void destroy(InnerPage* page);  // does not release the children

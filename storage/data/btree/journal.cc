@@ -69,7 +69,7 @@ Journal* Journal::search(const BTree& tree) {
   return nullptr;
 }
 
-// Of shared trees, counts only the pages that were dropped or copied since.
+// Once the trees are shared copy-on-write, counts only the pages dropped or copied since then.
 size_t Journal::bytes() const {
   if (!old_.shared_) return old_.entries_.capacity();
   const size_t shared = memory_of_all(*old_.shared_);
@@ -113,7 +113,8 @@ void Journal::replacing(const BTree& tree, const Cursor& at) {
   log_change(UndoEntry::Kind::kReplaced, tree, at, at.record());
 }
 
-// The entries are those of erasing one record after the other, each at the rank of the first.
+// Logs the erasure of a range as `number` single erasures, each at the rank of `first`. For a long
+// range it keeps a copy-on-write copy of the trees instead.
 void Journal::erasing(const BTree& tree, const Cursor& first, uint64_t number) {
   if (number > kRangeRecordsMax) return share_trees();
   const size_t before = old_.entries_.size();

@@ -19,14 +19,14 @@ namespace raftkv::data {
 class OldRecords {
  public:
   bool empty() const { return entries_.empty() && !shared_; }
-  // `trees` must have the content that the edit has left.
+  // Rolls the edit back. `trees` must be as they were right after the edit.
   void restore(Trees& trees);
   void free_lazily(LazyFreeQueue& lazy_free);
 
  private:
   friend class Journal;
 
-  // Comes after the key and the value of its record.
+  // Describes one change. In `entries_` it follows the key and the value of the affected record.
   struct UndoEntry {
     enum class Kind : uint8_t { kInserted, kReplaced, kErased };
     uint64_t rank;  // only if the order of the tree does not follow from the keys
@@ -38,7 +38,7 @@ class OldRecords {
   static void undo(const UndoEntry& entry, const Record& record, BTree& tree);
 
   std::string entries_;
-  std::optional<Trees> shared_;  // as they were after the last entry
+  std::optional<Trees> shared_;  // the trees after the last undo entry, copy-on-write
 };
 
 // While a journal exists, it records all changes that its thread makes to `trees`.

@@ -13,10 +13,10 @@ namespace raftkv::data {
 
 // --- records -----------------------------------------------------------------------------------
 
-// A long record. Copies of a page share it.
+// A record too long for a leaf, in its own allocation. Copies of the leaf share it.
 struct OutsideRecord {
   References references;
-  uint32_t units;  // of memory
+  uint32_t units;  // size of the allocation, in units of 64 bytes
   size_t size;
 
   char* data() { return reinterpret_cast<char*>(this + 1); }
@@ -25,7 +25,7 @@ struct OutsideRecord {
 
 namespace {
 
-// The length before a key: seven bits a byte, the lowest first.
+// Returns the size of `length` as a varint (LEB128), the form in which it precedes a key.
 size_t length_bytes(size_t length) {
   size_t bytes = 1;
   for (; length >= 0x80; length >>= 7) ++bytes;
@@ -155,8 +155,9 @@ LeafPage::Footer LeafPage::footer() const {
   return footer;
 }
 
-// A footer for the capacity always has room: the capacity is then larger than good_size(size), and
-// sizes of allocations differ by more than a footer.
+// Sets the page's size, and writes the footer if one is needed. A footer needed only for the
+// capacity always fits: the capacity then exceeds good_size(size), and size classes differ by more
+// than a footer.
 void LeafPage::set_size(size_t size, Footer footer) {
   static_assert(kSizeMax + kRecordBytesMax + index_bytes({Order::kHash, {}}) < kLeafSizeLimit);
   size_ = size & (kLeafSizeLimit - 1);
@@ -299,7 +300,7 @@ uint32_t LeafPage::length_of(unsigned first, unsigned end) const {
     std::memcpy(&eight, lengths() + 8 * word, sizeof(eight));
     return eight;
   };
-  // Four sums of two lengths, with 16 bits for each sum. This is enough for all lengths of a page.
+  // Adds eight one-byte lengths pairwise into four 16-bit lanes. No page can overflow a lane.
   const auto in_pairs = [](uint64_t eight) {
     constexpr uint64_t kEven = 0x00ff'00ff'00ff'00ff;
     return (eight & kEven) + (eight >> 8 & kEven);

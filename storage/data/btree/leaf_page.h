@@ -21,7 +21,8 @@ namespace raftkv::data {
 
 struct OutsideRecord;
 
-// The bytes that each record has before all records of a leaf: its length, and perhaps one of hash.
+// Returns the bytes per record in the arrays at the front of a leaf: one for the length, and one
+// for the hash tag if the form has tags.
 constexpr size_t index_bytes(Form form) {
   return form.has_tags() ? 2 : 1;
 }
@@ -34,7 +35,7 @@ class LeafPage : public Page {
  public:
   // A larger page must be split.
   static constexpr size_t kSizeMax = 1536;
-  // Longer records are outside of the page.
+  // A longer record gets its own allocation (OutsideRecord), and the leaf stores a pointer to it.
   static constexpr size_t kRecordBytesMax = 254;
 
   // Where a record is. Valid until the page changes.
@@ -45,14 +46,14 @@ class LeafPage : public Page {
 
   // An empty page that can grow to this size without another allocation.
   static LeafPage* create(Form form, size_t size);
-  // A page with some of the records. Both pages share the records outside.
+  // Returns a new leaf with `number` records of `from`, from `first` on. OutsideRecords are shared.
   static LeafPage* copy(const LeafPage& from, unsigned first, unsigned number);
   static LeafPage* join(const LeafPage& left, const LeafPage& right);
   static void destroy(LeafPage* page);
 
   // --- changes. The page must have one reference. The returned page replaces it.
   static LeafPage* insert(LeafPage* page, Position at, const Record& record, uint8_t tag);
-  // The key stays the same, unless the page has no bytes of hash.
+  // Replaces the record at `at`. If the page has hash tags, the key must stay the same.
   static LeafPage* replace(LeafPage* page, Position at, const Record& record);
   static LeafPage* erase(LeafPage* page, unsigned first, unsigned number);
 
@@ -74,7 +75,7 @@ class LeafPage : public Page {
   }
   Position previous(Position at) const { return {at.index - 1, at.begin - length(at.index - 1)}; }
 
-  // Bytes in the page.
+  // Returns the bytes that a record takes in the page: only a pointer for an OutsideRecord.
   uint32_t length(unsigned index) const {
     return lengths()[index] == kOutside ? uint32_t{sizeof(OutsideRecord*)} : lengths()[index];
   }
@@ -138,12 +139,13 @@ class LeafPage : public Page {
   const uint8_t* lengths() const { return reinterpret_cast<const uint8_t*>(this + 1); }
   uint8_t* tags() { return lengths() + count; }
   const uint8_t* tags() const { return lengths() + count; }
-  // Of all records from `first` to before `end`.
+  // Returns the bytes that the records with indexes in [first, end) take in the page.
   uint32_t length_of(unsigned first, unsigned end) const;
 
   std::string_view packed_outside(const Position& at) const;
   OutsideRecord* outside(Position at) const;
-  // These return the memory of the records outside among these records, in units.
+  // Visit, add a reference to, or release the OutsideRecords among `number` records from `first`
+  // on. Each returns their memory, in units of kOutsideUnit.
   template <typename Visit>
   uint32_t visit_outside(Position first, unsigned number, Visit visit) const;
   uint32_t share_outside(Position first, unsigned number) const;

@@ -25,7 +25,7 @@ class PackedNumber {
     for (unsigned decimals = 0; decimals <= kDecimalsMax; ++decimals) {
       const double scaled = number * kPowers[decimals];
       if (!(scaled > -kIntegerLimit && scaled < kIntegerLimit)) break;
-      // Adding a half to a large integer would give another one.
+      // Round to nearest, but not without decimals: adding 0.5 could change a large integer.
       const double half = decimals == 0 ? 0 : scaled < 0 ? -0.5 : 0.5;
       const auto integer = static_cast<int64_t>(scaled + half);
       // The number is packed as an integer only if reading gives exactly the same number.

@@ -1,6 +1,6 @@
-// What leaf pages and inner pages have in common. The common header of leaf and inner pages. Pages
-// are reference-counted (by inner pages and trees) and copy-on-write: a page with more than one
-// reference never changes. Its copy shares the children.
+// The common header of leaf and inner pages. Pages are reference-counted (by inner pages and trees)
+// and copy-on-write: a page with more than one reference never changes. Its copy shares the
+// children.
 #pragma once
 
 #include <cstddef>
@@ -30,11 +30,11 @@ class Page {
   uint32_t value_ : 2;
 
  protected:
-  // Only leaf pages use these. They are here because of the memory: many containers consist of one
-  // small leaf page, whose header takes only 8 bytes in this way.
+  // The members below are for leaf pages only. They share the word above, so that a leaf's header
+  // takes only 8 bytes: many containers are one small leaf.
   static constexpr size_t kLeafSizeLimit = 1 << 11;
   uint32_t has_footer_ : 1 = 0;
-  uint32_t has_outside_ : 1 = 0;  // whether any record is outside
+  uint32_t has_outside_ : 1 = 0;  // whether the leaf points to any OutsideRecord
   uint32_t size_ : 11 = 0;        // up to the end of the records
 };
 static_assert(sizeof(Page) == 8);
@@ -43,8 +43,8 @@ static_assert(sizeof(Page) == 8);
 uint64_t records_of(const Page& page);
 // Bytes requested from the allocator for these pages, as if none was shared.
 size_t memory_of(const Page& page);
-// The key hint of the page's first record, or a lower one that is not below the key hint of the
-// record before.
+// Returns a lower bound for the key hints (record.h) in this non-empty page. It is never below the
+// key hint of the record before the page.
 uint64_t key_hint_of(const Page& page);
 
 inline Page* add_ref(Page* page) {
@@ -65,7 +65,8 @@ class LazyFreeQueue {
   LazyFreeQueue(const LazyFreeQueue&) = delete;
   LazyFreeQueue& operator=(const LazyFreeQueue&) = delete;
 
-  // Gives up a reference. Takes almost no time. Returns the bytes that were freed at once.
+  // Drops a reference to `page`. If it was the last, frees a leaf at once and queues an inner page.
+  // Returns the bytes freed at once.
   size_t take(Page* page);
   bool empty() const { return pages_.empty(); }
   // Frees up to `pages` inner pages with their leaf pages, about 60 each. Returns the bytes of
@@ -73,7 +74,7 @@ class LazyFreeQueue {
   size_t free_some(size_t pages);
 
  private:
-  std::vector<Page*> pages_;  // inner ones, without a reference
+  std::vector<Page*> pages_;  // inner pages that nothing refers to any more
 };
 
 }  // namespace raftkv::data

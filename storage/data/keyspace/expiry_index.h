@@ -48,7 +48,7 @@ class ExpiryIndex {
   ExpiryIndex(const ExpiryIndex&) = delete;
   ExpiryIndex& operator=(const ExpiryIndex&) = delete;
 
-  // `expiry` is that of the entry; kNoExpiry is allowed and does nothing. `hash` is its key's.
+  // Indexes `entry` under `expiry`; does nothing for kNoExpiry. `hash` is the hash of its key.
   void add(TimeMs expiry, Entry* entry, uint64_t hash);
   void remove(TimeMs expiry, Entry* entry, uint64_t hash);
 

@@ -183,8 +183,8 @@ Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
   impl_.change(entry_, [&](Entry& entry) { entry.swap_trees(trees_); });
 }
 
-// This also runs if the edit was stopped halfway. The container may be inconsistent then, until the
-// rollback.
+// Puts the trees back into the entry. Also runs if the memory ceiling interrupted the edit: the
+// container may then be inconsistent until the rollback.
 Keyspace::Edited::~Edited() {
   const MemoryCeiling::NoStop whole;
   if (journal_) impl_.record_edit(*entry_, hash_, *journal_);
@@ -424,7 +424,7 @@ bool Keyspace::work_slice(size_t steps) {
 }
 
 size_t Keyspace::free_garbage(size_t bytes) {
-  // No more than a step frees: a bucket and its entries, or an inner page.
+  // A low estimate of the bytes that one step frees: a bucket with its entries, or an inner page.
   constexpr size_t kStepBytes = 128;
   size_t freed = 0;
   while (freed < bytes) {

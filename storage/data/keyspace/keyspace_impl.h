@@ -81,7 +81,7 @@ class Keyspace::Impl {
     live->field_expiry.remove(hash.earliest_expiry(), entry, live->table.hash(entry->key()));
     live->fields_with_expiry -= hash.size_with_expiry();
   }
-  // These two leave no record in the undo log.
+  // link() and unlink() add and remove an entry without a record in the undo log.
   void link(Entry* entry, uint64_t hash) {
     live->entry_bytes += entry->memory();
     live->expiry.add(entry->expiry(), entry, hash);
@@ -109,12 +109,13 @@ class Keyspace::Impl {
     must_record(entry->key(), hash) ? record_entry(entry, hash, entry->memory()) : discard(entry);
     return true;
   }
-  // One of these two must be called before an entry is changed in place or replaced.
+  // Saves the whole entry in the undo log, and shows it to running snapshot scans. Call this or
+  // before_partial_change() before an entry is changed in place or replaced.
   void before_change(Entry& entry, uint64_t hash) {
     if (must_record(entry.key(), hash)) record_entry(Entry::clone(entry), hash, entry.memory());
     before_partial_change(entry, hash);
   }
-  // The caller records the part that changes.
+  // Like before_change(), but the caller writes the undo record, for only the part that changes.
   void before_partial_change(Entry& entry, uint64_t hash) {
     notify_scans_of_change(entry, hash);
     mark_used(entry);
@@ -133,7 +134,7 @@ class Keyspace::Impl {
     fresh->set_access(old->access());
     discard(old);
   }
-  // A large container is freed later.
+  // Destroys an entry that is not in the table. The pages of a large container are freed lazily.
   void discard(Entry* entry) {
     entry->free_value_lazily(lazy_free);
     Entry::destroy(entry);
@@ -203,7 +204,7 @@ class Keyspace::Impl {
     return slot;
   }
 
-  // Frees contents that were live, in slices.
+  // Queues the keys that a flush or a snapshot load has replaced for lazy freeing.
   void retire(std::unique_ptr<Contents> old) {
     cleared.push_back(std::move(old));
     update_scan_state();
@@ -257,8 +258,8 @@ class Keyspace::Impl {
   void update_scan_state() {
     watched =
         std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.watches(live->table); });
-    // Contents that were cleared are freed with their marks, so there is nothing to clean. But
-    // those in the undo log may return.
+    // An abandoned scan need not remove its marks from flushed contents, which will be freed. It
+    // must go on if they are still in the undo log, because a rollback may restore them.
     for (SnapshotScan& c : scans) {
       const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
       if (c.cleans() && std::ranges::any_of(cleared, walked)) c.forget_table();
@@ -275,16 +276,18 @@ class Keyspace::Impl {
   class EditRecord;
   class ContentsRecord;
   bool records() const { return undo != nullptr && undo->needs_record(); }
-  // Call this once for each change of a key. False also if the log has the whole key already.
+  // True if this change of `key` needs an undo record. False if the undo log is off, or has saved
+  // the whole key already; then the change is only counted. Call once per change.
   bool must_record(std::string_view key, uint64_t hash) {
     return records() && !count_if_saved(key, hash);
   }
   bool count_if_saved(std::string_view key, uint64_t hash);
   void record_absent(std::string_view key, uint64_t hash);
-  // The log owns `old` from now on, which keeps `bytes` alive.
+  // Hands the entry `old` to the undo log. `bytes`: the memory that this keeps alive.
   void record_entry(Entry* old, uint64_t hash, size_t bytes);
   void record_expiry(const Entry& entry, uint64_t hash);
-  // The string must be long, and must stay in its buffer.
+  // Saves the bytes that write_range() will overwrite. Only for an in-place write to a
+  // StringBuffer.
   void record_range(const Entry& entry, uint64_t hash, size_t offset, size_t size);
   void record_edit(const Entry& entry, uint64_t hash, Journal& journal);
   void record_contents(std::unique_ptr<Contents> old);

@@ -20,7 +20,7 @@ class Keyspace::Impl::WholeRecord : public UndoLog::Record {
 
  protected:
   virtual std::string_view key() const = 0;
-  // Returns the hash of the key.
+  // Deletes the key's current entry, if any, and returns the hash of the key.
   uint64_t remove_current() {
     const uint64_t hash = impl_.live->table.hash(key());
     if (Entry* current = impl_.unlink(key(), hash)) Entry::destroy(current);
@@ -30,7 +30,7 @@ class Keyspace::Impl::WholeRecord : public UndoLog::Record {
   Impl& impl_;
 };
 
-// The key did not exist.
+// Undoes the creation of a key by deleting it.
 class Keyspace::Impl::AbsentRecord final : public WholeRecord {
  public:
   AbsentRecord(Impl& impl, std::string_view key) : WholeRecord(impl), key_(key) {}
@@ -42,7 +42,7 @@ class Keyspace::Impl::AbsentRecord final : public WholeRecord {
   const std::string key_;
 };
 
-// An entry that was replaced or deleted.
+// Undoes an overwrite or a deletion by putting the old entry back.
 class Keyspace::Impl::EntryRecord final : public WholeRecord {
  public:
   EntryRecord(Impl& impl, Entry* old) : WholeRecord(impl), old_(old) { old->set_marks(0); }
@@ -61,7 +61,8 @@ class Keyspace::Impl::EntryRecord final : public WholeRecord {
   Entry* old_;
 };
 
-// A part of an entry. The change may also have given the entry more room.
+// Base of the undo records that restore only a part of an entry. Also restores the entry's layout,
+// if the change has reallocated it.
 class Keyspace::Impl::PartRecord : public UndoLog::Record {
  public:
   PartRecord(Impl& impl, const Entry& entry)
@@ -99,7 +100,8 @@ class Keyspace::Impl::ExpiryRecord final : public PartRecord {
   const TimeMs expiry_;
 };
 
-// Bytes of a long string. If the log shared the string instead, each write would copy all of it.
+// Undoes a write into a long string from a copy of the overwritten bytes. Sharing the string
+// copy-on-write instead would make each write copy all of it.
 class Keyspace::Impl::RangeRecord final : public PartRecord {
  public:
   RangeRecord(Impl& impl, const Entry& entry, size_t offset, std::string_view bytes)
@@ -134,7 +136,7 @@ class Keyspace::Impl::EditRecord final : public PartRecord {
   OldRecords old_;
 };
 
-// All keys, before clear(). A scan may still walk over them.
+// Undoes clear() by keeping the whole old table, which a snapshot scan may still be walking.
 class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
  public:
   ContentsRecord(Impl& impl, std::unique_ptr<Contents> old) : impl_(impl), old_(std::move(old)) {}

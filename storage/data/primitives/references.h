@@ -20,7 +20,7 @@ class References {
   }
 
  private:
-  // A plain number, so that realloc() may move it.
+  // count_ is a plain integer, not a std::atomic, so that realloc() may move the object.
   std::atomic_ref<uint32_t> count() const { return std::atomic_ref<uint32_t>(count_); }
 
   mutable uint32_t count_ = 1;

@@ -16,7 +16,7 @@ struct TypeTraits {
   const char* encoding = nullptr;
   // How many B+ trees a container consists of. 0: a string.
   uint8_t trees = 0;
-  // How many of them a small container has.
+  // How many B+ trees the container needs while it is small (a hash: while no field has a TTL).
   uint8_t small_trees = trees;
   // Whether an empty container keeps its key.
   bool may_be_empty = false;

@@ -30,7 +30,8 @@ std::string key_by_expiry(TimeMs expiry, std::string_view field) {
 }
 
 std::string key_by_field(std::string_view field) {
-  // The tree compares the first eight bytes of keys fastest, and fields often begin alike.
+  // Put two bytes of hash before the field: the tree compares the first eight bytes of keys
+  // fastest, and fields often share a prefix.
   const uint64_t hash = key_hint_of(Order::kHash, field);
   std::string key{kByField, static_cast<char>(hash >> 56), static_cast<char>(hash >> 48)};
   key.append(field);
@@ -52,7 +53,8 @@ TimeMs Hash::find_expiry(std::string_view field) const {
   return at ? expiry_in(at.value()) : kNoExpiry;
 }
 
-// The keyspace also asks after an edit that was stopped halfway.
+// Returns the earliest expiry of a field. Tolerates a half-updated TTL tree, because the keyspace
+// also calls this after the memory ceiling has interrupted an edit.
 TimeMs Hash::first_expiry() const {
   const Cursor at = ttls_.first();
   return at && at.key().front() == kByExpiry ? expiry_in(at.key().substr(1)) : kNoExpiry;
@@ -99,7 +101,8 @@ bool Hash::Editor::erase(std::string_view field) {
   return true;
 }
 
-// The forms of RDB files for small hashes with TTLs can't keep the order of insertion.
+// A field TTL converts the hash to the large form: the RDB encodings of small hashes with TTLs
+// can't keep the order of insertion.
 void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
   const TimeMs old = this->expiry(field);
   if (old == expiry) return;

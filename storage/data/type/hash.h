@@ -15,7 +15,7 @@
 
 namespace raftkv::data {
 
-// Has also the fields that are due but not yet deleted. Commands that read use LiveHash.
+// A view of a hash that includes expired fields not yet deleted. Read commands use LiveHash.
 class Hash {
  public:
   static constexpr Type kType = Type::kHash;
@@ -30,7 +30,7 @@ class Hash {
       : fields_(trees.front()), ttls_(trees.size() > 1 ? trees[1] : kNoTtls) {}
 
   uint64_t size() const { return fields_.size(); }
-  // The keys of the records are fields. False if there is no such field.
+  // Returns a cursor whose key() is the field and value() its value; false if the field is absent.
   Cursor find(std::string_view field) const { return fields_.find(field); }
   Cursor first() const { return fields_.first(); }
   Cursor at(uint64_t rank) const { return fields_.at(rank); }
@@ -42,7 +42,7 @@ class Hash {
   bool is_small() const { return !fields_.exists() || fields_.form().order == Order::kInserted; }
 
   uint64_t size_with_expiry() const { return ttls_.size() / 2; }
-  // These two return kNoExpiry if there is none.
+  // expiry() and earliest_expiry() return kNoExpiry if the field, or every field, has no TTL.
   TimeMs expiry(std::string_view field) const {
     return ttls_.exists() ? find_expiry(field) : kNoExpiry;
   }
@@ -105,7 +105,7 @@ class Hash::Editor : public Hash {
   bool persist(std::string_view field) { return ttls_.exists() && erase_expiry(field); }
   // Erases the field with the earliest expiry. There must be one.
   void erase_earliest();
-  // Permanent, as if the hash had once had too many fields.
+  // Converts to the hashtable encoding for good, as if the hash had once had too many fields.
   void make_large();
 
  private:

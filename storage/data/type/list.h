@@ -19,7 +19,7 @@ class List {
   explicit List(std::span<const BTree> trees) : elements_(trees.front()) {}
 
   uint64_t size() const { return elements_.size(); }
-  // The keys of the records are elements. False beyond the tail.
+  // Returns a cursor whose key() is the element at `rank`; false beyond the tail.
   Cursor at(uint64_t rank) const { return elements_.at(rank); }
   uint64_t rank_of(ListEnd end) const { return end == ListEnd::kHead ? 0 : size() - 1; }
 

@@ -28,7 +28,7 @@ class Set {
 
   uint64_t size() const { return members_.size(); }
   bool has(std::string_view member) const { return static_cast<bool>(members_.find(member)); }
-  // The keys of the records are members.
+  // The key() of these cursors is the member.
   Cursor first() const { return members_.first(); }
   Cursor at(uint64_t rank) const { return members_.at(rank); }
   // As BTree::scan().
@@ -51,7 +51,7 @@ class Set::Editor : public Set {
   // True if the member was there.
   bool erase(std::string_view member);
   void erase(const Cursor& at);
-  // Changes to this encoding, unless the set has a later one already.
+  // Converts to `wanted`, but only in the direction intset, listpack, hashtable.
   void convert_to(Encoding wanted);
 
  private:

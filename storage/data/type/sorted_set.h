@@ -24,7 +24,7 @@ class SortedSet {
   static constexpr size_t kSmallBytesMax = 64;
   class Editor;
 
-  // A position in that order. Valid until the set changes.
+  // A position among the members, ordered by score and name. Valid until the set changes.
   class Iterator {
    public:
     explicit operator bool() const { return static_cast<bool>(at_); }
@@ -77,7 +77,7 @@ class SortedSet::Editor : public SortedSet {
   // True if the member was there.
   bool erase(std::string_view member);
   void erase(uint64_t rank, uint64_t number);
-  // Permanent, as if the set had once had too many members.
+  // Converts for good to the two-tree form ("skiplist"), as if the set had had too many members.
   void make_large();
 
  private:

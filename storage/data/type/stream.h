@@ -34,7 +34,7 @@ class Stream {
 
   struct Head {
     StreamId last_id;         // the highest ID ever used, even if that entry is gone
-    StreamId max_deleted_id;  // the highest ID of an entry that was deleted by itself
+    StreamId max_deleted_id;  // the highest ID deleted individually (XDEL), not by trimming
     uint64_t entries_added = 0;
   };
 
@@ -51,7 +51,7 @@ class Stream {
     // How many entries had been added when `id` was the last ID. -1 if that is not known, because
     // entries were deleted, or because `id` is neither the first nor the last one.
     int64_t entries_added_at(StreamId id) const;
-    // True if an entry from this ID on was deleted by itself. False for an empty stream.
+    // True if an entry at or after `id` was deleted individually (XDEL). False for an empty stream.
     bool is_fragmented_from(StreamId id) const;
   };
   // The fields of an entry, one after the other.
@@ -114,7 +114,7 @@ class Stream {
 class NewEntry {
  public:
   explicit NewEntry(const Stream& stream) : names_(stream.names()), defines_(stream.size() == 0) {}
-  // For the first entry of a stream, these names are stored once, instead of the entry's own.
+  // If the stream is empty, `names` become its shared field names, instead of the entry's own.
   NewEntry(const Stream& stream, std::string_view names);
 
   void add(const Stream::Field& field);
@@ -127,11 +127,11 @@ class NewEntry {
   std::string_view names() const { return defines_ ? defined_ : names_; }
   static bool fits(size_t names, std::string_view next);
 
-  std::string_view names_;  // those that are stored once
-  bool defines_ = false;    // this is the first entry, and its names will be stored once:
+  std::string_view names_;  // the stream's shared field names
+  bool defines_ = false;    // the first entry: defined_ collects the names to share
   std::string defined_;
   size_t compared_ = 0;  // how many bytes of names_ agree with the fields so far
-  uint64_t shared_ = 0;  // how many fields have these names
+  uint64_t shared_ = 0;  // how many leading fields use the shared names
   uint64_t fields_ = 0;
   std::string body_;
 };
@@ -140,7 +140,7 @@ class Stream::Editor : public Stream {
  public:
   Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free);
 
-  // The ID must be higher than that of each entry. The head stays as it is.
+  // Appends an entry, whose ID must exceed all in the stream. Does not update Head: see set_head().
   void add(StreamId id, const NewEntry& entry);
   // True if there was such an entry.
   bool erase(StreamId id);

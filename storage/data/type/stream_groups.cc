@@ -12,7 +12,7 @@ namespace {
 
 using Kind = StreamRecord;
 
-// Never StreamGroups::kReleased.
+// Returns the number of a group or consumer: its name's hash, made odd so it is never kReleased.
 uint64_t number_of(std::string_view name) {
   return key_hint_of(Order::kHash, name) | 1;
 }
@@ -80,7 +80,7 @@ std::string key_by_time(uint64_t group, StreamId id, const StreamGroups::Deliver
   return id_key(id, std::move(key));
 }
 
-// Erases the records that lead to a pending entry.
+// Removes a pending entry from the two secondary indexes: by delivery time and by consumer.
 void unlink(BTree& rest, uint64_t group, StreamId id, const StreamGroups::Delivery& delivery) {
   rest.erase(rest.find(key_by_time(group, id, delivery)));
   rest.erase(rest.find(id_key(id, record_key(Kind::kOwned, group, delivery.consumer))));
@@ -112,7 +112,7 @@ StreamId StreamGroups::Pending::id() const {
 }
 
 StreamGroups::Delivery StreamGroups::Pending::delivery() const {
-  // The records of an index have only keys.
+  // The indexes by time and by consumer store no value: look the delivery up by its ID.
   const std::string_view value = at_.value();
   return value.empty() ? *StreamGroups(*rest_).delivery(group_, id()) : delivery_in(value);
 }

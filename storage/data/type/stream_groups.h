@@ -73,7 +73,7 @@ class StreamGroups {
 
   explicit StreamGroups(const BTree& rest) : rest_(rest) {}
 
-  // Nothing is found if another name has the same number.
+  // Look up a group or a consumer by name. Another name with the same hash does not match.
   std::optional<Group> find(std::string_view name) const;
   std::optional<Consumer> find_consumer(uint64_t group, std::string_view name) const;
   // True if no other name has the same hash, so that this one may be used.
@@ -91,10 +91,10 @@ class StreamGroups {
   std::optional<Delivery> delivery(uint64_t group, StreamId id) const;
   uint64_t pending_count(uint64_t group) const;
   uint64_t pending_count(uint64_t group, uint64_t consumer) const;
-  // Begins with the entry that has this ID, or the next one.
+  // Iterates over the pending entries (PEL) by ID, from the first one at or after `from`.
   Pending pending(uint64_t group, StreamId from) const;
   Pending pending(uint64_t group, uint64_t consumer, StreamId from) const;
-  // First the released entries, then the others; each from the earliest time on, then by ID.
+  // Iterates over the pending entries by time, then by ID. Those released by XNACK come first.
   Pending pending_by_time(uint64_t group) const;
   std::optional<StreamId> last_pending(uint64_t group) const;
 

@@ -71,7 +71,8 @@ StreamProducers::Message StreamProducers::at(uint64_t rank) const {
   return message_in(rest_.at(first + rank).key());
 }
 
-// The default has no record, so that a replica that loads a snapshot gets the same records.
+// A default state is stored as no record, so that a replica that loads a snapshot has the same
+// tree.
 void StreamProducers::Editor::set_state(const State& state) {
   const std::string key = record_key(StreamRecord::kProducers);
   if (state != State{}) {

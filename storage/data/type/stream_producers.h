@@ -16,7 +16,7 @@ namespace raftkv::data {
 class StreamProducers {
  public:
   class Editor;
-  // Redis's limits.
+  // Redis's upper limits for State::duration_s and State::messages_max.
   static constexpr uint64_t kDurationMaxS = 86'400;
   static constexpr uint64_t kMessagesMax = 10'000;
 
@@ -34,14 +34,14 @@ class StreamProducers {
     StreamId id;            // of the entry, which may be gone
   };
 
-  // A name for a message that follows from its fields and values, in whatever order the pairs are.
+  // Derives the idempotent ID for XADD IDMPAUTO: a hash of the field-value pairs, in any order.
   static std::string name_by_content(std::span<const std::string_view> fields);
 
   explicit StreamProducers(const BTree& rest) : rest_(rest) {}
 
   State state() const;
   bool used() const { return state() != State{} || size() != 0; }
-  // All of these include expired messages that are not erased yet.
+  // find(), size() and count() include expired messages that are not erased yet.
   std::optional<StreamId> find(std::string_view producer, std::string_view name) const;
   uint64_t size() const;
   uint64_t count(std::string_view producer) const;
@@ -58,7 +58,8 @@ class StreamProducers::Editor : public StreamProducers {
       : StreamProducers(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   void set_state(const State& state);
-  // Replaces a message of the same name, or else the producer's oldest one if it has the most.
+  // Remembers a message, replacing one with the same producer and name. Else, if the producer has
+  // messages_max already, evicts its oldest.
   void add(const Message& message);
   // `message` may be a result of at().
   void erase(const Message& message);

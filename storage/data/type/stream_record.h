@@ -59,7 +59,7 @@ inline RecordSpan records_of(const BTree& pages, std::string_view prefix) {
   return {first, rank(next) - first};
 }
 
-// An ID usually takes 8 bytes, not 16.
+// Appends `id` to `prefix` in a form that sorts like the IDs, and usually takes 8 bytes, not 16.
 inline std::string id_key(StreamId id, std::string prefix = {}) {
   append_ordered(prefix, id.ms);
   append_ordered(prefix, id.seq);

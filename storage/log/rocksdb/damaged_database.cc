@@ -86,8 +86,8 @@ std::expected<void, Error> DamagedDatabase::open_links(By by) {
   return {};
 }
 
-// Applies every intact write that is not in table files. RocksDB itself would leave out the rest of
-// a block after damage.
+// Applies every intact write of the WAL file `log` that is not in table files yet. RocksDB's own
+// replay would skip the rest of a block after damage.
 std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
   auto reader = WalReader::open(rocksdb::Env::Default(), log);
   if (!reader) return std::unexpected(reader.error());

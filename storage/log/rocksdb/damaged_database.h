@@ -30,8 +30,8 @@ class DamagedDatabase {
   DamagedDatabase(const DamagedDatabase&) = delete;
   DamagedDatabase& operator=(const DamagedDatabase&) = delete;
 
-  // Afterwards all entries are in table files. May be called once more after an error. The error is
-  // one line.
+  // Opens hard links to the database at `path`, replays its WAL and flushes, so that all readable
+  // entries are in table files. May be called once more after an error. The error is one line.
   std::expected<void, Error> open(const std::string& path, By by);
   const RocksDatabase& database() const { return *database_; }
 

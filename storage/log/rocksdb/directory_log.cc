@@ -14,7 +14,8 @@ std::expected<std::unique_ptr<RocksLogStore>, Error> open_log(const std::string&
   const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);
   auto store = RocksLogStore::open(data_dir + "/log", options);
   if (!store) return store;
-  // If the disk is full, a log that is older than the mark is used without it until the next start.
+  // Failing to record in IDENTITY that a log exists (a full disk) is an error only for a new log.
+  // For an existing log the next start tries again.
   if (auto marked = mark_log_created(data_dir); !marked && !existed) {
     return std::unexpected(marked.error());
   }

@@ -49,7 +49,8 @@ void DiskSpaceGuard::refresh() {
   running_out_.store(free < enough, std::memory_order_relaxed);
 }
 
-// If the file system can't tell, there seems to be plenty of room: a failing write shows if not.
+// Returns the disk's free space, or a huge value if the query fails: a full disk then shows as a
+// failed write.
 uint64_t DiskSpaceGuard::free_bytes() const {
   uint64_t free = 0;
   if (!env_->GetFreeSpace(path_, &free).ok()) return UINT64_MAX / 2;

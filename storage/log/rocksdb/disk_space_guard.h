@@ -17,7 +17,8 @@ struct DiskRoomLimits {
   // Nothing is written while the disk has less than this. Very small writes (a vote, a leader's
   // first entry) may use half of it.
   uint64_t reserve_bytes = 0;
-  // running_out() is true this much earlier, so that accepted entries still have room.
+  // running_out() is true below reserve_bytes + slack_bytes of free space, so that entries that
+  // were already accepted can still be written.
   uint64_t slack_bytes = 0;
 };
 
@@ -30,7 +31,7 @@ class DiskSpaceGuard {
   bool allows(size_t bytes);
   // Queries the free space. Any thread.
   void refresh();
-  // Any thread.
+  // True if free space is so low that no new entries should be accepted. Any thread.
   bool running_out() const { return running_out_.load(std::memory_order_relaxed); }
 
  private:

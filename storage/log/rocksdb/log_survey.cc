@@ -40,7 +40,7 @@ std::vector<LogTable> list_tables(const RocksDatabase& database) {
   return tables;
 }
 
-// Pages that are missing or can't be read are zeros.
+// Reads a whole table file, with zeros in place of pages that are missing or unreadable.
 std::string read_table(rocksdb::Env& env, const LogTable& table) {
   constexpr size_t kPageBytes = 4096;
   std::unique_ptr<rocksdb::RandomAccessFile> file;
@@ -108,7 +108,8 @@ Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
     if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
       survey.of_another_release = index;
     }
-    // An old entry of an earlier term shows again if the write that replaced it is lost.
+    // Skips a damaged entry, and one whose term falls: a truncated entry reappears if the write
+    // that replaced it is lost.
     if (!entry || entry->term < term) return;
     term = entry->term;
     found(index);

@@ -35,7 +35,8 @@ Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
 // "entry 3, entries 7 to 9"; long lists are abbreviated.
 std::string describe(const std::vector<LostEntries>& lost);
 
-// `what` says what is wrong with the log. The result also says which entries are lost.
+// Scans a damaged log for its lost entries and its newest readable membership. The result's text is
+// the error `what`, followed by the lost ranges.
 LogDamage assess_damage(const RocksDatabase& database, const LogExtent& extent,
                         const std::string& what);
 

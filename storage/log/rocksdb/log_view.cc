@@ -20,8 +20,9 @@ std::string manifest_version(const std::string& path) {
   return fmt::format("{} {}", name, std::filesystem::file_size(path + "/" + name, ignored));
 }
 
-// A running node reuses a file of the write-ahead log once a table file has its content. A reader
-// that meets this would miss writes without an error, so it has to start again.
+// Opens the database read-only, and retries if its manifest changed meanwhile. A running node
+// recycles a WAL file after a flush, and a reader that overlaps with that would silently miss
+// writes.
 std::expected<std::unique_ptr<RocksDatabase>, Error> open_unchanged(const std::string& path) {
   for (int attempt = 0; attempt < kViewAttemptsMax; ++attempt) {
     const std::string before = manifest_version(path);

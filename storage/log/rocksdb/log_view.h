@@ -22,7 +22,7 @@ class LogView {
 
   raft::Index first() const { return first_; }
   raft::Index last() const { return last_; }
-  // Later entries may be committed, too: a node records this only with its next write.
+  // Returns the stored commit index. It may lag, because a node stores it only with its next write.
   raft::Index committed() const { return committed_; }
 
   // Visits the entries from `from` to last(), until `visit` returns false.

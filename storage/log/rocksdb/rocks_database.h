@@ -17,10 +17,9 @@
 
 namespace raftkv::storage {
 
-// kCorruption if a failed status means that bytes are damaged or missing, and not just out of
-// reach.
+// Maps a failed RocksDB status to kCorruption (damaged or missing data), kDiskFull, or else kIo.
 ErrorCode code_of_status(const rocksdb::Status& status);
-// The same code, with RocksDB's text.
+// Makes an Error from code_of_status() and RocksDB's message.
 std::unexpected<Error> status_error(const rocksdb::Status& status);
 
 // The content of the column family `meta`.
@@ -59,7 +58,7 @@ class RocksDatabase {
 
   // The error is one line: which record is damaged, and how.
   std::expected<LogMetadata, Error> read_metadata() const;
-  // Durable when this returns.
+  // Writes the hard state, snapshots and position in one synced batch.
   rocksdb::Status write_metadata(const LogMetadata& metadata);
 
  private:

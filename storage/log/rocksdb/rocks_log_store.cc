@@ -61,7 +61,8 @@ uint64_t random_origin() {
   return (uint64_t{random()} << 32 | random()) | 1;
 }
 
-// The store is unusable. So the code is never kDiskFull, which would make the caller try again.
+// Makes the error for a store that has become unusable. Its code is kIo, never kDiskFull, which
+// would make the caller retry.
 std::unexpected<Error> fatal(std::string text) {
   return make_error(ErrorCode::kIo, std::move(text));
 }
@@ -89,7 +90,8 @@ class RocksLogStore::Impl {
   }
 
  private:
-  // The state after a group. Made before the write, and taken over once the write is durable.
+  // The WriteBatch of one group commit, and the store's state after it. That state is adopted only
+  // once the batch is durable.
   struct Draft {
     rocksdb::WriteBatch updates;
     LogState state;
@@ -152,7 +154,7 @@ class RocksLogStore::Impl {
 
   std::atomic<raft::Index> first_index_ = 1;  // for other threads: only what is durable
   std::atomic<raft::Index> last_index_ = 0;
-  std::atomic<bool> may_drop_kept_ = false;  // the log has all lost entries again (rocks_replace.h)
+  std::atomic<bool> may_drop_kept_ = false;  // repair is over: delete the kept damaged log
 };
 
 // --- opening ----------------------------------------------------------------------------------
@@ -197,7 +199,8 @@ std::expected<void, Error> RocksLogStore::Impl::open() {
   if (!only_the_log_is_damaged()) return fail(error, kWhatToDo);
   unreadable_ =
       fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
-  // No file may come or go while recover() looks at the damage.
+  // Stops the WAL preallocator, so that no file is created or deleted while recover() assesses the
+  // damage.
   wal_preallocator_.reset();
   env_.reset();
   return {};
@@ -236,9 +239,9 @@ bool RocksLogStore::Impl::only_the_log_is_damaged() const {
 void RocksLogStore::Impl::close() {
   sweeper_.stop();
   if (!database_) return;
-  // The commit index is worth keeping, but if that fails, nothing is lost. It is synced, because
-  // the next start puts it into a table file, which must not be ahead of the write-ahead log
-  // (wal_audit.h).
+  // Writes the latest commit index, which is only a hint, so a failure loses nothing. The write is
+  // synced, because the next start puts it into a table file, which must not be ahead of the
+  // write-ahead log (wal_audit.h).
   if (commit_hint_dirty_ && failure_.empty() && !read_only_ && !hit_disk_full_) {
     Draft draft = begin_draft();
     const auto kept = commit(draft, /*sync=*/true);
@@ -247,8 +250,8 @@ void RocksLogStore::Impl::close() {
   database_.reset();
 }
 
-// RocksDB met a full disk. The failed write was not synced. Whether its bytes are on the disk does
-// not matter: the whole write will be repeated, with the same result.
+// Reopens RocksDB, which refuses all writes after ENOSPC. Whether the failed write reached the disk
+// does not matter: it will be repeated in full, with the same result.
 std::expected<void, Error> RocksLogStore::Impl::reopen() {
   const auto fail = [this](const std::string& why) {
     failure_ =
@@ -273,7 +276,7 @@ std::expected<void, Error> RocksLogStore::Impl::reopen() {
     return {};
   }
   if (!status.IsNoSpace() || wal_preallocator_->sync_failed()) return fail(status.ToString());
-  // Durable entries can be read in the meantime.
+  // The disk is still full: opens read-only, so that durable entries can be read meanwhile.
   const rocksdb::Status readable = open_database(RocksDatabase::Mode::kReadOnly);
   if (!readable.ok()) return fail(readable.ToString());
   return make_error(ErrorCode::kDiskFull, status.ToString());
@@ -308,7 +311,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   }
   const std::optional<Position>& position = metadata->position;
   LogExtent extent = position ? position->extent : LogExtent{};
-  // Earlier releases did not store the lost term. No entry has a later term than its node.
+  // Earlier releases did not store lost_term. The node's current term is a safe upper bound.
   if (extent.repair_until != 0 && extent.lost_term == 0) {
     extent.lost_term = metadata->hard_state.term;
   }
@@ -447,7 +450,8 @@ void RocksLogStore::Impl::stage_entries(const std::vector<raft::Entry>& entries,
   }
 }
 
-// One by one: a truncated tail is short, and a range tombstone would slow down every later read.
+// Deletes the entries `first` to `last` key by key: a truncated tail is short, and a range
+// tombstone would slow down every later read.
 void RocksLogStore::Impl::stage_deletions(raft::Index first, raft::Index last, Draft& draft) const {
   for (raft::Index index = first; index <= last; ++index) {
     const EntryKey key = entry_key(index);
@@ -487,7 +491,8 @@ std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) 
   const rocksdb::Status status = database_->db().Write(write_options, &draft.updates);
   if (!status.ok()) {
     std::string text = fmt::format("the log in {} can't be written: {}", path_, status.ToString());
-    // After a failed sync nothing is certain, whatever the reason was.
+    // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
+    // unknown.
     if (status.IsNoSpace() && !wal_preallocator_->sync_failed()) {
       hit_disk_full_ = true;
       return make_error(ErrorCode::kDiskFull, std::move(text));
@@ -501,7 +506,8 @@ std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) 
   return {};
 }
 
-// Only begins the flush. RocksDB's thread does it, like any other.
+// Counts `bytes` towards RocksLogOptions::first_flush_bytes, and starts a background memtable flush
+// when that is reached.
 void RocksLogStore::Impl::flush_first(size_t bytes) {
   first_flush_after_ -= std::min(bytes, first_flush_after_);
   if (first_flush_after_ != 0) return;

@@ -39,7 +39,8 @@ struct RocksLogOptions {
   // Writes wait while the disk has less room than this. RocksDB may need it for flushes. 0: seven
   // times memtable_bytes.
   uint64_t disk_reserve_bytes = 0;
-  // disk_full() is true this much earlier, so that accepted entries still have room.
+  // disk_full() is true once free space is below the reserve plus this, so that entries that were
+  // already accepted can still be written.
   uint64_t disk_slack_bytes = uint64_t{128} << 20;
   // recover() calls this periodically, with the index it has reached. May be empty.
   std::function<void(raft::Index)> progress = {};

@@ -18,9 +18,8 @@ namespace raftkv::storage {
 namespace {
 
 constexpr size_t kMiB = size_t{1} << 20;
-// The limit for flushes. It is more than the log grows by at the highest rate of writes, and it
-// spreads a memtable over a quarter of a second. The steps are small, because a large one would be
-// a burst.
+// The rate limit for RocksDB's flushes. It is above the log's highest write rate, and spreads a
+// memtable over a quarter of a second. The limiter refills often, to avoid bursts.
 constexpr int64_t kFlushBytesPerSecond = 128 * kMiB;
 constexpr int64_t kRefillUs = 10'000;
 constexpr int32_t kFairness = 10;  // RocksDB's default, between priorities
@@ -49,7 +48,7 @@ class WarningsToLog : public rocksdb::Logger {
     std::vsnprintf(line.data(), line.size(), format, arguments);
     LOG(WARNING) << "RocksDB: " << line.data();
   }
-  // RocksDB's options, in hundreds of lines.
+  // Drops the header, in which RocksDB dumps its options in hundreds of lines.
   void LogHeader(const char* /*format*/, va_list /*arguments*/) override {}
 };
 

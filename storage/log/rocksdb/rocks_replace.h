@@ -25,10 +25,12 @@ namespace raftkv::storage {
 std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
                                             size_t memtable_bytes, rocksdb::Env* env);
 
-// The second half: moves a database from fresh_path() to `path`, in the same way.
+// Moves the finished database at fresh_path() to `path`, and keeps the old one as
+// replace_database() does.
 std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env);
 
-// Call this before anything reads the database at `path`.
+// Completes or reverts a replace_database() that a crash interrupted. Call this before anything
+// reads the database at `path`.
 std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env);
 
 std::string fresh_path(const std::string& path);

@@ -43,8 +43,8 @@ class NewLog {
     const raft::Index gap = last_.index + 1;
     if (entry.index > gap) lost_.push_back({.first = gap, .last = entry.index - 1});
     while (last_.index + 1 < entry.index) put(in_place_of_next());
-    // After a gap the data differ from those that the old cluster agreed on. So its verdicts about
-    // digests must not reach the new one (server/replica/digests.cc).
+    // Once an entry is lost, replaces kInternal entries by no-ops. The data now differ from the old
+    // cluster's, so its verdicts on state digests must not be replayed (server/replica/digests.cc).
     if (entry.kind == raft::EntryKind::kInternal && !lost_.empty()) {
       last_.time_us = entry.time_us;
       last_.term = entry.term;
@@ -99,8 +99,8 @@ class NewLog {
     if (batch_.GetDataSize() >= kBatchBytes) write();
   }
 
-  // Does not use the write-ahead log, whose writes are numbered. finish() makes the entries
-  // durable.
+  // Writes the batch without the WAL, where wal_audit.h expects a numbered Position in every write.
+  // finish() makes the entries durable by a flush.
   void write() {
     rocksdb::WriteOptions options;
     options.disableWAL = true;
@@ -161,8 +161,8 @@ class PartReader {
                          found.of_another_release, part_.path);
   }
 
-  // Entries up to `last` are missing. They may be in a file that the manifest does not name.
-  // `term`: that of the entry after them.
+  // Looks for the missing entries up to `last` in table files that the manifest does not name.
+  // Takes none above `term`, the term of the entry after the gap.
   void fill_gap(raft::Index last, raft::Term term) {
     if (!std::exchange(tried_all_files_, true)) {
       has_all_ = all_files_.open(part_.path, DamagedDatabase::By::kAllFiles).has_value();
@@ -217,7 +217,8 @@ std::string salvaged_path(const std::string& path) {
 
 std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path) {
   std::error_code error;
-  // The log that an earlier repair kept aside has been read, too.
+  // Moves away the damaged log that an earlier repair kept, if any, to free kept_path() for the log
+  // that is replaced now.
   fs::rename(kept_path(path), old_path + ".damaged", error);
   if (auto placed = put_in_place(path, rocksdb::Env::Default()); !placed) return placed;
   fs::rename(kept_path(path), old_path, error);

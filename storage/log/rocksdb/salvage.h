@@ -20,7 +20,7 @@ struct LogPart {
 };
 
 struct Salvaged {
-  // In place of each lost entry there is an empty one, unless nothing follows it.
+  // The ranges of lost entries. The new log has no-ops in their place, except at its end.
   std::vector<LostEntries> lost;
   // Not 0: the last entry that was found. It is not known whether there were more.
   raft::Index open_end = 0;
@@ -34,7 +34,8 @@ std::expected<Salvaged, Error> salvage_log(const std::vector<LogPart>& parts,
 
 // Where to make a log that will replace the one at `path`.
 std::string salvaged_path(const std::string& path);
-// Moves that log to `path`. The old one, which no process has open, becomes `old_path`.
+// Moves the log at salvaged_path() to `path`. The old log, which no process may have open, is
+// renamed to `old_path`.
 std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path);
 
 }  // namespace raftkv::storage

@@ -9,7 +9,7 @@
 namespace raftkv::storage {
 namespace {
 
-// -1 if there is no such file.
+// Opens `path` if it is a regular file larger than FileRemover::kStepBytes; returns -1 otherwise.
 int open_if_large(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
   struct stat metadata = {};

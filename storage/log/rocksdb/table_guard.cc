@@ -43,7 +43,8 @@ std::optional<std::string_view> take_block(WireReader& handle, std::string_view 
 bool is_safe_to_open(std::string_view end, uint64_t from) {
   if (end.size() < kFooterBytes) return false;
   const std::string_view footer = end.substr(end.size() - kFooterBytes);
-  // No other format is written. RocksDB would take zeros here for a format without checksums.
+  // Accepts only the checksum type and format version that we write. RocksDB would take a zeroed
+  // footer for a format without checksums.
   if (footer[0] != rocksdb::kXXH3 ||
       load_fixed<uint32_t>(&footer[kFooterVersionAt]) != kTableFormatVersion)
     return false;

@@ -16,7 +16,8 @@ namespace {
 constexpr size_t kRowKeyBytes = sizeof(EntryKey) + 8;  // RocksDB adds a sequence number and a type
 constexpr size_t kSizeBytesMax = 5;
 constexpr size_t kBlockTrailerBytes = 5;
-// Client data may look like many long rows. A search hashes the size of its file so often at most.
+// search_rows() hashes at most this many times the bytes that it searches. Otherwise client values
+// crafted to look like many long rows could make it take quadratic time.
 constexpr size_t kHashRoundsMax = 16;
 
 // Takes a row from the front of `rest`, and returns its value. The value of a deletion is empty.
@@ -49,8 +50,8 @@ void skip_block_end(std::string_view& rest) {
   }
 }
 
-// After damage a row may begin at any byte. The damaged entry may hold client data that look like
-// rows. The true rows come later in the file, and replace them.
+// Searches `rest` byte by byte for intact records of the entries `first` to `last`. A client value
+// in the damaged entry may imitate such rows; the true rows come later and overwrite them.
 void search_rows(std::string_view rest, raft::Index first, raft::Index last,
                  std::map<raft::Index, std::string_view>& records) {
   const size_t hashed_bytes_max = kHashRoundsMax * rest.size();

@@ -40,8 +40,8 @@ std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* 
 std::expected<Position, std::string> position_in(const std::string& record,
                                                  uint32_t meta_family_id);
 
-// True if a write that was found by searching after damage may belong to the store whose last write
-// so far is `last`. Otherwise it is a part of a client's data that another store has written.
+// True if `position`, found by searching the WAL after damage, may be of the same store as the last
+// write `last` (Position::origin). If not, it is client data that looks like a write.
 bool may_follow(const Position& position, const std::optional<Position>& last);
 
 // Fails if a table file has a later write than `last_number`, the last one that was found: then the

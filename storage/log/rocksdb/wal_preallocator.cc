@@ -48,7 +48,7 @@ class PreparedFile : public rocksdb::FSWritableFile {
     return file_->Fsync(options, debug);
   }
   bool IsSyncThreadSafe() const override { return true; }
-  // The zeros after the end stay.
+  // Does not truncate the file: the preallocated zeros after the last write stay.
   IOStatus Close(const IOOptions& options, IODebugContext* debug) override {
     return file_->Close(options, debug);
   }
@@ -119,8 +119,8 @@ bool WalPreallocator::is_wal(const std::string& name) const {
   return name.starts_with(directory_ + "/") && name.ends_with(".log");
 }
 
-// A write-ahead log may be longer than its spare was: by one write, or by many if flushes were
-// slow.
+// True if a file of this size can be reused as a spare. A WAL file may have outgrown its
+// preallocated size: by one write, or by many if flushes were slow.
 bool WalPreallocator::is_right_size(uint64_t bytes) const {
   return bytes >= file_bytes_ && bytes < 2 * file_bytes_;
 }
@@ -136,7 +136,7 @@ void WalPreallocator::adopt_leftovers() {
   for (const std::string& name : names) {
     if (!name.ends_with(kReadySuffix) && !name.ends_with(kRecycledSuffix)) continue;
     const std::string path = directory_ + "/" + name;
-    // A name that exists must not be given again.
+    // Numbers new spares above all leftover ones, so that no file name is used twice.
     next_number_ = std::max<uint64_t>(next_number_, std::strtoull(name.c_str(), nullptr, 10) + 1);
     uint64_t bytes = 0;
     const bool whole = name.ends_with(kReadySuffix) && ready_.size() < files_max_ &&
@@ -245,7 +245,7 @@ void WalPreallocator::wait_for_work(std::unique_lock<std::mutex>& lock) {
   }
 }
 
-// False if this object is shutting down.
+// Sleeps for `length`. False if the destructor has interrupted that.
 bool WalPreallocator::pause(Clock::duration length) {
   std::unique_lock lock(mutex_);
   return !wake_.wait_for(lock, length, [this] { return stopping_; });

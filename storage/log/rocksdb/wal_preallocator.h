@@ -87,7 +87,7 @@ class WalPreallocator : public rocksdb::FileSystemWrapper {
   std::vector<std::string> ready_;      // paths: zeroed and synced
   std::vector<std::string> recycled_;   // given back by RocksDB: paths without their suffix
   size_t preparing_ = 0;                // 1 while the thread works on a file
-  Clock::time_point recycle_deadline_;  // until then a file may be given back
+  Clock::time_point recycle_deadline_;  // until then, prefer waiting for a used WAL file
   uint64_t next_number_ = 1;
   bool stopping_ = false;
   bool no_room_ = false;  // the last attempt failed; wait until a file comes back

@@ -57,7 +57,7 @@ std::expected<bool, Error> WalReader::next(std::string& record) {
       continue;
     }
     const bool begins = fragment.type == kFull || fragment.type == kFirst;
-    // A record that began before the gap has lost its end, and an end after the gap its beginning.
+    // Drops a partly assembled record if unreadable bytes came between its fragments.
     if (fragment.after_gap) in_record = false;
     if (!begins && !in_record) continue;  // its beginning was damaged
     if (begins) {

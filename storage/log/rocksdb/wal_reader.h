@@ -51,7 +51,8 @@ class WalReader {
   std::string buffer_;      // holds one block
   std::string_view block_;  // the rest of it
   bool in_gap_ = false;     // the last bytes were not a fragment
-  // After a gap, until the next block: only there a fragment begins for sure.
+  // True from unreadable bytes until the next block boundary, the only offset at which a fragment
+  // is sure to begin.
   bool searching_ = false;
   bool searched_ = false;
 };

@@ -4,7 +4,7 @@
 
 namespace raftkv::storage {
 
-// The library inverts the sum before and after; Redis does not.
+// crc64_jones_refl() inverts the CRC before and after. Redis does not, so undo both.
 uint64_t crc64(uint64_t crc, std::string_view bytes) {
   if (bytes.empty()) return crc;
   return ~crc64_jones_refl(~crc, reinterpret_cast<const unsigned char*>(bytes.data()),

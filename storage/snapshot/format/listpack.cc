@@ -67,8 +67,9 @@ void append_string(std::string& out, std::string_view text) {
   out.append(text);
 }
 
-// How many bytes store the length of an element with `size` bytes. The limits of Redis 7 are one
-// too low for two and more bytes, so the length at such a limit begins with a needless zero.
+// Returns the size of the trailing length ("backlen") of an element with `size` bytes. Redis 7's
+// limits for two and more bytes are one too low, so a backlen at such a limit begins with a
+// needless zero.
 size_t backward_length_bytes(size_t size) {
   if (size <= 127) return 1;
   if (size < 16383) return 2;
@@ -76,7 +77,8 @@ size_t backward_length_bytes(size_t size) {
   return size < 268435455 ? 4 : 5;
 }
 
-// Seven bits a byte, the highest first; all but the first byte have the high bit set.
+// Appends an element's trailing length ("backlen"): seven bits a byte, the highest first. All but
+// the first byte have the high bit set.
 void append_backward_length(std::string& out, size_t size) {
   for (size_t i = backward_length_bytes(size); i-- > 0;) {
     const bool first = i + 1 == backward_length_bytes(size);
@@ -87,7 +89,7 @@ void append_backward_length(std::string& out, size_t size) {
 // --- reading -----------------------------------------------------------------------------------
 
 struct Element {
-  size_t size = 0;  // without its length at the end
+  size_t size = 0;  // without the trailing length ("backlen")
   std::optional<int64_t> integer;
   std::string_view text;
 };
@@ -103,8 +105,8 @@ std::optional<Element> string_element(std::string_view bytes, size_t header, siz
   return Element{header + length, std::nullopt, bytes.substr(header, length)};
 }
 
-// The size of the first element with its length, which has no needless zero in Redis 8 and
-// Valkey 9.
+// Returns `size`, that of the first element in `bytes`, plus its trailing length. Accepts both
+// Redis 7's form and that of Redis 8 and Valkey 9, which omit the needless zero at a size limit.
 size_t size_with_length(std::string_view bytes, size_t size) {
   const size_t length_bytes = backward_length_bytes(size);
   const bool at_limit = size >> 7 * (length_bytes - 1) == 0;
@@ -168,7 +170,7 @@ std::string ListpackWriter::finish() {
 }
 
 void ListpackWriter::set_first(std::string& listpack, uint8_t number) {
-  // A number below 128 is its own form.
+  // A listpack encodes a number below 128 as that one byte, so it can be overwritten in place.
   listpack[kListpackHeaderBytes] = static_cast<char>(number);
 }
 

@@ -15,8 +15,9 @@
 
 namespace raftkv::storage {
 
-// False for the sizes of text whose element has one form in Redis 7, which we write, and another in
-// Redis 8 and Valkey 9. These load the old form, and crash when they read the element.
+// False for the three string lengths whose listpack encoding differs between Redis 7, which we
+// follow, and Redis 8 and Valkey 9. Those two load the old encoding, but crash when they read the
+// element.
 inline bool is_portable(std::string_view text) {
   return text.size() != 16'378 && text.size() != 2'097'146 && text.size() != 268'435'450;
 }

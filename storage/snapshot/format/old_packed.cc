@@ -85,7 +85,7 @@ bool ziplist_element(PackedBytes& bytes, const PackedVisitor& visit) {
     case 0xfe:
       return integer(1);
     default:
-      // 0 to 12, plus 1, in the form itself.
+      // An immediate integer from 0 to 12: the low four bits hold the value plus 1.
       return form > 0xf0 && form < 0xfe && !bytes.failed() &&
              visit_integer((form & 0xf) - 1, visit);
   }

@@ -9,9 +9,9 @@ namespace raftkv::storage {
 
 // Both functions return false if the bytes have another format, or if `visit` returned false.
 
-// Strings and integers of any container, up to Redis 6.2.
+// Visits the elements of a ziplist, which small containers used up to Redis 6.2.
 [[nodiscard]] bool read_ziplist(std::string_view bytes, const PackedVisitor& visit);
-// Fields and values of a hash, up to Redis 2.4.
+// Visits the fields and values of a zipmap, which small hashes used up to Redis 2.4.
 [[nodiscard]] bool read_zipmap(std::string_view bytes, const PackedVisitor& visit);
 
 }  // namespace raftkv::storage

@@ -19,7 +19,7 @@ namespace raftkv::storage::rdb {
 
 // The version that we write: that of Redis 7.0, whose forms of containers we use.
 inline constexpr unsigned kVersionWritten = 10;
-// That of Redis 7.4, for a file or payload with TTLs of hash fields.
+// The RDB version of Redis 7.4, written if a file or DUMP payload has hash fields with a TTL.
 inline constexpr unsigned kVersionWithFieldTtls = 12;
 // Valkey 9 numbers its versions from here on. Since version 11, it and Redis give different
 // meanings to new types and records.

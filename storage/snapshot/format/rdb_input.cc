@@ -15,7 +15,8 @@ namespace {
 
 constexpr size_t kBufferBytes = size_t{256} << 10;
 static_assert(RdbInput::kTakeMax <= kBufferBytes);
-// Memory for longer strings grows in such steps, as their bytes arrive.
+// A string larger than the buffer gets its memory in steps of at least this size as its bytes
+// arrive, so that a forged length can't cause a huge allocation.
 constexpr size_t kStepBytes = size_t{4} << 20;
 
 }  // namespace

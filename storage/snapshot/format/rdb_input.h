@@ -33,8 +33,8 @@ class RdbInput {
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
   // Skips a string of any form, without decompressing it.
   [[nodiscard]] bool skip_string(const char* what);
-  // Reads `bytes`, at most kTakeMax, if they come next. Otherwise reads nothing; that is no
-  // failure.
+  // Consumes `bytes` (at most kTakeMax) and returns true if the input continues with them.
+  // Otherwise consumes nothing and returns false, which is not an error.
   [[nodiscard]] bool skip_if(std::string_view bytes);
   // Reads `bytes` raw bytes, at most kTakeMax. Valid until the next call.
   [[nodiscard]] bool take(std::string_view& value, size_t bytes, const char* what);
@@ -77,8 +77,8 @@ class RdbInput {
   uint64_t base_ = 0;  // the file's offset of the buffer's first byte
   size_t digested_ = 0;
   uint64_t checksum_ = 0;  // of all before buffer_[digested_]
-  std::string packed_;     // a compressed string
-  char text_[24];          // an integer
+  std::string packed_;     // scratch space for a compressed string
+  char text_[24];          // scratch space for the text of an integer-encoded string
   Error error_;
 };
 

@@ -35,7 +35,7 @@ uint64_t count_texts(std::string_view texts) {
   return count;
 }
 
-// How many texts at the beginning are the same.
+// Returns how many leading names are equal in two lists of length-prefixed names.
 uint64_t count_same(std::string_view a, std::string_view b) {
   uint64_t count = 0;
   for (; !a.empty() && !b.empty() && data::take_text(a) == data::take_text(b);) ++count;
@@ -55,7 +55,7 @@ bool has_names(Stream::Fields fields, std::string_view names) {
 
 StreamNodeWriter::StreamNodeWriter(StreamId id, std::string_view names)
     : id_(id), names_(names), name_count_(count_texts(names)) {
-  append(0);  // finish() sets it
+  append(0);  // the number of entries: finish() fills it in
   append(0);
   append(name_count_);
   while (!names.empty()) elements_.append(data::take_text(names));
@@ -151,7 +151,8 @@ bool StreamNodeReader::read_entry(Stream::Editor& stream) {
   const bool same_names = (flags & kSameNames) != 0;
   uint64_t fields = name_count_;
   if (!same_names && !number(fields)) return false;
-  // Only made for entries that stay: while the stream has none, this goes through all names.
+  // Not constructed for deleted entries: while the stream is empty, the constructor takes time
+  // linear in the node's field names.
   std::optional<data::NewEntry> entry;
   if ((flags & kDeleted) != 0) {
     if (!skip(same_names ? fields : 2 * fields)) return false;
@@ -183,7 +184,8 @@ bool StreamNodeReader::read_fields(bool same_names, uint64_t fields, data::NewEn
     bytes += field.size() + text.size() + 2 * Stream::kFieldBytes;
     if (bytes > Stream::kEntryBytesMax) return false;
     if (same_names && i < names_kept_) {
-      // Does not compare the names: that would take long for many short entries with long names.
+      // The name is known to be a shared one. add() would compare it again, which is slow for many
+      // short entries with long names.
       entry.add_value(text);
     } else {
       entry.add({field, text});

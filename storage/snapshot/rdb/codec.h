@@ -18,7 +18,7 @@ namespace raftkv::storage {
 
 // The input of decode().
 struct ValueInput {
-  uint8_t code;  // of the value's type in the file
+  uint8_t code;  // the RDB type byte of the value
   RdbInput& bytes;
   // For our own files: a container that was written as a large one stays large. Otherwise it is
   // small if it can be, as when Redis loads it.
@@ -30,7 +30,7 @@ struct ValueInput {
   // reads to the value's end. The text completes "keys ...": "of the type array".
   std::string unsupported = {};
 
-  // The inverse of RdbEncoder::time().
+  // Converts a Unix time from the file to the log's clock: the inverse of RdbEncoder::time().
   data::TimeMs time(uint64_t unix_ms) const {
     return static_cast<data::TimeMs>(unix_ms + static_cast<uint64_t>(unix_epoch));
   }
@@ -42,8 +42,8 @@ struct ValueInput {
 
 struct TypeCodec {
   data::Type type;
-  std::span<const uint8_t> codes;  // all that decode() takes
-  // The code of the form that encode() writes.
+  std::span<const uint8_t> codes;  // the RDB type bytes that decode() accepts
+  // Returns the RDB type byte of the encoding that encode() writes for `value`.
   uint8_t (*code)(const data::ValueRef& value);
   // Calls RdbEncoder::pause() periodically.
   void (*encode)(const data::ValueRef& value, RdbEncoder& out);
@@ -71,7 +71,8 @@ bool has_field_ttls(const data::ValueRef& value);
 // True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
 bool has_newer_stream_state(const data::ValueRef& value);
 
-// The whole entry, in the form of Redis 7.0. The stream must have no released entries.
+// Writes a stream with its key and expiry in the format of Redis 7.0, which Valkey reads. The
+// stream must have no pending entries released by XNACK.
 void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out);
 

@@ -20,7 +20,8 @@ constexpr uint8_t kFields = 4;
 constexpr uint8_t kZipmap = 9;
 constexpr uint8_t kHashZiplist = 13;
 constexpr uint8_t kHashListpack = 16;
-// These two begin with the earliest expiry time. Redis may keep them after the last TTL is gone.
+// The two RDB types with field TTLs begin with the earliest expiry. Redis may keep using them after
+// the last TTL is gone.
 constexpr uint8_t kFieldsWithTtls = 24;
 constexpr uint8_t kListpackWithTtls = 25;
 constexpr uint8_t kHashCodes[] = {kFields,          kZipmap,           kHashZiplist,
@@ -62,22 +63,22 @@ struct DecodedField {
   std::optional<uint64_t> expiry_unix_ms;
 };
 
-// Our own files give each expiry back exactly. Valkey accepts later expiry times than Redis, which
-// could not load them from an export.
+// Converts a field's expiry to the log's clock. Unless the file is RaftKV's own, caps it at Redis's
+// maximum: Valkey accepts later times, which Redis could not load from an export.
 data::TimeMs field_expiry(const ValueInput& input, uint64_t unix_ms) {
   if (!input.exact) unix_ms = std::min<uint64_t>(unix_ms, Hash::kExpiryUnixMsMax);
   return std::max<data::TimeMs>(input.time(unix_ms), 0);
 }
 
-// All forms add their fields here, also those that are due. False if the hash has this field
-// already.
+// Adds a decoded field with its TTL, even if it has expired. False if the field is a duplicate.
 bool add_field(ValueInput& input, const DecodedField& field, Hash::Editor& hash) {
   if (!hash.set(field.name, field.value)) return false;
   if (field.expiry_unix_ms) hash.set_expiry(field.name, field_expiry(input, *field.expiry_unix_ms));
   return true;
 }
 
-// The value is valid until the next use of the input or of `memory`.
+// Reads one field of an unpacked hash. `field.value` is valid until the next use of the input or of
+// `memory`.
 bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, std::string& memory) {
   constexpr const char* kTtl = "the TTL of a field";
   RdbInput& in = input.bytes;

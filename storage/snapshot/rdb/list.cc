@@ -31,7 +31,8 @@ template <typename Visit>
 void for_each_part(const List& list, Visit visit) {
   constexpr size_t kPartBytesMax = 8192;
   constexpr size_t kElementOverhead = 8;  // Redis's estimate
-  // Packed, longer elements might exceed the length that a string of the file may have.
+  // A longer element is written as a plain node: a listpack with it might exceed the limit for a
+  // string in an RDB file.
   constexpr size_t kPlainAbove = size_t{64} << 20;
   ListpackWriter part;
   const auto end_part = [&] {

@@ -17,7 +17,7 @@ namespace {
 
 // Shorter strings are not worth compressing.
 constexpr size_t kCompressAbove = 20;
-// "-2147483648"
+// The length of the longest 32-bit integer as text, "-2147483648".
 constexpr size_t kInt32TextMax = 11;
 
 // The number that `text` stands for, if it fits and would be written in the same way.
@@ -146,8 +146,8 @@ void RdbEncoder::entry(const data::Entry& entry) {
 }
 
 void RdbEncoder::container_entry(const data::Entry& entry) {
-  // Up to this size, encoding a container takes about as long as sharing it and copying it for a
-  // write.
+  // A container up to this size is encoded at once, which costs about as much as a copy-on-write
+  // would. A larger one is shared, and encoded on the writer's thread.
   constexpr size_t kEncodedMax = 4096;
   data::ValueRef value = data::share(entry);
   const TypeCodec& codec = codec_of(value.type());

@@ -47,14 +47,14 @@ struct RdbBlock {
 class RdbEncoder {
  public:
   explicit RdbEncoder(RdbBlock& block) : block_(block) {}
-  // For a large value. `on_pause` is called between its parts, and may take what the block has so
-  // far.
+  // For encoding a large value in parts. `on_pause` is called between the parts, and may take the
+  // bytes that the block has so far.
   RdbEncoder(RdbBlock& block, std::function<void()> on_pause)
       : block_(block), on_pause_(std::move(on_pause)) {}
 
   void header(unsigned version = rdb::kVersionWritten);
   void aux(std::string_view name, std::string_view value);
-  // The following records are in this database.
+  // Writes SELECTDB: the following keys belong to database `number`.
   void database(uint64_t number);
   // This overload also writes the number of the database's keys.
   void database(uint64_t number, uint64_t keys, uint64_t keys_with_expiry);
@@ -66,13 +66,14 @@ class RdbEncoder {
   void end_mark();                      // the writer of the file appends the checksum
 
   // --- parts of a record
-  // What comes before the value of a key. `code` tells the form of the value.
+  // Writes what precedes a value: the expiry if any, the RDB type byte `code`, and the key.
   void begin_entry(std::string_view key, uint8_t code, data::TimeMs expiry_ms);
   void type_and_value(const data::ValueRef& value);
   void string(std::string_view text);
   void length(uint64_t value);
   void little_endian(uint64_t value, size_t bytes);
-  // Converts modulo 2^64, so that a reader gets every time back exactly.
+  // Writes a time of the log's clock as Unix milliseconds. The conversion wraps modulo 2^64, so
+  // that a reader gets every time back exactly.
   void time(data::TimeMs time_ms) {
     little_endian(static_cast<uint64_t>(time_ms) - static_cast<uint64_t>(block_.unix_epoch), 8);
   }

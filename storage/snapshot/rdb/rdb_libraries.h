@@ -13,8 +13,9 @@ namespace raftkv::storage {
 // Appends the record of one library. It is not compressed, like dumped values.
 void append_library(std::string& payload, std::string_view code);
 
-// Returns the code of each library, in their order. There may be `count_max`, with `bytes_max`
-// together, even if they are compressed in the payload. The error is the one that a client gets.
+// Returns the source code of each library in the payload, in order. Refuses more than `count_max`
+// libraries, or more than `bytes_max` in total after decompression. The error is the client's
+// reply.
 [[nodiscard]] std::expected<std::vector<std::string>, std::string> restore_libraries(
     std::string_view payload, size_t count_max, size_t bytes_max);
 

@@ -11,9 +11,10 @@
 namespace raftkv::storage {
 namespace {
 
-// The header of a compressed string is longer by this.
+// LZF must save at least this many bytes, because a compressed string has a longer header.
 constexpr size_t kLongerHeaderBytes = 4;
-// After one huge value, the buffer does not stay large for the rest of the file.
+// A compression buffer larger than this is freed after each block, so that one huge value does not
+// keep it large for the rest of the file.
 constexpr size_t kBufferKept = size_t{1} << 20;
 
 constexpr size_t kPieceBytes = size_t{128} << 10;
@@ -98,7 +99,8 @@ void RdbPacker::pack_string(std::string_view text, std::string& out, Pieces& pie
   }
 }
 
-// False if the text does not become shorter. Then nothing is appended.
+// Appends `text` as an LZF string. False, with nothing appended, if compression was skipped or does
+// not shorten it.
 bool RdbPacker::pack_compressed(std::string_view text, std::string& out) {
   const std::string_view shorter = compressed(text);
   if (shorter.empty()) return false;

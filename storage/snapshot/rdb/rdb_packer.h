@@ -32,11 +32,11 @@ class RdbPacker {
   void pack(const RdbBlock& block, std::string& out, const OnPiece& on_piece);
 
  private:
-  // How much of a block is done.
+  // How far the packing of a block has come.
   struct Rest {
     const RdbBlock& block;
-    size_t done = 0;          // of its bytes
-    size_t long_strings = 0;  // that are done
+    size_t done = 0;          // bytes of block.bytes packed so far
+    size_t long_strings = 0;  // elements of block.long_strings packed so far
   };
   void pack_up_to(size_t end, Rest& rest, std::string& out);
   // Counts the packed bytes of large values, and calls OnPiece when there are enough.
@@ -49,7 +49,7 @@ class RdbPacker {
   // How well compression has worked for strings of similar lengths (up to twice as long).
   class CompressionHistory {
    public:
-    // True if the next string should be tried.
+    // True if compression should be tried on the next string.
     bool next() { return score_ != 0 || ++skipped_ % kSampleInterval == 0; }
     void tried(bool shorter) {
       if (shorter) {
@@ -60,10 +60,10 @@ class RdbPacker {
     }
 
    private:
-    // One success makes up for this many failures. So as long as one string in five becomes
-    // shorter, all are tried.
+    // A successful compression offsets this many failed ones. So as long as one string in five
+    // shrinks, all are tried.
     static constexpr unsigned kSuccess = 4;
-    // After this many failures in a row, only a few strings are tried.
+    // After this many failed compressions in a row, only one string in kSampleInterval is tried.
     static constexpr unsigned kScoreMax = 64;
     static constexpr unsigned kSampleInterval = 16;
 

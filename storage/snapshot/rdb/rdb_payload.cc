@@ -19,7 +19,8 @@ constexpr size_t kVersionBytes = 2;
 constexpr size_t kChecksumBytes = 8;
 static_assert(kFooterBytes == kVersionBytes + kChecksumBytes);
 
-// False if the input has failed. `unsupported`: see ValueInput.
+// Reads the type and the value of a DUMP payload. False if it is malformed. Sets `unsupported` if
+// RaftKV can't hold the value (see ValueInput).
 bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data::ValueRef& value,
                 std::string& unsupported) {
   uint8_t type = 0;

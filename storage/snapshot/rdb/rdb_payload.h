@@ -21,8 +21,8 @@ struct ValueDump {
   std::string str() const { return head + std::string(shared.string()) + tail; }
 };
 
-// Depends on the value alone, so the result is the same on every replica.
-// `unix_epoch`, here and below: see data::Databases. A payload has Unix times.
+// Returns the DUMP payload of `value`, which is the same on every replica. `unix_epoch`, here and
+// below, converts between the log's clock and the payload's Unix times (see data::Databases).
 ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
 
 // The first cluster version that can hold the value (data/cluster_version.h).
@@ -44,7 +44,7 @@ struct PayloadError {
   std::string text;  // what is wrong, for the operator
 };
 
-// The value in the payload.
+// Decodes a DUMP payload, as RESTORE does, after checking its checksum.
 [[nodiscard]] std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                                         int64_t unix_epoch = 0);
 

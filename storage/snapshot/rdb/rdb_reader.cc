@@ -154,7 +154,8 @@ bool RdbReader::key_with_metadata(std::optional<Item>& found) {
          key_of_type(type, kWithKeyMetadata, found);
 }
 
-// `unsupported`: as in ValueInput, for what was read before the type.
+// Reads a key and its value of RDB type `type`. `unsupported` is not empty if module metadata came
+// before the type, so that RaftKV can't hold the key.
 bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found) {
   constexpr uint8_t kTypeMax = 0x7f;  // types count up from 0, other records down from 0xff
   const uint64_t at = input_.offset() - 1;
@@ -194,7 +195,8 @@ bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional
   return true;
 }
 
-// The format of the release candidates of Redis 7.0: the name of the library is before its code.
+// Refuses a function library in the format of Redis 7.0's release candidates. Reads only its name,
+// for the error.
 bool RdbReader::old_library() {
   const uint64_t at = input_.offset() - 1;
   std::string_view name;

@@ -50,7 +50,7 @@ uint8_t stream_code(const data::ValueRef& value) {
 
 // --- writing -----------------------------------------------------------------------------------
 
-// The highest byte first, so that the bytes sort like the IDs.
+// Writes a stream ID as 16 big-endian bytes, which sort like the IDs.
 void write_bytes(StreamId id, RdbEncoder& out) {
   for (const uint64_t number : {id.ms, id.seq}) out.little_endian(__builtin_bswap64(number), 8);
 }
@@ -233,7 +233,8 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
   uint64_t entries = 0;
   Stream::Head head;
   if (!in.length(entries, "the number of entries") || !read_lengths(in, head.last_id)) return false;
-  // Redis has written lengths that are too high, and loads them. The entries tell the true one.
+  // Some Redis files state too many entries, and Redis loads them. So use the number actually read,
+  // and refuse a mismatch only in RaftKV's own files.
   if (entries != stream.size() && input.exact) {
     return input.refuse("a stream has another number of entries");
   }

@@ -12,13 +12,13 @@ namespace raftkv::storage {
 inline constexpr uint8_t kTypeModule = 7;
 inline constexpr uint8_t kTypeArray = 28;
 
-// The value of a key of a module, or the data that a module has apart from keys.
+// Skips a module's value, or its auxiliary data, and sets `module_name`.
 [[nodiscard]] bool skip_module_data(RdbInput& in, std::string& module_name);
-// What modules have attached to the next key.
+// Skips the metadata that modules have attached to the next key.
 [[nodiscard]] bool skip_key_metadata(RdbInput& in);
 [[nodiscard]] bool skip_array(RdbInput& in);
 
-// For ValueInput::unsupported.
+// The text of ValueInput::unsupported for a key to which a module has attached metadata.
 inline constexpr char kWithKeyMetadata[] = "with metadata of a module";
 
 }  // namespace raftkv::storage

@@ -4,6 +4,7 @@ import os
 import unittest
 
 from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+from tests.harness.wire import ConnectionLost
 
 MIB = 1 << 20
 
@@ -27,7 +28,7 @@ class CleanStop(unittest.TestCase):
 
     def test_shutdown_nosave_takes_no_snapshot(self):
         def shut_down(node):
-            with self.assertRaises(ConnectionError):
+            with self.assertRaises(ConnectionLost):
                 node.call("SHUTDOWN", "NOSAVE")
             until(lambda: not node.alive(), 20, "the node has exited")
 

@@ -9,7 +9,7 @@
 namespace raftkv::client {
 namespace {
 
-// A node executes such a batch in a few milliseconds.
+// The size at which a RAFT.IMPORT APPLY batch is full. A node executes it in a few milliseconds.
 constexpr size_t kImportBatchBytes = size_t{256} << 10;
 constexpr size_t kQueuedBatchesMax = 16;
 
@@ -100,7 +100,8 @@ OrError<> BatchWriter::commit(std::span<const Command> commands) {
   while (!commands.empty()) {
     const std::vector<Result> results = target_.client().pipeline(commands);
     const auto failed = std::ranges::find(results, false, &Result::has_value);
-    // During a failover a batch can overtake an earlier one, which the client has repeated by now.
+    // OUTOFORDER is retried, unless it is the first batch's reply: during a failover a batch can
+    // overtake an earlier one, which ClusterClient has sent again by now.
     if (failed != results.end() &&
         (failed == results.begin() || !failed->error().text.starts_with("OUTOFORDER"))) {
       return std::unexpected("the cluster has not taken a batch: " + failed->error().text);

@@ -19,7 +19,7 @@ namespace raftkv::client {
 
 using Words = std::span<const std::string_view>;
 
-// After an error it drops all batches, and status() returns that error.
+// Once a batch has failed, all later ones are dropped, and status() returns the error.
 class BatchWriter {
  public:
   // `token`: a new one, from Target::begin().

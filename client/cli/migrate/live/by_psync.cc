@@ -86,7 +86,8 @@ class PsyncRun {
   OrError<Interruption> copy_and_follow() {
     const auto begun = migration_.begin_copy(false, keys_in(shards_));
     if (!begun) return std::unexpected(begun.error());
-    // A needless flush would still record an event that alarms the operator.
+    // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms
+    // the operator.
     if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
     for (Feed& feed : feeds_) {
       const auto loaded = load(feed.link.rdb());
@@ -103,7 +104,8 @@ class PsyncRun {
     return follow();
   }
 
-  // Also loads expired keys: a PERSIST for them may be in the stream.
+  // Sends the keys of the source's RDB file to the cluster. Expired keys are sent, too, because a
+  // PERSIST for them may follow in the replication stream.
   OrError<> load(Spool& rdb) {
     storage::RdbReader reader(rdb, {.report_unsupported = true});
     const Emit emit = [&](Words command) { migration_.add_and_send(reader.database(), command); };
@@ -154,9 +156,10 @@ class PsyncRun {
     }
   }
 
-  // False if nothing has arrived.
+  // Applies up to 64 KiB of the shard's replication stream. False if no bytes have arrived.
   OrError<bool> read_some(Feed& feed) {
-    // After a failover the new id stands for the earlier offsets, too.
+    // Store the current replication id: after a failover at the source, the new id is valid for the
+    // earlier offsets, too.
     progress_.positions[feed.name].id = feed.link.position().id;
     if (feed.link.stream().unread() == 0) return false;
     const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
@@ -166,7 +169,8 @@ class PsyncRun {
     return true;
   }
 
-  // Acknowledges what is committed. The lag is the time from receiving an offset to its commit.
+  // Sets each source's REPLCONF ACK offset to what the cluster has committed. Also updates lag_ms,
+  // the time from receiving an offset to its commit.
   void acknowledge_commits() {
     Progress committed = migration_.writer().committed();
     bool reached = true;

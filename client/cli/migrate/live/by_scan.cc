@@ -9,7 +9,8 @@
 namespace raftkv::client {
 namespace {
 
-// The setting belongs to the source's owner, and managed services do not let clients change it.
+// Warns unless notify-keyspace-events has E and A. It does not set them: the setting belongs to the
+// source's owner, and managed services do not let clients change it.
 void check_notifications(RedisSource& server, Reporter& reporter) {
   const auto setting = server.call({"CONFIG", "GET", "notify-keyspace-events"});
   const std::string letters =
@@ -63,7 +64,7 @@ class ScanRun {
     }
     ++migration_.progress().rounds;
     migration_.keep_alive();
-    // The next round compares with the cluster's keys, so those must be final.
+    // Wait for the commit of these repairs, because the next round reads the keys from the cluster.
     OrError<> status = any ? migration_.commit() : migration_.writer().status();
     migration_.progress().lag_ms =
         static_cast<uint64_t>((Clock::now() - begun) / std::chrono::milliseconds(1));

@@ -92,7 +92,8 @@ class Cutover {
     return give_up(done.error());
   }
 
-  // The source may take writes again only if the cluster does not: another cutover may have run.
+  // Reports a failed cutover. Lets the source take writes again only if the cluster is still in
+  // import mode: after another cutover has succeeded, both would take writes.
   int give_up(const std::string& error) {
     if (!fenced_ && fence_.was_up()) {
       return reporter_.fail(fmt::format(
@@ -108,8 +109,9 @@ class Cutover {
                           kExitUnknown);
   }
 
-  // During a pause the clients of the source wait. So they get their first error only when the
-  // cluster takes writes, and none if the cutover fails. Redis 6.0 has no such pause.
+  // Stops the source's writes: CLIENT PAUSE WRITE (Redis 6.2 and later; not after a copy by SCAN),
+  // then the Fence. Paused clients wait, so they get their first error only once the cluster takes
+  // writes, and none if the cutover fails.
   OrError<> stop_writes() {
     if (plan_.writers_stopped) return {};
     if (!import_.progress.by_scan) {
@@ -127,7 +129,8 @@ class Cutover {
     return without_value(now);
   }
 
-  // Notifications can miss changes.
+  // Compares all keys and copies those that differ. A migration by SCAN needs this, because
+  // keyspace notifications can miss changes.
   OrError<> repair() {
     Migration migration(target_, reporter_);
     if (auto begun = migration.begin(import_.source, import_); !begun) return begun;
@@ -150,7 +153,7 @@ class Cutover {
     return import_.progress.skip_functions ? OrError<>() : copy_functions(shards_, target_);
   }
 
-  // For commands that the cutover can do without.
+  // Sends `command` to each primary of the source, and ignores errors.
   void send_to_all(const std::vector<std::string>& command) {
     for (Shard& shard : shards_) static_cast<void>(shard.server.call(command));
   }
@@ -161,7 +164,8 @@ class Cutover {
     }
   }
 
-  // A replica refuses writes anyway, and without the fence it can be promoted in one step.
+  // Makes the source a replica of the cluster, and removes its fence: a replica refuses writes
+  // anyway, and REPLICAOF NO ONE is then enough to go back.
   int reverse() {
     RedisSource& server = shards_[0].server;
     OrError<> done = plan_.reverse.start(server);
@@ -205,7 +209,8 @@ class CutoverCommand : public CliCommand {
     if (!import) return reporter.fail(import.error());
     const auto source = source_flags_.options(import->source);
     if (!source) return reporter.fail(source.error(), kExitUsage);
-    // Without offsets nothing would show that this is another server, and the repair would copy it.
+    // A migration by SCAN has no replication id that would reveal a wrong --from, and the cutover
+    // would copy that server's keys. So the address must be the same.
     if (import->progress.by_scan && source_name(*source) != import->source) {
       return reporter.fail("--from: the migration is from " + import->source, kExitUsage);
     }

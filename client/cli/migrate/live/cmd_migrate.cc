@@ -33,7 +33,8 @@ class MigrateCommand : public CliCommand {
     Target target(nodes, source->timeout);
     const auto running = target.import();
     if (!running) return reporter.fail(running.error());
-    // Another address is accepted if it continues the same history, as after a failover.
+    // A --from that differs from the running migration's may only resume by partial resync, as
+    // after a failover. It must not start a full copy.
     may_copy_ = !*running || (*running)->source == source_name(*source);
     Migration migration(target, reporter);
     const auto begun =
@@ -64,7 +65,8 @@ class MigrateCommand : public CliCommand {
     return done;
   }
 
-  // Returns only with an error, which is also how it learns of a cutover.
+  // Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
+  // after a cutover or an abort that is NOIMPORT.
   OrError<> follow(Migration& migration, Shards shards) const {
     Reporter& reporter = migration.reporter();
     // Each full sync makes the source fork, so the retries are limited.
@@ -93,7 +95,8 @@ class MigrateCommand : public CliCommand {
     }
   }
 
-  // Waits until the source is back. Any earlier primary of a cluster may know the new ones.
+  // Waits until the source is back. For a Redis Cluster, asks each former primary in turn for the
+  // current ones.
   static OrError<> reconnect(Migration& migration, Shards& shards) {
     for (size_t attempt = 0;; ++attempt) {
       if (auto committed = migration.commit(); !committed) return committed;

@@ -36,7 +36,7 @@ OrError<std::vector<Dump>> dump_here(Target& target, uint32_t database, RedisSou
 
 OrError<> compare_database(RedisSource& server, Target& target, uint32_t database,
                            const OnCompared& visit) {
-  // A client for a missing database would repeat its SELECT until the timeout.
+  // Check that the cluster has this database: a ClusterClient would retry SELECT until its timeout.
   if (const auto there = target.clone().call({"SELECT", std::to_string(database)}); !there) {
     return server.error(fmt::format("has keys in database {}: {} (raise --databases of the nodes)",
                                     database, there.error()));
@@ -88,7 +88,8 @@ class Verifier {
   Verifier(Shards& shards, Target& target, bool migrating)
       : shards_(shards), target_(target), migrating_(migrating) {}
 
-  // A hot key may return to an earlier value between two comparisons, but hardly between all.
+  // Records the differences in `result`. During a migration a key must differ in kAttempts
+  // comparisons: a hot key can look unchanged at the source between two, but hardly between all.
   OrError<> check_differences(Compared compared) {
     constexpr int kAttempts = 6;
     result.keys += compared.count;
@@ -111,7 +112,8 @@ class Verifier {
   Verification result;
 
  private:
-  // Keeps the differences that last, of keys that the source has not changed.
+  // Lets the migration catch up, and compares the differing keys again. Keeps those that still
+  // differ although the source has not changed them.
   OrError<> compare_again(Compared& compared) {
     if (auto caught = target_.catch_up(shards_, compared.server.options().timeout); !caught) {
       return std::unexpected(caught.error());
@@ -175,7 +177,7 @@ OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit) {
       if (auto done = compare_database(shard.server, target, database, visit); !done) return done;
     }
   }
-  // Any node answers INFO. The first command finds the leader.
+  // Find the leader first, with RAFT.IMPORT STATE: a follower would answer INFO, not redirect it.
   if (const auto found = target.import(); !found) return std::unexpected(found.error());
   const auto info = target.call({"INFO", "keyspace"});
   if (!info) return std::unexpected(info.error());

@@ -24,12 +24,13 @@ struct Compared {
   size_t count = 0;  // of the keys that the source has
   std::vector<Difference> differences;
 };
-// An error ends the comparison.
+// Called with the result for each batch of keys. If it returns an error, the comparison ends.
 using OnCompared = std::function<OrError<>(Compared)>;
 
 OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
                        RedisSource::Keys keys, const OnCompared& visit);
-// All keys of the source, and then those that only the cluster has. A key may come twice.
+// Compares all keys of the source, then those that only the cluster has. `visit` may get a key
+// twice, as SCAN may return it twice.
 OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit);
 
 struct Verification {

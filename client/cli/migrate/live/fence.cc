@@ -25,7 +25,7 @@ OrError<> set_fence(RedisSource& server, const std::string& value) {
   return without_value(server.call({"CONFIG", "SET", kFenceSetting, value}));
 }
 
-// Before Redis 7.0 the writes of scripts ignore the setting.
+// Fails if a Redis before 7.0 has run scripts: their writes ignore min-replicas-to-write.
 OrError<> refuse_unfenced_scripts(RedisSource& server) {
   if (server.is_at_least(7, 0)) return {};
   const auto stats = server.call({"INFO", "commandstats"});
@@ -47,7 +47,8 @@ OrError<> Fence::prepare() {
     if (*lag == "0") return shard.server.error("can't be fenced while min-replicas-max-lag is 0");
     const auto value = setting_of(shard.server, kFenceSetting);
     if (!value) return std::unexpected(value.error());
-    // Not the fence's own setting: another cutover may change that meanwhile.
+    // Test that CONFIG SET is allowed, by setting a value to itself. Not min-replicas-to-write:
+    // that could undo the fence of a concurrent cutover.
     const auto allowed = shard.server.call({"CONFIG", "SET", "min-replicas-max-lag", *lag});
     if (!allowed) return without_value(allowed);
     // An interrupted cutover may have left its fence.
@@ -78,7 +79,7 @@ OrError<> Fence::check() {
   return {};
 }
 
-// The old connections may be what has failed.
+// Uses new connections, because a broken connection may be why the cutover has failed.
 OrError<> Fence::lower() {
   const auto lower_at = [this](size_t i) -> OrError<> {
     auto server = RedisSource::open(shards_[i].server.options());

@@ -16,11 +16,12 @@ class Fence {
 
   // Reads the current settings, and checks that they may be changed. Call this first.
   OrError<> prepare();
-  // After an error, some shards may be fenced.
+  // Makes each primary of the source refuse writes. After an error, some may be fenced already.
   OrError<> raise();
   // Fails unless each shard is still a primary, and has the fence that raise() has set.
   OrError<> check();
-  // Fails, and leaves a shard alone, if another cutover has fenced it.
+  // Restores min-replicas-to-write on each shard. Fails, and leaves a shard alone, if another
+  // cutover has fenced it.
   OrError<> lower();
   // True if prepare() has found the fence of another cutover.
   bool was_up() const { return was_up_; }

@@ -61,7 +61,8 @@ bool same_entry(const data::Stream::Iterator& a, const data::Stream::Iterator& b
   return true;
 }
 
-// The numbers of groups and consumers are hashes of their names.
+// Compares the entries, groups and pending entries. The numeric ids of consumers can be compared
+// across streams, because they are hashes of the names.
 bool same_stream(const data::Stream& a, const data::Stream& b) {
   const auto same_owner = [](const auto& one, const auto& other) {
     return one.id() == other.id() && one.delivery().consumer == other.delivery().consumer;
@@ -75,7 +76,7 @@ bool same_stream(const data::Stream& a, const data::Stream& b) {
          std::ranges::equal(a.groups().all(), b.groups().all(), same_group);
 }
 
-// Both have the same type.
+// True if `a` and `b`, which must have the same type, have equal contents.
 bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms) {
   using data::view_of;
   switch (a.type()) {

@@ -15,7 +15,7 @@ namespace raftkv::client {
 // fields count as absent if their expire time is `now_ms` or earlier.
 std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
                           int64_t now_ms, int64_t expiry_slack_ms);
-// True if that text says only that the key expires later here.
+// True if `difference`, from difference_of(), says only that the key expires later in the cluster.
 bool is_late_ttl(std::string_view difference);
 
 }  // namespace raftkv::client

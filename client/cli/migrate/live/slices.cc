@@ -46,7 +46,7 @@ class Elements {
   const Emit& emit_;
 };
 
-// `write` is a SET or an APPEND.
+// Emits `write`, a SET or an APPEND. What exceeds kSliceBytes of its value follows as APPENDs.
 void emit_string_slices(Words write, const Emit& emit) {
   const std::string_view value = write[2];
   if (value.size() <= kSliceBytes) return emit(write);
@@ -87,7 +87,8 @@ std::string stream_id_text(data::StreamId id) {
   return fmt::format("{}-{}", id.ms, id.seq);
 }
 
-// No command makes a deleted entry pending. So the groups go first, in a stream without entries.
+// Emits a RESTORE of the stream with its groups but no entries, then XADDs and XSETID. Only RESTORE
+// can recreate a pending entry whose stream entry was deleted.
 void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& emit) {
   const auto stream = data::view_of<data::Stream>(value);
   data::Keyspace scratch(0);

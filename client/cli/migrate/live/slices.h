@@ -18,7 +18,7 @@ void emit_key(const ImportedKey& key, const Emit& emit);
 // Like emit_key(), for a DUMP payload. The error names the key, and says why RaftKV can't hold it.
 OrError<> emit_payload(std::string_view key, std::string_view payload,
                        std::optional<int64_t> expiry_ms, const Emit& emit);
-// A write of a replication stream: as it is, or in slices if it carries a large value.
+// Emits a replicated write. A SET, APPEND or RESTORE of a large value becomes several commands.
 OrError<> emit_write(Words write, const Emit& emit);
 
 // Compares the name of a command or option with one in capitals.

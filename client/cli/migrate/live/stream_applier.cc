@@ -8,21 +8,23 @@
 namespace raftkv::client {
 namespace {
 
-// A larger unit takes several batches, so that it fits into log entries.
+// A replicated command or MULTI above this size is split over several batches, so that each fits
+// into a log entry. It is then not applied atomically.
 constexpr size_t kAtomicUnitBytesMax = size_t{4} << 20;
 
 bool is_any_of(std::string_view name, std::initializer_list<std::string_view> names) {
   return std::ranges::any_of(names, [name](std::string_view one) { return is_word(name, one); });
 }
 
-// Functions are copied separately, not from the stream.
+// True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
 bool changes_no_key(std::string_view name) {
   return is_any_of(
       name, {"MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION"});
 }
 
-// A flush must spare the keys of other shards. A key that moves is deleted in one stream and
-// created in another, and their order is unknown.
+// True for commands that can't be replayed from one shard of several. A flush would delete the
+// other shards' keys. A slot migration deletes a key in one replication stream and creates it in
+// another, in unknown order.
 bool concerns_other_shards(std::string_view name) {
   return is_any_of(name, {"FLUSHALL", "FLUSHDB", "RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
 }

@@ -47,7 +47,7 @@ Target::Target(std::vector<Address> nodes, std::chrono::milliseconds timeout)
     : nodes_(std::move(nodes)), timeout_(timeout) {}
 
 ClusterClient& Target::client(uint32_t database) {
-  // A node is silent while it dumps a large value.
+  // The attempt timeout is long, because a node sends nothing while it runs DUMP on a large value.
   const ClientOptions options{
       .command_timeout = timeout_, .attempt_timeout = timeout_ / 4, .database = database};
   return clients_.try_emplace(database, nodes_, options).first->second;
@@ -94,7 +94,8 @@ OrError<Import> Target::catch_up(Shards& shards, std::chrono::milliseconds limit
   if (!first) return first;
   const auto goal = first->progress.by_scan ? Positions() : current_positions(shards);
   if (!goal) return std::unexpected(goal.error());
-  // The next round may have begun before this call.
+  // By SCAN, wait for two more rounds of copying changed keys: the first to end may have begun
+  // before this call.
   const uint64_t rounds = first->progress.rounds + 2;
   for (;;) {
     auto found = running_import();

@@ -33,14 +33,15 @@ class Target {
   Target clone() const { return {nodes_, timeout_}; }
 
   ClusterClient& client(uint32_t database = 0);
-  // Only for idempotent commands.
+  // Sends a command to the leader. It must be idempotent: it is retried after an unknown outcome.
   OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
 
   // Nothing if the cluster is not in import mode.
   OrError<std::optional<Import>> import();
   // Like import(), but it is an error if no import runs.
   OrError<Import> running_import();
-  // Returns the new token. `previous`: that of the import to take over; empty to begin one.
+  // Sends RAFT.IMPORT BEGIN, and returns the new token, which permits writes in import mode.
+  // `previous`: the token of the import to take over; empty to begin a new import.
   OrError<std::string> begin(const std::string& source, const std::string& previous);
   // Waits until the cluster has all that the shards had written at the time of this call. By SCAN
   // that is only what the notifications have named.

@@ -43,7 +43,8 @@ Definitions users_of(const Reply& listed) {
   return users;
 }
 
-// The shards must agree, because the cluster has one definition for all keys.
+// Reads the ACL users or function libraries of all shards. Fails if two shards define a name
+// differently, because the cluster can keep only one definition.
 OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
                                       Definitions (*parse)(const Reply&), std::string_view kind) {
   const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
@@ -91,7 +92,8 @@ OrError<> copy_functions(Shards& shards, Target& target) {
   const auto ours = target.call(list);
   if (!ours) return std::unexpected(ours.error());
   if (libraries_of(*ours) == *theirs) return {};
-  // A function may have moved to another library, whose loading would fail beside the old one.
+  // Flush first: if a function has moved to another library, FUNCTION LOAD would find its name
+  // taken.
   if (const auto done = target.call({"FUNCTION", "FLUSH"}); !done) {
     return std::unexpected(done.error());
   }

@@ -106,7 +106,7 @@ OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> 
 OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys) {
   constexpr size_t kKeysMax = 1000;
   constexpr int64_t kBytesMax = 4 << 20;
-  // An error reply counts as 0, because some providers forbid the command.
+  // MEMORY USAGE bounds the batch. An error reply counts as size 0: some providers forbid it.
   const auto sizes =
       call_for_each({"MEMORY", "USAGE"}, keys.first(std::min(keys.size(), kKeysMax)));
   if (!sizes) return std::unexpected(sizes.error());

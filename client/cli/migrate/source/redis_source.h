@@ -43,23 +43,23 @@ class RedisSource {
   };
   using Keys = std::span<const std::string>;
 
-  // Refuses a server that is loading its data.
+  // Connects, logs in and reads INFO. Fails if the server is still loading its data.
   static OrError<RedisSource> open(Options options);
 
   const Options& options() const { return options_; }
-  // As it was at open().
+  // Returns the reply to INFO that open() has read.
   const InfoText& info() const { return info_; }
   bool is_at_least(uint64_t major, uint64_t minor) const;
   // How much two readings of the same expire time may differ.
   int64_t expiry_slack_ms() const { return is_at_least(7, 0) ? 0 : 1000; }
 
-  // An error reply becomes an error, too.
+  // Sends a command and returns its reply. An error reply is returned as an error.
   OrError<Reply> call(const std::vector<std::string>& args);
   // Sends `prefix` with each key. Error replies are returned as replies.
   OrError<std::vector<Reply>> call_for_each(std::vector<std::string> prefix, Keys keys);
-  // For the calls that follow.
+  // Sends SELECT, unless `database` is selected already.
   OrError<> select(uint32_t database);
-  // The first cursor is "0".
+  // Returns one page of SCAN in `database`. The first cursor is "0".
   OrError<Page> scan(uint32_t database, const std::string& cursor);
   // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. The value and the
   // expire time of a key are read atomically.

@@ -10,7 +10,8 @@ namespace raftkv::client {
 namespace {
 
 constexpr std::chrono::milliseconds kLinkTick{100};
-// After this time the caller should look whether another server has become the primary.
+// How long a broken link tries to reconnect. Then it ends, so that the caller can look for a new
+// primary.
 constexpr std::chrono::seconds kReconnectTime{5};
 constexpr size_t kLinkLineBytesMax = 4096;
 
@@ -80,9 +81,10 @@ OrError<ReplicationLink::Start> ReplicationLink::ask() {
   auto opened = RedisSource::open(options_);
   if (!opened) return std::unexpected(opened.error());
   server_ = *std::move(opened);
-  // If the server refuses this, the answer to PSYNC says more.
+  // Errors of REPLCONF are ignored: the reply to PSYNC shows whether replication is allowed.
   static_cast<void>(server_->call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
-  // Valkey sends only what the version of a replica can load. Redis does not know the option.
+  // Claim to be Valkey 9.1, which sends a replica only data that its version can load. Redis
+  // refuses this option, which is harmless.
   static_cast<void>(server_->call({"REPLCONF", "version", "9.1.0"}));
   const std::string id = position().id;
   server_->connection().bypass_parser();
@@ -112,8 +114,8 @@ OrError<ReplicationLink::Start> ReplicationLink::ask() {
   return std::unexpected(refusal_);
 }
 
-// The file comes after its length, or between two copies of a random mark. In the second case the
-// server sends nothing more before the first REPLCONF ACK.
+// Spools the RDB file of a full resync. It follows its length or, if diskless, lies between two
+// copies of a random mark; the server then sends nothing more before the first REPLCONF ACK.
 OrError<> ReplicationLink::receive_rdb() {
   constexpr std::string_view kMarked = "$EOF:";
   const auto line = receive_line();
@@ -134,7 +136,7 @@ OrError<> ReplicationLink::receive_rdb() {
   return {};
 }
 
-// Returns only with an error.
+// Spools the replication stream, and sends REPLCONF ACK each kLinkTick. Returns only with an error.
 OrError<> ReplicationLink::receive_stream() {
   for (Clock::time_point acknowledged_at;;) {
     const size_t bytes = input_.size();
@@ -189,7 +191,7 @@ OrError<std::string> ReplicationLink::receive_line() {
   }
 }
 
-// Moves the first bytes of the input.
+// Moves the first `bytes` of input_ to `spool`.
 OrError<> ReplicationLink::store(Spool& spool, size_t bytes) {
   auto written = spool.write(std::string_view(input_).substr(0, bytes));
   spool_failed_ = !written;

@@ -10,7 +10,7 @@ namespace {
 
 constexpr int64_t kSlotCount = 16384;
 
-// By the address of the primary.
+// Returns the slot ranges of each primary, by its address, from CLUSTER SLOTS.
 OrError<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
   const auto rows = node.call({"CLUSTER", "SLOTS"});
   if (!rows) return std::unexpected(rows.error());

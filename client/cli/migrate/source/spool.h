@@ -16,7 +16,7 @@ namespace raftkv::client {
 
 class Spool final : public storage::ByteSource {
  public:
-  // Call this first.
+  // Creates the temporary file in `folder`. Call this first.
   OrError<> open(const std::string& folder);
 
   OrError<> write(std::string_view bytes);

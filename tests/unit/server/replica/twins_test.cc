@@ -377,6 +377,8 @@ TEST_F(Twins, AFollowerReplaysWhatTheLeaderHasExecutedAndNotUndone) {
     }
     send_items();
     test::run_for_ms(leader, writer.below(4) == 0 ? 1000 : 50);
+    // The last batch may be waiting for clients that group commit expects back.
+    if (!leader.replica().batches().empty()) test::run_for_ms(leader, 50);
     ASSERT_NO_FATAL_FAILURE(compare()) << "round " << round;
   }
   std::cout << items << " items, of which " << stopped << " were stopped\n";
