@@ -7,7 +7,8 @@
 #                     with real processes. Needs no other server than Debian's Redis
 #   NAME              builds and runs only the tests that have NAME in the path of their file:
 #                     hash, server/peer, failover, unit
-#   --full            also the tests that need a browser, Node.js or Prometheus, and each fuzz target for 10 seconds
+#   --full            also the long tests, those that need a browser, Node.js or Prometheus, and each fuzz target
+#                     for 10 seconds
 #   --extra           only what --full adds
 #   --dev             in the build that compiles fastest (build-dev/). Tests of speed may fail there
 #   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes about an hour on two cores
@@ -42,9 +43,9 @@ if ((${#names[@]})); then
   export GTEST_FILTER
   selection=(-R "$pattern")
 elif [[ "$level" == usual ]]; then
-  selection=(-LE full)
+  selection=(-LE 'full|long')
 elif [[ "$level" == extra ]]; then
-  selection=(-L full)
+  selection=(-L 'full|long')
 fi
 
 passed=0
