@@ -48,7 +48,7 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
   if (!host.empty()) {
     const ListenRequest request{.host = host,
                                 .port = port,
-                                .purpose = "clients of one address",
+                                .purpose = "standalone clients",
                                 .flag = "--standalone_listen",
                                 .backlog = kClientBacklog,
                                 .tls = &clients_.tls()};
@@ -248,7 +248,7 @@ void StandalonePort::give_up_waiting() {
     if (now - std::max(proxy.accepted_ms(), reached_ms_) < wait_ms_) return;
     waiting_.pop_front();
     proxy.close_gracefully();
-    LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
+    LOG_EVERY_T(WARNING, 10) << "standalone clients are disconnected: for " << wait_ms_ / 1000
                              << " s there was no leader that took them";
   }
 }

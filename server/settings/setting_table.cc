@@ -178,7 +178,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "The longest time that a write waits for writes of other clients, so that they "
                 "share one sync. A batch waits for clients that were just answered and usually "
                 "write again at once, and at an even load for the next writes; a single client "
-                "never waits. Timers can add a millisecond. 0: no wait."},
+                "never waits. Timers can add a millisecond. A batch that would only queue behind "
+                "the sync in flight may also wait for that. 0: no wait."},
     {.name = "write_queue_bytes",
      .kind = Kind::kBytes,
      .default_value = "8MiB",

@@ -162,7 +162,7 @@ std::span<const CommandSpec> foreign_commands() {
        .keys = {},
        .local = lolwut,
        .group = "server",
-       .summary = "Draws something, and tells the version.",
+       .summary = "Draws something, and returns the version.",
        .since = "5.0.0",
        .complexity = "O(1)",
        .arguments = kLolwutArguments,

@@ -85,7 +85,7 @@ std::span<const CommandSpec> replication_commands() {
        .keys = {},
        .local = replconf,
        .group = "server",
-       .summary = "Tells what a replica is able to, before its SYNC or PSYNC.",
+       .summary = "Announces a replica's capabilities, before its SYNC or PSYNC.",
        .since = "3.0.0",
        .complexity = "O(1)"},
   };

@@ -64,7 +64,7 @@ std::span<const CommandSpec> save_commands() {
        .keys = {},
        .local = lastsave,
        .group = "server",
-       .summary = "Tells when the node's newest snapshot was finished, in Unix seconds.",
+       .summary = "Returns when the node's newest snapshot was finished, in Unix seconds.",
        .since = "1.0.0",
        .complexity = "O(1)",
        .remark = "Before the first one since the node's start, the time of the start, as in Redis.",

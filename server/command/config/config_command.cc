@@ -185,7 +185,7 @@ std::span<const CommandSpec> config_subcommands() {
        .keys = {},
        .local = config_get,
        .group = "server",
-       .summary = "Tells the settings whose names match any of the patterns.",
+       .summary = "Returns the settings whose names match any of the patterns.",
        .since = "2.0.0",
        .complexity = "O(N) where N is the number of settings",
        .arguments = kGetArguments},

@@ -220,7 +220,7 @@ std::span<const CommandSpec> connection_commands() {
        .keys = {},
        .local = hello,
        .group = "connection",
-       .summary = "Chooses the protocol of the connection, and tells what the server is.",
+       .summary = "Chooses the protocol of the connection, and describes the server.",
        .since = "6.0.0",
        .complexity = "O(1)",
        .arguments = kHelloArguments,

@@ -258,8 +258,7 @@ std::span<const CommandSpec> generic_commands() {
        .keys = kReadKey,
        .data = generic::ttl,
        .group = "generic",
-       .summary =
-           "Returns how many seconds a key has left, -1 without a deadline, -2 without the key.",
+       .summary = "Returns how many seconds a key has left, -1 without a TTL, -2 without the key.",
        .since = "1.0.0",
        .complexity = "O(1)",
        .arguments = kKeyArgument,
@@ -270,7 +269,7 @@ std::span<const CommandSpec> generic_commands() {
        .keys = kReadKey,
        .data = generic::pttl,
        .group = "generic",
-       .summary = "Returns how many milliseconds a key has left, -1 without a deadline, -2 without "
+       .summary = "Returns how many milliseconds a key has left, -1 without a TTL, -2 without "
                   "the key.",
        .since = "2.6.0",
        .complexity = "O(1)",
@@ -282,7 +281,7 @@ std::span<const CommandSpec> generic_commands() {
        .keys = kReadKey,
        .data = generic::expiretime,
        .group = "generic",
-       .summary = "Returns when a key expires, in seconds since 1970, -1 without a deadline, -2 "
+       .summary = "Returns when a key expires, in seconds since 1970, -1 without a TTL, -2 "
                   "without the key.",
        .since = "7.0.0",
        .complexity = "O(1)",
@@ -293,7 +292,7 @@ std::span<const CommandSpec> generic_commands() {
        .keys = kReadKey,
        .data = generic::pexpiretime,
        .group = "generic",
-       .summary = "Returns when a key expires, in milliseconds since 1970, -1 without a deadline, "
+       .summary = "Returns when a key expires, in milliseconds since 1970, -1 without a TTL, "
                   "-2 without the key.",
        .since = "7.0.0",
        .complexity = "O(1)",
@@ -305,7 +304,7 @@ std::span<const CommandSpec> generic_commands() {
        .data = generic::persist,
        .propagation = Propagation::kTtl,
        .group = "generic",
-       .summary = "Removes the deadline of a key.",
+       .summary = "Removes the TTL of a key.",
        .since = "2.2.0",
        .complexity = "O(1)",
        .arguments = kKeyArgument},
@@ -316,7 +315,7 @@ std::span<const CommandSpec> generic_commands() {
        .data = generic::rename,
        .propagation = Propagation::kVerbatim,
        .group = "generic",
-       .summary = "Renames a key, in place of whatever had that name.",
+       .summary = "Renames a key, and overwrites a key of that name.",
        .since = "1.0.0",
        .complexity = "O(1)",
        .arguments = kRenameArguments},
@@ -338,7 +337,7 @@ std::span<const CommandSpec> generic_commands() {
        .data = generic::copy,
        .propagation = Propagation::kVerbatim,
        .group = "generic",
-       .summary = "Copies the value and the deadline of a key to another.",
+       .summary = "Copies the value and the TTL of a key to another.",
        .since = "6.2.0",
        .complexity = "O(N) with N bytes of value",
        .arguments = kCopyArguments},

@@ -196,7 +196,7 @@ std::span<const CommandSpec> commands() {
        .keys = kAskedKey,
        .data = hash::hexists,
        .group = "hash",
-       .summary = "Tells whether a field exists.",
+       .summary = "Returns whether a field exists.",
        .since = "2.0.0",
        .complexity = "O(1)",
        .arguments = kFieldArguments},

@@ -27,8 +27,7 @@ std::span<const CommandSpec> commands() {
        .data = hyperloglog::pfadd,
        .propagation = Propagation::kVerbatim,
        .group = "hyperloglog",
-       .summary =
-           "Adds elements to a HyperLogLog, which tells about how many different ones it saw.",
+       .summary = "Adds elements to a HyperLogLog, which estimates the number of distinct ones.",
        .since = "2.8.9",
        .complexity = "O(N) with N elements",
        .arguments = kPfaddArguments},

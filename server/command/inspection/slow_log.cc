@@ -89,7 +89,7 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .keys = {},
        .local = slowlog_get,
        .group = "server",
-       .summary = "Tells the latest slow commands.",
+       .summary = "Returns the latest slow commands.",
        .since = "2.2.12",
        .complexity = "O(N) where N is the number of entries returned",
        .arguments = kCountArguments,

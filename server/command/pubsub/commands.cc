@@ -76,7 +76,7 @@ constexpr CommandSpec looking(const char* name, int arity, LocalHandler handler,
           .since = since,
           .complexity = complexity,
           .arguments = arguments,
-          .remark = "Tells of this node only."};
+          .remark = "Covers this node only."};
 }
 
 constexpr char kOfChannels[] = "O(N) with N channels";
@@ -129,7 +129,7 @@ std::span<const CommandSpec> commands() {
        .flags = 0,
        .keys = {},
        .group = "pubsub",
-       .summary = "Tells who listens.",
+       .summary = "Shows the subscribers.",
        .since = "2.8.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = kSubcommands},

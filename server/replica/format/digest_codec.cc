@@ -39,7 +39,7 @@ InternalEntry take_entry(WireReader& in) {
       return skip;
     }
     case EntryType::kClock:
-      return ClockReset{.unix_epoch = static_cast<data::TimeMs>(in.fixed64("the digest"))};
+      return ClockReset{.unix_epoch = static_cast<data::TimeMs>(in.fixed64("the Unix epoch"))};
     case EntryType::kUpgrade:
       return Upgrade{.version = static_cast<uint32_t>(in.varint("the cluster version"))};
   }

@@ -69,13 +69,13 @@ class Keyspace::Impl::PartRecord : public UndoLog::Record {
       : impl_(impl),
         key_(entry.key()),
         room_(static_cast<uint32_t>(entry.room())),
-        has_deadline_place_(entry.has_expiry_slot()) {}
+        has_expiry_slot_(entry.has_expiry_slot()) {}
   void undo() final {
     const uint64_t hash = impl_.live->table.hash(key_);
     Entry** slot = impl_.must_find(key_, hash);
     restore(**slot, hash);
-    if ((*slot)->room() != room_ || (*slot)->has_expiry_slot() != has_deadline_place_) {
-      impl_.reallocate_entry(slot, hash, room_, has_deadline_place_);
+    if ((*slot)->room() != room_ || (*slot)->has_expiry_slot() != has_expiry_slot_) {
+      impl_.reallocate_entry(slot, hash, room_, has_expiry_slot_);
     }
   }
 
@@ -87,7 +87,7 @@ class Keyspace::Impl::PartRecord : public UndoLog::Record {
  private:
   const std::string key_;
   const uint32_t room_;
-  const bool has_deadline_place_;
+  const bool has_expiry_slot_;
 };
 
 class Keyspace::Impl::ExpiryRecord final : public PartRecord {

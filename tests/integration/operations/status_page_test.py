@@ -248,8 +248,8 @@ class Page(PageTestCase):
         paused = self.now()
         other.pause()
         self.await_sentence("error", "No quorum", "Nothing can be read or written", since=paused)
-        self.picture("no-majority")
-        self.picture("no-majority-phone", PHONE)
+        self.picture("no-quorum")
+        self.picture("no-quorum-phone", PHONE)
 
         leader.start()
         other.resume()
