@@ -95,7 +95,7 @@ void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& 
   scratch.set_value(key, value);
   {
     auto groups_only = scratch.edit<data::Stream>(key);
-    if (stream.size() != 0) groups_only->erase(stream.size());
+    if (stream.size() != 0) groups_only->erase_oldest(stream.size());
     groups_only->set_head({});
   }
   data::Clock clock;
