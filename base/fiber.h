@@ -46,11 +46,11 @@ class Fiber {
     return work_ != nullptr;
   }
   void resume() {
-    transfer(outside_, inside_);
+    switch_context(caller_context_, fiber_context_);
   }
   // Inside of the work: returns to the caller of start() or resume().
   void yield() {
-    transfer(inside_, outside_);
+    switch_context(fiber_context_, caller_context_);
   }
 
  private:
@@ -63,10 +63,10 @@ class Fiber {
                   MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     RAFTKV_CHECK(stack_ != MAP_FAILED && mprotect(stack_, kGuardBytes, PROT_NONE) == 0,
                  "there is no memory for the stack of a fiber");
-    getcontext(&inside_);
-    inside_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
-    makecontext(&inside_, run, 0);
-    starting_ = this;
+    getcontext(&fiber_context_);
+    fiber_context_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
+    makecontext(&fiber_context_, run, 0);
+    starting_fiber_ = this;
 #ifdef __SANITIZE_ADDRESS__
     other_stack_ = stack_;
     other_stack_bytes_ = kStackBytes;
@@ -77,8 +77,8 @@ class Fiber {
   }
 
   static void run() {
-    Fiber& self = *starting_;
-    self.arrive(nullptr);
+    Fiber& self = *starting_fiber_;
+    self.finish_stack_switch(nullptr);
     for (;;) {
       self.work_();
       self.work_ = nullptr;
@@ -86,7 +86,7 @@ class Fiber {
     }
   }
 
-  void transfer(ucontext_t& from, ucontext_t& to) {
+  void switch_context(ucontext_t& from, ucontext_t& to) {
     void* fake_stack = nullptr;
 #ifdef __SANITIZE_ADDRESS__
     __sanitizer_start_switch_fiber(&fake_stack, other_stack_, other_stack_bytes_);
@@ -95,22 +95,22 @@ class Fiber {
     __tsan_switch_to_fiber(std::exchange(other_fiber_, __tsan_get_current_fiber()), 0);
 #endif
     swapcontext(&from, &to);
-    arrive(fake_stack);
+    finish_stack_switch(fake_stack);
   }
 
-  void arrive([[maybe_unused]] void* fake_stack) {
+  void finish_stack_switch([[maybe_unused]] void* fake_stack) {
 #ifdef __SANITIZE_ADDRESS__
     __sanitizer_finish_switch_fiber(fake_stack, &other_stack_, &other_stack_bytes_);
 #endif
   }
 
   // Passes `this` to run(), because makecontext() can't pass a pointer argument.
-  static inline thread_local Fiber* starting_ = nullptr;
+  static inline thread_local Fiber* starting_fiber_ = nullptr;
 
   std::function<void()> work_;
   void* stack_ = nullptr;
-  ucontext_t outside_{};
-  ucontext_t inside_{};
+  ucontext_t caller_context_{};
+  ucontext_t fiber_context_{};
   // For ASan and TSan: the stack (the fiber's or its caller's) that is not running now.
   [[maybe_unused]] const void* other_stack_ = nullptr;
   [[maybe_unused]] size_t other_stack_bytes_ = 0;

@@ -54,7 +54,8 @@ class Histogram {
   // bucket. `share` is less than 1. Returns 0 if there are no values.
   uint64_t quantile(double share) const {
     if (count_ == 0) return 0;
-    return begin_of(bucket_at(static_cast<uint64_t>(share * static_cast<double>(count_)) + 1) + 1);
+    return bucket_lower_bound(
+        bucket_at_rank(static_cast<uint64_t>(share * static_cast<double>(count_)) + 1) + 1);
   }
 
   // Estimates a quantile as the middle of its bucket (nearest-rank method), where quantile() gives
@@ -62,8 +63,8 @@ class Histogram {
   uint64_t quantile_estimate(double share) const {
     if (count_ == 0) return 0;
     const auto rank = static_cast<uint64_t>(std::ceil(share * static_cast<double>(count_)));
-    const size_t bucket = bucket_at(std::max<uint64_t>(rank, 1));
-    return (begin_of(bucket) + begin_of(bucket + 1)) / 2;
+    const size_t bucket = bucket_at_rank(std::max<uint64_t>(rank, 1));
+    return (bucket_lower_bound(bucket) + bucket_lower_bound(bucket + 1)) / 2;
   }
 
  private:
@@ -75,12 +76,12 @@ class Histogram {
     const size_t shift = static_cast<size_t>(std::bit_width(value)) - 1 - kSubBits;
     return std::min<size_t>(shift * kSubBuckets + (value >> shift), kBuckets - 1);
   }
-  static uint64_t begin_of(size_t bucket) {
+  static uint64_t bucket_lower_bound(size_t bucket) {
     if (bucket < kSubBuckets) return bucket;
     return uint64_t{bucket % kSubBuckets + kSubBuckets} << (bucket / kSubBuckets - 1);
   }
   // Returns the bucket of the `rank`th smallest value, counting from 1.
-  size_t bucket_at(uint64_t rank) const {
+  size_t bucket_at_rank(uint64_t rank) const {
     size_t bucket = 0;
     for (uint64_t seen = counts_[0]; seen < rank && bucket + 1 < kBuckets;)
       seen += counts_[++bucket];

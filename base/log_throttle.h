@@ -17,12 +17,12 @@ class LogThrottle {
   // True if the line is to be logged; then `suffix()` must be appended to it.
   bool should_log(std::string_view text, uint64_t now_ms) {
     const uint64_t interval = text == last_text_ ? kSameTextMs : kNewTextMs;
-    if (ever_ && now_ms - last_ms_ < interval) {
+    if (has_logged_ && now_ms - last_ms_ < interval) {
       ++suppressed_;
       return false;
     }
     suffix_ = suppressed_ == 0 ? "" : " (" + std::to_string(suppressed_) + " lines held back)";
-    ever_ = true;
+    has_logged_ = true;
     suppressed_ = 0;
     last_text_ = text;
     last_ms_ = now_ms;
@@ -30,10 +30,10 @@ class LogThrottle {
   }
   const std::string& suffix() const { return suffix_; }
   // Call this when the logged condition has ended: the next line is then allowed without a delay.
-  void reset() { ever_ = false; }
+  void reset() { has_logged_ = false; }
 
  private:
-  bool ever_ = false;
+  bool has_logged_ = false;
   uint64_t last_ms_ = 0;
   uint64_t suppressed_ = 0;
   std::string last_text_;

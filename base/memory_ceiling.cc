@@ -119,7 +119,7 @@ void heap_free(void* memory, size_t bytes) {
 
 MemoryCeiling::MemoryCeiling(size_t allowance) : allowance_(allowance) {
   heap_reserve::fill();
-  base_ = thread_heap_bytes();
+  baseline_bytes_ = thread_heap_bytes();
 }
 
 bool MemoryCeiling::allows(size_t more) const {
@@ -132,7 +132,7 @@ void MemoryCeiling::check(size_t bytes) {
 
 // Like check(), for an allocation that comes later, when the computation can't be stopped any more.
 // So a large size is tried with malloc now.
-void MemoryCeiling::check_ahead(size_t bytes) {
+void MemoryCeiling::check_before_allocating(size_t bytes) {
   check(bytes);
   if (bytes < kTriedBytesMin || is_available(bytes)) return;
   purge();

@@ -2,8 +2,8 @@
 //
 // Check points are each `operator new`, and the calls of check_point() before the dataset changes.
 // So code inside of guard() must be exception safe. Code that must not be interrupted, such as a
-// destructor that allocates, says so with a NoStop. Outside of guard() nothing is stopped, and an
-// allocation that fails even with the reserve (heap_reserve.h) aborts the process.
+// destructor that allocates, says so with a UninterruptibleScope. Outside of guard() nothing is
+// stopped, and an allocation that fails even with the reserve (heap_reserve.h) aborts the process.
 //
 // All of this concerns only the calling thread.
 #pragma once
@@ -40,7 +40,7 @@ class MemoryCeiling {
   // between this call and a check point.
   template <typename F>
   [[nodiscard]] bool guard(F&& f) {
-    const Guarding guarding(*this);
+    const GuardScope guarding(*this);
     try {
       std::forward<F>(f)();
     } catch (const Stop&) {
@@ -54,27 +54,27 @@ class MemoryCeiling {
   // What the thread allocates or frees between pause() and resume() does not count against the
   // allowance. Do not call them inside of guard().
   void pause() { used_at_pause_ = used(); }
-  void resume() { base_ = thread_heap_bytes() - used_at_pause_; }
+  void resume() { baseline_bytes_ = thread_heap_bytes() - used_at_pause_; }
 
   // Stops the present guard(), if there is one, unless `bytes` more may be allocated.
   static void check_point(size_t bytes) {
-    if (stoppable_ != nullptr) stoppable_->check_ahead(bytes);
+    if (stoppable_ != nullptr) stoppable_->check_before_allocating(bytes);
   }
 
   // While it exists, no check point throws.
-  class NoStop {
+  class UninterruptibleScope {
    public:
-    NoStop() : before_(std::exchange(stoppable_, nullptr)) {}
+    UninterruptibleScope() : outer_ceiling_(std::exchange(stoppable_, nullptr)) {}
     // Begins with a check point: for a change that must be made as a whole, and needs `bytes`.
-    explicit NoStop(size_t bytes) : before_((check_point(bytes), stoppable_)) {
+    explicit UninterruptibleScope(size_t bytes) : outer_ceiling_((check_point(bytes), stoppable_)) {
       stoppable_ = nullptr;
     }
-    ~NoStop() { stoppable_ = before_; }
-    NoStop(const NoStop&) = delete;
-    NoStop& operator=(const NoStop&) = delete;
+    ~UninterruptibleScope() { stoppable_ = outer_ceiling_; }
+    UninterruptibleScope(const UninterruptibleScope&) = delete;
+    UninterruptibleScope& operator=(const UninterruptibleScope&) = delete;
 
    private:
-    MemoryCeiling* const before_;
+    MemoryCeiling* const outer_ceiling_;
   };
 
   // For tests and the simulator: the n-th check point from now on throws, whatever the allowance
@@ -85,24 +85,24 @@ class MemoryCeiling {
  private:
   friend class Heap;
   struct Stop : std::bad_alloc {};
-  struct Guarding {
-    explicit Guarding(MemoryCeiling& ceiling) { guarding_ = stoppable_ = &ceiling; }
-    ~Guarding() { guarding_ = stoppable_ = nullptr; }
+  struct GuardScope {
+    explicit GuardScope(MemoryCeiling& ceiling) { guarding_ = stoppable_ = &ceiling; }
+    ~GuardScope() { guarding_ = stoppable_ = nullptr; }
   };
 
-  int64_t used() const { return thread_heap_bytes() - base_; }
+  int64_t used() const { return thread_heap_bytes() - baseline_bytes_; }
   bool allows(size_t more) const;
   void check(size_t bytes);
-  void check_ahead(size_t bytes);
+  void check_before_allocating(size_t bytes);
   [[noreturn]] void stop();
 
   static constinit inline thread_local MemoryCeiling* guarding_ = nullptr;
-  // Like guarding_, but null within a NoStop.
+  // Like guarding_, but null within a UninterruptibleScope.
   static constinit inline thread_local MemoryCeiling* stoppable_ = nullptr;
   static constinit inline thread_local uint64_t countdown_ = 0;
 
   const size_t allowance_;
-  int64_t base_;
+  int64_t baseline_bytes_;
   int64_t used_at_pause_ = 0;
   bool stopped_ = false;
   // The present guard() was stopped. Each further check point throws again, because the standard

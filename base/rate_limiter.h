@@ -21,14 +21,15 @@ class RateLimiter {
 
   // How long to wait before the next piece, 0 if it may be sent now.
   uint64_t delay_ns(uint64_t now_ns) const {
-    return rate_ == 0 || next_ns_ <= now_ns ? 0 : next_ns_ - now_ns;
+    return rate_ == 0 || next_allowed_ns_ <= now_ns ? 0 : next_allowed_ns_ - now_ns;
   }
   // Accounts for a piece that is sent.
   void take(size_t bytes, uint64_t now_ns) {
     if (rate_ == 0) return;
     const uint64_t earliest = now_ns > kBurstNs ? now_ns - kBurstNs : 0;
-    next_ns_ = std::max(next_ns_, earliest) +
-               static_cast<uint64_t>(1e9 * static_cast<double>(bytes) / static_cast<double>(rate_));
+    next_allowed_ns_ =
+        std::max(next_allowed_ns_, earliest) +
+        static_cast<uint64_t>(1e9 * static_cast<double>(bytes) / static_cast<double>(rate_));
   }
   size_t piece_bytes(size_t wanted) const {
     if (rate_ == 0) return wanted;
@@ -37,7 +38,7 @@ class RateLimiter {
 
  private:
   uint64_t rate_;
-  uint64_t next_ns_ = 0;
+  uint64_t next_allowed_ns_ = 0;
 };
 
 }  // namespace raftkv

@@ -27,7 +27,7 @@ std::optional<std::string> percent_decoded(std::string_view text) {
 }
 
 // `login`: "user:password" or ":password". As for redis-cli, a single word is a password.
-std::expected<void, std::string> take_login(std::string_view login, Urls& urls) {
+std::expected<void, std::string> parse_url_login(std::string_view login, Urls& urls) {
   const size_t colon = login.find(':');
   const auto user = percent_decoded(login.substr(0, colon == login.npos ? 0 : colon));
   const auto password = percent_decoded(login.substr(colon + 1));
@@ -56,7 +56,7 @@ std::expected<Urls, std::string> split_urls(std::string_view text) {
     }
     if (const size_t at = one.rfind('@'); at != one.npos) {
       if (!is_url) return std::unexpected("a password needs a URL, in which a comma is %2C");
-      const auto taken = take_login(one.substr(0, at), urls);
+      const auto taken = parse_url_login(one.substr(0, at), urls);
       if (!taken) return std::unexpected(taken.error());
       one.remove_prefix(at + 1);
     }

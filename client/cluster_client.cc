@@ -19,13 +19,13 @@ constexpr size_t kLearnedNodesMax = 32;
 
 // The limit for RAFT.ONCE commands in flight. It is not more than the replies that a server keeps:
 // otherwise a retry might learn that its command was executed, but not get the reply.
-constexpr size_t kNumberedMax = 512;
+constexpr size_t kOnceCommandsInFlightMax = 512;
 
 constexpr std::chrono::milliseconds kCloseTimeout{50};
 constexpr std::chrono::microseconds kPauseMin{10'000};
 constexpr std::chrono::microseconds kPauseMax{250'000};
 
-void require(bool kept, const char* what) {
+void require_precondition(bool kept, const char* what) {
   if (kept) return;
   std::fprintf(stderr, "ClusterClient requires that %s\n", what);
   std::abort();
@@ -35,7 +35,7 @@ void require(bool kept, const char* what) {
 
 ClusterClient::ClusterClient(std::vector<Address> nodes, ClientOptions options)
     : options_(options), nodes_(std::move(nodes)), given_nodes_(nodes_.size()) {
-  require(!nodes_.empty(), "the list of nodes is not empty");
+  require_precondition(!nodes_.empty(), "the list of nodes is not empty");
 }
 
 ClusterClient::~ClusterClient() {
@@ -43,7 +43,7 @@ ClusterClient::~ClusterClient() {
   const auto known = connections_.find(leader_->to_string());
   if (known == connections_.end() || !known->second.usable()) return;
   // If this does not arrive, the session expires after its TTL.
-  known->second.append(OnceSession::closing(session_.id()));
+  known->second.append(OnceSession::close_command(session_.id()));
   static_cast<void>(known->second.flush(Clock::now() + kCloseTimeout));
 }
 
@@ -63,7 +63,7 @@ std::vector<Result> ClusterClient::pipeline(std::span<const Command> commands) {
 Task<std::vector<Result>> ClusterClient::pipeline(IoLoop& loop, std::span<const Command> commands) {
   for (const Command& command : commands) {
     // Nodes do not reply to an empty command. Later replies would go to the wrong commands.
-    require(!command.args.empty(), "a command has a name");
+    require_precondition(!command.args.empty(), "a command has a name");
   }
   Exchange exchange(commands, Clock::now() + options_.command_timeout);
   failed_attempts_ = 0;
@@ -96,16 +96,16 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, Address address, Ex
       loop, address, std::min(exchange.deadline(), Clock::now() + options_.connect_timeout));
   if (!made) {
     exchange.record_error(address, made.error());
-    drop(address);
+    drop_connection(address);
     co_return nullptr;
   }
-  exchange.reached_a_node();
+  exchange.mark_node_reached();
   if (options_.database != 0) {
     made->append(std::vector<std::string>{"SELECT", std::to_string(options_.database)});
     const auto reply = co_await made->receive(loop, exchange.deadline(), options_.attempt_timeout);
     if (!reply || reply->is_error()) {
       exchange.record_error(address, reply ? reply->text : reply.error());
-      drop(address);
+      drop_connection(address);
       co_return nullptr;
     }
   }
@@ -117,25 +117,25 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, Address address, Ex
 // the commands that need it.
 Task<bool> ClusterClient::open_session(IoLoop& loop, Address target, Connection& connection,
                                        Exchange& exchange) {
-  connection.append(OnceSession::opening(options_.session_ttl));
+  connection.append(OnceSession::open_command(options_.session_ttl));
   const auto reply =
       co_await connection.receive(loop, exchange.deadline(), options_.attempt_timeout);
   if (!reply) {
     exchange.record_error(target, reply.error());
-    drop(target);
+    drop_connection(target);
     co_return false;
   }
   if (reply->type == Reply::Type::kInteger && reply->integer > 0) {
-    session_.opened(reply->integer);
+    session_.on_opened(reply->integer);
     co_return true;
   }
   // Retrying is harmless: an unused session expires.
   if (reply->is_error() && classify_error(reply->text) != ErrorClass::kFinal) {
     exchange.record_error(target, reply->text);
-    follow(reply->text, target);
+    follow_redirect(reply->text, target);
     co_return false;
   }
-  session_.refused(reply->text);
+  session_.on_open_refused(reply->text);
   if (!session_.unsupported()) exchange.fail_once_commands(reply->text);
   co_return true;
 }
@@ -143,12 +143,12 @@ Task<bool> ClusterClient::open_session(IoLoop& loop, Address target, Connection&
 // Sends the pending commands to one node and handles its replies. Stops if the connection fails.
 Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& connection,
                                   Exchange& exchange) {
-  exchange.reached_a_node();
+  exchange.mark_node_reached();
   if (exchange.wants_session(session_)) {
     const bool proceed = co_await open_session(loop, target, connection, exchange);
     if (!proceed) co_return;
   }
-  const std::vector<size_t> open = exchange.number(session_, kNumberedMax);
+  const std::vector<size_t> open = exchange.number(session_, kOnceCommandsInFlightMax);
   std::vector<uint64_t> ends;
   ends.reserve(open.size());
   bool waits_to_deadline = false;
@@ -163,7 +163,7 @@ Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& conn
     if (!reply) {
       reply = co_await connection.receive(
           loop, exchange.deadline(),
-          waits_to_deadline ? Connection::kAnySilence : options_.attempt_timeout);
+          waits_to_deadline ? Connection::kNoIdleTimeout : options_.attempt_timeout);
     }
     if (!reply->has_value()) {
       const std::string& error = reply->error();
@@ -174,22 +174,22 @@ Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& conn
             open[n], fmt::format("{} did not answer after the command was sent: {}",
                                  target.to_string(), error));
       }
-      drop(target);
+      drop_connection(target);
       co_return;
     }
     Reply& answer = reply->value();
-    if (!exchange.take(open[n], answer, target, session_)) refusal = std::move(answer.text);
+    if (!exchange.on_reply(open[n], answer, target, session_)) refusal = std::move(answer.text);
   }
   if (refusal.empty()) {
     leader_ = target;
   } else {
     exchange.record_error(target, refusal);
-    follow(refusal, target);
+    follow_redirect(refusal, target);
   }
 }
 
 // Updates leader_ from `refusal`, the last and therefore most recent error reply of a batch.
-void ClusterClient::follow(const std::string& refusal, const Address& from) {
+void ClusterClient::follow_redirect(const std::string& refusal, const Address& from) {
   ++failed_attempts_;
   leader_.reset();
   const ErrorClass error_class = classify_error(refusal);
@@ -205,7 +205,7 @@ void ClusterClient::follow(const std::string& refusal, const Address& from) {
   nodes_.push_back(*leader_);
 }
 
-void ClusterClient::drop(const Address& address) {
+void ClusterClient::drop_connection(const Address& address) {
   ++failed_attempts_;
   connections_.erase(address.to_string());
   if (leader_ == address) leader_.reset();

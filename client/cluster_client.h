@@ -99,8 +99,8 @@ class ClusterClient {
   Task<Connection*> connection_to(IoLoop& loop, Address address, Exchange& exchange);
   Task<bool> open_session(IoLoop& loop, Address target, Connection& connection, Exchange& exchange);
   Task<void> attempt(IoLoop& loop, Address target, Connection& connection, Exchange& exchange);
-  void follow(const std::string& refusal, const Address& from);
-  void drop(const Address& address);
+  void follow_redirect(const std::string& refusal, const Address& from);
+  void drop_connection(const Address& address);
   Task<void> back_off(IoLoop& loop, Deadline deadline);
 
   ClientOptions options_;

@@ -18,12 +18,12 @@ namespace {
 constexpr const char* kTimedOut = "timed out";
 constexpr const char* kClosedByNode = "closed by the node";
 
-std::vector<std::string>& own_login() {
+std::vector<std::string>& process_auth_command() {
   static std::vector<std::string> login;
   return login;
 }
 
-TlsOptions& own_tls() {
+TlsOptions& process_tls_options() {
   static TlsOptions tls;
   return tls;
 }
@@ -63,7 +63,7 @@ Reply to_reply(const redisReply& from) {
 
 // True if `reply` answers AUTH. If not, the node refuses this connection as a whole, for example
 // because of too many clients. A node without a password answers AUTH with an error, too.
-bool answers_login(const Reply& reply) {
+bool is_auth_reply(const Reply& reply) {
   return !reply.is_error() || reply.text.starts_with("WRONGPASS ") ||
          reply.text.starts_with("ERR AUTH ") || reply.text.starts_with("ERR Client sent AUTH");
 }
@@ -75,15 +75,15 @@ void Connection::Close::operator()(redisContext* context) const {
 }
 
 void Connection::use_password(std::string password, std::string user) {
-  own_login().clear();
+  process_auth_command().clear();
   if (user.empty() && password.empty()) return;
-  own_login().emplace_back("AUTH");
-  if (!user.empty()) own_login().push_back(std::move(user));
-  own_login().push_back(std::move(password));
+  process_auth_command().emplace_back("AUTH");
+  if (!user.empty()) process_auth_command().push_back(std::move(user));
+  process_auth_command().push_back(std::move(password));
 }
 
 void Connection::use_tls(TlsOptions tls) {
-  own_tls() = std::move(tls);
+  process_tls_options() = std::move(tls);
 }
 
 std::expected<Connection, std::string> Connection::connect(const Address& address,
@@ -94,7 +94,7 @@ std::expected<Connection, std::string> Connection::connect(const Address& addres
 
 Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, Address address,
                                                                  Deadline deadline) {
-  return open(loop, std::move(address), deadline, own_tls(), own_login());
+  return open(loop, std::move(address), deadline, process_tls_options(), process_auth_command());
 }
 
 std::expected<Connection, std::string> Connection::connect_without_login(const Address& address,
@@ -185,7 +185,7 @@ std::expected<Reply, std::string> Connection::receive(Deadline deadline) {
 }
 
 Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadline deadline) {
-  return receive(loop, deadline, kAnySilence);
+  return receive(loop, deadline, kNoIdleTimeout);
 }
 
 Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadline deadline,
@@ -208,7 +208,7 @@ std::optional<std::expected<Reply, std::string>> Connection::received() {
   if (raw == nullptr) return std::nullopt;
   const std::unique_ptr<void, decltype(&freeReplyObject)> owned(raw, &freeReplyObject);
   Reply reply = to_reply(*static_cast<const redisReply*>(raw));
-  if (std::exchange(logging_in_, false) && answers_login(reply)) {
+  if (std::exchange(logging_in_, false) && is_auth_reply(reply)) {
     if (reply.is_error()) login_error_ = std::move(reply.text);
     return received();
   }

@@ -62,7 +62,7 @@ class Connection {
   // The next reply, in the order of the commands. Also sends what is still queued.
   [[nodiscard]] std::expected<Reply, std::string> receive(Deadline deadline);
   [[nodiscard]] Task<std::expected<Reply, std::string>> receive(IoLoop& loop, Deadline deadline);
-  static constexpr std::chrono::milliseconds kAnySilence = std::chrono::hours(24 * 365);
+  static constexpr std::chrono::milliseconds kNoIdleTimeout = std::chrono::hours(24 * 365);
   // This overload also fails when no byte has been sent or received for `silence_max`.
   [[nodiscard]] Task<std::expected<Reply, std::string>> receive(
       IoLoop& loop, Deadline deadline, std::chrono::milliseconds silence_max);

@@ -13,11 +13,11 @@ ClusterClient::Exchange::Exchange(std::span<const Command> commands, Deadline de
     : commands_(commands),
       deadline_(deadline),
       states_(commands.size()),
-      open_count_(commands.size()) {}
+      pending_count_(commands.size()) {}
 
-std::vector<size_t> ClusterClient::Exchange::open() const {
+std::vector<size_t> ClusterClient::Exchange::pending_indices() const {
   std::vector<size_t> indices;
-  indices.reserve(open_count_);
+  indices.reserve(pending_count_);
   for (size_t i = 0; i < states_.size(); ++i) {
     if (!states_[i].settled) indices.push_back(i);
   }
@@ -34,7 +34,7 @@ bool ClusterClient::Exchange::wants_session(const OnceSession& session) const {
 
 void ClusterClient::Exchange::fail_once_commands(const std::string& error) {
   using Kind = ClientError::Kind;
-  for (const size_t i : open()) {
+  for (const size_t i : pending_indices()) {
     const State& state = states_[i];
     if (!commands_[i].once || state.number.given()) continue;
     settle(i, std::unexpected(
@@ -50,7 +50,7 @@ std::vector<size_t> ClusterClient::Exchange::number(OnceSession& session, size_t
   size_t numbered = 0;
   bool full = false;
   lowest_needed_.clear();
-  for (const size_t i : open()) {
+  for (const size_t i : pending_indices()) {
     OnceNumber& number = states_[i].number;
     const bool fresh = commands_[i].once && !number.given() && session.is_open();
     full = full || ((number.given() || fresh) && numbered == numbered_max);
@@ -69,7 +69,7 @@ void ClusterClient::Exchange::append_to(Connection& connection, size_t i) const 
   const OnceNumber number = states_[i].number;
   if (number.given()) {
     connection.append(
-        OnceSession::wrapped(commands_[i].args, number, lowest_needed_.at(number.session)));
+        OnceSession::once_command(commands_[i].args, number, lowest_needed_.at(number.session)));
   } else {
     connection.append(commands_[i].args);
   }
@@ -78,14 +78,14 @@ void ClusterClient::Exchange::append_to(Connection& connection, size_t i) const 
 void ClusterClient::Exchange::settle(size_t i, Result result) {
   states_[i].result = std::move(result);
   states_[i].settled = true;
-  --open_count_;
+  --pending_count_;
 }
 
 // Handles the expiry of the session of command i.
 void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& error,
                                                  OnceSession& session) {
   State& state = states_[i];
-  session.lost(state.number.session);
+  session.on_expired(state.number.session);
   if (state.unknown_reason.empty() || commands_[i].retry != Retry::kUnsafe) {
     // The command was not executed, or may be executed twice. It gets a number in a new session.
     state.number = {};
@@ -96,8 +96,8 @@ void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& er
   }
 }
 
-bool ClusterClient::Exchange::take(size_t i, Reply& reply, const Address& node,
-                                   OnceSession& session) {
+bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& node,
+                                       OnceSession& session) {
   if (!reply.is_error()) {
     settle(i, std::move(reply));
     return true;
@@ -166,13 +166,13 @@ void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
   using Kind = ClientError::Kind;
   const auto ms = timeout.count();
   const std::string nodes = node_errors_text();
-  for (const size_t i : open()) {
+  for (const size_t i : pending_indices()) {
     if (!states_[i].unknown_reason.empty()) {
       settle(i, std::unexpected(
                     ClientError{Kind::kOutcomeUnknown,
                                 fmt::format("{}; repeating it gave no answer within {} ms ({})",
                                             states_[i].unknown_reason, ms, nodes)}));
-    } else if (!reached_) {
+    } else if (!reached_a_node_) {
       settle(i, std::unexpected(ClientError{
                     Kind::kNoNodes,
                     fmt::format("no node could be reached within {} ms ({})", ms, nodes)}));

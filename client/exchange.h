@@ -31,17 +31,17 @@ class ClusterClient::Exchange {
   bool may_repeat(size_t i) const {
     return states_[i].number.given() || commands_[i].retry != Retry::kUnsafe;
   }
-  bool done() const { return open_count_ == 0; }
+  bool done() const { return pending_count_ == 0; }
 
   // Handles the reply of `node` to command i. True if it is the result; it is then moved from.
   // False if it is an error after which the client must look for the leader, or open a new session.
-  [[nodiscard]] bool take(size_t i, Reply& reply, const Address& node, OnceSession& session);
+  [[nodiscard]] bool on_reply(size_t i, Reply& reply, const Address& node, OnceSession& session);
   // Records that command i was sent completely and may have taken effect. If it can't be retried,
   // its result is kOutcomeUnknown.
   void mark_outcome_unknown(size_t i, const std::string& how);
   // Records why a node gave no result. give_up() reports the last reason of each node.
   void record_error(const Address& node, const std::string& reason);
-  void reached_a_node() { reached_ = true; }
+  void mark_node_reached() { reached_a_node_ = true; }
   // On timeout: fails each pending command, with an error that says if its outcome is unknown.
   void give_up(std::chrono::milliseconds timeout);
 
@@ -55,7 +55,7 @@ class ClusterClient::Exchange {
     OnceNumber number;
   };
 
-  std::vector<size_t> open() const;
+  std::vector<size_t> pending_indices() const;
   void on_session_expired(size_t i, const std::string& error, OnceSession& session);
   void settle(size_t i, Result result);
   std::string node_errors_text() const;
@@ -63,8 +63,8 @@ class ClusterClient::Exchange {
   std::span<const Command> commands_;
   Deadline deadline_;
   std::vector<State> states_;
-  size_t open_count_;
-  bool reached_ = false;
+  size_t pending_count_;
+  bool reached_a_node_ = false;
   std::map<int64_t, uint64_t> lowest_needed_;  // session, lowest number without a result
   std::vector<std::pair<std::string, std::string>> node_errors_;  // node, reason
 };

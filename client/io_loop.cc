@@ -38,10 +38,10 @@ void IoLoop::step() {
   size_t kept = 0;
   for (size_t i = 0; i < waits_.size(); ++i) {
     Wait* const wait = waits_[i];
-    if (ready > 0) wait->found_ = polled_[i].revents;
-    if (wait->found_ != 0 || wait->deadline_ <= now) {
+    if (ready > 0) wait->revents_ = polled_[i].revents;
+    if (wait->revents_ != 0 || wait->deadline_ <= now) {
       resumable_.push_back(wait);
-      if (wait->found_ == 0) ++late;
+      if (wait->revents_ == 0) ++late;
     } else {
       waits_[kept++] = wait;
     }

@@ -24,7 +24,7 @@ class IoLoop {
     bool await_ready() const noexcept { return false; }
     void await_suspend(std::coroutine_handle<> waiting);
     // The events of poll(2) that have occurred, also errors; 0: the deadline has passed.
-    short await_resume() const noexcept { return found_; }
+    short await_resume() const noexcept { return revents_; }
 
    private:
     friend class IoLoop;
@@ -34,7 +34,7 @@ class IoLoop {
     IoLoop& loop_;
     int fd_;  // negative: there is none, only the deadline
     short events_;
-    short found_ = 0;
+    short revents_ = 0;
     Deadline deadline_;
     std::coroutine_handle<> waiting_;
   };

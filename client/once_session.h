@@ -26,21 +26,21 @@ class OnceSession {
   // True if a server has said that it does not support sessions. Then the client opens none.
   bool unsupported() const { return unsupported_; }
 
-  void opened(int64_t id);
+  void on_opened(int64_t id);
   // Records that session `id` has expired. Does nothing if a newer session is open.
-  void lost(int64_t id);
+  void on_expired(int64_t id);
   // `error`: the final reply to RAFT.SESSION OPEN. If it says that the command is unknown, as an
   // old release or plain Redis does, unsupported() becomes true.
-  void refused(std::string_view error);
+  void on_open_refused(std::string_view error);
   // The number for a command that was not sent before. The session must be open.
   OnceNumber next() { return {id_, ++last_sequence_}; }
 
-  static std::vector<std::string> opening(std::chrono::seconds ttl);
-  static std::vector<std::string> closing(int64_t id);
+  static std::vector<std::string> open_command(std::chrono::seconds ttl);
+  static std::vector<std::string> close_command(int64_t id);
   // The RAFT.ONCE command that executes `command` under `number`. It also tells the servers that
   // the client will not repeat any command with a number below `lowest_needed`.
-  static std::vector<std::string> wrapped(std::span<const std::string> command, OnceNumber number,
-                                          uint64_t lowest_needed);
+  static std::vector<std::string> once_command(std::span<const std::string> command,
+                                               OnceNumber number, uint64_t lowest_needed);
 
  private:
   int64_t id_ = 0;

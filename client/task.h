@@ -20,13 +20,13 @@ class TaskPromise {
  public:
   std::suspend_always initial_suspend() noexcept { return {}; }
   auto final_suspend() noexcept {
-    struct Resume {
+    struct ContinuationAwaiter {
       bool await_ready() const noexcept { return false; }
       std::coroutine_handle<> await_suspend(std::coroutine_handle<>) const noexcept { return next; }
       void await_resume() const noexcept {}
       std::coroutine_handle<> next;
     };
-    return Resume{next_};
+    return ContinuationAwaiter{next_};
   }
   void unhandled_exception() noexcept { std::terminate(); }  // nothing here throws but bad_alloc
   void set_continuation(std::coroutine_handle<> next) { next_ = next; }
@@ -83,7 +83,7 @@ class [[nodiscard]] Task {
   T take() { return handle_.promise().take(); }
 
   auto operator co_await() noexcept {
-    struct Awaited {
+    struct Awaiter {
       bool await_ready() const noexcept { return false; }
       std::coroutine_handle<> await_suspend(std::coroutine_handle<> waiting) const noexcept {
         handle.promise().set_continuation(waiting);
@@ -92,7 +92,7 @@ class [[nodiscard]] Task {
       T await_resume() const { return handle.promise().take(); }
       Handle handle;
     };
-    return Awaited{handle_};
+    return Awaiter{handle_};
   }
 
  private:

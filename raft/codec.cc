@@ -88,7 +88,7 @@ void put_body(const SideMessage& body, std::string& out) {
   out.append(body.bytes);
 }
 
-Entry take_entry(WireReader& in) {
+Entry parse_log_entry(WireReader& in) {
   Entry entry;
   entry.term = in.varint("an entry's term");
   entry.index = in.varint("an entry's index");
@@ -104,7 +104,7 @@ Entry take_entry(WireReader& in) {
   return entry;
 }
 
-VoteRequest take_vote_request(WireReader& in) {
+VoteRequest parse_vote_request(WireReader& in) {
   VoteRequest body;
   const uint8_t flags = in.flags(2, "a vote request's flags");
   body.pre = (flags & 1) != 0;
@@ -114,12 +114,12 @@ VoteRequest take_vote_request(WireReader& in) {
   return body;
 }
 
-VoteReply take_vote_reply(WireReader& in) {
+VoteReply parse_vote_reply(WireReader& in) {
   const uint8_t flags = in.flags(2, "a vote reply's flags");
   return {.pre = (flags & 1) != 0, .granted = (flags & 2) != 0};
 }
 
-Append take_append(WireReader& in) {
+Append parse_append(WireReader& in) {
   Append body;
   body.prev_index = in.varint("the previous index");
   body.prev_term = in.varint("the previous term");
@@ -129,11 +129,11 @@ Append take_append(WireReader& in) {
   if (count > in.rest().size() / kEntryBytesMin) in.fail("ends before ", "its entries");
   if (in.failed()) return body;
   body.entries.reserve(count);
-  for (uint64_t i = 0; i < count && !in.failed(); i++) body.entries.push_back(take_entry(in));
+  for (uint64_t i = 0; i < count && !in.failed(); i++) body.entries.push_back(parse_log_entry(in));
   return body;
 }
 
-AppendReply take_append_reply(WireReader& in) {
+AppendReply parse_append_reply(WireReader& in) {
   AppendReply body;
   body.accepted = in.flags(1, "an append reply's flags") != 0;
   body.match = in.varint("the match index");
@@ -143,21 +143,21 @@ AppendReply take_append_reply(WireReader& in) {
   return body;
 }
 
-Heartbeat take_heartbeat(WireReader& in) {
+Heartbeat parse_heartbeat(WireReader& in) {
   Heartbeat body;
   body.commit = in.varint("the commit index");
   body.round = in.varint("the round");
   return body;
 }
 
-HeartbeatReply take_heartbeat_reply(WireReader& in) {
+HeartbeatReply parse_heartbeat_reply(WireReader& in) {
   HeartbeatReply body;
   body.round = in.varint("the round");
   body.last_index = in.varint("the last index");
   return body;
 }
 
-ReadReply take_read_reply(WireReader& in) {
+ReadReply parse_read_reply(WireReader& in) {
   ReadReply body;
   body.refused = in.flags(1, "a read reply's flags") != 0;
   body.number = in.varint("the read's number");
@@ -165,25 +165,25 @@ ReadReply take_read_reply(WireReader& in) {
   return body;
 }
 
-void take_body(Kind kind, WireReader& in, Message& message) {
+void parse_message_body(Kind kind, WireReader& in, Message& message) {
   switch (kind) {
     case Kind::kVoteRequest:
-      message.body = take_vote_request(in);
+      message.body = parse_vote_request(in);
       return;
     case Kind::kVoteReply:
-      message.body = take_vote_reply(in);
+      message.body = parse_vote_reply(in);
       return;
     case Kind::kAppend:
-      message.body = take_append(in);
+      message.body = parse_append(in);
       return;
     case Kind::kAppendReply:
-      message.body = take_append_reply(in);
+      message.body = parse_append_reply(in);
       return;
     case Kind::kHeartbeat:
-      message.body = take_heartbeat(in);
+      message.body = parse_heartbeat(in);
       return;
     case Kind::kHeartbeatReply:
-      message.body = take_heartbeat_reply(in);
+      message.body = parse_heartbeat_reply(in);
       return;
     case Kind::kTimeoutNow:
       message.body = TimeoutNow{};
@@ -192,7 +192,7 @@ void take_body(Kind kind, WireReader& in, Message& message) {
       message.body = ReadRequest{.number = in.varint("the read's number")};
       return;
     case Kind::kReadReply:
-      message.body = take_read_reply(in);
+      message.body = parse_read_reply(in);
       return;
     case Kind::kSideMessage: {
       const uint64_t size = in.varint("a side message's length");
@@ -221,7 +221,7 @@ std::expected<Message, std::string> decode_message(std::string_view bytes) {
   message.term = in.varint("the term");
   message.time_us = in.varint("the sender's time");
   const uint8_t kind = in.byte("the kind of message");
-  if (!in.failed()) take_body(static_cast<Kind>(kind), in, message);
+  if (!in.failed()) parse_message_body(static_cast<Kind>(kind), in, message);
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
     return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
@@ -240,7 +240,7 @@ void encode_entry(const Entry& entry, std::string& out) {
 
 std::expected<Entry, std::string> decode_entry(std::string_view& bytes) {
   WireReader in(bytes);
-  Entry entry = take_entry(in);
+  Entry entry = parse_log_entry(in);
   if (in.failed()) return std::unexpected(in.error());
   bytes = in.rest();
   return entry;

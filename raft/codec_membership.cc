@@ -29,7 +29,7 @@ void put_membership(const Membership& membership, std::string& out) {
   }
 }
 
-std::vector<NodeId> take_ids(WireReader& in, size_t count_max) {
+std::vector<NodeId> parse_node_ids(WireReader& in, size_t count_max) {
   std::vector<NodeId> ids;
   const uint64_t count = in.varint("a number of members");
   if (count > count_max) in.fail("a membership of ", "too many");
@@ -37,16 +37,16 @@ std::vector<NodeId> take_ids(WireReader& in, size_t count_max) {
   return ids;
 }
 
-Membership take_membership(WireReader& in) {
+Membership parse_membership_fields(WireReader& in) {
   Membership membership;
   const bool joint = in.flags(1, "a membership's flags") != 0;
-  membership.voters = take_ids(in, Configuration::kVotersMax);
+  membership.voters = parse_node_ids(in, Configuration::kVotersMax);
   if (joint) {
-    membership.outgoing_voters = take_ids(in, Configuration::kVotersMax);
+    membership.outgoing_voters = parse_node_ids(in, Configuration::kVotersMax);
     if (membership.outgoing_voters.empty())
       in.fail("a joint membership without ", "outgoing voters");
   }
-  membership.learners = take_ids(in, Configuration::kLearnersMax);
+  membership.learners = parse_node_ids(in, Configuration::kLearnersMax);
   for (const auto* ids : {&membership.voters, &membership.outgoing_voters, &membership.learners}) {
     for (NodeId id : *ids) membership.contexts.try_emplace(id);
   }
@@ -61,7 +61,7 @@ Membership take_membership(WireReader& in) {
 }
 
 template <typename Value>
-std::expected<Value, std::string> all_of(const WireReader& in, Value value) {
+std::expected<Value, std::string> value_if_fully_read(const WireReader& in, Value value) {
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
     return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
@@ -77,8 +77,8 @@ void encode_membership(const Membership& membership, std::string& out) {
 
 std::expected<Membership, std::string> decode_membership(std::string_view bytes) {
   WireReader in(bytes);
-  Membership membership = take_membership(in);
-  return all_of(in, std::move(membership));
+  Membership membership = parse_membership_fields(in);
+  return value_if_fully_read(in, std::move(membership));
 }
 
 void encode_snapshot_meta(const SnapshotMeta& meta, std::string& out) {
@@ -97,11 +97,11 @@ std::expected<SnapshotMeta, std::string> decode_snapshot_meta(std::string_view b
   meta.term = in.varint("a snapshot's term");
   meta.time_us = in.varint("a snapshot's time");
   const bool known = in.flags(1, "a snapshot's flags") != 0;
-  if (known) meta.membership = take_membership(in);
+  if (known) meta.membership = parse_membership_fields(in);
   if (!in.failed() && (meta.index == 0) != (meta.term == 0)) {
     in.fail("an index without a term, or a term without an index: ", "a snapshot");
   }
-  return all_of(in, std::move(meta));
+  return value_if_fully_read(in, std::move(meta));
 }
 
 }  // namespace raftkv::raft

@@ -17,7 +17,7 @@ Core::Core(Options options_in, const RecoveredState& restored, const LogReader& 
       applied(restored.snapshot.index),
       now(now_in),
       snapshot_(restored.snapshot),
-      lost_{restored.lost_term, restored.repair_until} {
+      lost_log_end_{restored.lost_term, restored.repair_until} {
   RAFTKV_CHECK(options.id != 0, "0 is not a node");
   RAFTKV_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
                "a heartbeat must come before the election timeout");
@@ -48,7 +48,7 @@ void Core::end_repair_when_done() {
   // While a snapshot that replaces the log is still being written, the durable log ends before the
   // new log begins.
   if (!repairing() || durable < log.base_index()) return;
-  if (LogEnd{log.term_at(durable), durable} >= lost_) lost_ = {};
+  if (LogEnd{log.term_at(durable), durable} >= lost_log_end_) lost_log_end_ = {};
 }
 
 void Core::send(NodeId to, Term term, Body body) {

@@ -77,10 +77,10 @@ class Core {
   MonotonicUs disk_stall_deadline() const;
   // True if entries that this node may have acknowledged were lost, and its durable log is not yet
   // as recent as the lost one.
-  bool repairing() const { return lost_.index != 0; }
+  bool repairing() const { return lost_log_end_.index != 0; }
   // Returns the least recent log end that a candidate needs for this node's vote: the later of our
   // own log's end and the end of a log that we lost to disk damage.
-  LogEnd min_candidate_log() const { return std::max(log.end(), lost_); }
+  LogEnd min_candidate_log() const { return std::max(log.end(), lost_log_end_); }
 
   // --- state ----------------------------------------------------------------------------------
 
@@ -104,7 +104,7 @@ class Core {
   void end_repair_when_done();
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
-  LogEnd lost_;
+  LogEnd lost_log_end_;
   std::optional<LogCompaction> compaction_;  // for the next DiskWrite
   std::vector<Message> after_next_write_;    // for the next DiskWrite
   // Messages that wait for a DiskWrite that is in flight: its sequence, and the message.

@@ -9,16 +9,16 @@ Election::Election(Core& core)
       random_(core.options.random_seed ^ (core.self() * 0xd1342543de82ef95)),
       last_contact_(core.now) {
   set_timer();
-  if (alone() && may_campaign()) campaign(false);
+  if (is_only_voter() && may_campaign()) campaign(false);
 }
 
-bool Election::alone() const {
+bool Election::is_only_voter() const {
   return core_.config().is_sole_voter(core_.self()) &&
          core_.members.current().index <= core_.commit();
 }
 
 void Election::on_electable() {
-  if (core_.role == Role::kFollower && alone() && may_campaign() && !core_.disk_stalled()) {
+  if (core_.role == Role::kFollower && is_only_voter() && may_campaign() && !core_.disk_stalled()) {
     campaign(false);
   }
 }
@@ -33,7 +33,7 @@ void Election::set_timer() {
   deadline_ = core_.now + timeout + random_.below(timeout);
 }
 
-void Election::follow(Term term, NodeId leader) {
+void Election::become_follower(Term term, NodeId leader) {
   RAFTKV_CHECK(term >= core_.hard.term, "term " + std::to_string(core_.hard.term) +
                                             " can't fall back to " + std::to_string(term));
   if (term > core_.hard.term) {
@@ -63,7 +63,7 @@ void Election::tick() {
   if (core_.disk_stalled() || !may_campaign()) {
     // A node that can't campaign goes on waiting, but without a leader. (If the disk hangs, the
     // node can't store its own vote.)
-    follow(core_.term(), 0);
+    become_follower(core_.term(), 0);
     set_timer();
     return;
   }
@@ -102,7 +102,7 @@ uint64_t Election::stagger_us() const {
   return std::max<uint64_t>(core_.options.election_timeout_us / 20, 1);
 }
 
-uint64_t Election::rotation_us() const {
+uint64_t Election::stagger_cycle_us() const {
   return (std::max<size_t>(core_.config().all_voters().size(), 2) - 1) * stagger_us();
 }
 
@@ -114,18 +114,18 @@ void Election::set_early_timer(uint64_t delay_us) {
 // Starts a pre-vote before the election timeout, as the leader was reported down, and schedules the
 // next try. Waiting for a quorum to refuse could take forever, since the leader does not vote.
 void Election::pre_campaign_early() {
-  set_early_timer(rotation_us());
+  set_early_timer(stagger_cycle_us());
   if (!core_.disk_stalled() && may_campaign()) pre_campaign();
 }
 
 // This node has granted a pre-vote, and leaves the candidate time to win. If two early pre-votes
 // cross, both could succeed and split the votes. So the node with the shorter log, or else with the
 // higher id, withdraws.
-void Election::yield_to(NodeId candidate, LogEnd candidate_log) {
+void Election::yield_to_candidate(NodeId candidate, LogEnd candidate_log) {
   if (early_deadline_ == kNever) return;
-  set_early_timer(rotation_us());
+  set_early_timer(stagger_cycle_us());
   const bool outranked = candidate_log > core_.log.end() || candidate < core_.self();
-  if (core_.role == Role::kPreCandidate && outranked) follow(core_.term(), 0);
+  if (core_.role == Role::kPreCandidate && outranked) become_follower(core_.term(), 0);
 }
 
 // --- campaigning -------------------------------------------------------------------------------
@@ -203,7 +203,7 @@ void Election::on_vote_reply(const Message& message, const VoteReply& reply) {
     if (core_.disk_stalled()) return;
     campaign(false);
   } else if (result == Tally::kLost) {
-    follow(core_.term(), 0);
+    become_follower(core_.term(), 0);
     // The voters that refused may still wait for a leader that has just crashed, or the votes were
     // split. So this node asks again soon. A pre-vote does no harm.
     const uint64_t quarter = core_.options.election_timeout_us / 4 + 1;
@@ -236,7 +236,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
     refuse(message, request);
     return;
   }
-  if (message.term > core_.term() && !request.pre) follow(message.term, 0);
+  if (message.term > core_.term() && !request.pre) become_follower(message.term, 0);
 
   // In its own term, a node may repeat its vote. If it has not voted, it may vote as long as it
   // knows no leader of this term.
@@ -250,7 +250,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
   if (request.pre) {
     // A pre-vote promises nothing, so it needs no disk write. The reply has the requested term.
     core_.send(message.from, message.term, VoteReply{.pre = true, .granted = true});
-    yield_to(message.from, asked);
+    yield_to_candidate(message.from, asked);
     return;
   }
   core_.hard.vote = message.from;

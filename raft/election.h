@@ -34,7 +34,7 @@ class Election {
   explicit Election(Core& core);
 
   // Becomes a follower in `term`, which is at least the present one. `leader`: 0 if not known.
-  void follow(Term term, NodeId leader);
+  void become_follower(Term term, NodeId leader);
   // The leader of this term has sent something: restarts the election timer.
   void heard_from_leader();
   // See Node::peer_down().
@@ -59,7 +59,7 @@ class Election {
   bool may_campaign() const;
   // True if this node is the only voter and that membership is committed, so that no other node can
   // lead.
-  bool alone() const;
+  bool is_only_voter() const;
   void pre_campaign();
   void campaign(bool transfer);
   void count(NodeId voter, Vote vote);
@@ -68,12 +68,12 @@ class Election {
   void refuse(const Message& message, const VoteRequest& request);
   void set_timer();
   // After the leader is reported down, voters take turns to start pre-votes. stagger_us() is the
-  // delay from one voter to the next, rotation_us() that until the same voter's next turn.
+  // delay from one voter to the next, stagger_cycle_us() that until the same voter's next turn.
   uint64_t stagger_us() const;
-  uint64_t rotation_us() const;
+  uint64_t stagger_cycle_us() const;
   void set_early_timer(uint64_t delay_us);
   void pre_campaign_early();
-  void yield_to(NodeId candidate, LogEnd candidate_log);
+  void yield_to_candidate(NodeId candidate, LogEnd candidate_log);
 
   Core& core_;
   SplitMix random_;

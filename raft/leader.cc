@@ -10,7 +10,7 @@ namespace raftkv::raft {
 namespace {
 
 // True if the next entry for this follower is no longer in the log.
-bool behind_log(const Progress& peer, const Log& log) {
+bool needs_compacted_entries(const Progress& peer, const Log& log) {
   return peer.next() < log.first_index();
 }
 
@@ -82,7 +82,7 @@ MonotonicUs Leader::quorum_deadline() const {
 MonotonicUs Leader::next_deadline() const {
   // A follower that has used its quota of disk reads gets the next batch after the next tick.
   const bool has_more_to_read = std::ranges::any_of(peers_, [this](const Progress& peer) {
-    return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
+    return !needs_compacted_entries(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
            used_disk_quota(peer);
   });
   if (has_more_to_read) return core_.now;
@@ -120,7 +120,7 @@ void Leader::send_pending() {
 
 // A silent follower gets no snapshot, and neither does a removed member.
 bool Leader::wants_snapshot(const Progress& peer) const {
-  return behind_log(peer, core_.log) && peer.mode() != Progress::Mode::kSnapshot &&
+  return needs_compacted_entries(peer, core_.log) && peer.mode() != Progress::Mode::kSnapshot &&
          peer.active(core_.now, core_.options) && !departing(peer.id());
 }
 
@@ -158,7 +158,7 @@ bool Leader::used_disk_quota(const Progress& peer) const {
 }
 
 bool Leader::may_send(const Progress& peer) const {
-  return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
+  return !needs_compacted_entries(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
          !used_disk_quota(peer);
 }
 
@@ -198,7 +198,7 @@ void Leader::on_append_reply(const Message& message, const AppendReply& reply) {
     return;
   }
   const bool advanced = peer.accepted(reply.match);
-  if (peer.mode() == Progress::Mode::kSnapshot && !behind_log(peer, core_.log)) {
+  if (peer.mode() == Progress::Mode::kSnapshot && !needs_compacted_entries(peer, core_.log)) {
     peer.cancel_snapshot();
   }
   if (!advanced) return;
@@ -232,7 +232,7 @@ void Leader::advance_commit() {
 void Leader::send_heartbeats() {
   start_round();
   for (Progress& peer : peers_) {
-    if (peer.needs_empty_append() && !behind_log(peer, core_.log))
+    if (peer.needs_empty_append() && !needs_compacted_entries(peer, core_.log))
       send_append(peer, peer.next() - 1);
     peer.retry_snapshot(core_.log.first_index());
   }
@@ -250,7 +250,7 @@ void Leader::start_round() {
 }
 
 void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& reply) {
-  if (reply.round > reads_.round_last()) {
+  if (reply.round > reads_.last_started_round()) {
     core_.messages_ignored++;
     return;
   }
@@ -267,7 +267,7 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
 
 void Leader::update_rounds() {
   reads_.round_answered(majority_reached(core_.config(), [&](NodeId voter) {
-    return voter == core_.self() ? reads_.round_last() : peer(voter).answered_round();
+    return voter == core_.self() ? reads_.last_started_round() : peer(voter).answered_round();
   }));
 }
 

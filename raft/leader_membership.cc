@@ -50,13 +50,13 @@ void Leader::update_peers() {
 }
 
 void Leader::advance_membership() {
-  if (transfer_.is_final() || core_.commit() < noop_index_) return;
+  if (transfer_.is_after_removal() || core_.commit() < noop_index_) return;
   const MembershipAt& now = core_.members.current();
   if (core_.commit() < now.index) return;
   if (now.membership.joint()) {
     append_membership(without_outgoing(now.membership));
   } else if (!core_.config().is_voter(core_.self())) {
-    transfer_.start_final(peers_);
+    transfer_.start_after_removal(peers_);
   }
 }
 
@@ -77,7 +77,7 @@ void Leader::drop_removed_peers() {
       d.deadline = core_.now + kDepartureTimeouts * core_.options.election_timeout_us;
     }
     const Progress& leaver = peer(d.id);
-    if (d.round == 0 && leaver.match() >= d.index) d.round = reads_.round_last() + 1;
+    if (d.round == 0 && leaver.match() >= d.index) d.round = reads_.last_started_round() + 1;
     return core_.now >= d.deadline || (d.round != 0 && leaver.answered_round() >= d.round);
   };
   std::vector<NodeId> gone;
@@ -106,7 +106,7 @@ std::string Leader::check_membership_invariants() const {
   if (changes > 1) return "two memberships are not committed";
   const bool settled = core_.commit() >= std::max(noop_index_, core_.members.current().index);
   if (settled && core_.config().joint()) return "a joint phase is not ended";
-  if (settled && !core_.config().is_voter(core_.self()) && !transfer_.is_final()) {
+  if (settled && !core_.config().is_voter(core_.self()) && !transfer_.is_after_removal()) {
     return "a leader that is not a voter stays";
   }
   return "";

@@ -16,8 +16,8 @@ bool LeadershipTransfer::start(NodeId target, std::span<const Progress> peers) {
   return true;
 }
 
-void LeadershipTransfer::start_final(std::span<const Progress> peers) {
-  final_ = true;
+void LeadershipTransfer::start_after_removal(std::span<const Progress> peers) {
+  leader_removed_ = true;
   // If no voter can take over, this node steps down and the others elect a leader.
   if (!start(0, peers)) deadline_ = core_.now;
 }
@@ -50,12 +50,12 @@ void LeadershipTransfer::on_declined(NodeId from, std::span<const Progress> peer
   declined_.push_back(from);
   if (any_target_ && choose_target(0, peers)) return advance(peers);
   target_ = 0;
-  deadline_ = final_ ? core_.now : kNever;
+  deadline_ = leader_removed_ ? core_.now : kNever;
 }
 
 bool LeadershipTransfer::tick() {
   if (core_.now < deadline_) return true;
-  if (final_) return false;
+  if (leader_removed_) return false;
   target_ = 0;
   deadline_ = kNever;
   return true;

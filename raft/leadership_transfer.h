@@ -21,7 +21,7 @@ class LeadershipTransfer {
   bool start(NodeId target, std::span<const Progress> peers);
   // Starts the transfer of a leader that was removed from the voters. That leader steps down even
   // if the transfer fails.
-  void start_final(std::span<const Progress> peers);
+  void start_after_removal(std::span<const Progress> peers);
   // Sends TimeoutNow if the target has the whole log. Call this when a follower's log has grown.
   void advance(std::span<const Progress> peers);
   // The target `from` has refused to campaign. Tries another voter if start() was called with
@@ -32,8 +32,8 @@ class LeadershipTransfer {
 
   NodeId target() const { return target_; }  // 0: none is in progress
   MonotonicUs deadline() const { return deadline_; }
-  bool is_final() const { return final_; }
-  bool blocks_proposals() const { return target_ != 0 || final_; }
+  bool is_after_removal() const { return leader_removed_; }
+  bool blocks_proposals() const { return target_ != 0 || leader_removed_; }
   // True once TimeoutNow was sent: its receiver gets votes at once, so the read lease is void.
   // Stays true if the transfer is abandoned, because the message may still arrive.
   bool lease_revoked() const { return lease_revoked_; }
@@ -47,7 +47,7 @@ class LeadershipTransfer {
   bool timeout_now_sent_ = false;  // to target_
   bool any_target_ = false;        // start() got target 0, so any voter will do
   std::vector<NodeId> declined_;   // targets of this transfer that could not campaign
-  bool final_ = false;
+  bool leader_removed_ = false;
   bool lease_revoked_ = false;
 };
 

@@ -26,7 +26,7 @@ std::vector<NodeId> set_union_of(const std::vector<NodeId>& a, const std::vector
   return all;
 }
 
-bool is_set(const std::vector<NodeId>& ids) {
+bool is_sorted_id_set(const std::vector<NodeId>& ids) {
   return std::adjacent_find(ids.begin(), ids.end(), std::greater_equal<>()) == ids.end() &&
          (ids.empty() || ids.front() != 0);
 }
@@ -71,7 +71,7 @@ std::optional<ChangeError> apply(const MemberChange& change, const Membership& n
 std::string validate_membership(const Membership& membership) {
   const auto& [voters, outgoing, learners, contexts] = membership;
   if (voters.empty()) return "a membership without voters";
-  if (!is_set(voters) || !is_set(outgoing) || !is_set(learners)) {
+  if (!is_sorted_id_set(voters) || !is_sorted_id_set(outgoing) || !is_sorted_id_set(learners)) {
     return "a membership's ids are not ascending, or one is 0";
   }
   if (voters.size() > Configuration::kVotersMax || outgoing.size() > Configuration::kVotersMax ||

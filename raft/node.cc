@@ -110,7 +110,7 @@ void Node::Impl::tick(MonotonicUs now) {
   RAFTKV_CHECK(now >= core.now,
                "time went back from " + std::to_string(core.now) + " to " + std::to_string(now));
   core.now = now;
-  if (leadership && !leadership->tick()) election.follow(core.term(), 0);
+  if (leadership && !leadership->tick()) election.become_follower(core.term(), 0);
   election.tick();
   update_role();
 }
@@ -162,7 +162,7 @@ void Node::Impl::on(const Message& message, VoteRequest& request) {
 void Node::Impl::on(const Message& message, VoteReply& reply) {
   // A granted pre-vote has the term that was asked for, which no node has reached yet.
   const bool names_own_term = !(reply.pre && reply.granted);
-  if (names_own_term && message.term > core.term()) election.follow(message.term, 0);
+  if (names_own_term && message.term > core.term()) election.become_follower(message.term, 0);
   if (leadership && message.term == core.term() && reply.pre && !reply.granted) {
     leadership->on_transfer_declined(message.from);
   }
@@ -177,7 +177,7 @@ void Node::Impl::follow_sender(const Message& message) {
                                      std::to_string(message.from));
   }
   if (core.leader != message.from || message.term > core.term()) {
-    election.follow(message.term, message.from);
+    election.become_follower(message.term, message.from);
   }
   election.heard_from_leader();
 }
@@ -206,22 +206,22 @@ void Node::Impl::on(const Message& message, Heartbeat& heartbeat) {
 }
 
 void Node::Impl::on(const Message& message, AppendReply& reply) {
-  if (message.term > core.term()) return election.follow(message.term, 0);
+  if (message.term > core.term()) return election.become_follower(message.term, 0);
   if (message.term == core.term() && leadership) leadership->on_append_reply(message, reply);
 }
 
 void Node::Impl::on(const Message& message, HeartbeatReply& reply) {
-  if (message.term > core.term()) return election.follow(message.term, 0);
+  if (message.term > core.term()) return election.become_follower(message.term, 0);
   if (message.term == core.term() && leadership) leadership->on_heartbeat_reply(message, reply);
 }
 
 void Node::Impl::on(const Message& message, TimeoutNow& /*order*/) {
-  if (message.term > core.term()) return election.follow(message.term, 0);
+  if (message.term > core.term()) return election.become_follower(message.term, 0);
   election.on_timeout_now(message);
 }
 
 void Node::Impl::on(const Message& message, ReadRequest& request) {
-  if (message.term > core.term()) return election.follow(message.term, 0);
+  if (message.term > core.term()) return election.become_follower(message.term, 0);
   if (message.term == core.term() && leadership) {
     leadership->add_remote_read(message.from, request.number);
   } else {
@@ -230,7 +230,7 @@ void Node::Impl::on(const Message& message, ReadRequest& request) {
 }
 
 void Node::Impl::on(const Message& message, ReadReply& reply) {
-  if (message.term > core.term()) return election.follow(message.term, 0);
+  if (message.term > core.term()) return election.become_follower(message.term, 0);
   remote_reads.on_reply(message, reply);
 }
 
@@ -261,11 +261,11 @@ uint64_t Node::Impl::read_from_leader() {
 
 bool Node::Impl::restore(const SnapshotMeta& meta) {
   if (!core.wants_snapshot(meta)) return false;
-  if (meta.term > core.term()) election.follow(meta.term, 0);
+  if (meta.term > core.term()) election.become_follower(meta.term, 0);
   // A snapshot holds only committed entries. If this node's log contradicts them, it can't be the
   // leader. A candidate starts again, because the snapshot may change who votes.
   const bool stays_leader = leadership && core.log.matches(meta.index, meta.term);
-  if (core.role != Role::kFollower && !stays_leader) election.follow(core.term(), 0);
+  if (core.role != Role::kFollower && !stays_leader) election.become_follower(core.term(), 0);
   core.restore(meta);
   if (core.role == Role::kFollower && core.leader != 0) {
     core.send_after_sync(core.leader, core.term(),

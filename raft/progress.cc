@@ -69,7 +69,7 @@ void Progress::probe_from(Index next) {
   probe_outstanding_ = false;
   snapshot_failed_ = false;
   acknowledged_since_check_ = true;
-  marked_end_ = 0;
+  last_sent_at_heartbeat_ = 0;
   next_ = std::max(next, match_ + 1);
   forget_inflight();
 }
@@ -94,21 +94,21 @@ void Progress::retry_snapshot(Index first_index) {
 }
 
 void Progress::heartbeat_sent(uint64_t round) {
-  if (answered_round_ < marked_round_) return;
-  marked_round_ = round;
-  marked_end_ = next_ - 1;
-  marked_match_ = match_;
+  if (answered_round_ < checked_heartbeat_round_) return;
+  checked_heartbeat_round_ = round;
+  last_sent_at_heartbeat_ = next_ - 1;
+  match_at_heartbeat_ = match_;
 }
 
 bool Progress::heartbeat_answered(uint64_t round, Index last_index) {
   answered_round_ = std::max(answered_round_, round);
-  if (round >= marked_round_ && last_index < marked_match_) {
-    match_ = marked_match_ = 0;
+  if (round >= checked_heartbeat_round_ && last_index < match_at_heartbeat_) {
+    match_ = match_at_heartbeat_ = 0;
     if (mode_ != Mode::kSnapshot) probe_from(last_index + 1);
     return false;
   }
-  const bool lost = mode_ == Mode::kReplicate && round >= marked_round_ &&
-                    last_index < marked_end_ && match_ < marked_end_;
+  const bool lost = mode_ == Mode::kReplicate && round >= checked_heartbeat_round_ &&
+                    last_index < last_sent_at_heartbeat_ && match_ < last_sent_at_heartbeat_;
   if (lost) probe_from(last_index + 1);
   return true;
 }

@@ -112,9 +112,9 @@ class Progress {
   uint64_t answered_round_ = 0;
   // To detect lost entries: the round of one tracked heartbeat, and the last index sent and the
   // match index at the time when that heartbeat left.
-  uint64_t marked_round_ = 0;
-  Index marked_end_ = 0;
-  Index marked_match_ = 0;
+  uint64_t checked_heartbeat_round_ = 0;
+  Index last_sent_at_heartbeat_ = 0;
+  Index match_at_heartbeat_ = 0;
 };
 
 }  // namespace raftkv::raft

@@ -43,15 +43,15 @@ class Reads {
   bool wants_round() const;
   // A majority has answered this round or later ones.
   void round_answered(uint64_t round);
-  uint64_t round_last() const { return round_last_; }
+  uint64_t last_started_round() const { return last_started_round_; }
 
-  struct Granted {
+  struct GrantedBatch {
     std::optional<ReadGrant> own;
     std::vector<RemoteRead> remote;
     Index index = 0;
   };
   // The oldest batch that may be granted, if there is one.
-  std::optional<Granted> take_granted(Index commit, bool lease_valid);
+  std::optional<GrantedBatch> take_granted(Index commit, bool lease_valid);
   bool has_grants(Index commit, bool lease_valid) const;
 
   // When the newest round that a majority has answered was sent; 0 if there is none.
@@ -65,7 +65,8 @@ class Reads {
     uint64_t first = 0;  // 0: no reads of our own
     uint64_t last = 0;
     std::vector<RemoteRead> remote;  // at most one of each follower
-    Index after = 0;  // the end of the log when the last of these reads was registered
+    Index log_end_at_last_read =
+        0;            // the end of the log when the last of these reads was registered
     Index index = 0;  // the reads need the state at this index or a later one
     uint64_t round = 0;
 
@@ -79,9 +80,9 @@ class Reads {
   bool may_grant(const Batch& batch, Index commit) const;
 
   Index noop_index_;
-  Batch open_;                 // no round covers these reads yet
+  Batch open_batch_;           // no round covers these reads yet
   std::deque<Batch> waiting_;  // oldest first
-  uint64_t round_last_ = 0;
+  uint64_t last_started_round_ = 0;
   uint64_t round_answered_ = 0;
   std::deque<Round> unanswered_;  // oldest first
   MonotonicUs confirmed_at_ = 0;

@@ -18,23 +18,23 @@ void RemoteReads::drop_if_leader_changed() {
   if (core_.role == Role::kFollower && leader_ == core_.leader && term_ == core_.term()) return;
   leader_ = core_.leader;
   term_ = core_.term();
-  open_ = {};
+  unsent_request_ = {};
   outstanding_.clear();
   grants_.clear();
 }
 
 void RemoteReads::add(uint64_t number) {
   drop_if_leader_changed();
-  if (open_.first == 0) open_.first = number;
-  open_.last = number;
+  if (unsent_request_.first == 0) unsent_request_.first = number;
+  unsent_request_.last = number;
 }
 
 void RemoteReads::send_request() {
   if (outstanding_.size() == kOutstandingMax) outstanding_.pop_front();
-  open_.name = ++last_request_id_;
-  outstanding_.push_back(open_);
-  core_.reply(leader_, ReadRequest{.number = open_.name});
-  open_ = {};
+  unsent_request_.request_id = ++last_request_id_;
+  outstanding_.push_back(unsent_request_);
+  core_.reply(leader_, ReadRequest{.number = unsent_request_.request_id});
+  unsent_request_ = {};
 }
 
 void RemoteReads::on_reply(const Message& message, const ReadReply& reply) {
@@ -42,7 +42,7 @@ void RemoteReads::on_reply(const Message& message, const ReadReply& reply) {
   if (message.from != leader_ || message.term != term_) return;
   const auto answered =
       std::find_if(outstanding_.begin(), outstanding_.end(),
-                   [&](const Request& request) { return request.name == reply.number; });
+                   [&](const Request& request) { return request.request_id == reply.number; });
   if (answered == outstanding_.end()) return;
   const auto end = std::next(answered);
   for (auto request = outstanding_.begin(); request != end && !reply.refused; ++request) {

@@ -21,7 +21,7 @@ class RemoteReads {
 
   // Adds a read to the next ReadRequest. `number` must be greater than that of earlier reads.
   void add(uint64_t number);
-  bool wants_request() const { return open_.first != 0; }
+  bool wants_request() const { return unsent_request_.first != 0; }
   // Sends the reads that were added since the last request.
   void send_request();
   void on_reply(const Message& message, const ReadReply& reply);
@@ -35,12 +35,12 @@ class RemoteReads {
   struct Request {
     uint64_t first = 0;  // 0: none
     uint64_t last = 0;
-    uint64_t name = 0;  // ReadRequest::number
+    uint64_t request_id = 0;  // ReadRequest::number
   };
 
   Core& core_;
   uint64_t last_request_id_;
-  Request open_;
+  Request unsent_request_;
   std::deque<Request> outstanding_;  // oldest first
   std::vector<ReadGrant> grants_;
   NodeId leader_ = 0;

@@ -11,7 +11,7 @@ constexpr size_t kArgsMax = 16;
 constexpr size_t kDigitsMax = 6;
 
 // Takes a line such as "$12\r\n" from the front.
-std::optional<size_t> take_header(std::string_view& input, char mark) {
+std::optional<size_t> consume_length_line(std::string_view& input, char mark) {
   if (!input.starts_with(mark)) return std::nullopt;
   size_t number = 0;
   size_t end = 1;
@@ -28,10 +28,10 @@ std::optional<size_t> take_header(std::string_view& input, char mark) {
 size_t peek_keys(std::string_view input, std::span<std::string_view> keys) {
   size_t found = 0;
   for (size_t requests = 0; requests < keys.size(); ++requests) {
-    const auto args = take_header(input, '*');
+    const auto args = consume_length_line(input, '*');
     if (!args || *args > kArgsMax) break;
     for (size_t arg = 0; arg < *args; ++arg) {
-      const auto size = take_header(input, '$');
+      const auto size = consume_length_line(input, '$');
       if (!size || *size + 2 > input.size()) return found;
       if (arg == 1) keys[found++] = input.substr(0, *size);
       input.remove_prefix(*size + 2);

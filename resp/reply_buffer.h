@@ -15,10 +15,10 @@ namespace raftkv::resp {
 class ReplyBuffer {
  public:
   // A buffer for replies that nobody reads. It keeps enough to tell whether one is an error.
-  static constexpr size_t kUnreadBytes = 256;
+  static constexpr size_t kDiscardedReplyBytesKept = 256;
   static ReplyBuffer unread() {
     ReplyBuffer buffer;
-    buffer.keep_at_most(kUnreadBytes);
+    buffer.keep_at_most(kDiscardedReplyBytesKept);
     return buffer;
   }
 
@@ -28,14 +28,14 @@ class ReplyBuffer {
   // For replies that nobody reads, or that are kept only if they are short: a ReplyWriter drops the
   // text after the first `bytes`. size() still counts it. Nothing may be taken from such a buffer
   // once it is truncated(). The limit stays after clear().
-  void keep_at_most(size_t bytes) { kept_max_ = bytes; }
-  bool keeps_all() const { return kept_max_ == SIZE_MAX; }
+  void keep_at_most(size_t bytes) { kept_bytes_max_ = bytes; }
+  bool keeps_all() const { return kept_bytes_max_ == SIZE_MAX; }
   bool truncated() const { return dropped_ != 0; }
   void drop_excess() {
-    if (text_.size() <= kept_max_) [[likely]]
+    if (text_.size() <= kept_bytes_max_) [[likely]]
       return;
-    dropped_ += text_.size() - kept_max_;
-    text_.resize(kept_max_);
+    dropped_ += text_.size() - kept_bytes_max_;
+    text_.resize(kept_bytes_max_);
   }
 
   // The text, without the shared strings. Append to it: the new bytes are sent after everything
@@ -48,12 +48,14 @@ class ReplyBuffer {
   void append(ReplyBuffer& other);
 
   bool empty() const { return size() == 0; }
-  size_t size() const { return text_.size() - taken_ + shared_bytes_ + dropped_; }
+  size_t size() const { return text_.size() - text_consumed_ + shared_bytes_ + dropped_; }
   // Bytes that were taken from the front, and whose memory is kept until clear().
-  size_t spent_bytes() const { return taken_ + first_ * sizeof(Shared); }
+  size_t consumed_front_bytes() const {
+    return text_consumed_ + first_shared_ * sizeof(SharedSlice);
+  }
   // Bytes that the buffer has allocated, with about those of the owners, but not of their strings.
-  size_t memory() const { return text_.capacity() + shared_.capacity() * 2 * sizeof(Shared); }
-  size_t shared_count() const { return shared_.size() - first_; }
+  size_t memory() const { return text_.capacity() + shared_.capacity() * 2 * sizeof(SharedSlice); }
+  size_t shared_count() const { return shared_.size() - first_shared_; }
   // A copy of the whole content.
   std::string str() const;
   // Empties the buffer. Its memory is kept for the next replies, unless it is large.
@@ -88,7 +90,7 @@ class ReplyBuffer {
   void move_front(size_t bytes, ReplyBuffer& to);
 
  private:
-  struct Shared {
+  struct SharedSlice {
     size_t offset = 0;  // offset in the text: the string is sent before the byte there
     std::string_view bytes;
     Owner owner;
@@ -96,24 +98,24 @@ class ReplyBuffer {
 
   // The end of the text that is sent before the next shared string.
   size_t text_end() const {
-    return first_ < shared_.size() ? shared_[first_].offset : text_.size();
+    return first_shared_ < shared_.size() ? shared_[first_shared_].offset : text_.size();
   }
 
   std::string text_;
-  size_t taken_ = 0;  // of the text
-  std::vector<Shared> shared_;
-  size_t first_ = 0;  // the first shared string that is not taken yet
+  size_t text_consumed_ = 0;  // of the text
+  std::vector<SharedSlice> shared_;
+  size_t first_shared_ = 0;  // the first shared string that is not taken yet
   size_t shared_bytes_ = 0;
-  size_t kept_max_ = SIZE_MAX;
+  size_t kept_bytes_max_ = SIZE_MAX;
   size_t dropped_ = 0;
 };
 
 template <typename Visit>
 void ReplyBuffer::for_each_piece(Visit visit) const {
   const std::string_view text = text_;
-  size_t done = taken_;
-  for (size_t next = first_; next < shared_.size(); ++next) {
-    const Shared& shared = shared_[next];
+  size_t done = text_consumed_;
+  for (size_t next = first_shared_; next < shared_.size(); ++next) {
+    const SharedSlice& shared = shared_[next];
     if (shared.offset > done && !visit(text.substr(done, shared.offset - done))) return;
     if (!visit(shared.bytes)) return;
     done = shared.offset;

@@ -12,8 +12,8 @@ namespace {
 
 // The parser keeps its buffers between requests if they have at most this capacity. Larger ones are
 // freed: otherwise a connection that sent one huge request would keep that memory until it closes.
-constexpr size_t kKeptArgs = 1024;
-constexpr size_t kKeptUnquotedBytes = 4096;
+constexpr size_t kIdleArgsCapacityMax = 1024;
+constexpr size_t kIdleUnquotedCapacityMax = 4096;
 
 // Redis's limits for a client that has not authenticated yet.
 constexpr int64_t kUnauthenticatedArgsMax = 10;
@@ -22,7 +22,7 @@ constexpr int64_t kUnauthenticatedBulkBytesMax = 16384;
 constexpr size_t kCrlfBytes = 2;
 
 // Reads a line such as "$12" at `at`, if its number has up to three digits. Returns 0 otherwise.
-size_t read_short_line(std::string_view request, char mark, size_t& at) {
+size_t read_short_length_line(std::string_view request, char mark, size_t& at) {
   if (at >= request.size() || request[at] != mark) return 0;
   LineNumber number;
   const size_t line = number.read_short(request.substr(at + 1));
@@ -34,13 +34,13 @@ size_t read_short_line(std::string_view request, char mark, size_t& at) {
 // The fast path: parses a multibulk request that is complete and has only short arguments, and
 // returns its size. Returns 0 for any other or malformed request, which the state machine then
 // parses.
-size_t parse_short(std::string_view request, const ParserLimits& limits,
-                   std::vector<std::string_view>& args) {
+size_t parse_fast_path(std::string_view request, const ParserLimits& limits,
+                       std::vector<std::string_view>& args) {
   size_t at = 0;
-  const size_t count = read_short_line(request, '*', at);
+  const size_t count = read_short_length_line(request, '*', at);
   if (count == 0 || std::cmp_greater(count, limits.args_max)) return 0;
   while (args.size() < count) {
-    const size_t size = read_short_line(request, '$', at);
+    const size_t size = read_short_length_line(request, '$', at);
     if (size == 0 || std::cmp_greater(size, limits.bulk_bytes_max)) break;
     if (request.size() - at < size + kCrlfBytes) break;
     args.emplace_back(request.data() + at, size);
@@ -62,7 +62,7 @@ ParseStatus RequestParser::parse(std::string_view buffer) {
       return ParseStatus::kNeedMore;
     }
     begin_request(buffer.front());
-    if (!unauthenticated_) consumed_ = parse_short(buffer, limits_, args_);
+    if (!unauthenticated_) consumed_ = parse_fast_path(buffer, limits_, args_);
   }
   if (consumed_ == 0) {
     const ParseStatus status =
@@ -89,8 +89,8 @@ void RequestParser::begin_request(char first) {
 }
 
 void RequestParser::release_large_buffers() {
-  if (args_.capacity() > kKeptArgs) std::vector<std::string_view>().swap(args_);
-  if (unquoted_.capacity() > kKeptUnquotedBytes) std::string().swap(unquoted_);
+  if (args_.capacity() > kIdleArgsCapacityMax) std::vector<std::string_view>().swap(args_);
+  if (unquoted_.capacity() > kIdleUnquotedCapacityMax) std::string().swap(unquoted_);
 }
 
 ParseStatus RequestParser::parse_inline(std::string_view request) {

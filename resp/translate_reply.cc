@@ -9,16 +9,16 @@ namespace {
 
 constexpr size_t kVerbatimPrefix = 4;  // "txt:"
 
-[[noreturn]] void refuse(const char* why) {
+[[noreturn]] void die_on_malformed_reply(const char* why) {
   std::fprintf(stderr, "translate_reply: %s\n", why);
   std::abort();
 }
 
 // Splits replies into tokens: the header of an array or map is one token, and each element is at
 // least one. The returned views are valid until the reply is cleared.
-class Tokens {
+class ReplyTokenizer {
  public:
-  explicit Tokens(ReplyBuffer& reply) : reply_(reply) {}
+  explicit ReplyTokenizer(ReplyBuffer& reply) : reply_(reply) {}
 
   bool done() const { return reply_.empty(); }
 
@@ -26,7 +26,8 @@ class Tokens {
   std::string_view line() {
     const std::string_view text = reply_.front();
     const size_t end = text.find(kCrlf);
-    if (end == std::string_view::npos || end == 0) refuse("a line without an end, or empty");
+    if (end == std::string_view::npos || end == 0)
+      die_on_malformed_reply("a line without an end, or empty");
     reply_.drop_front(end + kCrlf.size());
     return text.substr(0, end);
   }
@@ -34,13 +35,13 @@ class Tokens {
   // Moves the bytes of a string, whose length the line before announced, and the CR and LF after
   // them. The string may be a shared one.
   void move_bytes(size_t size, ReplyBuffer& to) {
-    if (reply_.size() < size + kCrlf.size()) refuse("a string that is cut off");
+    if (reply_.size() < size + kCrlf.size()) die_on_malformed_reply("a string that is cut off");
     reply_.move_front(size + kCrlf.size(), to);
   }
   // Reads a string that is never shared, so its bytes are contiguous.
   std::string_view bytes(size_t size) {
     const std::string_view text = reply_.front();
-    if (text.size() < size + kCrlf.size()) refuse("a string that is cut off");
+    if (text.size() < size + kCrlf.size()) die_on_malformed_reply("a string that is cut off");
     reply_.drop_front(size + kCrlf.size());
     return text.substr(0, size);
   }
@@ -49,29 +50,31 @@ class Tokens {
   ReplyBuffer& reply_;
 };
 
-int64_t number_of(std::string_view line) {
+int64_t length_in_header(std::string_view line) {
   int64_t value = 0;
   const auto [end, error] = std::from_chars(line.data() + 1, line.data() + line.size(), value);
-  if (error != std::errc() || end != line.data() + line.size()) refuse("a length is no number");
+  if (error != std::errc() || end != line.data() + line.size())
+    die_on_malformed_reply("a length is no number");
   return value;
 }
 
-void string_token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
-  const int64_t size = number_of(line);
+void translate_string_token(std::string_view line, ReplyTokenizer& tokens, ReplyWriter& writer) {
+  const int64_t size = length_in_header(line);
   if (size < 0) return writer.null();
   writer.buffer().text().append(line).append(kCrlf);
   tokens.move_bytes(static_cast<size_t>(size), writer.buffer());
 }
 
-void verbatim_token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
-  const int64_t size = number_of(line);
-  if (size < static_cast<int64_t>(kVerbatimPrefix)) refuse("a verbatim string without a format");
+void translate_verbatim_token(std::string_view line, ReplyTokenizer& tokens, ReplyWriter& writer) {
+  const int64_t size = length_in_header(line);
+  if (size < static_cast<int64_t>(kVerbatimPrefix))
+    die_on_malformed_reply("a verbatim string without a format");
   const std::string_view bytes = tokens.bytes(static_cast<size_t>(size));
   writer.verbatim(bytes.substr(0, kVerbatimPrefix - 1), bytes.substr(kVerbatimPrefix));
 }
 
-void token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
-  const auto count = [line] { return static_cast<size_t>(number_of(line)); };
+void translate_token(std::string_view line, ReplyTokenizer& tokens, ReplyWriter& writer) {
+  const auto count = [line] { return static_cast<size_t>(length_in_header(line)); };
   switch (line.front()) {
     case '+':
     case '-':
@@ -79,11 +82,11 @@ void token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
       writer.buffer().text().append(line).append(kCrlf);
       return;
     case '$':
-      return string_token(line, tokens, writer);
+      return translate_string_token(line, tokens, writer);
     case '=':
-      return verbatim_token(line, tokens, writer);
+      return translate_verbatim_token(line, tokens, writer);
     case '*':
-      return number_of(line) < 0 ? writer.null_array() : writer.array(count());
+      return length_in_header(line) < 0 ? writer.null_array() : writer.array(count());
     case '%':
       return writer.map(count());
     case '~':
@@ -98,7 +101,7 @@ void token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
     case '(':
       return writer.bulk(line.substr(1));
     default:
-      refuse("a reply of an unknown type");
+      die_on_malformed_reply("a reply of an unknown type");
   }
 }
 
@@ -106,7 +109,7 @@ void token(std::string_view line, Tokens& tokens, ReplyWriter& writer) {
 
 void translate_reply(ReplyBuffer& reply, Protocol from, ReplyWriter& to) {
   if (from == to.protocol()) return to.buffer().append(reply);
-  for (Tokens tokens(reply); !tokens.done();) token(tokens.line(), tokens, to);
+  for (ReplyTokenizer tokens(reply); !tokens.done();) translate_token(tokens.line(), tokens, to);
   reply.clear();
 }
 

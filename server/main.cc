@@ -73,7 +73,7 @@ int fail(const std::string& what, int code = 1) {
   return code;
 }
 
-bool is_asked_for(const std::vector<std::string>& arguments, const char* name) {
+bool has_flag_argument(const std::vector<std::string>& arguments, const char* name) {
   return std::ranges::any_of(arguments, [name](const std::string& argument) {
     return argument == std::string("--") + name || argument == std::string("-") + name;
   });
@@ -107,7 +107,7 @@ int make_new_cluster(const raftkv::server::Config& config) {
 }
 
 // Reports why the start has failed, and exits. Nothing is served yet, so no cleanup is needed.
-[[noreturn]] void end_start(const std::string& what, int code, bool into_log) {
+[[noreturn]] void exit_on_startup_error(const std::string& what, int code, bool into_log) {
   if (into_log) {
     LOG(ERROR) << what;
   } else {
@@ -121,11 +121,11 @@ int make_new_cluster(const raftkv::server::Config& config) {
 
 int main(int argc, char** argv) {
   const std::vector<std::string> arguments(argv + 1, argv + argc);
-  if (is_asked_for(arguments, "help") || is_asked_for(arguments, "h")) {
+  if (has_flag_argument(arguments, "help") || has_flag_argument(arguments, "h")) {
     std::fputs((kUsage + raftkv::server::GivenSettings::help()).c_str(), stdout);
     return 0;
   }
-  if (is_asked_for(arguments, "version")) {
+  if (has_flag_argument(arguments, "version")) {
     std::printf("raftkv-server version %s, peer protocol %u, cluster version %u\n",
                 raftkv::server::kRaftkvVersion,
                 static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
@@ -164,7 +164,7 @@ int main(int argc, char** argv) {
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
   const auto require = [own_log](const std::expected<void, std::string>& step, int code) {
-    if (!step) end_start(step.error(), code, own_log);
+    if (!step) exit_on_startup_error(step.error(), code, own_log);
   };
   raftkv::server::Server server(std::move(*config));
   require(server.read_secret_files(), EX_CONFIG);

@@ -35,17 +35,17 @@ using Key = std::unique_ptr<EVP_PKEY, Deleter<EVP_PKEY_free>>;
 
 using Outcome = std::expected<void, std::string>;
 
-std::unexpected<std::string> wrong_with(std::string_view name, std::string_view what) {
+std::unexpected<std::string> tls_config_error(std::string_view name, std::string_view what) {
   ERR_clear_error();
   return std::unexpected(fmt::format("{}: {}", name, what));
 }
 
-std::unexpected<std::string> refused_by_openssl(const PemFile& file) {
+std::unexpected<std::string> openssl_file_error(const PemFile& file) {
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
-  return wrong_with(file.name, fmt::format("OpenSSL refuses it ({})", reason ? reason : "?"));
+  return tls_config_error(file.name, fmt::format("OpenSSL refuses it ({})", reason ? reason : "?"));
 }
 
-Bio reader_of(const PemFile& file) {
+Bio memory_bio_for(const PemFile& file) {
   return Bio(BIO_new_mem_buf(file.text.data(), static_cast<int>(file.text.size())));
 }
 
@@ -58,15 +58,15 @@ int no_passphrase(char*, int, int, void*) {
 // file, which must not pass for a shorter chain.
 std::expected<std::vector<Certificate>, std::string> certificates_in(const PemFile& file) {
   ERR_clear_error();
-  const Bio reader = reader_of(file);
+  const Bio reader = memory_bio_for(file);
   std::vector<Certificate> all;
   while (X509* next = PEM_read_bio_X509(reader.get(), nullptr, no_passphrase, nullptr)) {
     all.emplace_back(next);
   }
   if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-    return wrong_with(file.name, "a certificate in it is damaged or incomplete");
+    return tls_config_error(file.name, "a certificate in it is damaged or incomplete");
   }
-  if (all.empty()) return wrong_with(file.name, "it has no certificate in PEM format");
+  if (all.empty()) return tls_config_error(file.name, "it has no certificate in PEM format");
   ERR_clear_error();
   return all;
 }
@@ -83,7 +83,7 @@ std::expected<Validity, std::string> use_chain(SSL_CTX* context, const PemFile& 
   for (const Certificate& each : *chain) {
     const bool used = each == chain->front() ? SSL_CTX_use_certificate(context, each.get()) == 1
                                              : SSL_CTX_add1_chain_cert(context, each.get()) == 1;
-    if (!used) return refused_by_openssl(file);
+    if (!used) return openssl_file_error(file);
     validity.from_s = std::max(validity.from_s, unix_seconds(X509_get0_notBefore(each.get())));
     validity.until_s = std::min(validity.until_s, unix_seconds(X509_get0_notAfter(each.get())));
   }
@@ -92,25 +92,26 @@ std::expected<Validity, std::string> use_chain(SSL_CTX* context, const PemFile& 
 
 Outcome use_key(SSL_CTX* context, const Credentials& credentials) {
   const PemFile& file = credentials.key;
-  const Key key(PEM_read_bio_PrivateKey(reader_of(file).get(), nullptr, no_passphrase, nullptr));
+  const Key key(
+      PEM_read_bio_PrivateKey(memory_bio_for(file).get(), nullptr, no_passphrase, nullptr));
   if (key == nullptr) {
-    return wrong_with(file.name, file.text.contains("ENCRYPTED")
-                                     ? "the key is encrypted; decrypt it with openssl pkey"
-                                     : "it has no private key in PEM format");
+    return tls_config_error(file.name, file.text.contains("ENCRYPTED")
+                                           ? "the key is encrypted; decrypt it with openssl pkey"
+                                           : "it has no private key in PEM format");
   }
   if (X509_check_private_key(SSL_CTX_get0_certificate(context), key.get()) != 1) {
-    return wrong_with(file.name, "this is not the key of " + credentials.certificate.name);
+    return tls_config_error(file.name, "this is not the key of " + credentials.certificate.name);
   }
-  if (SSL_CTX_use_PrivateKey(context, key.get()) != 1) return refused_by_openssl(file);
+  if (SSL_CTX_use_PrivateKey(context, key.get()) != 1) return openssl_file_error(file);
   return {};
 }
 
-Outcome trust(SSL_CTX* context, const PemFile& file) {
+Outcome add_trusted_authorities(SSL_CTX* context, const PemFile& file) {
   const auto authorities = certificates_in(file);
   if (!authorities) return std::unexpected(authorities.error());
   for (const Certificate& each : *authorities) {
     if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), each.get()) != 1) {
-      return refused_by_openssl(file);
+      return openssl_file_error(file);
     }
   }
   return {};
@@ -127,7 +128,7 @@ Outcome use_protocols(SSL_CTX* context, const std::string& protocols) {
     }
     versions.push_back(older ? TLS1_2_VERSION : TLS1_3_VERSION);
   }
-  if (versions.empty()) return wrong_with("--tls_protocols", "give TLSv1.2, TLSv1.3 or both");
+  if (versions.empty()) return tls_config_error("--tls_protocols", "give TLSv1.2, TLSv1.3 or both");
   SSL_CTX_set_min_proto_version(context, std::ranges::min(versions));
   SSL_CTX_set_max_proto_version(context, std::ranges::max(versions));
   return {};
@@ -136,16 +137,16 @@ Outcome use_protocols(SSL_CTX* context, const std::string& protocols) {
 Outcome use_algorithms(SSL_CTX* context, const Algorithms& algorithms) {
   constexpr std::string_view kUnknown = "OpenSSL knows none of these; see openssl ciphers";
   if (SSL_CTX_set_cipher_list(context, algorithms.ciphers.c_str()) != 1) {
-    return wrong_with("--tls_ciphers", kUnknown);
+    return tls_config_error("--tls_ciphers", kUnknown);
   }
   if (!algorithms.ciphersuites.empty() &&
       SSL_CTX_set_ciphersuites(context, algorithms.ciphersuites.c_str()) != 1) {
-    return wrong_with("--tls_ciphersuites", kUnknown);
+    return tls_config_error("--tls_ciphersuites", kUnknown);
   }
   return use_protocols(context, algorithms.protocols);
 }
 
-void set_behaviour(SSL_CTX* context) {
+void set_context_options(SSL_CTX* context) {
   // No resumption: each connection is verified with the certificates that are in force now. An end
   // without close_notify is a normal end (docs/internals/network.md, "TLS").
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
@@ -168,7 +169,8 @@ Outcome read_file(const Credentials::Source& source, PemFile& file) {
   if (source.path.empty()) return {};
   file.name = fmt::format("{}={}", source.flag, source.path);
   const auto failure = [&file] {
-    return wrong_with(file.name, "it can't be read: " + std::generic_category().message(errno));
+    return tls_config_error(file.name,
+                            "it can't be read: " + std::generic_category().message(errno));
   };
   // Opening a FIFO must not wait for a writer.
   const Descriptor input(::open(source.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
@@ -177,7 +179,8 @@ Outcome read_file(const Credentials::Source& source, PemFile& file) {
   while (const ssize_t bytes = ::read(input.get(), buffer.data(), buffer.size())) {
     if (bytes < 0) return failure();
     file.text.append(buffer.data(), static_cast<size_t>(bytes));
-    if (file.text.size() > kFileBytesMax) return wrong_with(file.name, "it has more than 1 MiB");
+    if (file.text.size() > kFileBytesMax)
+      return tls_config_error(file.name, "it has more than 1 MiB");
   }
   return {};
 }
@@ -204,7 +207,7 @@ std::expected<Context, std::string> Context::make(const Credentials& credentials
   made.context_.reset(SSL_CTX_new(TLS_method()), SSL_CTX_free);
   SSL_CTX* const context = made.context_.get();
   RAFTKV_CHECK(context != nullptr, "OpenSSL makes a context");
-  set_behaviour(context);
+  set_context_options(context);
   if (auto used = use_algorithms(context, algorithms); !used) return std::unexpected(used.error());
   if (!credentials.certificate.name.empty()) {
     const auto validity = use_chain(context, credentials.certificate);
@@ -213,7 +216,7 @@ std::expected<Context, std::string> Context::make(const Credentials& credentials
     if (auto used = use_key(context, credentials); !used) return std::unexpected(used.error());
   }
   if (!credentials.authorities.name.empty()) {
-    if (auto set = trust(context, credentials.authorities); !set)
+    if (auto set = add_trusted_authorities(context, credentials.authorities); !set)
       return std::unexpected(set.error());
   }
   return made;

@@ -25,7 +25,7 @@ Session& session_of(BIO* bio) {
 }
 
 // What the other side says with an alert about our certificate; empty for other alerts.
-std::string_view certificate_complaint(int alert) {
+std::string_view certificate_alert_text(int alert) {
   switch (alert) {
     case SSL_AD_CERTIFICATE_REQUIRED:
       return "it requires a client certificate";
@@ -70,8 +70,8 @@ Session::Session(const Context& context, Verify verify) : ssl_(SSL_new(context.c
   static const BIO_METHOD* const kMethod = [] {
     BIO_METHOD* const method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "raftkv");
     BIO_meth_set_read(method, receive);
-    BIO_meth_set_write(method, collect);
-    BIO_meth_set_ctrl(method, control);
+    BIO_meth_set_write(method, bio_write_callback);
+    BIO_meth_set_ctrl(method, bio_control_callback);
     return method;
   }();
   BIO* const bio = BIO_new(kMethod);
@@ -117,7 +117,7 @@ int Session::receive(BIO* bio, char* bytes, int size) {
     const ssize_t got = ::recv(self.socket_, bytes, static_cast<size_t>(size), MSG_DONTWAIT);
     // After a short read the socket is empty.
     self.receives_left_ = got == size ? self.receives_left_ - 1 : 0;
-    self.socket_over_ = got == 0;
+    self.socket_eof_ = got == 0;
     if (got >= 0) return static_cast<int>(got);
     if (errno != EAGAIN && errno != EINTR) {
       self.socket_error_ = errno;
@@ -128,7 +128,7 @@ int Session::receive(BIO* bio, char* bytes, int size) {
   return -1;
 }
 
-int Session::collect(BIO* bio, const char* bytes, int size) {
+int Session::bio_write_callback(BIO* bio, const char* bytes, int size) {
   Session& self = session_of(bio);
   BIO_clear_retry_flags(bio);
   if (self.output_.size() > kOutputBytesMax) {
@@ -139,8 +139,8 @@ int Session::collect(BIO* bio, const char* bytes, int size) {
   return size;
 }
 
-long Session::control(BIO* bio, int command, long, void*) {
-  if (command == BIO_CTRL_EOF) return session_of(bio).socket_over_ ? 1 : 0;
+long Session::bio_control_callback(BIO* bio, int command, long, void*) {
+  if (command == BIO_CTRL_EOF) return session_of(bio).socket_eof_ ? 1 : 0;
   return command == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
@@ -154,7 +154,7 @@ void Session::begin_call(int socket, size_t receives) {
 void Session::fail() {
   const unsigned long error = ERR_peek_last_error();
   const std::string_view complaint =
-      certificate_complaint(ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET);
+      certificate_alert_text(ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET);
   certificate_refused_ = !complaint.empty();
   if (certificate_refused_) {
     error_ = complaint;
@@ -210,7 +210,7 @@ bool Session::encrypt(std::string_view bytes) {
 }
 
 void Session::end_output() {
-  if (std::exchange(output_over_, true) || failed() || SSL_is_init_finished(ssl_) != 1) return;
+  if (std::exchange(output_shut_down_, true) || failed() || SSL_is_init_finished(ssl_) != 1) return;
   begin_call(-1, 0);
   if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }

@@ -75,8 +75,8 @@ class Session {
   Session(const Context& context, Verify verify);
 
   static int receive(bio_st* bio, char* bytes, int size);
-  static int collect(bio_st* bio, const char* bytes, int size);
-  static long control(bio_st* bio, int command, long, void*);
+  static int bio_write_callback(bio_st* bio, const char* bytes, int size);
+  static long bio_control_callback(bio_st* bio, int command, long, void*);
   void begin_call(int socket, size_t receives);
   void fail();
 
@@ -86,10 +86,10 @@ class Session {
   int socket_ = -1;
   size_t receives_left_ = 0;  // system calls that the present call may still make
   int socket_error_ = 0;      // an errno
-  bool socket_over_ = false;
+  bool socket_eof_ = false;
   bool has_input_ = false;
   bool input_over_ = false;
-  bool output_over_ = false;
+  bool output_shut_down_ = false;
   bool certificate_refused_ = false;
 };
 

@@ -15,7 +15,7 @@ bool all_of_kinds(const Problem& problem, ActionKind write, ActionKind read) {
 }
 
 // True if there are only reads and increments by more than 0, and no transactions.
-bool counts_up(const Problem& problem) {
+bool is_increasing_counter(const Problem& problem) {
   return std::all_of(problem.entries.begin(), problem.entries.end(), [&](const Entry& entry) {
     const auto actions = problem.history->actions_of(*entry.operation);
     if (actions.size() != 1) return false;
@@ -29,47 +29,49 @@ bool counts_up(const Problem& problem) {
 
 }  // namespace
 
-AppendOnly::AppendOnly(const Problem& problem, const OpOrder& order)
+AppendOnlyPruner::AppendOnlyPruner(const Problem& problem, const OpOrder& order)
     : cells_(problem.history->cells) {
-  counts_ = problem.keys.size() == 1 && counts_up(problem);
-  enabled_ = counts_ || (problem.keys.size() == 1 &&
-                         (all_of_kinds(problem, ActionKind::kRpush, ActionKind::kLrange) ||
-                          all_of_kinds(problem, ActionKind::kAppend, ActionKind::kGet)));
+  is_counter_ = problem.keys.size() == 1 && is_increasing_counter(problem);
+  enabled_ = is_counter_ || (problem.keys.size() == 1 &&
+                             (all_of_kinds(problem, ActionKind::kRpush, ActionKind::kLrange) ||
+                              all_of_kinds(problem, ActionKind::kAppend, ActionKind::kGet)));
   if (!enabled_) return;
   for (uint32_t i = 0; i < order.known_count(); ++i) {
     const auto actions = problem.history->actions_of(*order.known(i).operation);
     // A read in a transaction may see its own writes, so it does not show the state before that.
-    seen_.push_back(order.is_read(i) ? actions[0].value : kNoCell);
-    if (counts_ && actions[0].kind == ActionKind::kIncr && actions[0].has_result) {
-      seen_.back() = problem.history->cells.with_integer(actions[0].result - actions[0].amount);
+    value_seen_.push_back(order.is_read(i) ? actions[0].value : kNoCell);
+    if (is_counter_ && actions[0].kind == ActionKind::kIncr && actions[0].has_result) {
+      value_seen_.back() =
+          problem.history->cells.with_integer(actions[0].result - actions[0].amount);
     }
     count(i, 1);
   }
 }
 
-void AppendOnly::count(uint32_t number, int change) {
-  if (!enabled_ || seen_[number] == kNoCell) return;
-  const Sized sized = {counts_ ? cells_.integer(seen_[number]).value_or(0)
-                               : static_cast<int64_t>(cells_.content_bytes(seen_[number])),
-                       seen_[number]};
-  const auto it = open_.try_emplace(sized, 0).first;
+void AppendOnlyPruner::count(uint32_t number, int change) {
+  if (!enabled_ || value_seen_[number] == kNoCell) return;
+  const Sized sized = {is_counter_
+                           ? cells_.integer(value_seen_[number]).value_or(0)
+                           : static_cast<int64_t>(cells_.content_bytes(value_seen_[number])),
+                       value_seen_[number]};
+  const auto it = pending_reads_.try_emplace(sized, 0).first;
   it->second += change;
-  if (it->second == 0) open_.erase(it);
+  if (it->second == 0) pending_reads_.erase(it);
 }
 
-bool AppendOnly::may_enter(StateId state, uint32_t number) const {
-  if (!enabled_ || open_.empty()) return true;
-  if (counts_) {
-    auto least = open_.begin();
+bool AppendOnlyPruner::may_enter_state(StateId state, uint32_t number) const {
+  if (!enabled_ || pending_reads_.empty()) return true;
+  if (is_counter_) {
+    auto least = pending_reads_.begin();
     // The value that the operation itself must find does not count any more.
-    const bool own = number != UINT32_MAX && seen_[number] == least->first.second;
+    const bool own = number != UINT32_MAX && value_seen_[number] == least->first.second;
     if (own && least->second == 1) ++least;
-    if (least == open_.end()) return true;
+    if (least == pending_reads_.end()) return true;
     return cells_.integer(state).value_or(0) <= least->first.first;
   }
   // The state must be a prefix of the shortest and of the longest value that a pending read saw.
-  return cells_.begins_with(open_.begin()->first.second, state) &&
-         cells_.begins_with(open_.rbegin()->first.second, state);
+  return cells_.begins_with(pending_reads_.begin()->first.second, state) &&
+         cells_.begins_with(pending_reads_.rbegin()->first.second, state);
 }
 
 }  // namespace raftkv::client::check

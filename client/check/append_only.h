@@ -17,14 +17,14 @@
 
 namespace raftkv::client::check {
 
-class AppendOnly {
+class AppendOnlyPruner {
  public:
-  // Unless the problem has exactly one key, which is append-only, may_enter() is always true.
-  AppendOnly(const Problem& problem, const OpOrder& order);
+  // Unless the problem has exactly one key, which is append-only, may_enter_state() is always true.
+  AppendOnlyPruner(const Problem& problem, const OpOrder& order);
 
   // False if a pending operation could no longer see its value after `state`. `number`: the
   // operation that leads to `state`, or UINT32_MAX if that may never have happened.
-  [[nodiscard]] bool may_enter(StateId state, uint32_t number) const;
+  [[nodiscard]] bool may_enter_state(StateId state, uint32_t number) const;
 
   void done(uint32_t number) { count(number, -1); }
   void undone(uint32_t number) { count(number, 1); }
@@ -35,10 +35,11 @@ class AppendOnly {
   void count(uint32_t number, int change);
 
   bool enabled_ = false;
-  bool counts_ = false;  // the key is a counter
+  bool is_counter_ = false;  // the key is a counter
   const CellTable& cells_;
-  std::vector<CellId> seen_;   // the value that each operation saw, or kNoCell
-  std::map<Sized, int> open_;  // value -> how many reads that are not linearized yet saw it
+  std::vector<CellId> value_seen_;  // the value that each operation saw, or kNoCell
+  std::map<Sized, int>
+      pending_reads_;  // value -> how many reads that are not linearized yet saw it
 };
 
 }  // namespace raftkv::client::check

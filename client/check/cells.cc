@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kEntryOverhead = 64;  // about a string object and its hash table slot
 
-bool is_continuation(char byte) {
+bool is_utf8_continuation_byte(char byte) {
   return (static_cast<unsigned char>(byte) & 0xc0) == 0x80;
 }
 
@@ -19,7 +19,7 @@ bool is_continuation(char byte) {
 std::string truncated(std::string text, size_t limit) {
   if (text.size() <= limit) return text;
   size_t end = limit;
-  while (end > 0 && is_continuation(text[end])) --end;
+  while (end > 0 && is_utf8_continuation_byte(text[end])) --end;
   const size_t rest = text.size() - end;
   text.resize(end);
   return text + "... (" + std::to_string(rest) + " more bytes)";
@@ -70,7 +70,7 @@ CellId CellTable::sorted_set(std::span<const CellId> elements) {
   return container(kSortedSet, elements);
 }
 
-CellId CellTable::with_score(Scored element) {
+CellId CellTable::with_score(ScoredMember element) {
   const double score = element.score == 0 ? 0 : element.score;  // -0 has other bytes than 0
   scratch_.assign(1, kScored);
   scratch_.append(reinterpret_cast<const char*>(&score), sizeof score);
@@ -78,8 +78,8 @@ CellId CellTable::with_score(Scored element) {
   return intern(scratch_);
 }
 
-Scored CellTable::scored(CellId cell) const {
-  Scored element{.member = bytes(cell).substr(sizeof(double))};
+ScoredMember CellTable::scored(CellId cell) const {
+  ScoredMember element{.member = bytes(cell).substr(sizeof(double))};
   std::memcpy(&element.score, bytes(cell).data(), sizeof(double));
   return element;
 }
@@ -112,7 +112,7 @@ std::optional<int64_t> CellTable::integer(CellId cell) const {
 
 std::string CellTable::element_text(CellId cell, size_t limit) const {
   if (is_string(cell)) return truncated(std::string(bytes(cell)), limit);
-  const Scored element = scored(cell);
+  const ScoredMember element = scored(cell);
   return fmt::format("{}={}", truncated(std::string(element.member), limit), element.score);
 }
 
@@ -131,7 +131,7 @@ std::string CellTable::display(CellId cell, size_t limit) const {
   return is_list(cell) ? "[" + text + "]" : "{" + text + "}";
 }
 
-void CellTable::forget_since(size_t size) {
+void CellTable::truncate_cells(size_t size) {
   while (contents_.size() > size) {
     memory_bytes_ -= contents_.back().size() + kEntryOverhead;
     ids_.erase(std::string_view(contents_.back()));

@@ -20,14 +20,14 @@ constexpr CellId kAbsent = 0;  // the key does not exist; also stands for an emp
 constexpr CellId kNoCell = UINT32_MAX;
 
 // An element of a sorted set. Elements compare as Redis orders them.
-struct Scored {
+struct ScoredMember {
   double score = 0;
   std::string_view member;
 
-  friend auto operator<=>(const Scored&, const Scored&) = default;
+  friend auto operator<=>(const ScoredMember&, const ScoredMember&) = default;
 };
 
-// Not thread-safe. Only forget_since() removes values.
+// Not thread-safe. Only truncate_cells() removes values.
 class CellTable {
  public:
   CellTable();
@@ -37,7 +37,7 @@ class CellTable {
   CellId string(std::string_view bytes);
   CellId list(std::span<const CellId> elements);  // each element is a string; empty: kAbsent
   CellId set(std::vector<CellId> elements);       // in any order, also with repeats
-  CellId with_score(Scored element);
+  CellId with_score(ScoredMember element);
   // Interns a sorted set of with_score() elements. They are not sorted here, so a ZRANGE reply in a
   // wrong order equals no valid state.
   CellId sorted_set(std::span<const CellId> elements);
@@ -46,7 +46,7 @@ class CellTable {
   [[nodiscard]] bool is_list(CellId cell) const { return kind_of(cell) == kList; }
   [[nodiscard]] bool is_set(CellId cell) const { return kind_of(cell) == kSet; }
   [[nodiscard]] bool is_sorted_set(CellId cell) const { return kind_of(cell) == kSortedSet; }
-  [[nodiscard]] Scored scored(CellId cell) const;                   // of a cell from with_score()
+  [[nodiscard]] ScoredMember scored(CellId cell) const;             // of a cell from with_score()
   [[nodiscard]] std::string_view bytes(CellId cell) const;          // of a string
   [[nodiscard]] std::vector<CellId> elements(CellId cell) const;    // of a container or kAbsent
   [[nodiscard]] size_t element_count(CellId cell) const;            // of a container or kAbsent
@@ -66,7 +66,7 @@ class CellTable {
   [[nodiscard]] size_t size() const { return contents_.size(); }
   [[nodiscard]] size_t memory_bytes() const { return memory_bytes_; }
   // Removes the cells with number `size` and above, after a search that has added them.
-  void forget_since(size_t size);
+  void truncate_cells(size_t size);
 
  private:
   enum Kind : char {

@@ -11,7 +11,7 @@
 namespace raftkv::client::check {
 
 // Decides whether `problem` is linearizable, by the fastest exact method for it.
-SearchResult decide(const Problem& problem, const SearchLimits& limits);
+SearchResult decide_linearizability(const Problem& problem, const SearchLimits& limits);
 
 struct Violation {
   Problem whole;            // all operations on these keys
@@ -23,7 +23,7 @@ struct Violation {
 };
 
 // Reduces `problem`, which must not be linearizable, to the operations that contradict each other.
-// `not_before`: the history is known to be linearizable until this time; else kAlways.
+// `not_before`: the history is known to be linearizable until this time; else kBeginningOfTime.
 Violation shrink(const Problem& problem, int64_t not_before, const SearchLimits& limits);
 
 struct CheckReport {

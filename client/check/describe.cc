@@ -5,9 +5,9 @@
 namespace raftkv::client::check {
 namespace {
 
-constexpr size_t kValueShown = 40;
+constexpr size_t kValueBytesShown = 40;
 
-std::string command_of(const History& history, const Action& action) {
+std::string action_command_text(const History& history, const Action& action) {
   const CellTable& cells = history.cells;
   std::string name = name_of(action.kind);
   switch (action.kind) {
@@ -18,10 +18,10 @@ std::string command_of(const History& history, const Action& action) {
     case ActionKind::kSrem:
     case ActionKind::kZadd:
     case ActionKind::kZrem:
-      return name + " " + cells.display(action.value, kValueShown);
+      return name + " " + cells.display(action.value, kValueBytesShown);
     case ActionKind::kCas:
-      return fmt::format("cas {} -> {}", cells.display(action.expect, kValueShown),
-                         cells.display(action.value, kValueShown));
+      return fmt::format("cas {} -> {}", cells.display(action.expect, kValueBytesShown),
+                         cells.display(action.value, kValueBytesShown));
     case ActionKind::kIncr:
       return fmt::format("incr by {}", action.amount);
     default:
@@ -29,17 +29,17 @@ std::string command_of(const History& history, const Action& action) {
   }
 }
 
-std::string reply_of(const History& history, const Action& action) {
+std::string action_reply_text(const History& history, const Action& action) {
   switch (action.kind) {
     case ActionKind::kSet:
       return "ok";
     case ActionKind::kGet:
-      return history.cells.display(action.value, kValueShown);
+      return history.cells.display(action.value, kValueBytesShown);
     case ActionKind::kLrange:
-      return action.value == kAbsent ? "[]" : history.cells.display(action.value, kValueShown);
+      return action.value == kAbsent ? "[]" : history.cells.display(action.value, kValueBytesShown);
     case ActionKind::kSmembers:
     case ActionKind::kZrange:
-      return action.value == kAbsent ? "{}" : history.cells.display(action.value, kValueShown);
+      return action.value == kAbsent ? "{}" : history.cells.display(action.value, kValueBytesShown);
     case ActionKind::kCas:
       if (!action.has_result) return "not recorded";
       return action.result == 1 ? "swapped" : "not swapped";
@@ -55,7 +55,7 @@ std::string command_text(const History& history, const Operation& operation, boo
   for (const Action& action : history.actions_of(operation)) {
     if (!text.empty()) text += "; ";
     if (with_key) text += history.keys[action.key] + ": ";
-    text += command_of(history, action);
+    text += action_command_text(history, action);
   }
   return operation.action_count > 1 ? "txn(" + text + ")" : text;
 }
@@ -65,7 +65,7 @@ std::string reply_text(const History& history, const Operation& operation) {
   if (operation.outcome == Outcome::kFailed) return "failed";
   std::string text;
   for (const Action& action : history.actions_of(operation)) {
-    text += (text.empty() ? "" : "; ") + reply_of(history, action);
+    text += (text.empty() ? "" : "; ") + action_reply_text(history, action);
   }
   return text;
 }

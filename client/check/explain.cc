@@ -19,7 +19,8 @@ class Explainer {
 
   std::string text() const {
     if (violation_.whole.keys.size() == 1) {
-      for (const auto shape : {&Explainer::twice_swapped, &Explainer::same_count_twice}) {
+      for (const auto shape :
+           {&Explainer::explain_double_cas, &Explainer::explain_duplicate_count}) {
         if (const Text found = (this->*shape)()) return *found;
       }
       // The last reply is most likely the wrong one, so explain that first.
@@ -29,7 +30,7 @@ class Explainer {
       });
       for (const Entry& entry : by_return) {
         if (entry.optional || entry.operation->action_count != 1) continue;
-        if (const Text found = about(*entry.operation)) return *found;
+        if (const Text found = explain_operation(*entry.operation)) return *found;
       }
     }
     return fmt::format(
@@ -43,7 +44,7 @@ class Explainer {
   const Action& action_of(const Operation& operation) const {
     return history_.actions_of(operation)[0];
   }
-  std::string show(CellId cell) const { return history_.cells.display(cell, 40); }
+  std::string cell_text(CellId cell) const { return history_.cells.display(cell, 40); }
 
   bool any(const std::function<bool(const Operation&, const Action&)>& holds) const {
     return first(holds) != nullptr;
@@ -70,12 +71,12 @@ class Explainer {
     return (action.kind == ActionKind::kSet || action.kind == ActionKind::kCas) &&
            action.value == value;
   }
-  static bool computes(const Action& action) {
+  static bool computes_new_value(const Action& action) {
     return action.kind == ActionKind::kIncr || action.kind == ActionKind::kAppend;
   }
   CellId initial() const { return history_.initial[violation_.whole.keys[0]]; }
 
-  Text twice_swapped() const {
+  Text explain_double_cas() const {
     std::vector<const Operation*> swapped;
     for (const Entry& entry : violation_.core) {
       const Action& action = action_of(*entry.operation);
@@ -88,10 +89,10 @@ class Explainer {
     return fmt::format(
         "client {} and client {} both swapped {} for something else, and it was not written again "
         "in between: an update was lost",
-        swapped[0]->client, swapped[1]->client, show(expect));
+        swapped[0]->client, swapped[1]->client, cell_text(expect));
   }
 
-  Text same_count_twice() const {
+  Text explain_duplicate_count() const {
     const bool only_counts_up = !any([](const Operation&, const Action& action) {
       return action.kind != ActionKind::kGet &&
              (action.kind != ActionKind::kIncr || action.amount <= 0);
@@ -114,37 +115,38 @@ class Explainer {
     return {};
   }
 
-  Text about(const Operation& operation) const {
+  Text explain_operation(const Operation& operation) const {
     const Action& action = action_of(operation);
     switch (action.kind) {
       case ActionKind::kGet:
-        return about_get(operation, action);
+        return explain_get(operation, action);
       case ActionKind::kIncr:
-        return about_count(operation, action.result, "was told");
+        return explain_count(operation, action.result, "was told");
       case ActionKind::kLrange:
-        return about_elements(operation, action, ActionKind::kRpush);
+        return explain_elements(operation, action, ActionKind::kRpush);
       case ActionKind::kSmembers:
-        return about_elements(operation, action, ActionKind::kSadd);
+        return explain_elements(operation, action, ActionKind::kSadd);
       case ActionKind::kZrange:
-        return about_sorted_set(operation, action);
+        return explain_sorted_set(operation, action);
       default:
         return {};
     }
   }
 
-  Text about_get(const Operation& read, const Action& action) const {
+  Text explain_get(const Operation& read, const Action& action) const {
     const CellId value = action.value;
-    const bool counted = any([](const Operation&, const Action& other) { return computes(other); });
+    const bool counted =
+        any([](const Operation&, const Action& other) { return computes_new_value(other); });
     if (counted) {
       const auto number = history_.cells.integer(value);
-      return number ? about_count(read, *number, "read") : Text();
+      return number ? explain_count(read, *number, "read") : Text();
     }
-    if (const Text found = never_written(read, value)) return found;
-    if (const Text found = overwritten(read, value)) return found;
-    return went_back(read, value);
+    if (const Text found = explain_unwritten_value(read, value)) return found;
+    if (const Text found = explain_overwritten_value(read, value)) return found;
+    return explain_value_regression(read, value);
   }
 
-  Text never_written(const Operation& read, CellId value) const {
+  Text explain_unwritten_value(const Operation& read, CellId value) const {
     if (value == kAbsent || value == initial()) return {};
     const auto writes_it = [&](const Operation&, const Action& action) {
       return writes(action, value);
@@ -157,22 +159,23 @@ class Explainer {
           return fmt::format(
               "client {} read {}, which only client {} tried to write, and that was answered as "
               "failed: a failed write took effect",
-              read.client, show(value), operation.client);
+              read.client, cell_text(value), operation.client);
         }
       }
-      return fmt::format("client {} read {}, which nothing ever wrote", read.client, show(value));
+      return fmt::format("client {} read {}, which nothing ever wrote", read.client,
+                         cell_text(value));
     }
     const bool in_time = any([&](const Operation& write, const Action& action) {
       return writes(action, value) && write.call <= read.returned;
     });
     if (in_time) return {};
     return fmt::format("client {} read {} before its write was even called", read.client,
-                       show(value));
+                       cell_text(value));
   }
 
   // Explains a read of an old value: a newer write had returned before, and no other write can have
   // restored the old value.
-  Text overwritten(const Operation& read, CellId value) const {
+  Text explain_overwritten_value(const Operation& read, CellId value) const {
     const Operation* newer = first_in_core([&](const Operation& write, const Action& action) {
       return (writes_other(action, value)) && write.outcome == Outcome::kOk &&
              write.returned < read.call;
@@ -188,7 +191,7 @@ class Explainer {
     const Action& write = action_of(*newer);
     const std::string done = write.kind == ActionKind::kDel
                                  ? std::string("del")
-                                 : fmt::format("write of {}", show(write.value));
+                                 : fmt::format("write of {}", cell_text(write.value));
     if (value == kAbsent) {
       return fmt::format(
           "client {} found no such key after client {}'s {} had returned, and nothing deleted it "
@@ -198,7 +201,7 @@ class Explainer {
     return fmt::format(
         "client {} read {} after client {}'s {} had returned, and nothing wrote {} in between: a "
         "stale read",
-        read.client, show(value), newer->client, done, show(value));
+        read.client, cell_text(value), newer->client, done, cell_text(value));
   }
   static bool writes_other(const Action& action, CellId value) {
     if (action.kind == ActionKind::kDel) return value != kAbsent;
@@ -207,7 +210,7 @@ class Explainer {
            action.value != value;
   }
 
-  Text went_back(const Operation& read, CellId value) const {
+  Text explain_value_regression(const Operation& read, CellId value) const {
     const Operation* earlier = first_in_core([&](const Operation& other, const Action& action) {
       return action.kind == ActionKind::kGet && action.value != value && other.returned < read.call;
     });
@@ -215,12 +218,12 @@ class Explainer {
     return fmt::format(
         "client {} read {} after client {} had read {}: what was there before came back, though "
         "nothing can have written it in between",
-        read.client, show(value), earlier->client, show(action_of(*earlier).value));
+        read.client, cell_text(value), earlier->client, cell_text(action_of(*earlier).value));
   }
 
   // Explains a number that is too high or too low. Only for counters that start at a known number
   // and only count up.
-  Text about_count(const Operation& read, int64_t number, const char* verb) const {
+  Text explain_count(const Operation& read, int64_t number, const char* verb) const {
     const bool plain = !any([](const Operation&, const Action& action) {
       return action.kind != ActionKind::kGet &&
              (action.kind != ActionKind::kIncr || action.amount <= 0);
@@ -258,13 +261,13 @@ class Explainer {
     return std::count(all.begin(), all.end(), element);
   }
 
-  Text about_sorted_set(const Operation& read, const Action& action) const {
+  Text explain_sorted_set(const Operation& read, const Action& action) const {
     const std::vector<CellId> seen = history_.cells.elements(action.value);
     const auto wrong = std::ranges::is_sorted_until(
         seen, {}, [this](CellId element) { return history_.cells.scored(element); });
-    if (wrong == seen.end()) return about_elements(read, action, ActionKind::kZadd);
+    if (wrong == seen.end()) return explain_elements(read, action, ActionKind::kZadd);
     return fmt::format("client {} saw {} before {}: the order is wrong", read.client,
-                       show(*(wrong - 1)), show(*wrong));
+                       cell_text(*(wrong - 1)), cell_text(*wrong));
   }
 
   // True if `container` has `element`. Scores are ignored: a later zadd may have changed them.
@@ -276,7 +279,7 @@ class Explainer {
     });
   }
 
-  Text about_elements(const Operation& read, const Action& action, ActionKind adding) const {
+  Text explain_elements(const Operation& read, const Action& action, ActionKind adding) const {
     const bool only_adds = !any([&](const Operation&, const Action& other) {
       return other.kind != adding && other.kind != action.kind;
     });
@@ -289,19 +292,21 @@ class Explainer {
         }
       }
       if (added == 0) {
-        return fmt::format("client {} saw {}, which nothing had added", read.client, show(element));
+        return fmt::format("client {} saw {}, which nothing had added", read.client,
+                           cell_text(element));
       }
       const int64_t seen = count_in(action.value, element);
       if (only_adds && adding == ActionKind::kRpush && seen > added) {
         return fmt::format("client {} saw {} {} times, but it was pushed {}: applied twice",
-                           read.client, show(element), seen,
+                           read.client, cell_text(element), seen,
                            added == 1 ? "once" : fmt::format("{} times", added));
       }
     }
-    return only_adds ? about_missing(read, action, adding) : Text();
+    return only_adds ? explain_missing_element(read, action, adding) : Text();
   }
 
-  Text about_missing(const Operation& read, const Action& action, ActionKind adding) const {
+  Text explain_missing_element(const Operation& read, const Action& action,
+                               ActionKind adding) const {
     for (const Entry& entry : violation_.core) {
       const Operation& other = *entry.operation;
       if (other.outcome != Outcome::kOk || other.returned >= read.call) continue;
@@ -310,7 +315,7 @@ class Explainer {
           done.kind == ActionKind::kLrange) {
         return fmt::format(
             "client {} saw {}, which does not go on from what client {} had seen before: {}",
-            read.client, show(action.value), other.client, show(done.value));
+            read.client, cell_text(action.value), other.client, cell_text(done.value));
       }
       if (done.kind != adding) continue;
       for (const CellId element : history_.cells.elements(done.value)) {
@@ -318,7 +323,7 @@ class Explainer {
         return fmt::format(
             "client {} did not see {}, which client {} had added before: an acknowledged write "
             "was lost, or the read was stale",
-            read.client, show(element), other.client);
+            read.client, cell_text(element), other.client);
       }
     }
     return {};

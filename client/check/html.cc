@@ -12,9 +12,9 @@ namespace {
 
 constexpr int kTickWidth = 84;
 constexpr int kLaneHeight = 62;
-constexpr int kLeft = 76;
-constexpr int kTop = 16;
-constexpr size_t kDrawnMax = 200;  // operations; further ones are only in the table
+constexpr int kLeftMargin = 76;
+constexpr int kTopMargin = 16;
+constexpr size_t kDrawnOperationsMax = 200;  // operations; further ones are only in the table
 
 std::string escaped(std::string_view text) {
   std::string out;
@@ -77,36 +77,36 @@ class Timeline {
   explicit Timeline(const Violation& violation)
       : history_(*violation.whole.history), violation_(violation) {
     for (const Entry& entry : violation.core) {
-      if (entries_.size() == kDrawnMax) break;
+      if (entries_.size() == kDrawnOperationsMax) break;
       entries_.push_back(&entry);
       ticks_[entry.operation->call];
       if (entry.operation->returned != kNever) ticks_[entry.operation->returned];
     }
     int index = 0;
-    for (auto& [time, x] : ticks_) x = kLeft + kTickWidth / 4 + kTickWidth * index++;
-    right_ = kLeft + kTickWidth * index + kTickWidth;
+    for (auto& [time, x] : ticks_) x = kLeftMargin + kTickWidth / 4 + kTickWidth * index++;
+    right_edge_ = kLeftMargin + kTickWidth * index + kTickWidth;
     place_in_rows();
   }
 
   std::string svg() const {
-    const int height = kTop + kLaneHeight * rows_ + 24;
+    const int height = kTopMargin + kLaneHeight * rows_ + 24;
     std::string out = fmt::format(
         "<svg width=\"{0}\" height=\"{1}\" viewBox=\"0 0 {0} {1}\" role=\"img\" "
         "aria-label=\"Timeline of the operations, a lane for each client\">\n",
-        right_, height);
+        right_edge_, height);
     const int64_t origin = ticks_.empty() ? 0 : ticks_.begin()->first;
     for (const auto& [time, x] : ticks_) {
       out += fmt::format(
           "<line class=\"tick\" x1=\"{0}\" y1=\"{1}\" x2=\"{0}\" y2=\"{2}\"/>"
           "<text class=\"faint\" x=\"{0}\" y=\"{3}\" text-anchor=\"middle\">{4}</text>\n",
-          x, kTop, height - 22, height - 7, time_text(time, origin));
+          x, kTopMargin, height - 22, height - 7, time_text(time, origin));
     }
     for (const auto& [client, row] : lanes_) {
-      const int y = kTop + kLaneHeight * row;
+      const int y = kTopMargin + kLaneHeight * row;
       out += fmt::format(
           "<line class=\"lane\" x1=\"0\" y1=\"{0}\" x2=\"{1}\" y2=\"{0}\"/>"
           "<text x=\"8\" y=\"{2}\">client {3}</text>\n",
-          y, right_, y + 36, client);
+          y, right_edge_, y + 36, client);
     }
     for (size_t i = 0; i < entries_.size(); ++i) out += bar(*entries_[i], row_of_[i]);
     return out + "</svg>\n";
@@ -139,8 +139,8 @@ class Timeline {
     const Operation& operation = *entry.operation;
     const bool open = operation.returned == kNever;
     const int from = ticks_.at(operation.call);
-    const int to = open ? right_ - 14 : std::max(ticks_.at(operation.returned), from + 8);
-    const int y = kTop + kLaneHeight * row + 28;
+    const int to = open ? right_edge_ - 14 : std::max(ticks_.at(operation.returned), from + 8);
+    const int y = kTopMargin + kLaneHeight * row + 28;
     const bool read = is_read(history_, entry);
     const char* look = open ? "doubt" : read ? "read" : "write";
     const std::string command = command_text(history_, operation, violation_.whole.keys.size() > 1);
@@ -155,7 +155,7 @@ class Timeline {
           "<rect class=\"bar {}\" x=\"{}\" y=\"{}\" width=\"{}\" height=\"24\" rx=\"{}\"/>", look,
           from, y, to - from, read ? 12 : 2);
     }
-    const size_t fits = static_cast<size_t>(std::max(right_ - from, 80)) / 8;
+    const size_t fits = static_cast<size_t>(std::max(right_edge_ - from, 80)) / 8;
     return out + fmt::format("<text x=\"{}\" y=\"{}\">{}</text></g>\n", from, y - 6,
                              escaped(shortened(label, fits)));
   }
@@ -167,10 +167,10 @@ class Timeline {
   std::map<int64_t, int> lanes_;  // client -> first row
   std::vector<int> row_of_;
   int rows_ = 0;
-  int right_ = 0;
+  int right_edge_ = 0;
 };
 
-std::string table_of(const Violation& violation) {
+std::string violation_table_html(const Violation& violation) {
   const History& history = *violation.whole.history;
   const int64_t origin = violation.core.empty() ? 0 : violation.core.front().operation->call;
   std::string out =
@@ -208,7 +208,7 @@ std::string html_page(const std::string& headline, const Violation* violation) {
         "<p class=\"legend\">Square bars write, round ones read, dashed arrows were never "
         "answered. Events are in their order in time; the space between them is not to "
         "scale.</p>\n";
-    out += table_of(*violation);
+    out += violation_table_html(*violation);
   }
   return out + "</body></html>\n";
 }

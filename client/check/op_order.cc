@@ -25,7 +25,7 @@ OpOrder::OpOrder(const Problem& problem) {
   const History& history = *problem.history;
   absl::flat_hash_map<std::vector<int64_t>, uint32_t> kinds;
   for (const Entry& entry : problem.entries) {
-    if (is_idle(history, entry)) continue;
+    if (is_ignorable(history, entry)) continue;
     if (!entry.optional) {
       known_.push_back({.entry = entry, .read = check::is_read(history, entry)});
       continue;
@@ -43,11 +43,11 @@ OpOrder::OpOrder(const Problem& problem) {
 
 void OpOrder::find_candidates(Candidates& candidates) const {
   candidates.known.clear();
-  candidates.horizon = kNever;
-  for (uint32_t i = first_; i < known_count(); i = known_[i].after) {
+  candidates.earliest_return = kNever;
+  for (uint32_t i = first_pending_; i < known_count(); i = known_[i].after) {
     const Entry& entry = known_[i].entry;
-    if (entry.call > candidates.horizon) break;
-    candidates.horizon = std::min(candidates.horizon, entry.returned);
+    if (entry.call > candidates.earliest_return) break;
+    candidates.earliest_return = std::min(candidates.earliest_return, entry.returned);
     candidates.known.push_back(i);
   }
 }
@@ -56,7 +56,7 @@ void OpOrder::find_optional(Candidates& candidates) const {
   candidates.optional.clear();
   for (uint32_t i = 0; i < kind_count(); ++i) {
     const Kind& kind = kinds_[i];
-    if (kind.done < kind.calls.size() && kind.calls[kind.done] <= candidates.horizon) {
+    if (kind.done < kind.calls.size() && kind.calls[kind.done] <= candidates.earliest_return) {
       candidates.optional.push_back(i);
     }
   }
@@ -68,28 +68,29 @@ void OpOrder::sort_by_return(std::vector<uint32_t>& numbers) const {
   });
 }
 
-void OpOrder::do_known(uint32_t number) {
-  const Known& known = known_[number];
-  (known.before == known_count() ? first_ : known_[known.before].after) = known.after;
+void OpOrder::linearize_known(uint32_t number) {
+  const KnownOperation& known = known_[number];
+  (known.before == known_count() ? first_pending_ : known_[known.before].after) = known.after;
   if (known.after < known_count()) known_[known.after].before = known.before;
   ++done_count_;
-  reach_.push_back(std::max(reach_.empty() ? 0 : reach_.back(), number + 1));
+  done_end_stack_.push_back(
+      std::max(done_end_stack_.empty() ? 0 : done_end_stack_.back(), number + 1));
 }
 
-void OpOrder::undo_known(uint32_t number) {
-  const Known& known = known_[number];
-  (known.before == known_count() ? first_ : known_[known.before].after) = number;
+void OpOrder::unlinearize_known(uint32_t number) {
+  const KnownOperation& known = known_[number];
+  (known.before == known_count() ? first_pending_ : known_[known.before].after) = number;
   if (known.after < known_count()) known_[known.after].before = number;
   --done_count_;
-  reach_.pop_back();
+  done_end_stack_.pop_back();
 }
 
-void OpOrder::append_done(std::vector<uint64_t>& words) const {
-  const uint32_t reach = reach_.empty() ? 0 : reach_.back();
+void OpOrder::encode_linearized_set(std::vector<uint64_t>& words) const {
+  const uint32_t reach = done_end_stack_.empty() ? 0 : done_end_stack_.back();
   const size_t header = words.size();
   words.push_back(0);
   // Encodes the set as `reach` plus the few operations below it that are not linearized.
-  for (uint32_t i = first_; i < reach; i = known_[i].after) words.push_back(i);
+  for (uint32_t i = first_pending_; i < reach; i = known_[i].after) words.push_back(i);
   const uint64_t open = words.size() - header - 1;
   words[header] = reach | open << 32;
   for (uint32_t i = 0; i < kind_count(); ++i) {

@@ -17,13 +17,13 @@ class OpOrder {
   // Optional operations that differ only in the time of their call are of the same kind. Within a
   // kind, the one that was called first is done first.
   struct Candidates {
-    int64_t horizon = kNever;  // the earliest return of a known operation that is not done
+    int64_t earliest_return = kNever;  // the earliest return of a known operation that is not done
     std::vector<uint32_t> known;
     std::vector<uint32_t> optional;
   };
 
   // An operation may be next if it is not done, and was called before any other one that is not
-  // done returned. Sets `horizon` and `known`, in the order of calls.
+  // done returned. Sets `earliest_return` and `known`, in the order of calls.
   void find_candidates(Candidates& candidates) const;
   // Lists in `candidates.optional` the kinds of operations with an unknown outcome that may be
   // linearized next. Call find_candidates() first.
@@ -31,11 +31,11 @@ class OpOrder {
   // Sorts by return time, the earliest first.
   void sort_by_return(std::vector<uint32_t>& numbers) const;
 
-  void do_known(uint32_t number);
-  void do_optional(uint32_t kind) { ++kinds_[kind].done; }
+  void linearize_known(uint32_t number);
+  void linearize_optional(uint32_t kind) { ++kinds_[kind].done; }
   // Operations must be undone in the reverse order.
-  void undo_known(uint32_t number);
-  void undo_optional(uint32_t kind) { --kinds_[kind].done; }
+  void unlinearize_known(uint32_t number);
+  void unlinearize_optional(uint32_t kind) { --kinds_[kind].done; }
 
   [[nodiscard]] bool all_known_done() const { return done_count_ == known_.size(); }
   [[nodiscard]] uint32_t known_count() const { return static_cast<uint32_t>(known_.size()); }
@@ -46,10 +46,10 @@ class OpOrder {
   [[nodiscard]] bool is_read(uint32_t number) const { return known_[number].read; }
 
   // Appends an encoding of the set of linearized operations to `words`, for use as a hash key.
-  void append_done(std::vector<uint64_t>& words) const;
+  void encode_linearized_set(std::vector<uint64_t>& words) const;
 
  private:
-  struct Known {
+  struct KnownOperation {
     Entry entry;
     bool read = false;
     // The neighbours among the operations that are not done; known_.size() if there is none.
@@ -62,11 +62,12 @@ class OpOrder {
     size_t done = 0;
   };
 
-  std::vector<Known> known_;
-  uint32_t first_ = 0;
+  std::vector<KnownOperation> known_;
+  uint32_t first_pending_ = 0;
   std::vector<Kind> kinds_;
   size_t done_count_ = 0;
-  std::vector<uint32_t> reach_;  // after each do_known(): 1 + the highest number that is done
+  std::vector<uint32_t>
+      done_end_stack_;  // after each linearize_known(): 1 + the highest number that is done
 };
 
 }  // namespace raftkv::client::check

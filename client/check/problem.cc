@@ -60,7 +60,7 @@ bool is_read(const History& history, const Entry& entry) {
                                           [](const Action& action) { return is_read(action); });
 }
 
-bool is_idle(const History& history, const Entry& entry) {
+bool is_ignorable(const History& history, const Entry& entry) {
   if (!entry.optional) return false;
   const auto actions = history.actions_of(*entry.operation);
   return is_read(history, entry) ||
@@ -82,7 +82,7 @@ std::vector<Problem> split(History& history) {
   for (const Operation& operation : history.operations) {
     if (operation.outcome == Outcome::kFailed || operation.action_count == 0) continue;
     const Entry entry = entry_of(operation);
-    if (is_idle(history, entry)) continue;
+    if (is_ignorable(history, entry)) continue;
     by_root[groups.root(history.actions_of(operation)[0].key)].entries.push_back(entry);
   }
   std::vector<Problem> problems;
@@ -103,7 +103,7 @@ Problem prefix(const Problem& problem, int64_t time) {
       entry.optional = true;
       entry.returned = kNever;
     }
-    if (!is_idle(*problem.history, entry)) result.entries.push_back(entry);
+    if (!is_ignorable(*problem.history, entry)) result.entries.push_back(entry);
   }
   return result;
 }

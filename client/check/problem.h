@@ -10,7 +10,7 @@
 
 namespace raftkv::client::check {
 
-constexpr int64_t kAlways = std::numeric_limits<int64_t>::min();
+constexpr int64_t kBeginningOfTime = std::numeric_limits<int64_t>::min();
 
 // An operation as the search sees it. Its times and reply may be relaxed, to shrink a violation.
 struct Entry {
@@ -42,7 +42,7 @@ Entry entry_of(const Operation& operation);
 bool is_read(const History& history, const Entry& entry);
 
 // True if the search can ignore the entry: it need not have happened, and changes no key.
-bool is_idle(const History& history, const Entry& entry);
+bool is_ignorable(const History& history, const Entry& entry);
 
 // The history until `time`, inclusive. Operations that returned by then did happen. Those that were
 // only called by then are optional and keep their later reply. The others are left out.

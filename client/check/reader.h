@@ -19,12 +19,12 @@ struct InputError {
   std::string what;
 };
 
-struct ReadHistory {
+struct ParsedHistory {
   std::unique_ptr<History> history;
   std::vector<InputError> errors;  // the first kInputErrorsShown
   size_t error_count = 0;          // all errors; the history lacks the lines that have one
 };
 
-ReadHistory read_history(std::istream& in);
+ParsedHistory read_history(std::istream& in);
 
 }  // namespace raftkv::client::check

@@ -30,7 +30,8 @@ struct SearchLimits {
 
 struct SearchResult {
   Verdict verdict = Verdict::kUndecided;
-  // Of a violation: the history before this time has a valid order. kAlways if that is not known.
+  // Of a violation: the history before this time has a valid order. kBeginningOfTime if that is not
+  // known.
   int64_t violated_at = 0;
   uint64_t steps = 0;
   const char* limit = "";  // if undecided: which limit ended the search

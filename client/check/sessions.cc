@@ -23,15 +23,15 @@ class KeySessions {
       : history_(history), cells_(history.cells), key_(key), events_(std::move(events)) {}
 
   std::optional<StaleViolation> check() {
-    if (only(ActionKind::kIncr, ActionKind::kGet)) return check_growth();
-    if (only(ActionKind::kRpush, ActionKind::kLrange)) return check_growth();
-    if (only(ActionKind::kAppend, ActionKind::kGet)) return check_growth();
+    if (has_only_kinds(ActionKind::kIncr, ActionKind::kGet)) return check_growth();
+    if (has_only_kinds(ActionKind::kRpush, ActionKind::kLrange)) return check_growth();
+    if (has_only_kinds(ActionKind::kAppend, ActionKind::kGet)) return check_growth();
     if (auto found = check_written()) return found;
     return check_register();
   }
 
  private:
-  bool only(ActionKind write, ActionKind read) const {
+  bool has_only_kinds(ActionKind write, ActionKind read) const {
     bool written = false;
     for (const Event& event : events_) {
       if (event.action->kind == write) written = true;
@@ -49,7 +49,7 @@ class KeySessions {
     return {.key = key_, .reason = std::move(reason), .operations = std::move(operations)};
   }
 
-  bool seen(const Event& event) const { return event.action->has_result; }
+  bool has_known_result(const Event& event) const { return event.action->has_result; }
 
   // --- keys that only grow: their number or length is the version ---
 
@@ -61,11 +61,11 @@ class KeySessions {
   }
 
   std::optional<StaleViolation> check_growth() {
-    counts_ = only(ActionKind::kIncr, ActionKind::kGet);
+    counts_ = has_only_kinds(ActionKind::kIncr, ActionKind::kGet);
     if (auto found = counts_ ? check_sum() : check_prefixes()) return found;
     std::map<int64_t, std::vector<Event>> clients;
     for (const Event& event : events_) {
-      if (seen(event)) clients[event.operation->client].push_back(event);
+      if (has_known_result(event)) clients[event.operation->client].push_back(event);
     }
     for (auto& [client, events] : clients) {
       if (auto found = check_client(events)) return found;
@@ -126,7 +126,7 @@ class KeySessions {
           most += events_[called].action->amount;
         }
       }
-      if (!seen(event)) continue;
+      if (!has_known_result(event)) continue;
       const bool number =
           !is_read_only(event.action->kind) || size_of(event.action->value).has_value();
       if (number && version_of(event) <= most) continue;
@@ -145,12 +145,12 @@ class KeySessions {
   std::optional<StaleViolation> check_prefixes() const {
     const Event* longest = nullptr;
     for (const Event& event : events_) {
-      if (!is_read_only(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !has_known_result(event)) continue;
       if (longest == nullptr || version_of(event) > version_of(*longest)) longest = &event;
     }
     if (longest == nullptr) return {};
     for (const Event& event : events_) {
-      if (!is_read_only(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !has_known_result(event)) continue;
       if (cells_.begins_with(longest->action->value, event.action->value)) continue;
       return violation(
           fmt::format("client {} saw {}, client {} saw {}: neither goes on from the "
@@ -202,7 +202,7 @@ class KeySessions {
       }
     }
     for (const Event& event : events_) {
-      if (!is_read_only(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !has_known_result(event)) continue;
       const auto written = first_call.find(event.action->value);
       if (written != first_call.end() && written->second <= event.operation->returned) continue;
       return violation(fmt::format("client {} read {}, which {}", event.operation->client,
@@ -246,7 +246,7 @@ class KeySessions {
     if (versions.contains(history_.initial[key_])) writes_seen.push_back({&kBeginning, 0});
     for (const Event& event : events_) {
       const bool write = writes(*event.action);
-      const bool looks = event.action->kind == ActionKind::kGet && seen(event);
+      const bool looks = event.action->kind == ActionKind::kGet && has_known_result(event);
       if (!write && !looks) continue;
       const auto version = versions.find(event.action->value);
       if (version == versions.end()) continue;
@@ -257,12 +257,13 @@ class KeySessions {
         by_client[event.operation->client].push_back(observation);
       }
     }
-    order.add_by_time(std::move(writes_seen));
-    for (auto& [client, observations] : by_client) order.add_by_time(std::move(observations));
-    return explained(order.contradiction());
+    order.add_real_time_edges(std::move(writes_seen));
+    for (auto& [client, observations] : by_client)
+      order.add_real_time_edges(std::move(observations));
+    return violation_from_contradiction(order.contradiction());
   }
 
-  std::optional<StaleViolation> explained(
+  std::optional<StaleViolation> violation_from_contradiction(
       const std::vector<VersionOrder::Observation>& cycle) const {
     if (cycle.empty()) return {};
     std::vector<const Operation*> operations;

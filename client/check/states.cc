@@ -4,7 +4,7 @@
 
 namespace raftkv::client::check {
 
-States::States(const Problem& problem) : problem_(problem) {
+StateTable::StateTable(const Problem& problem) : problem_(problem) {
   const History& history = *problem.history;
   if (problem.keys.size() == 1) {
     initial_ = history.initial[problem.keys[0]];
@@ -19,7 +19,7 @@ States::States(const Problem& problem) : problem_(problem) {
   initial_ = intern(std::move(cells));
 }
 
-StateId States::intern(std::vector<CellId> cells) {
+StateId StateTable::intern(std::vector<CellId> cells) {
   const auto id = static_cast<StateId>(states_.size());
   const auto [it, is_new] = ids_.try_emplace(cells, id);
   if (is_new) {
@@ -29,7 +29,7 @@ StateId States::intern(std::vector<CellId> cells) {
   return it->second;
 }
 
-std::optional<StateId> States::after(const Entry& entry, StateId state) {
+std::optional<StateId> StateTable::after(const Entry& entry, StateId state) {
   History& history = *problem_.history;
   const auto actions = history.actions_of(*entry.operation);
   if (problem_.keys.size() == 1 && actions.size() == 1) {

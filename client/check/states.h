@@ -12,10 +12,10 @@ namespace raftkv::client::check {
 
 using StateId = uint32_t;
 
-class States {
+class StateTable {
  public:
   // `problem` must outlive this. If it has only one key, a state is the number of its value.
-  explicit States(const Problem& problem);
+  explicit StateTable(const Problem& problem);
 
   [[nodiscard]] StateId initial() const { return initial_; }
   // The state after `entry` took effect in `state`. Nothing if that is impossible. If the replies

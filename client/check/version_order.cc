@@ -8,7 +8,7 @@ namespace raftkv::client::check {
 // Each return time becomes a graph node, and these form a chain. An observation adds an edge from
 // its version to its return time, and one to its version from the last return time before its call.
 // So the number of edges stays linear.
-void VersionOrder::add_by_time(std::vector<Observation> observations) {
+void VersionOrder::add_real_time_edges(std::vector<Observation> observations) {
   std::sort(observations.begin(), observations.end(),
             [](const Observation& a, const Observation& b) {
               return a.operation->returned < b.operation->returned;

@@ -19,7 +19,7 @@ class VersionOrder {
 
   // Adds the constraints among `observations`, such as those of one client: if A returned before B
   // was called, A's version is not newer than B's.
-  void add_by_time(std::vector<Observation> observations);
+  void add_real_time_edges(std::vector<Observation> observations);
 
   // Returns a cycle of observations that contradict each other. Empty if a version order exists.
   [[nodiscard]] std::vector<Observation> contradiction() const;

@@ -17,7 +17,7 @@
 namespace raftkv::client {
 namespace {
 
-struct Entry {
+struct CliCommandSpec {
   std::string_view name;
   std::string_view summary;
   std::string_view details;
@@ -25,103 +25,120 @@ struct Entry {
 };
 
 constexpr std::array kCommands = {
-    Entry{"status", "the leader, and each node's role and lag",
-          "Asks every node for itself. Exits with 0 if a leader is known and a majority is up.\n"
-          "--watch shows what happens as it happens.",
-          make_status_command},
-    Entry{"doctor", "what is wrong with the cluster, and what to do",
-          "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
-          "there is a warning or an error, and with 2 if no node could be asked.",
-          make_doctor_command},
-    Entry{"events", "recent events of all nodes",
-          "Elections, members, snapshots, slow disks and the like, of all nodes in one list.",
-          make_events_command},
-    Entry{"put", "write a key", "Prints OK once a majority has it on disk.", make_put_command},
-    Entry{"get", "read a key",
-          "Prints the newest value; (nil) and exit code 1 if there is no such key.",
-          make_get_command},
-    Entry{"del", "delete a key", "Prints 1 if the key was there, 0 if not.", make_del_command},
-    Entry{"incr", "add to a number", "Prints the new value. A missing key counts as 0.",
-          make_incr_command},
-    Entry{
+    CliCommandSpec{
+        "status", "the leader, and each node's role and lag",
+        "Asks every node for itself. Exits with 0 if a leader is known and a majority is up.\n"
+        "--watch shows what happens as it happens.",
+        make_status_command},
+    CliCommandSpec{
+        "doctor", "what is wrong with the cluster, and what to do",
+        "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
+        "there is a warning or an error, and with 2 if no node could be asked.",
+        make_doctor_command},
+    CliCommandSpec{
+        "events", "recent events of all nodes",
+        "Elections, members, snapshots, slow disks and the like, of all nodes in one list.",
+        make_events_command},
+    CliCommandSpec{"put", "write a key", "Prints OK once a majority has it on disk.",
+                   make_put_command},
+    CliCommandSpec{"get", "read a key",
+                   "Prints the newest value; (nil) and exit code 1 if there is no such key.",
+                   make_get_command},
+    CliCommandSpec{"del", "delete a key", "Prints 1 if the key was there, 0 if not.",
+                   make_del_command},
+    CliCommandSpec{"incr", "add to a number", "Prints the new value. A missing key counts as 0.",
+                   make_incr_command},
+    CliCommandSpec{
         "bench", "measure throughput and latency",
         "Counts an operation only when it was acknowledged. Latency is from sending to the reply;\n"
         "with --pipeline, to the last reply of its batch.",
         make_bench_command},
-    Entry{"members list", "who belongs to the cluster", "As the leader sees it.",
-          make_members_list_command},
-    Entry{"members add", "add a node",
-          "Start it first: raftkv-server --join --node_id N --listen HOST:PORT --cluster_id ID.\n"
-          "Waits until it has caught up and votes. Repeating the command is safe.",
-          make_members_add_command},
-    Entry{
+    CliCommandSpec{"members list", "who belongs to the cluster", "As the leader sees it.",
+                   make_members_list_command},
+    CliCommandSpec{
+        "members add", "add a node",
+        "Start it first: raftkv-server --join --node_id N --listen HOST:PORT --cluster_id ID.\n"
+        "Waits until it has caught up and votes. Repeating the command is safe.",
+        make_members_add_command},
+    CliCommandSpec{
         "members remove", "remove a node",
         "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
         make_members_remove_command},
-    Entry{"members promote", "promote a learner to voter", "Needed only after add --no_promote.",
-          make_members_promote_command},
-    Entry{"members replace", "replace a member with a new node",
-          "Adds the new one, waits until it votes, then removes the old one; with the old one's\n"
-          "addresses the other way round. Repeating the command is safe.",
-          make_members_replace_command},
-    Entry{"members update", "change the addresses of a member", "Do so before it is started there.",
-          make_members_update_command},
-    Entry{"transfer", "transfer leadership to another node",
-          "Clients wait for some milliseconds, and no command fails.", make_transfer_command},
-    Entry{"upgrade status", "the cluster version, and what each node supports",
-          "An upgrade is unfinished while a node supports a newer version than the cluster has.",
-          make_upgrade_status_command},
-    Entry{"upgrade finish", "let the cluster use what the new release has added",
-          "All nodes must run the new release. After this, none can go back to the older one.\n"
-          "Repeating the command is safe.",
-          make_upgrade_finish_command},
-    Entry{"snapshot", "take a snapshot on a node",
-          "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
-          make_snapshot_command},
+    CliCommandSpec{"members promote", "promote a learner to voter",
+                   "Needed only after add --no_promote.", make_members_promote_command},
+    CliCommandSpec{
+        "members replace", "replace a member with a new node",
+        "Adds the new one, waits until it votes, then removes the old one; with the old one's\n"
+        "addresses the other way round. Repeating the command is safe.",
+        make_members_replace_command},
+    CliCommandSpec{"members update", "change the addresses of a member",
+                   "Do so before it is started there.", make_members_update_command},
+    CliCommandSpec{"transfer", "transfer leadership to another node",
+                   "Clients wait for some milliseconds, and no command fails.",
+                   make_transfer_command},
+    CliCommandSpec{
+        "upgrade status", "the cluster version, and what each node supports",
+        "An upgrade is unfinished while a node supports a newer version than the cluster has.",
+        make_upgrade_status_command},
+    CliCommandSpec{
+        "upgrade finish", "let the cluster use what the new release has added",
+        "All nodes must run the new release. After this, none can go back to the older one.\n"
+        "Repeating the command is safe.",
+        make_upgrade_finish_command},
+    CliCommandSpec{"snapshot", "take a snapshot on a node",
+                   "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
+                   make_snapshot_command},
     // Before "backup", which would match, too.
-    Entry{"backup list", "what an archive or a data directory can restore",
-          "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
-          "Exits with 1 if a file is damaged, or if nothing can be restored.",
-          make_backup_list_command},
-    Entry{"backup", "add a snapshot and the log to an archive",
-          "Overwrites nothing. With --follow it goes on with every committed write, so that any\n"
-          "moment can be restored.",
-          make_backup_command},
-    Entry{"restore", "write the data of an earlier moment to an RDB file",
-          "From an archive, or from the data directory of a node, which may be running. Asks no\n"
-          "node, and changes nothing. Needs raftkv-server, and as much memory as a node.",
-          make_restore_command},
-    Entry{"export", "write the data of the running cluster to an RDB file",
-          "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
-          make_export_command},
-    Entry{
+    CliCommandSpec{
+        "backup list", "what an archive or a data directory can restore",
+        "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
+        "Exits with 1 if a file is damaged, or if nothing can be restored.",
+        make_backup_list_command},
+    CliCommandSpec{
+        "backup", "add a snapshot and the log to an archive",
+        "Overwrites nothing. With --follow it goes on with every committed write, so that any\n"
+        "moment can be restored.",
+        make_backup_command},
+    CliCommandSpec{
+        "restore", "write the data of an earlier moment to an RDB file",
+        "From an archive, or from the data directory of a node, which may be running. Asks no\n"
+        "node, and changes nothing. Needs raftkv-server, and as much memory as a node.",
+        make_restore_command},
+    CliCommandSpec{
+        "export", "write the data of the running cluster to an RDB file",
+        "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
+        make_export_command},
+    CliCommandSpec{
         "import", "import the keys of an RDB file",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
-    Entry{"migrate status", "the progress of a migration",
-          "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
-          make_migrate_status_command},
-    Entry{"migrate cutover", "move the writes from the source to the cluster",
-          "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
-          "import mode. If it fails, the source takes the writes again.",
-          make_migrate_cutover_command},
-    Entry{"migrate abort", "end a migration without a cutover",
-          "Changes nothing at the source. The cluster keeps the keys that it has.",
-          make_migrate_abort_command},
-    Entry{"migrate", "copy a running Redis or Valkey, and follow its writes",
-          "Needs an empty cluster, which refuses other writes until migrate cutover or migrate\n"
-          "abort. Runs until then. After an interruption, run it again.",
-          make_migrate_command},
-    Entry{
+    CliCommandSpec{"migrate status", "the progress of a migration",
+                   "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
+                   make_migrate_status_command},
+    CliCommandSpec{
+        "migrate cutover", "move the writes from the source to the cluster",
+        "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
+        "import mode. If it fails, the source takes the writes again.",
+        make_migrate_cutover_command},
+    CliCommandSpec{"migrate abort", "end a migration without a cutover",
+                   "Changes nothing at the source. The cluster keeps the keys that it has.",
+                   make_migrate_abort_command},
+    CliCommandSpec{
+        "migrate", "copy a running Redis or Valkey, and follow its writes",
+        "Needs an empty cluster, which refuses other writes until migrate cutover or migrate\n"
+        "abort. Runs until then. After an interruption, run it again.",
+        make_migrate_command},
+    CliCommandSpec{
         "compare", "compare the keys of a Redis with the cluster's",
         "Compares the type, value and TTL of every key, also during a migration. Exits with 1 and\n"
         "names the first differences, if there are any.",
         make_compare_command},
-    Entry{"check", "is a recorded history linearizable?",
-          "Asks no server. PASS exits with 0, FAIL with 1 and the smallest set of operations that\n"
-          "contradict each other, UNDECIDED (a limit was reached) and malformed input with 2.",
-          make_check_command},
+    CliCommandSpec{
+        "check", "is a recorded history linearizable?",
+        "Asks no server. PASS exits with 0, FAIL with 1 and the smallest set of operations that\n"
+        "contradict each other, UNDECIDED (a limit was reached) and malformed input with 2.",
+        make_check_command},
 };
 
 // The headings of the overview, each with the first command below it.
@@ -160,22 +177,22 @@ constexpr std::string_view kExitCodes =
     "  output can't be written.\n";
 
 // Returns the command named by the first one or two `words`; null if there is none.
-const Entry* find_command(std::span<const std::string> words) {
+const CliCommandSpec* find_command(std::span<const std::string> words) {
   const std::string two = words.size() > 1 ? words[0] + " " + words[1] : "";
-  for (const Entry& entry : kCommands) {
+  for (const CliCommandSpec& entry : kCommands) {
     if (entry.name == words[0] || entry.name == two) return &entry;
   }
   return nullptr;
 }
 
-size_t words_of(const Entry& entry) {
+size_t command_name_word_count(const CliCommandSpec& entry) {
   return entry.name.find(' ') == std::string_view::npos ? 1 : 2;
 }
 
 // The error for words that are not a command.
 std::string unknown_command(std::span<const std::string> words) {
   std::string possible;
-  for (const Entry& entry : kCommands) {
+  for (const CliCommandSpec& entry : kCommands) {
     if (entry.name.starts_with(words[0] + " ")) {
       possible += fmt::format("{}{}", possible.empty() ? "" : ", ", entry.name);
     }
@@ -183,7 +200,7 @@ std::string unknown_command(std::span<const std::string> words) {
   if (words[0] == "set") return "there is no 'set': did you mean put?";
   if (possible.empty()) {
     std::vector<std::string> names;
-    for (const Entry& entry : kCommands) names.emplace_back(entry.name);
+    for (const CliCommandSpec& entry : kCommands) names.emplace_back(entry.name);
     const std::string closest = closest_word(words[0], names);
     return fmt::format("unknown command '{}'{}; for Redis commands use redis-cli", words[0],
                        closest.empty() ? "" : fmt::format(", did you mean {}?", closest));
@@ -198,7 +215,7 @@ std::string overview() {
       "raftkv-cli: talks to a RaftKV cluster.\n\nUsage:\n"
       "  raftkv-cli COMMAND [--flag value ...]\n\n"
       "raftkv-cli help COMMAND shows its flags. For any other Redis command use redis-cli.\n";
-  for (const Entry& entry : kCommands) {
+  for (const CliCommandSpec& entry : kCommands) {
     for (const auto& [first, heading] : kCommandHeadings) {
       if (first == entry.name) text += fmt::format("\n{}:\n", heading);
     }
@@ -212,7 +229,7 @@ int usage_error(const Console& console, std::string_view what, std::string_view 
   return kExitUsage;
 }
 
-std::string command_help(const Entry& entry, const Flags& flags) {
+std::string command_help(const CliCommandSpec& entry, const Flags& flags) {
   return fmt::format("raftkv-cli {}: {}.\n{}\n\nFlags (--flag value or --flag=value):\n{}\n{}",
                      entry.name, entry.summary, entry.details, flags.help(), kExitCodes);
 }
@@ -246,7 +263,8 @@ std::expected<std::string, std::string> password_for(const CommonFlags& common,
   return std::unexpected(fmt::format("{}: {}", node.password_file, stored.error()));
 }
 
-int run_command(const Entry& entry, std::span<const std::string> args, const Console& console) {
+int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
+                const Console& console) {
   const std::unique_ptr<CliCommand> command = entry.make();
   CommonFlags common;
   Flags flags;
@@ -320,13 +338,13 @@ int run_cli(std::span<const std::string> args, const Console& console) {
   if (first.empty()) return usage_error(console, "no command is given", "--help");
   const bool help = first == "help";
   const std::span<const std::string> words = help ? args.subspan(1) : args;
-  const Entry* entry = find_command(words);
+  const CliCommandSpec* entry = find_command(words);
   if (entry == nullptr) return usage_error(console, unknown_command(words), "--help");
   if (help) {
     const std::string flag = "--help";
     return run_command(*entry, {&flag, 1}, console);
   }
-  return run_command(*entry, words.subspan(words_of(*entry)), console);
+  return run_command(*entry, words.subspan(command_name_word_count(*entry)), console);
 }
 
 }  // namespace raftkv::client

@@ -23,14 +23,15 @@ using OrderedJson = nlohmann::ordered_json;
 
 // The exit code of `check` for malformed input, an I/O error, or a search that reached a limit.
 constexpr int kExitNoVerdict = 2;
-constexpr size_t kKeysNamed = 10;
+constexpr size_t kKeysListedMax = 10;
 
-std::string names_of(const check::History& history, const std::vector<uint32_t>& keys) {
+std::string key_names_text(const check::History& history, const std::vector<uint32_t>& keys) {
   std::string text;
-  for (size_t i = 0; i < std::min(keys.size(), kKeysNamed); ++i) {
+  for (size_t i = 0; i < std::min(keys.size(), kKeysListedMax); ++i) {
     text += (i == 0 ? "'" : ", '") + history.keys[keys[i]] + "'";
   }
-  if (keys.size() > kKeysNamed) text += fmt::format(" and {} more", keys.size() - kKeysNamed);
+  if (keys.size() > kKeysListedMax)
+    text += fmt::format(" and {} more", keys.size() - kKeysListedMax);
   return text;
 }
 
@@ -67,7 +68,7 @@ class CheckCommand : public CliCommand {
           fmt::format("raftkv-cli: check: can't read {}: {}\n", path_, std::strerror(errno)));
       return kExitNoVerdict;
     }
-    check::ReadHistory read = check::read_history(file);
+    check::ParsedHistory read = check::read_history(file);
     // An empty file gets no PASS: the program that should have written it may have failed.
     if (read.error_count == 0 && read.history->operations.empty()) {
       read.errors.push_back({.line = 1, .what = "the file holds no operation"});
@@ -86,7 +87,7 @@ class CheckCommand : public CliCommand {
   }
 
  private:
-  int report_input(const Console& console, bool json, const check::ReadHistory& read) const {
+  int report_input(const Console& console, bool json, const check::ParsedHistory& read) const {
     if (json) {
       OrderedJson errors = OrderedJson::array();
       for (const check::InputError& error : read.errors) {
@@ -130,13 +131,13 @@ class CheckCommand : public CliCommand {
       output.headline = fmt::format(
           "UNDECIDED: {}; no violation found, but the {} limit ended the search of key {}: raise "
           "{}",
-          checked, report.limit, names_of(history, report.undecided_keys),
+          checked, report.limit, key_names_text(history, report.undecided_keys),
           report.limit == "memory" ? "--limit_mib" : "--limit_seconds");
       output.json["verdict"] = "UNDECIDED";
     } else {
       output.exit_code = kExitFailed;
       output.headline = fmt::format("FAIL: {}; not linearizable: key {}", checked,
-                                    names_of(history, report.violated_keys));
+                                    key_names_text(history, report.violated_keys));
       output.json["verdict"] = "FAIL";
       output.violation = std::move(report.violations.front());
       output.json["violation"] = OrderedJson::parse(check::violation_json(*output.violation));

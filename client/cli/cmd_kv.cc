@@ -76,8 +76,9 @@ class GetCommand : public CliCommand {
 };
 
 // Reports the result of a write whose reply is a number.
-int run_counting(const Console& console, const CommonFlags& common, std::string_view name,
-                 const std::string& key, const Result& result, std::string_view unknown_advice) {
+int run_integer_command(const Console& console, const CommonFlags& common, std::string_view name,
+                        const std::string& key, const Result& result,
+                        std::string_view unknown_advice) {
   if (!result) return report_failure(console, common.json, name, result.error(), unknown_advice);
   console.out(common.json ? dump({{"ok", true}, {"key", key}, {"value", result->integer}})
                           : fmt::format("{}\n", result->integer));
@@ -90,10 +91,11 @@ class DelCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    return run_counting(console, common, "del", key_,
-                        send_to_leader(nodes, common, {.args = {"DEL", key_}, .once = true}),
-                        "the key may or may not have been deleted; deleting it again is safe, but "
-                        "the count may then be 0");
+    return run_integer_command(
+        console, common, "del", key_,
+        send_to_leader(nodes, common, {.args = {"DEL", key_}, .once = true}),
+        "the key may or may not have been deleted; deleting it again is safe, but "
+        "the count may then be 0");
   }
 
  private:
@@ -109,7 +111,7 @@ class IncrCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    return run_counting(
+    return run_integer_command(
         console, common, "incr", key_,
         send_to_leader(nodes, common,
                        {.args = {"INCRBY", key_, std::to_string(by_)}, .once = true}),

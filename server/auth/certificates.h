@@ -38,7 +38,7 @@ class Certificates {
                                                    std::optional<uint64_t> now_s) const;
 
   const TlsSettings& settings() const { return settings_; }
-  TlsTerms terms() const { return {settings_.mode, context_, settings_.auth_clients}; }
+  TlsPortConfig terms() const { return {settings_.mode, context_, settings_.auth_clients}; }
 
   friend bool operator==(const Certificates& one, const Certificates& other) {
     return one.settings_ == other.settings_ && one.files_ == other.files_;

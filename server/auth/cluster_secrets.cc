@@ -87,9 +87,9 @@ const std::vector<std::string>& ClusterSecrets::current() {
   if (file_.empty()) return secrets_;
   if (auto read = this->read()) {
     secrets_ = std::move(*read);
-  } else if (complaints_.should_log(read.error(), now_ms())) {
+  } else if (read_error_throttle_.should_log(read.error(), now_ms())) {
     LOG(ERROR) << "--cluster_secret_file=" << file_ << ": " << read.error()
-               << "; what it held before stays in force" << complaints_.suffix();
+               << "; what it held before stays in force" << read_error_throttle_.suffix();
   }
   return secrets_;
 }

@@ -42,7 +42,7 @@ class ClusterSecrets {
 
   std::string file_;
   std::vector<std::string> secrets_;
-  LogThrottle complaints_;
+  LogThrottle read_error_throttle_;
 };
 
 }  // namespace raftkv::server

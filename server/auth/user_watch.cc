@@ -14,17 +14,17 @@ UserWatch::UserWatch(uv_loop_t* loop, Host& host, std::string data_dir)
     : loop_(loop),
       host_(host),
       data_dir_(std::move(data_dir)),
-      seen_(host.services.access().accounts()),
-      written_changes_(seen_->users().changes) {
+      last_seen_accounts_(host.services.access().accounts()),
+      written_changes_(last_seen_accounts_->users().changes) {
   host.services.access().set_catching_up(true);
 }
 
 bool UserWatch::follow(bool caught_up) {
   acl::Access& access = host_.services.access();
-  const bool changed = access.accounts() != seen_;
+  const bool changed = access.accounts() != last_seen_accounts_;
   if (changed) {
-    access.audit().users_changed(seen_->users(), access.accounts()->users());
-    seen_ = access.accounts();
+    access.audit().users_changed(last_seen_accounts_->users(), access.accounts()->users());
+    last_seen_accounts_ = access.accounts();
     close_revoked();
   }
   write();

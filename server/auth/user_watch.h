@@ -31,7 +31,7 @@ class UserWatch {
   uv_loop_t* const loop_;
   Host& host_;
   const std::string data_dir_;
-  std::shared_ptr<const acl::Accounts> seen_;
+  std::shared_ptr<const acl::Accounts> last_seen_accounts_;
   uint64_t written_changes_;  // UserSet::changes in the file
   uint64_t retry_ms_ = 0;     // loop time; after a write has failed
   bool writing_ = false;

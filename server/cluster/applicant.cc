@@ -34,7 +34,7 @@ constexpr char kOtherClusterAdvice[] =
     "an empty data directory. Otherwise check --peers and its volume.";
 
 // Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
-uint64_t digest_of(const std::vector<Endpoint>& peers) {
+uint64_t peer_list_digest(const std::vector<Endpoint>& peers) {
   std::set<std::string> sorted;
   for (const Endpoint& peer : peers) sorted.insert(peer.to_string());
   const std::string text = fmt::format("{}", fmt::join(sorted, ","));
@@ -48,14 +48,14 @@ const InquiryAnswer* find(const std::vector<Applicant::Answer>& answers, Verdict
   return nullptr;
 }
 
-std::string file_text(const NodeDescription& card) {
+std::string import_digest_text(const NodeDescription& card) {
   return card.import_digest.empty() ? "none" : card.import_digest;
 }
 
-std::string other_file(const NodeDescription& theirs, const NodeDescription& own) {
+std::string import_file_mismatch(const NodeDescription& theirs, const NodeDescription& own) {
   if (theirs.import_digest == own.import_digest) return "";
-  return fmt::format("its file in --import_rdb is {}, and this node's is {}", file_text(theirs),
-                     file_text(own));
+  return fmt::format("its file in --import_rdb is {}, and this node's is {}",
+                     import_digest_text(theirs), import_digest_text(own));
 }
 
 }  // namespace
@@ -63,44 +63,46 @@ std::string other_file(const NodeDescription& theirs, const NodeDescription& own
 Applicant::Applicant(Options options, storage::Identity identity)
     : options_(std::move(options)),
       identity_(std::move(identity)),
-      card_{.name = options_.name,
-            .member = options_.addresses,
-            .incarnation = identity_.incarnation,
-            .cluster_id = identity_.cluster_id,
-            .import_digest =
-                identity_.has_cluster() ? identity_.import_digest : options_.import_digest} {
-  card_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
+      own_description_{.name = options_.name,
+                       .member = options_.addresses,
+                       .incarnation = identity_.incarnation,
+                       .cluster_id = identity_.cluster_id,
+                       .import_digest = identity_.has_cluster() ? identity_.import_digest
+                                                                : options_.import_digest} {
+  own_description_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
 }
 
 void Applicant::on_cluster_seen(const std::string& cluster_id) {
   if (cluster_id.empty()) return;
   known_cluster_ = cluster_id;
-  card_.peers_digest = 0;
+  own_description_.peers_digest = 0;
 }
 
 const std::vector<Endpoint>& Applicant::begin_round(std::string no_founding) {
-  no_founding_ = std::move(no_founding);
-  const bool may_found = no_founding_.empty() && known_cluster_.empty() && !identity_.has_cluster();
-  card_.peers_digest = may_found ? digest_of(options_.peers) : 0;
-  asked_ = options_.peers;
-  if (leader_ && std::ranges::count(asked_, *leader_) == 0) asked_.push_back(*leader_);
-  return asked_;
+  founding_obstacle_ = std::move(no_founding);
+  const bool may_found =
+      founding_obstacle_.empty() && known_cluster_.empty() && !identity_.has_cluster();
+  own_description_.peers_digest = may_found ? peer_list_digest(options_.peers) : 0;
+  asked_peers_ = options_.peers;
+  if (leader_ && std::ranges::count(asked_peers_, *leader_) == 0) asked_peers_.push_back(*leader_);
+  return asked_peers_;
 }
 
 Decision Applicant::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
-  RAFTKV_CHECK(answers.size() == asked_.size(), "each peer answers or fails");
+  RAFTKV_CHECK(answers.size() == asked_peers_.size(), "each peer answers or fails");
   if (const InquiryAnswer* hint = find(answers, Verdict::kAskLeader)) {
     if (const auto leader = parse_endpoint(hint->text)) leader_ = *leader;
   }
-  return identity_.has_cluster() ? as_member(answers, log_is_empty) : as_empty(answers);
+  return identity_.has_cluster() ? decide_as_member(answers, log_is_empty)
+                                 : decide_as_empty_node(answers);
 }
 
 Decision Applicant::ask_again(std::string_view why, std::string advice) const {
-  return {.what = fmt::format("{} has an empty data directory, and {}", card_.name, why),
+  return {.what = fmt::format("{} has an empty data directory, and {}", own_description_.name, why),
           .advice = std::move(advice)};
 }
 
-Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
+Decision Applicant::decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
   // kRemoved takes precedence over kMember, which may be a stale answer from a former leader.
   if (find(answers, Verdict::kRemoved) != nullptr) {
     return {.kind = Kind::kSetAside,
@@ -117,11 +119,11 @@ Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_em
             .what = "this node has no data, and its peers belong to another cluster"};
   }
   return {.what = fmt::format("{} has the data of cluster {}, but its peers belong to cluster {}",
-                              card_.name, identity_.cluster_id, other->from.cluster_id),
+                              own_description_.name, identity_.cluster_id, other->from.cluster_id),
           .advice = kOtherClusterAdvice};
 }
 
-Decision Applicant::as_empty(const std::vector<Answer>& answers) {
+Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
   for (const Answer& answer : answers) {
     if (answer) on_cluster_seen(answer->from.cluster_id);
   }
@@ -146,23 +148,24 @@ Decision Applicant::enroll(const InquiryAnswer& answer) const {
                              .node_id = answer.id,
                              .incarnation = identity_.incarnation};
   if (answer.verdict == Verdict::kFounder) {
-    if (const std::string other = other_file(answer.from, card_); !other.empty()) {
+    if (const std::string other = import_file_mismatch(answer.from, own_description_);
+        !other.empty()) {
       return ask_again(
           fmt::format("{} has founded a cluster with it, but {}", answer.from.name, other),
           kFoundersAdvice);
     }
     identity.founders = answer.founders;
-    identity.import_digest = card_.import_digest;
+    identity.import_digest = own_description_.import_digest;
     identity.import_pending = !identity.import_digest.empty();
   }
   return {.kind = Kind::kEnroll,
-          .what = fmt::format("{} is node {} of cluster {}", card_.name, identity.node_id,
-                              identity.cluster_id),
+          .what = fmt::format("{} is node {} of cluster {}", own_description_.name,
+                              identity.node_id, identity.cluster_id),
           .identity = std::move(identity)};
 }
 
 // Returns why the peer at `asked` can't found a cluster with this node; empty if it can.
-std::string Applicant::validate_founder(const Endpoint& asked, const Answer& answer) const {
+std::string Applicant::validate_cofounder(const Endpoint& asked, const Answer& answer) const {
   if (!answer) return answer.error();
   const NodeDescription& card = answer->from;
   // The peer must announce the address at which it was asked. An address that leads to different
@@ -171,44 +174,44 @@ std::string Applicant::validate_founder(const Endpoint& asked, const Answer& ans
     return fmt::format("it announces {} instead", peer_endpoint(card.member).to_string());
   }
   if (card.peers_digest == 0) return "it may not found a cluster";
-  if (card.peers_digest != card_.peers_digest) return "it has other --peers";
-  return other_file(card, card_);
+  if (card.peers_digest != own_description_.peers_digest) return "it has other --peers";
+  return import_file_mismatch(card, own_description_);
 }
 
 Decision Applicant::try_founding(const std::vector<Answer>& answers) {
-  const std::vector<NodeDescription> before = std::exchange(all_empty_, {});
+  const std::vector<NodeDescription> before = std::exchange(last_round_founders_, {});
   std::vector<std::string> unfit;
   std::vector<NodeDescription> cards;
   std::set<std::string> names;
   for (size_t i = 0; i < answers.size(); ++i) {
-    if (!no_founding_.empty() && answers[i]) continue;
-    std::string why = validate_founder(asked_[i], answers[i]);
+    if (!founding_obstacle_.empty() && answers[i]) continue;
+    std::string why = validate_cofounder(asked_peers_[i], answers[i]);
     if (why.empty() && !names.insert(answers[i]->from.name).second) why = "its name is used twice";
     if (why.empty()) cards.push_back(answers[i]->from);
-    if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_[i].to_string(), why));
+    if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_peers_[i].to_string(), why));
   }
   const std::string missing = fmt::format("{}", fmt::join(unfit, ", "));
-  if (!no_founding_.empty()) {
+  if (!founding_obstacle_.empty()) {
     return ask_again(fmt::format("it has found no cluster{}. It founds none, because {}",
                                  unfit.empty() ? ": all its peers are empty"
                                                : ", with no answer from " + missing,
-                                 no_founding_),
+                                 founding_obstacle_),
                      kBootstrapAdvice);
   }
   if (!unfit.empty()) return ask_again("a new cluster needs " + missing, kFoundersAdvice);
-  if (std::ranges::count(cards, card_) == 0) {
+  if (std::ranges::count(cards, own_description_) == 0) {
     return ask_again("it is not in --peers, so it joins after those have founded the cluster",
                      kFoundersAdvice);
   }
   if (cards == before) return found(std::move(cards));
-  all_empty_ = std::move(cards);
+  last_round_founders_ = std::move(cards);
   return ask_again("it is founding a cluster", kFoundersAdvice);
 }
 
 Decision Applicant::found(std::vector<NodeDescription> founders) const {
   std::ranges::sort(founders, {}, &NodeDescription::name);
   storage::Identity identity{.incarnation = identity_.incarnation,
-                             .import_digest = card_.import_digest};
+                             .import_digest = own_description_.import_digest};
   ClusterFlags flags;
   Founders incarnations;
   for (const NodeDescription& card : founders) {
@@ -216,12 +219,12 @@ Decision Applicant::found(std::vector<NodeDescription> founders) const {
     flags.listed.push_back(with_name(card.member, card.name, card.incarnation));
     flags.listed.back().id = id;
     incarnations[id] = card.incarnation;
-    if (card == card_) identity.node_id = id;
+    if (card == own_description_) identity.node_id = id;
   }
-  identity = as_founder(std::move(identity), flags, incarnations);
+  identity = founder_identity(std::move(identity), flags, incarnations);
   return {.kind = Kind::kEnroll,
-          .what = fmt::format("{} founds cluster {} as node {}", card_.name, identity.cluster_id,
-                              identity.node_id),
+          .what = fmt::format("{} founds cluster {} as node {}", own_description_.name,
+                              identity.cluster_id, identity.node_id),
           .identity = std::move(identity)};
 }
 

@@ -34,7 +34,7 @@ class Applicant {
   // `identity` must be durable.
   Applicant(Options options, storage::Identity identity);
 
-  const NodeDescription& card() const { return card_; }
+  const NodeDescription& card() const { return own_description_; }
   // A member of a cluster has contacted this node.
   void on_cluster_seen(const std::string& cluster_id);
 
@@ -63,21 +63,22 @@ class Applicant {
 
  private:
   Decision ask_again(std::string_view why, std::string advice) const;
-  Decision as_member(const std::vector<Answer>& answers, bool log_is_empty) const;
-  Decision as_empty(const std::vector<Answer>& answers);
+  Decision decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const;
+  Decision decide_as_empty_node(const std::vector<Answer>& answers);
   Decision enroll(const InquiryAnswer& answer) const;
   Decision try_founding(const std::vector<Answer>& answers);
-  std::string validate_founder(const Endpoint& asked, const Answer& answer) const;
+  std::string validate_cofounder(const Endpoint& asked, const Answer& answer) const;
   Decision found(std::vector<NodeDescription> founders) const;
 
   const Options options_;
   const storage::Identity identity_;
-  NodeDescription card_;
-  std::string no_founding_;
-  std::string known_cluster_;               // the id of a cluster that exists, or has existed
-  std::optional<Endpoint> leader_;          // as named in the last round
-  std::vector<Endpoint> asked_;             // options_.peers, and then perhaps leader_
-  std::vector<NodeDescription> all_empty_;  // the answers of the last round, if all could found
+  NodeDescription own_description_;
+  std::string founding_obstacle_;
+  std::string known_cluster_;          // the id of a cluster that exists, or has existed
+  std::optional<Endpoint> leader_;     // as named in the last round
+  std::vector<Endpoint> asked_peers_;  // options_.peers, and then perhaps leader_
+  std::vector<NodeDescription>
+      last_round_founders_;  // the answers of the last round, if all could found
 };
 
 }  // namespace raftkv::server

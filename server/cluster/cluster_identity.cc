@@ -30,11 +30,11 @@ std::expected<storage::Identity, std::string> identity_at_start(storage::Identit
   }
   if (flags.listed.empty()) stored.cluster_id = flags.cluster_id;
   if (flags.listed.size() != 1) return stored;
-  return as_founder(stored, flags, {{stored.node_id, stored.incarnation}});
+  return founder_identity(stored, flags, {{stored.node_id, stored.incarnation}});
 }
 
-storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
-                             const Founders& founders) {
+storage::Identity founder_identity(storage::Identity empty, const ClusterFlags& flags,
+                                   const Founders& founders) {
   RAFTKV_CHECK(!empty.has_cluster(), "a data directory founds a second cluster");
   empty.cluster_id =
       flags.cluster_id.empty() ? cluster_id_of(founders, empty.import_digest) : flags.cluster_id;
@@ -47,7 +47,7 @@ storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
   return empty;
 }
 
-storage::Identity as_joined(storage::Identity joining, const Founders& founders) {
+storage::Identity joined_identity(storage::Identity joining, const Founders& founders) {
   RAFTKV_CHECK(joining.founders.empty(), "a data directory joins a second cluster");
   for (const auto& [id, incarnation] : founders) {
     joining.founders.push_back({.id = id, .incarnation = incarnation});

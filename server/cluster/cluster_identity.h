@@ -34,12 +34,12 @@ std::expected<storage::Identity, std::string> identity_at_start(storage::Identit
 
 // Returns the identity `empty`, which has no cluster yet, with the id and the founding members of a
 // new cluster filled in. `founders` has all nodes in `flags.listed`.
-storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
-                             const Founders& founders);
+storage::Identity founder_identity(storage::Identity empty, const ClusterFlags& flags,
+                                   const Founders& founders);
 
 // Returns the identity `joining` with its cluster's founders added, but without their addresses: a
 // node that joins learns the members from the log.
-storage::Identity as_joined(storage::Identity joining, const Founders& founders);
+storage::Identity joined_identity(storage::Identity joining, const Founders& founders);
 
 // The first membership, sorted by id. Empty for a node that joins. Until the cluster is founded
 // these are the listed nodes: the node exchanges no Raft message then, so it can't act on them.

@@ -16,7 +16,7 @@ void put_text(std::string& out, std::string_view text) {
 
 // Reads a length-prefixed string, which must be printable ASCII: it may be written to the server's
 // log, or as a line of the data directory's identity file.
-std::string take_text(WireReader& in, const char* what) {
+std::string parse_inquiry_string(WireReader& in, const char* what) {
   const std::string_view text = in.take(in.varint(what), what);
   if (!std::ranges::all_of(text, [](char c) { return c >= ' ' && c <= '~'; })) {
     in.fail("unprintable: ", what);
@@ -24,26 +24,26 @@ std::string take_text(WireReader& in, const char* what) {
   return std::string(text);
 }
 
-Endpoint take_endpoint(WireReader& in) {
-  const auto endpoint = parse_endpoint(take_text(in, "an address"));
+Endpoint parse_inquiry_endpoint(WireReader& in) {
+  const auto endpoint = parse_endpoint(parse_inquiry_string(in, "an address"));
   if (!endpoint) in.fail("invalid: ", "an address");
   return endpoint.value_or(Endpoint{});
 }
 
-NodeDescription take_card(WireReader& in) {
-  NodeDescription card{.name = take_text(in, "the name")};
+NodeDescription parse_node_description(WireReader& in) {
+  NodeDescription card{.name = parse_inquiry_string(in, "the name")};
   if (!card.name.empty() && !is_node_name(card.name)) in.fail("invalid: ", "the name");
   const uint64_t id = in.varint("the id");
-  const Endpoint client = take_endpoint(in);
-  const Endpoint peer = take_endpoint(in);
+  const Endpoint client = parse_inquiry_endpoint(in);
+  const Endpoint peer = parse_inquiry_endpoint(in);
   card.member = {id, client.host, client.port, peer.host, peer.port};
   card.incarnation = in.varint("the incarnation");
-  card.cluster_id = take_text(in, "the cluster's id");
+  card.cluster_id = parse_inquiry_string(in, "the cluster's id");
   if (!card.cluster_id.empty() && !storage::is_cluster_id(card.cluster_id)) {
     in.fail("invalid: ", "the cluster's id");
   }
   card.peers_digest = in.varint("the digest of the peers");
-  card.import_digest = take_text(in, "the digest of the file");
+  card.import_digest = parse_inquiry_string(in, "the digest of the file");
   return card;
 }
 
@@ -64,7 +64,7 @@ std::string encode_inquiry(const NodeDescription& card) {
 
 std::expected<NodeDescription, std::string> decode_inquiry(std::string_view bytes) {
   WireReader in(bytes);
-  NodeDescription card = take_card(in);
+  NodeDescription card = parse_node_description(in);
   if (in.failed()) return std::unexpected("the inquiry can't be read: " + in.error());
   return card;
 }
@@ -93,7 +93,7 @@ std::expected<InquiryAnswer, std::string> decode_answer(std::string_view bytes) 
   if (!card) return std::unexpected(card.error());
   InquiryAnswer answer{.from = *std::move(card),
                        .verdict = static_cast<Verdict>(in.byte("the verdict")),
-                       .text = take_text(in, "the text"),
+                       .text = parse_inquiry_string(in, "the text"),
                        .id = in.varint("the id")};
   if (answer.verdict > Verdict::kOtherCluster) in.fail("unknown: ", "the verdict");
   if ((answer.verdict == Verdict::kEmpty) != answer.from.cluster_id.empty()) {
@@ -106,7 +106,7 @@ std::expected<InquiryAnswer, std::string> decode_answer(std::string_view bytes) 
   while (!in.failed() && answer.founders.size() < founders) {
     answer.founders.push_back({.id = in.varint("a founder"),
                                .incarnation = in.varint("a founder"),
-                               .context = take_text(in, "a founder")});
+                               .context = parse_inquiry_string(in, "a founder")});
   }
   if (in.failed()) return std::unexpected("the answer can't be read: " + in.error());
   return answer;

@@ -56,7 +56,7 @@ Ruling admit(const Registrar& self, const NodeDescription& asker) {
     others.erase(named);
     std::string obstacle = obstacle_to_replacing(self, old, others);
     if (!obstacle.empty()) return make_ruling(self, Verdict::kWait, std::move(obstacle));
-    changes = removal_of(old.id, self.membership);
+    changes = changes_to_remove(old.id, self.membership);
     doing += fmt::format(" in place of node {}", old.id);
   }
   if (others.size() >= raft::Configuration::kVotersMax) {
@@ -65,7 +65,7 @@ Ruling admit(const Registrar& self, const NodeDescription& asker) {
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
   added.promote = true;
-  added.mark = new_mark(self.status.term, self.status.last);
+  added.mark = new_member_mark(self.status.term, self.status.last);
   if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
     return make_ruling(self, Verdict::kWait, std::move(conflict));
   }
@@ -77,7 +77,7 @@ Ruling admit(const Registrar& self, const NodeDescription& asker) {
   return ruling;
 }
 
-Ruling confirm(const Registrar& self, const NodeDescription& asker) {
+Ruling rule_on_existing_member(const Registrar& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
   if (asker.cluster_id != self.card.cluster_id) return make_ruling(self, Verdict::kOtherCluster);
   if (self.membership.contexts.contains(id)) return make_ruling(self, Verdict::kMember, "", id);
@@ -110,7 +110,7 @@ Ruling Registrar::rule(const NodeDescription& asker) const {
   }
   if (!settled)
     return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
-  if (!empty) return confirm(*this, asker);
+  if (!empty) return rule_on_existing_member(*this, asker);
   return asker.name.empty() ? make_ruling(*this, Verdict::kWait, "it has no name")
                             : admit(*this, asker);
 }

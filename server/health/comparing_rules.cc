@@ -15,14 +15,14 @@ namespace raftkv::server {
 namespace {
 
 // Wall clocks this far apart cause a warning. With NTP they differ by some milliseconds.
-constexpr int64_t kClocksApartUs = 500'000;
+constexpr int64_t kClockSkewWarningUs = 500'000;
 // The cluster's time causes a warning if it is this far from the voters' wall clocks. A smaller
 // error is corrected gradually (slewed) within a minute.
 constexpr int64_t kClusterTimeOffUs = 5'000'000;
 
 // For these settings the leader's value takes precedence: the leader applies it before a command
 // enters the log, or writes it into the log. For all other settings each node uses its own value.
-constexpr std::array<std::string_view, 8> kLeadersSettings = {
+constexpr std::array<std::string_view, 8> kSettingsTakenFromLeader = {
     "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
     "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
@@ -164,7 +164,7 @@ void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) 
 }
 
 // The eviction policy is replicated, so it is not compared: a member with another value only lags.
-constexpr std::string_view kPolicy = "maxmemory-policy";
+constexpr std::string_view kEvictionPolicySetting = "maxmemory-policy";
 
 void compare_settings(const Members& members, std::vector<Finding>& all) {
   // Name -> value -> the members that have it.
@@ -175,14 +175,15 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
     }
   }
   for (const auto& [name, values] : settings) {
-    if (values.size() < 2 || name == kPolicy) continue;
+    if (values.size() < 2 || name == kEvictionPolicySetting) continue;
     std::string text;
     for (const auto& [value, ids] : values) {
       text += fmt::format("{}{} on {}", text.empty() ? "" : ", ", value, node_names(ids));
     }
     // Differing access settings get a warning: after a failover, the new leader may refuse clients.
     const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
-    const bool leaders = std::ranges::find(kLeadersSettings, name) != kLeadersSettings.end();
+    const bool leaders =
+        std::ranges::find(kSettingsTakenFromLeader, name) != kSettingsTakenFromLeader.end();
     all.push_back(
         {access ? Severity::kWarning : Severity::kNote, "settings", 0,
          fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
@@ -202,7 +203,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   const MemberStatus& right = *by_clock[(by_clock.size() - 1) / 2];
   for (const MemberStatus* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
-    if (std::abs(ahead_us) < kClocksApartUs) continue;
+    if (std::abs(ahead_us) < kClockSkewWarningUs) continue;
     all.push_back({Severity::kWarning, "clock", member->id,
                    fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
                                static_cast<double>(std::abs(ahead_us)) / 1e6,
@@ -298,7 +299,7 @@ void diagnose_memory(const ClusterStatus& cluster, const Members& members,
   // Recent OOM errors count, too: a large write is refused well before maxmemory is reached.
   const bool refused = std::ranges::any_of(
       members, [](const MemberStatus* member) { return member->report->lacks_memory; });
-  const auto setting = smallest->report->settings.find(kPolicy);
+  const auto setting = smallest->report->settings.find(kEvictionPolicySetting);
   const std::string policy =
       setting == smallest->report->settings.end() ? "noeviction" : setting->second;
   // With an allkeys-* eviction policy, being full is normal. With volatile-*, there may be no key

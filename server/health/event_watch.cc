@@ -12,7 +12,7 @@ namespace raftkv::server {
 namespace {
 
 // A shorter time without a leader is not worth mentioning.
-constexpr uint64_t kPauseUs = 100'000;
+constexpr uint64_t kLeaderlessReportMinUs = 100'000;
 
 std::string why_leader_stepped_down(const raft::Status& status, raft::Term led_in) {
   if (status.term > led_in)
@@ -49,13 +49,14 @@ void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
                 : fmt::format("n{}, the leader, is silent: an election follows.", before));
   }
   if (status.leader == 0) {
-    if (before != 0) leaderless_us_ = now_us;
+    if (before != 0) leader_lost_at_us_ = now_us;
     return;
   }
   const std::string pause =
-      before == 0 && leaderless_us_ != 0 && now_us - leaderless_us_ >= kPauseUs
+      before == 0 && leader_lost_at_us_ != 0 &&
+              now_us - leader_lost_at_us_ >= kLeaderlessReportMinUs
           ? fmt::format(", after {:.1f} s without a leader",
-                        static_cast<double>(now_us - leaderless_us_) / 1e6)
+                        static_cast<double>(now_us - leader_lost_at_us_) / 1e6)
           : "";
   report_(Severity::kGood, "leadership",
           fmt::format("n{}{} leads in term {}{}.", status.leader,
@@ -67,7 +68,7 @@ void EventWatch::on_membership(const MembershipStatus& membership,
   // A new node passes through old memberships while it catches up.
   if (membership.self == MembershipState::kWaiting) return;
   if (members_.empty()) {
-    before_series_ = members_ = members;
+    members_before_series_ = members_ = members;
     report_(Severity::kNote, "members", describe_membership(members));
     return;
   }
@@ -75,12 +76,14 @@ void EventWatch::on_membership(const MembershipStatus& membership,
   const bool catching_up = std::ranges::any_of(members_, [](const Member& member) {
     return member.role == MemberRole::kLearner && member.promote;
   });
-  if (!catching_up && now_us > members_changed_us_ + kSeriesGapUs) before_series_ = members_;
-  const bool replaced = is_replacement(before_series_, members);
-  std::string text = describe_membership_change(replaced ? before_series_ : members_, members);
+  if (!catching_up && now_us > members_changed_us_ + kSeriesGapUs)
+    members_before_series_ = members_;
+  const bool replaced = is_replacement(members_before_series_, members);
+  std::string text =
+      describe_membership_change(replaced ? members_before_series_ : members_, members);
   members_ = members;
   members_changed_us_ = now_us;
-  if (replaced) before_series_ = members;
+  if (replaced) members_before_series_ = members;
   if (!text.empty()) report_(Severity::kNote, "members", std::move(text));
 }
 
@@ -119,17 +122,17 @@ void EventWatch::report_slow_syncs(const DiskStats& disk, uint64_t now_us) {
   uint64_t slow = 0;
   for (size_t i = 0; i < disk.sync_histogram.size(); ++i) {
     // Bucket i begins at 100 us * 2^(i - 1).
-    if (i > 0 && uint64_t{100} << (i - 1) >= kSlowUs) slow += disk.sync_histogram[i];
+    if (i > 0 && uint64_t{100} << (i - 1) >= kSlowSyncOrTurnUs) slow += disk.sync_histogram[i];
   }
   if (slow == slow_syncs_) slowest_sync_us_ = 0;
   // Waits for record_slowest_sync(): the histogram may count a slow sync one tick earlier.
-  if (slowest_sync_us_ < kSlowUs) return;
+  if (slowest_sync_us_ < kSlowSyncOrTurnUs) return;
   if (sync_reported_us_ != 0 && now_us < sync_reported_us_ + kRepeatIntervalUs) return;
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
   sync_reported_us_ = now_us;
   report_(Severity::kWarning, "slow",
           fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
-                      std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowUs / 1000));
+                      std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowSyncOrTurnUs / 1000));
 }
 
 void EventWatch::on_flush(std::string_view command, std::string_view client, raft::Index index,

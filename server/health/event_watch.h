@@ -23,7 +23,7 @@ class EventWatch {
   using Report = std::function<void(Severity severity, std::string_view kind, std::string text)>;
 
   // An fsync or event loop turn that takes this long is reported: it delays clients noticeably.
-  static constexpr uint64_t kSlowUs = 100'000;
+  static constexpr uint64_t kSlowSyncOrTurnUs = 100'000;
 
   explicit EventWatch(Report report) : report_(std::move(report)) {}
 
@@ -36,7 +36,7 @@ class EventWatch {
   void on_message(const raft::Message& message);
   // Reports the duration of a turn of the loop.
   void on_turn(uint64_t us, uint64_t now_us) {
-    if (us >= kSlowUs) report_slow_turn(us, now_us);
+    if (us >= kSlowSyncOrTurnUs) report_slow_turn(us, now_us);
   }
   // Reports a FLUSHALL or FLUSHDB (`command`) in the log entry `index`. `client` has sent it,
   // directly or by a script; empty if that is not known.
@@ -73,9 +73,9 @@ class EventWatch {
   // The term whose election a leadership transfer has started. Atomic, because the standby thread
   // calls on_message(), too.
   std::atomic<raft::Term> transfer_term_ = 0;
-  uint64_t leaderless_us_ = 0;         // when the last leader was lost
-  std::vector<Member> members_;        // as last reported; empty before the first report
-  std::vector<Member> before_series_;  // the members before the present series of changes
+  uint64_t leader_lost_at_us_ = 0;             // when the last leader was lost
+  std::vector<Member> members_;                // as last reported; empty before the first report
+  std::vector<Member> members_before_series_;  // the members before the present series of changes
   uint64_t members_changed_us_ = 0;
   SnapshotStatus snapshots_;
   uint64_t slow_syncs_ = 0;

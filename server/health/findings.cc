@@ -13,24 +13,24 @@ namespace raftkv::server {
 namespace {
 
 // An undisturbed election ends within this time.
-constexpr uint64_t kElectionUs = 3'000'000;
+constexpr uint64_t kNormalElectionUs = 3'000'000;
 // Writes are reported as stalled after this wait, which a slow disk or a short pause can't explain.
 constexpr uint64_t kWriteWaitUs = 3'000'000;
 
-std::string names(const std::vector<const MemberStatus*>& members) {
+std::string member_names_text(const std::vector<const MemberStatus*>& members) {
   std::vector<uint64_t> ids;
   for (const MemberStatus* member : members) ids.push_back(member->id);
   return node_names(ids);
 }
 
-std::string count(size_t number, bool first_word) {
+std::string node_count_text(size_t number, bool first_word) {
   constexpr std::array<const char*, 5> kWords = {"none", "one", "two", "three", "four"};
   std::string word = number < kWords.size() ? kWords[number] : std::to_string(number);
   if (first_word && word[0] >= 'a') word[0] = static_cast<char>(word[0] - 'a' + 'A');
   return word;
 }
 
-bool votes(const ClusterStatus& cluster, uint64_t id) {
+bool is_voter_id(const ClusterStatus& cluster, uint64_t id) {
   const auto member = std::ranges::find(cluster.members, id, &MemberStatus::id);
   return member != cluster.members.end() && member->role != MemberRole::kLearner;
 }
@@ -57,35 +57,35 @@ struct Quorum {
 };
 
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
-size_t spare_nodes(const ClusterStatus& cluster, const Quorum& quorum,
-                   const std::vector<Finding>& found) {
+size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quorum,
+                               const std::vector<Finding>& found) {
   constexpr std::array<std::string_view, 5> kWaitFor = {"disk-hangs", "loading", "repairing",
                                                         "behind", "link"};
   for (const Finding& finding : found) {
-    if (finding.node != 0 && !votes(cluster, finding.node)) continue;
+    if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
   }
   return quorum.writable - std::min(quorum.writable, quorum.majority());
 }
 
 // "n3 has not answered for 12 s": the time is that of the member that was heard last.
-std::string silence(const std::vector<const MemberStatus*>& silent) {
+std::string silent_members_text(const std::vector<const MemberStatus*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
   for (const MemberStatus* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
   const std::string error = silent.size() == 1 ? silent[0]->last_error : "";
-  return fmt::format("{} {} {}{}", names(silent), silent.size() == 1 ? "has" : "have",
+  return fmt::format("{} {} {}{}", member_names_text(silent), silent.size() == 1 ? "has" : "have",
                      silence_text(shortest_us), error.empty() ? "" : fmt::format(" ({})", error));
 }
 
-std::string no_service(const ClusterStatus& cluster) {
+std::string outage_effect_text(const ClusterStatus& cluster) {
   return fmt::format("Nothing can be read or written through {}.", node_name(cluster.self));
 }
 
 // The finding for a quorum that is lost because voters have lost their data directories; nullopt if
 // none of `voters` (those that do not answer) has. It has its own advice, because without a quorum
 // no member can be replaced.
-std::optional<Finding> lost_data(const ClusterStatus& cluster, const Quorum& quorum,
-                                 const std::vector<const MemberStatus*>& voters) {
+std::optional<Finding> diagnose_quorum_data_loss(const ClusterStatus& cluster, const Quorum& quorum,
+                                                 const std::vector<const MemberStatus*>& voters) {
   std::vector<const MemberStatus*> lost;
   std::vector<const MemberStatus*> silent;
   for (const MemberStatus* voter : voters) (has_lost_data(*voter) ? lost : silent).push_back(voter);
@@ -93,38 +93,41 @@ std::optional<Finding> lost_data(const ClusterStatus& cluster, const Quorum& quo
   const bool one = lost.size() == 1;
   return Finding{
       Severity::kError, "lost-data", 0,
-      fmt::format("No quorum: {} {}{}. {}", names(lost),
+      fmt::format("No quorum: {} {}{}. {}", member_names_text(lost),
                   one ? "has lost its data directory" : "have lost their data directories",
-                  silent.empty() ? "" : ", and " + silence(silent), no_service(cluster)),
+                  silent.empty() ? "" : ", and " + silent_members_text(silent),
+                  outage_effect_text(cluster)),
       fmt::format(
           "{}If the original directory of {}{} still exists, start the node with it. Only if "
           "a majority is permanently lost: raftkv-server --force_new_cluster on {}, which "
           "can lose acknowledged writes (docs/operating/recovery.md).",
-          silent.empty() ? "" : fmt::format("Start {}. ", names(silent)), one ? "" : "one of ",
-          names(lost), quorum.answering == 1 ? node_name(cluster.self) : "one remaining node")};
+          silent.empty() ? "" : fmt::format("Start {}. ", member_names_text(silent)),
+          one ? "" : "one of ", member_names_text(lost),
+          quorum.answering == 1 ? node_name(cluster.self) : "one remaining node")};
 }
 
-Finding no_quorum(const ClusterStatus& cluster, const Quorum& quorum) {
-  const std::string effect = no_service(cluster);
+Finding no_quorum_finding(const ClusterStatus& cluster, const Quorum& quorum) {
+  const std::string effect = outage_effect_text(cluster);
   const size_t missing = quorum.majority() - quorum.answering;
   std::vector<const MemberStatus*> voters = quorum.silent;
   std::erase_if(voters, [](const MemberStatus* m) { return m->role == MemberRole::kLearner; });
   // If a silent voter is known to run (hanging disk, failed handshake), the advice is to repair it:
   // --force_new_cluster beside a running voter would cause a split brain.
   for (const MemberStatus* voter : voters) {
-    if (has_lost_data(*voter) || waiting_replacement(cluster, *voter)) continue;
+    if (has_lost_data(*voter) || diagnose_waiting_replacement(cluster, *voter)) continue;
     if (auto cause = known_cause(*voter)) {
       cause->severity = Severity::kError;
       cause->what = fmt::format("No quorum: {} {}", cause->what, effect);
       return *cause;
     }
   }
-  if (auto lost = lost_data(cluster, quorum, voters)) return *lost;
-  const std::string who = missing == voters.size()
-                              ? names(voters)
-                              : fmt::format("{} of {}", count(missing, false), names(voters));
+  if (auto lost = diagnose_quorum_data_loss(cluster, quorum, voters)) return *lost;
+  const std::string who =
+      missing == voters.size()
+          ? member_names_text(voters)
+          : fmt::format("{} of {}", node_count_text(missing, false), member_names_text(voters));
   return {Severity::kError, "majority", 0,
-          fmt::format("No quorum: {}. {}", silence(voters), effect),
+          fmt::format("No quorum: {}. {}", silent_members_text(voters), effect),
           fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
                       "permanently lost: raftkv-server --force_new_cluster, which can lose "
                       "acknowledged writes (docs/operating/recovery.md).",
@@ -133,8 +136,8 @@ Finding no_quorum(const ClusterStatus& cluster, const Quorum& quorum) {
 
 // Detects a partition: other members follow a leader that this node can't reach. Nothing if there
 // is none.
-std::optional<Finding> cut_off(const ClusterStatus& cluster) {
-  if (cluster.leader != 0 || cluster.leaderless_us < kElectionUs) return std::nullopt;
+std::optional<Finding> diagnose_self_isolated(const ClusterStatus& cluster) {
+  if (cluster.leader != 0 || cluster.leaderless_us < kNormalElectionUs) return std::nullopt;
   const auto follows = [&cluster](const MemberStatus& member) {
     return member.id != cluster.self && member.answers && member.report &&
            member.report->leader != 0;
@@ -152,7 +155,7 @@ std::optional<Finding> cut_off(const ClusterStatus& cluster) {
 }
 
 // Detects a leader that responds, but whose writes are stalled.
-std::optional<Finding> waiting_writes(const ClusterStatus& cluster) {
+std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
   const auto leader = std::ranges::find(cluster.members, cluster.leader, &MemberStatus::id);
   if (leader == cluster.members.end() || !leader->report ||
       leader->report->leader != cluster.leader) {
@@ -186,7 +189,7 @@ std::optional<Finding> waiting_writes(const ClusterStatus& cluster) {
                         node_names(behind), behind.size() == 1 ? "has" : "have")};
 }
 
-Finding import_mode(const ClusterStatus& cluster) {
+Finding import_mode_finding(const ClusterStatus& cluster) {
   return {
       Severity::kWarning, "import", 0,
       fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
@@ -195,11 +198,11 @@ Finding import_mode(const ClusterStatus& cluster) {
 }
 
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
-std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& cluster, const Quorum& quorum,
+std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, const Quorum& quorum,
                                                std::vector<Finding>& found) {
   const auto of_voter = [&cluster](std::string_view rule) {
     return [&cluster, rule](const Finding& one) {
-      return one.rule == rule && votes(cluster, one.node);
+      return one.rule == rule && is_voter_id(cluster, one.node);
     };
   };
   const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter("loading")));
@@ -212,9 +215,10 @@ std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& cluster, con
   return cause;
 }
 
-Finding no_leader(const ClusterStatus& cluster, const Quorum& quorum, std::vector<Finding>& found) {
-  const bool lasts = cluster.leaderless_us >= kElectionUs;
-  if (auto cause = take_cause_of_no_leader(cluster, quorum, found)) {
+Finding no_leader_finding(const ClusterStatus& cluster, const Quorum& quorum,
+                          std::vector<Finding>& found) {
+  const bool lasts = cluster.leaderless_us >= kNormalElectionUs;
+  if (auto cause = extract_no_leader_cause(cluster, quorum, found)) {
     if (lasts) cause->severity = Severity::kError;
     cause->what += " There is no leader, so nothing can be read or written.";
     return *cause;
@@ -230,9 +234,9 @@ Finding no_leader(const ClusterStatus& cluster, const Quorum& quorum, std::vecto
       "Look at the events and logs of the nodes: the network may lose what they send."};
 }
 
-std::string may_fail(size_t spare) {
+std::string failure_tolerance_text(size_t spare) {
   if (spare == 0) return "No other node may be taken down.";
-  return fmt::format("{} more may be taken down.", count(spare, true));
+  return fmt::format("{} more may be taken down.", node_count_text(spare, true));
 }
 
 // Summarizes a cluster that has a leader and a quorum.
@@ -240,39 +244,40 @@ std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, siz
   if (cluster.members.size() == 1) {
     return fmt::format("{} serves alone, and may not be taken down.", node_name(cluster.self));
   }
-  return fmt::format(
-      "{} leads, {} of {} {} answer. {}", node_name(cluster.leader), quorum.answering,
-      quorum.voters, quorum.voters == cluster.members.size() ? "nodes" : "voters",
-      quorum.answering < quorum.voters ? may_fail(spare)
-                                       : fmt::format("{} may be taken down.", count(spare, true)));
+  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(cluster.leader),
+                     quorum.answering, quorum.voters,
+                     quorum.voters == cluster.members.size() ? "nodes" : "voters",
+                     quorum.answering < quorum.voters
+                         ? failure_tolerance_text(spare)
+                         : fmt::format("{} may be taken down.", node_count_text(spare, true)));
 }
 
 // One finding for each member that does not answer. Learners come first, because a voter that is
 // being replaced is expected to be down, and the replacement waits for the learner.
-std::vector<Finding> missing_members(const ClusterStatus& cluster, const Quorum& quorum) {
+std::vector<Finding> diagnose_missing_members(const ClusterStatus& cluster, const Quorum& quorum) {
   std::vector<Finding> found;
   for (const MemberStatus* member : quorum.silent) {
-    auto cause = waiting_replacement(cluster, *member);
+    auto cause = diagnose_waiting_replacement(cluster, *member);
     if (!cause) cause = known_cause(*member);
-    found.push_back(cause.value_or(silent_member(cluster, *member)));
+    found.push_back(cause.value_or(silent_member_finding(cluster, *member)));
   }
   std::ranges::stable_sort(found, {}, [&cluster](const Finding& one) {
-    return std::pair(one.rule == "silent", votes(cluster, one.node));
+    return std::pair(one.rule == "silent", is_voter_id(cluster, one.node));
   });
   return found;
 }
 
 // Explains why this node can't serve: it is cut off, or there is no quorum or no leader. Else
 // nullopt.
-std::optional<Finding> outage(const ClusterStatus& cluster, const Quorum& quorum,
-                              std::vector<Finding>& found) {
-  if (auto self = cut_off(cluster)) return self;
-  if (!quorum.exists()) return no_quorum(cluster, quorum);
-  if (cluster.leader == 0) return no_leader(cluster, quorum, found);
+std::optional<Finding> diagnose_outage(const ClusterStatus& cluster, const Quorum& quorum,
+                                       std::vector<Finding>& found) {
+  if (auto self = diagnose_self_isolated(cluster)) return self;
+  if (!quorum.exists()) return no_quorum_finding(cluster, quorum);
+  if (cluster.leader == 0) return no_leader_finding(cluster, quorum, found);
   return std::nullopt;
 }
 
-Finding unfounded(const ClusterStatus& cluster) {
+Finding awaiting_founders_finding(const ClusterStatus& cluster) {
   std::vector<uint64_t> down;
   for (const MemberStatus& member : cluster.members) {
     if (is_down(member)) down.push_back(member.id);
@@ -287,8 +292,8 @@ Finding unfounded(const ClusterStatus& cluster) {
 }
 
 // Explains why this node is not a member (yet, or any more); nullopt if it is one.
-std::optional<Finding> outside_of_cluster(const ClusterStatus& cluster) {
-  if (!cluster.awaited_founders.empty()) return unfounded(cluster);
+std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
+  if (!cluster.awaited_founders.empty()) return awaiting_founders_finding(cluster);
   if (!cluster.enrollment.what.empty()) {
     return Finding{Severity::kError, "no-id", cluster.self,
                    fmt::format("{}.", cluster.enrollment.what), cluster.enrollment.advice};
@@ -311,16 +316,17 @@ std::optional<Finding> outside_of_cluster(const ClusterStatus& cluster) {
 }  // namespace
 
 std::vector<Finding> findings(const ClusterStatus& cluster) {
-  if (auto alone = outside_of_cluster(cluster)) return {std::move(*alone)};
+  if (auto alone = diagnose_not_a_member(cluster)) return {std::move(*alone)};
   std::vector<Finding> all;
-  if (auto writes = waiting_writes(cluster)) all.push_back(std::move(*writes));
+  if (auto writes = diagnose_stalled_writes(cluster)) all.push_back(std::move(*writes));
   for (const MemberStatus& member : cluster.members) diagnose_member(cluster, member, all);
   compare_members(cluster, all);
-  if (!cluster.import_source.empty()) all.push_back(import_mode(cluster));
+  if (!cluster.import_source.empty()) all.push_back(import_mode_finding(cluster));
   const Quorum quorum(cluster);
-  const size_t spare = spare_nodes(cluster, quorum, all);
-  const std::optional<Finding> lack = outage(cluster, quorum, all);
-  const std::vector<Finding> first = lack ? std::vector{*lack} : missing_members(cluster, quorum);
+  const size_t spare = tolerable_failure_count(cluster, quorum, all);
+  const std::optional<Finding> lack = diagnose_outage(cluster, quorum, all);
+  const std::vector<Finding> first =
+      lack ? std::vector{*lack} : diagnose_missing_members(cluster, quorum);
   all.insert(all.begin(), first.begin(), first.end());
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {

@@ -12,7 +12,7 @@ namespace raftkv::server {
 namespace {
 
 // A follower that lacks more log entries than this is reported as lagging.
-constexpr uint64_t kBehindMax = 100'000;
+constexpr uint64_t kLagEntriesMax = 100'000;
 // A follower that has lagged for longer than this is reported, even if it lacks only a few entries.
 constexpr uint64_t kBehindSecondsMax = 10;
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
@@ -20,10 +20,10 @@ constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
 constexpr uint64_t kSlowSyncUs = 20'000;
 // Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes and
 // kLogBytesMin. A smaller excess is normal while the log is kept for new members.
-constexpr uint64_t kLogTimesMax = 4;
+constexpr uint64_t kLogToSnapshotThresholdRatioMax = 4;
 constexpr uint64_t kLogBytesMin = uint64_t{4} << 30;
 // How long a finding remains after a member's data were found to differ from the others'.
-constexpr uint64_t kDifferedSeconds = 7 * 86'400;
+constexpr uint64_t kDivergenceWarningSeconds = 7 * 86'400;
 // A TLS certificate causes a warning this long before it expires. Automatic renewal usually begins
 // 30 days before expiry, so by then it has been failing for long.
 constexpr uint64_t kExpiryWarningSeconds = 14 * 86'400;
@@ -61,7 +61,7 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
                    fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
                    "The node tries again by itself. Until that succeeds its log grows."});
   } else if (report.log_bytes > kLogBytesMin &&
-             report.log_bytes / kLogTimesMax > report.snapshot_log_bytes) {
+             report.log_bytes / kLogToSnapshotThresholdRatioMax > report.snapshot_log_bytes) {
     all.push_back({Severity::kWarning, "snapshot", id,
                    fmt::format("{} has taken no snapshot for long: its log has {}, and a start "
                                "takes as long as reading that.",
@@ -114,7 +114,7 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
 }
 
 // "1204 log entries and 42 s": what is 0 or not known is left out.
-std::string distance_text(const MemberStatus& member) {
+std::string member_lag_text(const MemberStatus& member) {
   const std::string time = member.behind_s == 0 ? "" : duration_text(member.behind_s * 1'000'000);
   if (member.behind.value_or(0) == 0) return time;
   return fmt::format("{} log entries{}{}", *member.behind, time.empty() ? "" : " and ", time);
@@ -131,7 +131,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
-  if (auto disk = hanging_disk(member)) {
+  if (auto disk = diagnose_hanging_disk(member)) {
     all.push_back(std::move(*disk));
   } else if (member.report && member.report->loading) {
     all.push_back({Severity::kWarning, "loading", member.id,
@@ -142,9 +142,9 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
         {Severity::kWarning, "repairing", member.id,
          fmt::format("{} is recovering its data from the others, and can't lead until then.", who),
          "Take no other node down meanwhile."});
-  } else if (member.behind.value_or(0) > kBehindMax || member.behind_s > kBehindSecondsMax) {
+  } else if (member.behind.value_or(0) > kLagEntriesMax || member.behind_s > kBehindSecondsMax) {
     all.push_back({Severity::kWarning, "behind", member.id,
-                   fmt::format("{} is {} behind.", who, distance_text(member)),
+                   fmt::format("{} is {} behind.", who, member_lag_text(member)),
                    "Take no other node down until it has caught up. If it does not, its disk, CPU "
                    "or network is too slow for the writes."});
   }
@@ -154,7 +154,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   diagnose_snapshots(who, report, member.id, all);
   diagnose_process(who, report, member.id, all);
   diagnose_certificate(cluster.now_s, who, report, member.id, all);
-  if (report.differed_s != 0 && cluster.now_s < report.differed_s + kDifferedSeconds) {
+  if (report.differed_s != 0 && cluster.now_s < report.differed_s + kDivergenceWarningSeconds) {
     const uint64_t ago_s = cluster.now_s - std::min(cluster.now_s, report.differed_s);
     all.push_back(
         {Severity::kNote, "differed", member.id,

@@ -20,7 +20,7 @@ constexpr uint64_t kDiskHangsUs = 1'500'000;
 
 // The finding for a member whose peer handshake fails; else nullopt. Splits the connection's error
 // text into the reason and the advice that usually follows it (server/peer/peer_registry.cc).
-std::optional<Finding> failed_handshake(const MemberStatus& member) {
+std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
   const std::string_view error = member.last_error;
   if (!error.starts_with("we refuse it") && !error.starts_with("it refuses us")) {
     return std::nullopt;
@@ -83,8 +83,8 @@ bool has_lost_data(const MemberStatus& member) {
          member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
 }
 
-std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
-                                           const MemberStatus& member) {
+std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster,
+                                                    const MemberStatus& member) {
   const uint64_t id = node_at_address_of(member);
   if (id == 0 || std::ranges::count(cluster.members, id, &MemberStatus::id) != 0)
     return std::nullopt;
@@ -96,7 +96,7 @@ std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
                   member.id, id, member.address, member.peer_address)};
 }
 
-std::optional<Finding> hanging_disk(const MemberStatus& member) {
+std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
   if (!member.report || member.silent_us >= kRecentReportUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
   if (member.report->disk_wait_us < kDiskHangsUs || member.report->disk_full) return std::nullopt;
@@ -108,11 +108,11 @@ std::optional<Finding> hanging_disk(const MemberStatus& member) {
 }
 
 std::optional<Finding> known_cause(const MemberStatus& member) {
-  if (auto disk = hanging_disk(member)) return disk;
-  return failed_handshake(member);
+  if (auto disk = diagnose_hanging_disk(member)) return disk;
+  return diagnose_failed_handshake(member);
 }
 
-Finding silent_member(const ClusterStatus& cluster, const MemberStatus& member) {
+Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member) {
   const std::string who =
       node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
   const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";

@@ -20,7 +20,7 @@ namespace {
 // stall of one second is tolerated.
 constexpr uint64_t kSilentUs = 1'600'000;
 // Replaces kSilentUs for a member to which this node has no connection.
-constexpr uint64_t kLostUs = 1'200'000;
+constexpr uint64_t kSilentIfDisconnectedUs = 1'200'000;
 // A member is reported as unreachable once the leader has heard it for this long and this node has
 // not. By then the leader would have noticed a crash, and a restarted member would have connected.
 constexpr uint64_t kPeerUnreachableUs = 3'000'000;
@@ -30,7 +30,7 @@ constexpr uint64_t kPeerUnreachableUs = 3'000'000;
 constexpr uint64_t kLacksMemoryUs = 10'000'000;
 
 constexpr uint64_t kHalfMinuteUs = 30'000'000;
-constexpr size_t kClocksKept = 8;
+constexpr size_t kClockSamplesMax = 8;
 
 // Settings that must be the same on all nodes, so that the next leader treats clients and commands
 // in the same way.
@@ -66,7 +66,7 @@ NodeReport::Settings shared_settings(const std::vector<Setting>& all) {
   return shared;
 }
 
-uint64_t number_in(const std::vector<Setting>& settings, std::string_view name) {
+uint64_t numeric_setting(const std::vector<Setting>& settings, std::string_view name) {
   const auto found = std::ranges::find(settings, name, &Setting::name);
   return found == settings.end() ? 0 : std::strtoull(found->value.c_str(), nullptr, 10);
 }
@@ -116,12 +116,12 @@ Monitor::Monitor(Host& host, const ProcessStatus& process, std::string http, Sen
 
 void Monitor::tick(uint64_t now_us) {
   update_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
-  if (now_us_ == 0) led_us_ = disk_progress_us_ = now_us;
+  if (now_us_ == 0) leader_last_known_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
   update_caught_up();
   const uint64_t second = host_.node.wall_us() / 1'000'000;
-  const bool again = std::exchange(second_, second) == second;
-  if (!again) own_ = measure();
+  const bool again = std::exchange(measured_unix_second_, second) == second;
+  if (!again) own_ = build_own_report();
   update_followers();
   update_unreachable();
   update_disk_wait();
@@ -129,24 +129,24 @@ void Monitor::tick(uint64_t now_us) {
   if (again) return;
   // Keeps the samples in order for the status page's charts, even if the wall clock was set back.
   history_.forget_since(second);
-  take_sample(second);
+  record_history_sample(second);
 }
 
 void Monitor::update_caught_up() {
   const raft::Status status = host_.cluster.raft_status();
   if (status.leader == 0) return;
-  led_us_ = now_us_;
+  leader_last_known_us_ = now_us_;
   if (caught_up_ || host_.dataset.loading()) return;
   if (status.leader == host_.cluster.self_id()) {
-    target_ = status.commit;
+    catch_up_index_ = status.commit;
   } else if (const NodeReport* report = report_of(status.leader);
-             report != nullptr && target_ == 0) {
-    target_ = report->commit;
+             report != nullptr && catch_up_index_ == 0) {
+    catch_up_index_ = report->commit;
   }
-  caught_up_ = target_ != 0 && host_.dataset.applied_index() >= target_;
+  caught_up_ = catch_up_index_ != 0 && host_.dataset.applied_index() >= catch_up_index_;
 }
 
-NodeReport Monitor::measure() {
+NodeReport Monitor::build_own_report() {
   const Stats& stats = host_.node.stats();
   const DiskStats disk = host_.persistence.disk();
   const raft::Status status = host_.cluster.raft_status();
@@ -191,12 +191,12 @@ NodeReport Monitor::measure() {
   report.long_script =
       script != nullptr && host_.node.monotonic_us() >= script->since_us + kLongScriptUs;
   const std::vector<Setting> settings = host_.settings.all();
-  report.memory_max_bytes = number_in(settings, "maxmemory");
-  report.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
-  report.leader_priority = number_in(settings, "leader_priority");
+  report.memory_max_bytes = numeric_setting(settings, "maxmemory");
+  report.snapshot_log_bytes = numeric_setting(settings, "snapshot_log_bytes");
+  report.leader_priority = numeric_setting(settings, "leader_priority");
   report.settings = shared_settings(settings);
-  report.commands = take_rate(stats.commands_processed, commands_);
-  report.errors = take_rate(error_reply_count(stats), errors_);
+  report.commands = rate_since_previous(stats.commands_processed, commands_);
+  report.errors = rate_since_previous(error_reply_count(stats), errors_);
   const DurationHistogram replies = process_.replies.since(replies_);
   report.median_us = replies.quantile(0.5);
   report.p99_us = replies.quantile(0.99);
@@ -209,7 +209,7 @@ NodeReport Monitor::measure() {
 
 // The growth of a counter per second since the last measurement, at which it was `previous`.
 // Updates `previous`. Rounds up, so that a single error shows.
-uint64_t Monitor::take_rate(uint64_t counter, uint64_t& previous) const {
+uint64_t Monitor::rate_since_previous(uint64_t counter, uint64_t& previous) const {
   const uint64_t before = std::exchange(previous, counter);
   const uint64_t elapsed_us = now_us_ - measured_us_;
   // After CONFIG RESETSTAT the counters begin anew.
@@ -237,14 +237,14 @@ void Monitor::update_followers() {
 
 void Monitor::update_unreachable() {
   own_.unreachable_peers.clear();
-  const auto before = std::exchange(missed_since_us_, {});
+  const auto before = std::exchange(unreachable_since_us_, {});
   const NodeReport* leader = report_of(own_.leader);
   if (leader == nullptr || own_.leader == host_.cluster.self_id()) return;
   for (const NodeReport::Follower& follower : leader->followers) {
     if (report_of(follower.id) != nullptr || !is_member(follower.id)) continue;
     const auto known = before.find(follower.id);
     const uint64_t since_us = known == before.end() ? now_us_ : known->second;
-    missed_since_us_[follower.id] = since_us;
+    unreachable_since_us_[follower.id] = since_us;
     if (now_us_ - since_us >= kPeerUnreachableUs) own_.unreachable_peers.push_back(follower.id);
   }
 }
@@ -311,7 +311,7 @@ bool Monitor::on_side_message(uint64_t from, std::string_view message, uint64_t 
   if (report->wall_us != 0) {
     received.clock_us.push_back(
         static_cast<int64_t>(report->wall_us + waited_us - host_.node.wall_us()));
-    if (received.clock_us.size() > kClocksKept) received.clock_us.pop_front();
+    if (received.clock_us.size() > kClockSamplesMax) received.clock_us.pop_front();
   }
   received.report = std::move(*report);
   return true;
@@ -324,7 +324,7 @@ const NodeReport* Monitor::report_of(uint64_t member) const {
   return lately ? &received->second.report : nullptr;
 }
 
-void Monitor::take_sample(uint64_t second) {
+void Monitor::record_history_sample(uint64_t second) {
   Sample sample{.second = second, .leader = host_.cluster.raft_status().leader};
   for (const Member& member : host_.cluster.members()) {
     const NodeReport* report = report_of(member.id);
@@ -395,7 +395,7 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
   const auto link = std::ranges::find(links, member.id, &PeerLink::id);
   const bool connected = link != links.end() && link->connected;
   if (link != links.end()) result.last_error = link->last_error;
-  result.answers = result.silent_us < (connected ? kSilentUs : kLostUs);
+  result.answers = result.silent_us < (connected ? kSilentUs : kSilentIfDisconnectedUs);
   // What matters is whether the leader reaches the member: otherwise it replicates nothing.
   result.answers &= heard_by_leader;
   if (result.behind &&
@@ -417,7 +417,7 @@ ClusterStatus Monitor::cluster() const {
   ClusterStatus result{.self = host_.cluster.self_id(),
                        .own_state = membership.self,
                        .leader = status.leader,
-                       .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
+                       .leaderless_us = status.leader != 0 ? 0 : now_us_ - leader_last_known_us_,
                        .changing = membership.joint || !membership.committed,
                        .data_undecided = host_.persistence.digest_status().undecided,
                        .now_s = host_.node.wall_us() / 1'000'000,

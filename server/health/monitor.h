@@ -45,8 +45,8 @@ class Monitor {
     std::deque<int64_t> clock_us;  // recent estimates of its clock offset
   };
 
-  NodeReport measure();
-  uint64_t take_rate(uint64_t counter, uint64_t& previous) const;
+  NodeReport build_own_report();
+  uint64_t rate_since_previous(uint64_t counter, uint64_t& previous) const;
   void update_members(uint64_t since_us);
   void update_followers();
   void update_unreachable();
@@ -54,7 +54,7 @@ class Monitor {
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
   void broadcast_report();
-  void take_sample(uint64_t second);
+  void record_history_sample(uint64_t second);
   void update_caught_up();
   bool is_member(uint64_t id) const;
   MemberStatus member_status(const Member& member, const raft::Status& status) const;
@@ -74,12 +74,12 @@ class Monitor {
   // By member: since when this node knows that it is one.
   std::map<uint64_t, uint64_t> member_since_us_;
   // By member: since when the member has been reachable for the leader, but not for this node.
-  std::map<uint64_t, uint64_t> missed_since_us_;
-  uint64_t second_ = 0;  // the Unix time of the last measurement
+  std::map<uint64_t, uint64_t> unreachable_since_us_;
+  uint64_t measured_unix_second_ = 0;  // the Unix time of the last measurement
   bool caught_up_ = false;
-  uint64_t target_ = 0;  // the commit index that caught_up() waits for; 0: not known
+  uint64_t catch_up_index_ = 0;  // the commit index that caught_up() waits for; 0: not known
   uint64_t now_us_ = 0;
-  uint64_t led_us_ = 0;  // when a leader was known last
+  uint64_t leader_last_known_us_ = 0;  // when a leader was known last
 
   // The log's last index at `awaited_since_us_`. write_wait_us() times how long that entry takes to
   // be applied, and then moves on to the newest entry.
@@ -90,8 +90,8 @@ class Monitor {
   uint64_t memory_errors_ = 0;     // errors with the code OOM
   uint64_t memory_lacked_us_ = 0;  // when the last OOM error was seen, 0: never
 
-  // The time and the counters at the previous measure(), from which rates and latencies are
-  // computed.
+  // The time and the counters at the previous build_own_report(), from which rates and latencies
+  // are computed.
   uint64_t measured_us_ = 0;
   uint64_t commands_ = 0;
   uint64_t errors_ = 0;

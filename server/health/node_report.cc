@@ -69,7 +69,7 @@ struct NumberField {
   uint64_t NodeReport::*value;
 };
 
-constexpr NumberField kNumbers[] = {
+constexpr NumberField kReportNumberFields[] = {
     {kUptime, &NodeReport::uptime_s},
     {kApplied, &NodeReport::applied},
     {kCommit, &NodeReport::commit},
@@ -153,7 +153,7 @@ NodeReport::Settings decode_settings(std::string_view text) {
 }
 
 // Truncates `text` to the length that the decoder accepts. Error texts can have any length.
-std::string_view shortened(const std::string& text) {
+std::string_view truncate_report_text(const std::string& text) {
   return std::string_view(text).substr(0, kTextMax);
 }
 
@@ -165,7 +165,7 @@ std::string encode_node_report(const NodeReport& report) {
   put_field(message, kHttp, std::string_view(report.http));
   // Writes the numeric fields with tags from `first` to `last`. All fields must be in tag order.
   const auto put_numbers = [&](NodeReportTag first, NodeReportTag last) {
-    for (const NumberField& field : kNumbers) {
+    for (const NumberField& field : kReportNumberFields) {
       if (field.tag >= first && field.tag <= last)
         put_field(message, field.tag, report.*field.value);
     }
@@ -178,8 +178,8 @@ std::string encode_node_report(const NodeReport& report) {
   put_numbers(kWall, kDiffered);
   put_field(message, kOpen, static_cast<uint8_t>(report.open_to_network));
   put_field(message, kRepairing, static_cast<uint8_t>(report.repairing));
-  put_field(message, kMachine, shortened(report.machine));
-  put_field(message, kSnapshotError, shortened(report.snapshot_error));
+  put_field(message, kMachine, truncate_report_text(report.machine));
+  put_field(message, kSnapshotError, truncate_report_text(report.snapshot_error));
   put_field(message, kSettings, std::string_view(encode_settings(report.settings)));
   put_numbers(kClientsMaxByFdLimit, kWriteWait);
   put_field(message, kPausesWrites, static_cast<uint8_t>(report.pauses_writes));
@@ -187,15 +187,17 @@ std::string encode_node_report(const NodeReport& report) {
   put_field(message, kLongScript, static_cast<uint8_t>(report.long_script));
   if (!report.unreachable_peers.empty())
     put_field(message, kUnreachablePeers, encode_ids(report.unreachable_peers));
-  if (!report.proxy_error.empty()) put_field(message, kProxyError, shortened(report.proxy_error));
+  if (!report.proxy_error.empty())
+    put_field(message, kProxyError, truncate_report_text(report.proxy_error));
   put_numbers(kDiskWait, kTlsExpiry);
-  if (!report.tls_error.empty()) put_field(message, kTlsError, shortened(report.tls_error));
+  if (!report.tls_error.empty())
+    put_field(message, kTlsError, truncate_report_text(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
   if (!report.reload_error.empty())
-    put_field(message, kReloadError, shortened(report.reload_error));
+    put_field(message, kReloadError, truncate_report_text(report.reload_error));
   if (report.flush_index != 0) {
     put_numbers(kFlushIndex, kFlushAge);
-    put_field(message, kDataDir, shortened(report.data_dir));
+    put_field(message, kDataDir, truncate_report_text(report.data_dir));
   }
   put_numbers(kLeaderPriority, kLeaderPriority);
   if (report.keys) put_field(message, kKeyCount, *report.keys);
@@ -210,7 +212,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   NodeReport report;
   fields->get(kRelease, kTextMax, report.release);
   fields->get(kHttp, kTextMax, report.http);
-  for (const NumberField& field : kNumbers) fields->get(field.tag, report.*field.value);
+  for (const NumberField& field : kReportNumberFields) fields->get(field.tag, report.*field.value);
   if (uint64_t keys = 0; fields->get(kKeyCount, keys)) report.keys = keys;
   if (uint64_t errors = 0; fields->get(kErrorRate, errors)) report.errors = errors;
   const auto flag = [&fields](NodeReportTag tag) {

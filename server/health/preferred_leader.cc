@@ -26,7 +26,7 @@ uint64_t PreferredLeader::successor(const ClusterStatus& cluster, uint64_t elect
   if (cluster.leader != cluster.self || cluster.changing || self == cluster.members.end()) return 0;
   // No transfer during CLIENT PAUSE, because the next leader would accept writes again.
   if (self->report->pauses_writes) return 0;
-  if (now_us - transferred_us_ >= kForgetUs) doublings_ = 0;
+  if (now_us - transferred_us_ >= kBackoffResetUs) backoff_doublings_ = 0;
 
   const MemberStatus* best = &*self;
   for (const MemberStatus& member : cluster.members) {
@@ -35,12 +35,14 @@ uint64_t PreferredLeader::successor(const ClusterStatus& cluster, uint64_t elect
     const auto known = before.find(member.id);
     const uint64_t since_us = known == before.end() ? now_us : known->second;
     healthy_since_us_[member.id] = since_us;
-    if (now_us - since_us < (kHealthyTimeouts * election_timeout_us) << doublings_) continue;
+    if (now_us - since_us < (kHealthyElectionTimeoutsMin * election_timeout_us)
+                                << backoff_doublings_)
+      continue;
     if (member.report->leader_priority > best->report->leader_priority) best = &member;
   }
   if (best->id == cluster.self) return 0;
   healthy_since_us_.clear();
-  doublings_ = std::min(doublings_ + 1, kDoublingsMax);
+  backoff_doublings_ = std::min(backoff_doublings_ + 1, kDoublingsMax);
   transferred_us_ = now_us;
   return best->id;
 }

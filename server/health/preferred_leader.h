@@ -12,12 +12,12 @@ namespace raftkv::server {
 class PreferredLeader {
  public:
   // A voter gets the leadership only after it has been healthy for this many election timeouts.
-  static constexpr uint64_t kHealthyTimeouts = 25;
+  static constexpr uint64_t kHealthyElectionTimeoutsMin = 25;
   // Exponential backoff: each transfer doubles the time for which the next successor must be
-  // healthy, at most this many times. An hour without a transfer (kForgetUs) resets it. So a voter
-  // that can't keep the leadership does not interrupt the clients again and again.
+  // healthy, at most this many times. An hour without a transfer (kBackoffResetUs) resets it. So a
+  // voter that can't keep the leadership does not interrupt the clients again and again.
   static constexpr unsigned kDoublingsMax = 6;
-  static constexpr uint64_t kForgetUs = 3'600'000'000;
+  static constexpr uint64_t kBackoffResetUs = 3'600'000'000;
 
   // Call this twice a second, with the monotonic clock. Returns the node that should get the
   // leadership now, or 0.
@@ -25,7 +25,7 @@ class PreferredLeader {
 
  private:
   std::map<uint64_t, uint64_t> healthy_since_us_;  // of the voters that rank above this leader
-  unsigned doublings_ = 0;
+  unsigned backoff_doublings_ = 0;
   uint64_t transferred_us_ = 0;
 };
 

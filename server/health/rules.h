@@ -17,19 +17,19 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
 
 // The finding for a member that reports that its disk finishes no write; else nullopt.
-std::optional<Finding> hanging_disk(const MemberStatus& member);
+std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberStatus& member);
 // The finding for an unfinished replacement: a node that is not a member yet runs at the address of
 // `member`. Else nullopt.
-std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
-                                           const MemberStatus& member);
+std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster,
+                                                    const MemberStatus& member);
 // True if no process listens at the member's peer address.
 bool is_down(const MemberStatus& member);
 // True if the member runs with an empty or foreign data directory, so it is refused.
 bool has_lost_data(const MemberStatus& member);
 // The finding for a member that does not answer, if known_cause() has none.
-Finding silent_member(const ClusterStatus& cluster, const MemberStatus& member);
+Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member);
 
 // Returns the node's maxclients; 0 if that is not known.
 uint64_t clients_max(const NodeReport& report);

@@ -68,7 +68,7 @@ HttpResponse ask_for_password(const HttpRequest& request) {
               "`default`.\n"};
 }
 
-acl::Denial denial_of_page(const acl::User& user, bool shows_events) {
+acl::Denial status_page_acl_denial(const acl::User& user, bool shows_events) {
   static constexpr std::string_view kCommands[] = {"info", "raft.events"};
   for (const std::string_view& name : Args(kCommands).first(shows_events ? 2 : 1)) {
     const acl::Denial denial =
@@ -117,7 +117,7 @@ std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
   }
   if (!client.authenticated) return ask_for_password(request);
   const acl::User& user = *accounts.find(client.login);
-  const acl::Denial denial = denial_of_page(user, shows_events);
+  const acl::Denial denial = status_page_acl_denial(user, shows_events);
   if (!denial) return std::nullopt;
   if (client.login.proof == acl::Login::Proof::kNone) return ask_for_password(request);
   access.record(host.node, client, denial, "toplevel");
@@ -138,7 +138,8 @@ std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const Stan
              .password_hash = acl::hash_password(given->password)};
   }
   const acl::User* user = accounts.verify(login, request.from_loopback);
-  if (user != nullptr && !denial_of_page(*user, /*shows_events=*/false)) return std::nullopt;
+  if (user != nullptr && !status_page_acl_denial(*user, /*shows_events=*/false))
+    return std::nullopt;
   access.guesses->count_failure(request.address, "", login.user + login.password_hash,
                                 access.now_us);
   return ask_for_password(request);

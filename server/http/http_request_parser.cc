@@ -37,7 +37,7 @@ std::string_view HttpRequest::parameter(std::string_view name) const {
   return {};
 }
 
-const http_parser_settings HttpRequestParser::kSettings = [] {
+const http_parser_settings HttpRequestParser::kParserCallbacks = [] {
   const auto self = [](http_parser* parser) -> HttpRequestParser& {
     return *static_cast<HttpRequestParser*>(parser->data);
   };
@@ -124,7 +124,7 @@ HttpRequestParser::Status HttpRequestParser::parse(std::string_view& input) {
     head_bytes_ = 0;
   }
   const std::string_view part = input.substr(0, kHeadBytesMax + 1 - head_bytes_);
-  const size_t taken = http_parser_execute(&parser_, &kSettings, part.data(), part.size());
+  const size_t taken = http_parser_execute(&parser_, &kParserCallbacks, part.data(), part.size());
   head_bytes_ += taken;
   input.remove_prefix(taken);
   if (complete_) return Status::kRequest;

@@ -52,7 +52,7 @@ class HttpRequestParser {
   int end_head();
   void read_target(std::string_view target);
 
-  static const http_parser_settings kSettings;
+  static const http_parser_settings kParserCallbacks;
 
   http_parser parser_{};
   HttpRequest request_;

@@ -18,9 +18,9 @@ constexpr uint64_t kHttpTickMs = 500;
 constexpr unsigned kHttpKeepaliveS = 60;
 // The time that one event loop turn may spend on HTTP responses. Some take milliseconds, so without
 // a limit, monitoring requests could starve the Redis clients.
-constexpr uint64_t kTurnNs = 3'000'000;
+constexpr uint64_t kHttpTurnBudgetNs = 3'000'000;
 
-std::string_view reason_of(int status) {
+std::string_view http_reason_phrase(int status) {
   switch (status) {
     case 200:
       return "OK";
@@ -46,7 +46,7 @@ std::string_view reason_of(int status) {
 }
 
 HttpResponse error_response(int status) {
-  return {.status = status, .body = fmt::format("{}\n", reason_of(status))};
+  return {.status = status, .body = fmt::format("{}\n", http_reason_phrase(status))};
 }
 
 }  // namespace
@@ -59,7 +59,7 @@ std::string http_response_text(const HttpResponse& response, bool head_only, boo
       "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nReferrer-Policy: "
       "no-referrer\r\n"
       "Content-Security-Policy: default-src 'self'; frame-ancestors 'none'\r\n",
-      response.status, reason_of(response.status), response.type, response.body.size(),
+      response.status, http_reason_phrase(response.status), response.type, response.body.size(),
       keep_alive ? "keep-alive" : "close");
   if (response.status == 401)
     text += "WWW-Authenticate: Basic realm=\"RaftKV\", charset=\"UTF-8\"\r\n";
@@ -82,7 +82,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
   }
 
   void close() {
-    server_.open_.remove(*this);
+    server_.eviction_queue_.remove(*this);
     stream_.close();
   }
   bool is_closing() const { return stream_.is_closing(); }
@@ -108,14 +108,14 @@ class HttpServer::Connection final : private ByteStream::Owner {
  private:
   void wait() {
     deadline_ms_ = uv_now(server_.loop_) + kRequestTimeoutMs;
-    server_.open_.push(*this, source_);
+    server_.eviction_queue_.push(*this, source_);
   }
 
   std::span<char> space() override { return space_; }
   void on_received(size_t bytes) override {
     // After the last response, input is read and dropped until the client closes: closing a socket
     // that has unread input could destroy the response on its way.
-    if (last_) return;
+    if (close_after_response_) return;
     input_.append(space_.data(), bytes);
     read_request();
   }
@@ -131,13 +131,13 @@ class HttpServer::Connection final : private ByteStream::Owner {
       return send(http_response_text(error_response(parser_.error()), false, false), true);
     }
     stream_.set_reading(false);
-    server_.pending_.push_back(this);
+    server_.awaiting_answer_.push_back(this);
   }
 
   void send(std::string text, bool last) {
     stream_.set_reading(false);
     wait();
-    last_ = last;
+    close_after_response_ = last;
     output_ = std::move(text);
     const ByteStream::Piece piece = ByteStream::piece(output_);
     if (stream_.write({&piece, 1}) != 0) close();
@@ -147,9 +147,9 @@ class HttpServer::Connection final : private ByteStream::Owner {
     if (status != 0) return close();
     wait();
     output_ = {};
-    if (last_) stream_.end_output();
+    if (close_after_response_) stream_.end_output();
     stream_.set_reading(true);
-    if (!last_ && !input_.empty()) read_request();
+    if (!close_after_response_ && !input_.empty()) read_request();
   }
 
   void on_closed() override { server_.closed(*this); }
@@ -162,17 +162,17 @@ class HttpServer::Connection final : private ByteStream::Owner {
   std::string output_;
   uint64_t source_ = 0;
   uint64_t deadline_ms_ = 0;
-  bool last_ = false;  // the connection ends with this response
+  bool close_after_response_ = false;  // the connection ends with this response
 };
 
 HttpServer::~HttpServer() {
-  RAFTKV_CHECK(handles_ == 0 && connections_.empty(),
+  RAFTKV_CHECK(open_handle_count_ == 0 && connections_.empty(),
                "the HTTP server was destroyed before its end");
 }
 
 std::expected<void, std::string> HttpServer::start(ListenRequest where) {
   where.tls = &tls_;
-  tls_.handshakes_max = [this] { return kConnectionsMax - open_.size(); };
+  tls_.handshakes_max = [this] { return kConnectionsMax - eviction_queue_.size(); };
   auto opened = listener_.open(loop_, where, [this](int status) { accept(status); });
   if (!opened) return opened;
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
@@ -180,11 +180,11 @@ std::expected<void, std::string> HttpServer::start(ListenRequest where) {
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<HttpServer*>(timer->data)->close_timed_out(); },
       kHttpTickMs, kHttpTickMs);
-  handles_ = 2;
+  open_handle_count_ = 2;
   return {};
 }
 
-void HttpServer::set_tls(const TlsTerms& terms) {
+void HttpServer::set_tls(const TlsPortConfig& terms) {
   client_port_tls_ = terms;
   tls_.terms = {.mode = std::min(terms.mode, TlsMode::kAllow),
                 .context = terms.context,
@@ -210,26 +210,26 @@ void HttpServer::accept(int status) {
   connection.start(listener_);
   // Over the limit, an old connection is closed instead of the new one, which may ask for /livez: a
   // supervisor that gets no reply would kill a healthy node.
-  if (open_.size() > kConnectionsMax) open_.pop().close();
+  if (eviction_queue_.size() > kConnectionsMax) eviction_queue_.pop().close();
 }
 
 bool HttpServer::answer(const Answer& answer) {
-  if (pending_.empty()) return false;
+  if (awaiting_answer_.empty()) return false;
   const uint64_t began_ns = uv_hrtime();
-  for (size_t left = pending_.size(); left != 0 && !pending_.empty(); --left) {
+  for (size_t left = awaiting_answer_.size(); left != 0 && !awaiting_answer_.empty(); --left) {
     // Keeps the connection alive: the standby thread may close it while `answer` runs.
-    const std::shared_ptr<Connection> connection = connections_.at(pending_.front());
-    pending_.pop_front();
+    const std::shared_ptr<Connection> connection = connections_.at(awaiting_answer_.front());
+    awaiting_answer_.pop_front();
     if (!connection->is_closing() && !connection->answer(answer)) {
-      pending_.push_back(connection.get());
+      awaiting_answer_.push_back(connection.get());
     }
-    if (uv_hrtime() - began_ns >= kTurnNs) break;
+    if (uv_hrtime() - began_ns >= kHttpTurnBudgetNs) break;
   }
-  return !pending_.empty();
+  return !awaiting_answer_.empty();
 }
 
 void HttpServer::closed(Connection& connection) {
-  std::erase(pending_, &connection);
+  std::erase(awaiting_answer_, &connection);
   connections_.erase(&connection);
   handle_closed();
 }
@@ -239,22 +239,22 @@ void HttpServer::close_timed_out() {
 }
 
 void HttpServer::stop(std::function<void()> done) {
-  if (handles_ == 0) return done();
+  if (open_handle_count_ == 0) return done();
   done_ = std::move(done);
   for (const auto& [connection, owned] : connections_) connection->close();
   listener_.close([this] {
-    --handles_;
+    --open_handle_count_;
     handle_closed();
   });
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_), [](uv_handle_t* handle) {
     auto* self = static_cast<HttpServer*>(handle->data);
-    --self->handles_;
+    --self->open_handle_count_;
     self->handle_closed();
   });
 }
 
 void HttpServer::handle_closed() {
-  if (!done_ || handles_ != 0 || !connections_.empty()) return;
+  if (!done_ || open_handle_count_ != 0 || !connections_.empty()) return;
   // `done` may destroy this.
   std::exchange(done_, nullptr)();
 }

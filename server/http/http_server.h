@@ -55,7 +55,7 @@ class HttpServer {
   // Sets up TLS from `terms`, the TLS settings of the client port. Health checks must work without
   // TLS and without a client certificate, so this port accepts such connections, and only sets
   // HttpRequest::tls_refusal.
-  void set_tls(const TlsTerms& terms);
+  void set_tls(const TlsPortConfig& terms);
   // Closes all connections. `done` is called from the loop, or at once if the server was not
   // started.
   void stop(std::function<void()> done);
@@ -76,14 +76,14 @@ class HttpServer {
   void handle_closed();
 
   uv_loop_t* loop_;
-  TlsTerms client_port_tls_;
+  TlsPortConfig client_port_tls_;
   TlsPolicy tls_{.handshake_timeout_ms = kRequestTimeoutMs};
   ListeningSocket listener_;
   uv_timer_t timer_{};
   std::map<Connection*, std::shared_ptr<Connection>> connections_;
-  std::deque<Connection*> pending_;  // connections with a request that waits for answer()
-  ShedQueue<Connection> open_;       // evicts by age since the last accept or response
-  int handles_ = 0;                  // of listener_ and timer_: open or closing
+  std::deque<Connection*> awaiting_answer_;  // connections with a request that waits for answer()
+  ShedQueue<Connection> eviction_queue_;     // evicts by age since the last accept or response
+  int open_handle_count_ = 0;                // of listener_ and timer_: open or closing
   std::function<void()> done_;
 };
 

@@ -14,7 +14,7 @@ namespace raftkv::server {
 namespace {
 
 // The upper bounds of a histogram's buckets go from 64 us to 16 s.
-constexpr uint64_t kFirstBoundUs = 64;
+constexpr uint64_t kFirstBucketBoundUs = 64;
 constexpr uint64_t kLastBoundUs = uint64_t{64} << 18;
 
 class MetricsText {
@@ -26,7 +26,7 @@ class MetricsText {
     fmt::format_to(out(), "raftkv_{}{}{}{} {}\n", name, labels.empty() ? "" : "{", labels,
                    labels.empty() ? "" : "}", value);
   }
-  void one(std::string_view name, std::string_view help, double number) {
+  void single_gauge(std::string_view name, std::string_view help, double number) {
     begin(name, "gauge", help);
     value(name, {}, number);
   }
@@ -41,7 +41,7 @@ class MetricsText {
   }
   void histogram(std::string_view name, std::string_view help, const DurationHistogram& values) {
     begin(name, "histogram", help);
-    for (uint64_t us = kFirstBoundUs; us <= kLastBoundUs; us *= 2) {
+    for (uint64_t us = kFirstBucketBoundUs; us <= kLastBoundUs; us *= 2) {
       bucket(name, fmt::format("{}", static_cast<double>(us) / 1e6), values.below(us));
     }
     total(name, values.count(), values.sum());
@@ -69,7 +69,7 @@ std::string label(std::string_view name, std::string_view value) {
 }
 
 // Prometheus expects the lines of one metric together, so the numbers of INFO are sorted.
-void write_numbers(std::vector<InfoNumber> numbers, MetricsText& text) {
+void write_info_metrics(std::vector<InfoNumber> numbers, MetricsText& text) {
   std::ranges::stable_sort(numbers, {}, &InfoNumber::field);
   for (const MetricSpec& spec : metric_specs()) {
     const auto found = std::ranges::equal_range(numbers, spec.fact, {}, &InfoNumber::field);
@@ -108,13 +108,15 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
 }
 
 void write_tls(const TlsStatus& tls, MetricsText& text) {
-  text.one("tls_plain_clients", "Connections of clients to this node without TLS.",
-           static_cast<double>(tls.plain_clients));
-  text.one("tls_certificate_expiry_timestamp_seconds",
-           "Unix time at which the active certificate, or one of its chain, expires. 0: no TLS.",
-           static_cast<double>(tls.expiry_s));
-  text.one("tls_reload_failed", "1 if the TLS files failed to load; the previous ones are in use.",
-           tls.reload_error.empty() ? 0 : 1);
+  text.single_gauge("tls_plain_clients", "Connections of clients to this node without TLS.",
+                    static_cast<double>(tls.plain_clients));
+  text.single_gauge(
+      "tls_certificate_expiry_timestamp_seconds",
+      "Unix time at which the active certificate, or one of its chain, expires. 0: no TLS.",
+      static_cast<double>(tls.expiry_s));
+  text.single_gauge("tls_reload_failed",
+                    "1 if the TLS files failed to load; the previous ones are in use.",
+                    tls.reload_error.empty() ? 0 : 1);
   constexpr std::string_view kFailures = "tls_handshake_failures_total";
   text.begin(kFailures, "counter", "Clients whose handshake failed, or that lacked required TLS.");
   text.value(kFailures, "", static_cast<double>(tls.failures));
@@ -127,13 +129,16 @@ void write_role(const raft::Status& status, uint64_t away_us, MetricsText& text)
                          label("redis_version", kRedisVersion),
                          label("node_id", std::to_string(status.id))),
              1);
-  text.one("up", "1: a node that can be scraped is up.", 1);
-  text.one("raft_is_leader", "1 if this node leads.", status.role == raft::Role::kLeader ? 1 : 0);
-  text.one("raft_has_leader", "1 if this node knows a leader.", status.leader != 0 ? 1 : 0);
-  text.one("main_thread_busy_seconds",
-           "How long the present command has kept all clients waiting. While this is not 0, most "
-           "other metrics are missing.",
-           static_cast<double>(away_us) / 1e6);
+  text.single_gauge("up", "1: a node that can be scraped is up.", 1);
+  text.single_gauge("raft_is_leader", "1 if this node leads.",
+                    status.role == raft::Role::kLeader ? 1 : 0);
+  text.single_gauge("raft_has_leader", "1 if this node knows a leader.",
+                    status.leader != 0 ? 1 : 0);
+  text.single_gauge(
+      "main_thread_busy_seconds",
+      "How long the present command has kept all clients waiting. While this is not 0, most "
+      "other metrics are missing.",
+      static_cast<double>(away_us) / 1e6);
 }
 
 }  // namespace
@@ -147,8 +152,8 @@ std::string busy_metrics_text(const raft::Status& status, uint64_t away_us) {
 std::string metrics_text(Host& host, const ProcessStatus& process) {
   MetricsText text;
   write_role(host.cluster.raft_status(), 0, text);
-  text.one("disk_free_bytes", "Free space on the disk of the data directory.",
-           static_cast<double>(process.disk_free_bytes));
+  text.single_gauge("disk_free_bytes", "Free space on the disk of the data directory.",
+                    static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);
   write_tls(process.tls, text);
   write_syncs(host.persistence.disk(), process.sync_us, text);
@@ -160,7 +165,7 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
                  "Duration of an event loop iteration, during which all clients wait.",
                  process.turns);
   const ClientState nobody;
-  write_numbers(info_numbers({host, nobody}), text);
+  write_info_metrics(info_numbers({host, nobody}), text);
   return text.take();
 }
 

@@ -17,12 +17,12 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr uint64_t kMetricsKeptUs = 100'000;
+constexpr uint64_t kMetricsCacheUs = 100'000;
 constexpr std::string_view kMetricsType = "text/plain; version=0.0.4; charset=utf-8";
 constexpr std::string_view kJsonType = "application/json";
 
 // The N of ?since=N; 0 if it is missing or not a number.
-uint64_t since(const HttpRequest& request) {
+uint64_t since_parameter(const HttpRequest& request) {
   return static_cast<uint64_t>(
       std::max<int64_t>(0, parse_integer(request.parameter("since")).value_or(0)));
 }
@@ -128,7 +128,7 @@ HttpResponse Routes::leader(const HttpRequest&) {
 
 HttpResponse Routes::metrics(const HttpRequest&) {
   const uint64_t now_us = host_.node.wall_us();
-  if (metrics_.empty() || now_us < metrics_us_ || now_us >= metrics_us_ + kMetricsKeptUs) {
+  if (metrics_.empty() || now_us < metrics_us_ || now_us >= metrics_us_ + kMetricsCacheUs) {
     metrics_ = metrics_text(host_, process_);
     metrics_us_ = now_us;
   }
@@ -136,13 +136,13 @@ HttpResponse Routes::metrics(const HttpRequest&) {
 }
 
 HttpResponse Routes::status(const HttpRequest& request) {
-  return {
-      .type = kJsonType,
-      .body = status_json(host_, monitor_, process_.events, since(request), forwarded_by(request))};
+  return {.type = kJsonType,
+          .body = status_json(host_, monitor_, process_.events, since_parameter(request),
+                              forwarded_by(request))};
 }
 
 HttpResponse Routes::events(const HttpRequest& request) {
-  return {.type = kJsonType, .body = events_json(process_.events, since(request))};
+  return {.type = kJsonType, .body = events_json(process_.events, since_parameter(request))};
 }
 
 }  // namespace raftkv::server

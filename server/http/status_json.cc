@@ -18,7 +18,7 @@ namespace {
 using Json = nlohmann::json;
 
 // Names that clients chose may have invalid UTF-8, which JSON can't hold. It is replaced.
-std::string text_of(const Json& json) {
+std::string serialize_status_json(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
@@ -37,7 +37,7 @@ std::string cluster_name(const NodeReport::Settings& settings, const std::string
 // Returns the URL of a member's own status page; empty if the browser may be unable to reach it.
 // Behind port forwarding the browser may not know the containers' names, so the URL then has the
 // host `forwarded_by` and the member's own port.
-std::string page_of(const MemberStatus& member, const std::string& forwarded_by) {
+std::string status_page_url(const MemberStatus& member, const std::string& forwarded_by) {
   if (!member.report) return "";
   const auto http = parse_endpoint(member.report->http);
   const auto client = parse_endpoint(member.address);
@@ -53,7 +53,7 @@ Json json_of(const MemberStatus& member, const std::string& forwarded_by) {
   Json json = {{"id", member.id},
                {"role", member_role_text(member.role)},
                {"address", member.address},
-               {"page", page_of(member, forwarded_by)},
+               {"page", status_page_url(member, forwarded_by)},
                {"answers", member.answers},
                {"silent_s", member.silent_us / 1'000'000},
                {"error", member.last_error},
@@ -115,21 +115,22 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
     members.push_back(json_of(member, forwarded_by));
   }
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
-  return text_of({{"self", cluster.self},
-                  {"cluster_id", host.cluster.cluster_id()},
-                  {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
-                  {"time_ms", host.node.wall_us() / 1000},
-                  {"leader", cluster.leader},
-                  {"term", host.cluster.raft_status().term},
-                  {"backup_age_s", number_or_null(cluster.backup_age_s)},
-                  {"findings", std::move(found)},
-                  {"members", std::move(members)},
-                  {"samples", json_of(monitor.history(), since_s)},
-                  {"events", json_of(events, since_us)}});
+  return serialize_status_json(
+      {{"self", cluster.self},
+       {"cluster_id", host.cluster.cluster_id()},
+       {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
+       {"time_ms", host.node.wall_us() / 1000},
+       {"leader", cluster.leader},
+       {"term", host.cluster.raft_status().term},
+       {"backup_age_s", number_or_null(cluster.backup_age_s)},
+       {"findings", std::move(found)},
+       {"members", std::move(members)},
+       {"samples", json_of(monitor.history(), since_s)},
+       {"events", json_of(events, since_us)}});
 }
 
 std::string events_json(const EventLog& events, uint64_t since_us) {
-  return text_of({{"events", json_of(events, since_us)}});
+  return serialize_status_json({{"events", json_of(events, since_us)}});
 }
 
 }  // namespace raftkv::server

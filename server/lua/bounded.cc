@@ -18,7 +18,7 @@ namespace {
 
 // Converts the Lua index `position` to the offset at which a search begins. A negative one counts
 // from the end.
-size_t start_of(lua_Integer position, size_t size) {
+size_t start_offset(lua_Integer position, size_t size) {
   if (position < 0)
     position = std::max<lua_Integer>(position + static_cast<lua_Integer>(size) + 1, 0);
   return position <= 1 ? 0 : std::min(static_cast<size_t>(position) - 1, size);
@@ -40,11 +40,11 @@ int find_plain(lua_State* lua, const char* text, size_t size, size_t start) {
   return 2;
 }
 
-int search(lua_State* lua, bool is_find) {
+int find_or_match(lua_State* lua, bool is_find) {
   size_t size = 0;
   const char* text = luaL_checklstring(lua, 1, &size);
   const char* pattern = luaL_checkstring(lua, 2);
-  const size_t start = start_of(luaL_optinteger(lua, 3, 1), size);
+  const size_t start = start_offset(luaL_optinteger(lua, 3, 1), size);
   if (is_find && (lua_toboolean(lua, 4) != 0 || std::strpbrk(pattern, "^$*+?.([%-") == nullptr)) {
     return find_plain(lua, text, size, start);
   }
@@ -64,10 +64,10 @@ int search(lua_State* lua, bool is_find) {
 }
 
 int find(lua_State* lua) {
-  return search(lua, true);
+  return find_or_match(lua, true);
 }
 int match(lua_State* lua) {
-  return search(lua, false);
+  return find_or_match(lua, false);
 }
 
 // The iterator of gmatch(). Its upvalues are the text, the pattern, and the next offset.
@@ -230,12 +230,12 @@ int reverse(lua_State* lua) {
 
 // Lua's own table.insert, table.sort and bit.tohex. Our wrappers call them with safe arguments
 // only.
-struct Originals {
+struct StockLuaFunctions {
   lua_CFunction insert, sort, to_hex;
 };
 
-const Originals& originals() {
-  static const Originals kAll = [] {
+const StockLuaFunctions& stock_lua_functions() {
+  static const StockLuaFunctions kAll = [] {
     lua_State* lua = luaL_newstate();
     luaL_openlibs(lua);
     lua_pushcfunction(lua, luaopen_bit);
@@ -245,9 +245,9 @@ const Originals& originals() {
       lua_getfield(lua, -1, name);
       return lua_tocfunction(lua, -1);
     };
-    const Originals all{.insert = get("table", "insert"),
-                        .sort = get("table", "sort"),
-                        .to_hex = get("bit", "tohex")};
+    const StockLuaFunctions all{.insert = get("table", "insert"),
+                                .sort = get("table", "sort"),
+                                .to_hex = get("bit", "tohex")};
     lua_close(lua);
     return all;
   }();
@@ -293,7 +293,7 @@ constexpr uint64_t kNsPerMove = 30;
 // Inserting shifts all values from `position` on. If that is negative, these can be two billion
 // values, most of them nil. So the time limit is checked while they move.
 int insert(lua_State* lua) {
-  if (lua_gettop(lua) != 3) return originals().insert(lua);
+  if (lua_gettop(lua) != 3) return stock_lua_functions().insert(lua);
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int position = luaL_checkint(lua, 2);
   for (int at = static_cast<int>(lua_objlen(lua, 1)) + 1; at > position; --at) {
@@ -351,7 +351,7 @@ int sort(lua_State* lua) {
     lua_settop(lua, 1);
     lua_pushcfunction(lua, is_less);
   }
-  return originals().sort(lua);
+  return stock_lua_functions().sort(lua);
 }
 
 // A negative number of digits means capital letters, and the library negates it. That does not work
@@ -365,7 +365,7 @@ int to_hex(lua_State* lua) {
     lua_pushinteger(lua, -8);
     lua_replace(lua, 2);
   }
-  return originals().to_hex(lua);
+  return stock_lua_functions().to_hex(lua);
 }
 
 }  // namespace

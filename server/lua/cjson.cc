@@ -15,7 +15,7 @@ JsonSettings& settings_of(lua_State* lua) {
 }
 
 template <void (*kConvert)(lua_State*, const JsonSettings&)>
-int convert(lua_State* lua) {
+int call_json_codec(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
   kConvert(lua, settings_of(lua));
   return 1;
@@ -23,7 +23,7 @@ int convert(lua_State* lua) {
 
 // --- settings: an argument that is not nil changes one, and the result is its value -------------
 
-void take_arguments(lua_State* lua, int count) {
+void pad_arguments(lua_State* lua, int count) {
   luaL_argcheck(lua, lua_gettop(lua) <= count, count + 1, "found too many arguments");
   lua_settop(lua, count);
 }
@@ -54,20 +54,20 @@ void set_choice(lua_State* lua, int& setting, const char* const* words) {
 
 template <int JsonSettings::*kSetting, int kMax>
 int number_setting(lua_State* lua) {
-  take_arguments(lua, 1);
+  pad_arguments(lua, 1);
   set_number(lua, 1, settings_of(lua).*kSetting, 1, kMax);
   return 1;
 }
 
 template <int JsonSettings::*kSetting, const char* const* kWords>
 int choice_setting(lua_State* lua) {
-  take_arguments(lua, 1);
+  pad_arguments(lua, 1);
   set_choice(lua, settings_of(lua).*kSetting, kWords);
   return 1;
 }
 
 int sparse_array_settings(lua_State* lua) {
-  take_arguments(lua, 3);
+  pad_arguments(lua, 3);
   JsonSettings& settings = settings_of(lua);
   set_choice(lua, settings.sparse_as_object, kOffOn);
   set_number(lua, 2, settings.sparse_ratio, 0, INT_MAX);
@@ -83,8 +83,8 @@ int new_instance(lua_State* lua);
 int push_instance(lua_State* lua) {
   using S = JsonSettings;
   constexpr luaL_Reg kFunctions[] = {
-      {"encode", convert<encode_json>},
-      {"decode", convert<decode_json>},
+      {"encode", call_json_codec<encode_json>},
+      {"decode", call_json_codec<decode_json>},
       {"encode_sparse_array", sparse_array_settings},
       {"encode_max_depth", number_setting<&S::encode_depth_max, INT_MAX>},
       {"decode_max_depth", number_setting<&S::decode_depth_max, INT_MAX>},

@@ -34,7 +34,7 @@ class Packer {
         return add_number(lua_tonumber(lua_, -1));
       case LUA_TTABLE: {
         if (level == kLevelsMax || !lua_checkstack(lua_, 6)) return add_byte(0xC0);
-        const int pinned = pin_pairs(lua_);
+        const int pinned = pin_table_pairs(lua_);
         add_table(level);
         return lua_pop(lua_, pinned);
       }
@@ -159,7 +159,7 @@ int cmsgpack_pack(lua_State* lua) {
 // --- unpack -------------------------------------------------------------------------------------
 
 constexpr char kTruncated[] = "Missing bytes in input.";
-constexpr char kDamaged[] = "Bad data format in input.";
+constexpr char kBadDataFormatError[] = "Bad data format in input.";
 
 // Reads values. It must not need a destructor, because any of its functions may raise an error.
 class Unpacker {
@@ -172,7 +172,7 @@ class Unpacker {
   void push(size_t level = 0) {
     constexpr uint64_t kNsPerValue = 20;
     spend(lua_, kNsPerValue);
-    if (level > kUnpackedLevelsMax) luaL_error(lua_, kDamaged);
+    if (level > kUnpackedLevelsMax) luaL_error(lua_, kBadDataFormatError);
     luaL_checkstack(lua_, 4, "too many values");
     const auto mark = static_cast<unsigned>(number(1));
     if (mark <= 0x7F) return lua_pushnumber(lua_, mark);
@@ -214,12 +214,12 @@ class Unpacker {
       case 0xDF:
         return push_map(number(size_t{2} << (mark - 0xDE)), level);
       default:
-        luaL_error(lua_, kDamaged);
+        luaL_error(lua_, kBadDataFormatError);
     }
   }
 
  private:
-  const char* take(uint64_t size) {
+  const char* consume_bytes(uint64_t size) {
     if (size > left_) luaL_error(lua_, kTruncated);
     const char* bytes = next_;
     next_ += size;
@@ -227,7 +227,7 @@ class Unpacker {
     return bytes;
   }
   uint64_t number(size_t size) {
-    const char* bytes = take(size);
+    const char* bytes = consume_bytes(size);
     uint64_t value = 0;
     for (size_t i = 0; i < size; ++i) value = value << 8 | static_cast<unsigned char>(bytes[i]);
     return value;
@@ -235,7 +235,7 @@ class Unpacker {
 
   void push_string(uint64_t size) {
     spend_on_lookup(lua_);
-    lua::push_string(lua_, {take(size), size});
+    lua::push_string(lua_, {consume_bytes(size), size});
   }
   void push_float() {
     const auto bits = static_cast<uint32_t>(number(4));
@@ -261,7 +261,8 @@ class Unpacker {
     for (uint64_t i = 0; i < count; ++i) {
       push(level + 1);
       push(level + 1);
-      if (lua_isnil(lua_, -2) || lua_rawequal(lua_, -2, -2) == 0) luaL_error(lua_, kDamaged);
+      if (lua_isnil(lua_, -2) || lua_rawequal(lua_, -2, -2) == 0)
+        luaL_error(lua_, kBadDataFormatError);
       spend_on_lookup(lua_);
       lua_rawset(lua_, -3);
     }
@@ -274,7 +275,7 @@ class Unpacker {
 
 // Unpacks up to `limit` values from `offset` on; 0: all values. With a limit the first result is
 // the offset after these values, or -1 at the end of the data.
-int unpack_some(lua_State* lua, int limit, int offset) {
+int unpack_values(lua_State* lua, int limit, int offset) {
   size_t size = 0;
   const char* data = luaL_checklstring(lua, 1, &size);
   if (offset < 0 || limit < 0) {
@@ -298,14 +299,14 @@ int unpack_some(lua_State* lua, int limit, int offset) {
 }
 
 int cmsgpack_unpack(lua_State* lua) {
-  return unpack_some(lua, 0, 0);
+  return unpack_values(lua, 0, 0);
 }
 int unpack_one(lua_State* lua) {
-  return unpack_some(lua, 1, luaL_optint(lua, 2, 0));
+  return unpack_values(lua, 1, luaL_optint(lua, 2, 0));
 }
 int unpack_limit(lua_State* lua) {
   const int limit = luaL_checkint(lua, 2);
-  return unpack_some(lua, limit, luaL_optint(lua, 3, 0));
+  return unpack_values(lua, limit, luaL_optint(lua, 3, 0));
 }
 
 }  // namespace

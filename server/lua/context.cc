@@ -19,8 +19,8 @@ constexpr size_t kInstructionsPerCheck = 100;
 constexpr size_t kBytesPerCheck = size_t{16} << 20;
 // Divisors of the memory limit: at most that share is allocated between two clock checks, and at
 // least that share between two collections of make_room().
-constexpr size_t kShareBetweenChecks = 16;
-constexpr size_t kShareBetweenCollections = 64;
+constexpr size_t kMemoryCheckIntervalDivisor = 16;
+constexpr size_t kGcIntervalDivisor = 64;
 constexpr size_t kKeptScratchBytes = size_t{16} << 10;
 
 }  // namespace
@@ -32,13 +32,13 @@ Context::~Context() {
 void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
                     bool may_continue) {
   lua_ = lua;
-  longest_ = 0;
+  largest_block_bytes_ = 0;
   caller_ = &caller;
   protocol = resp::Protocol::kResp2;
   random_state = mix_bits(random_seed);
   json = {};
   ceiling_ = bytes_ + limits_.memory_bytes;
-  collect_at_ = bytes_ + limits_.memory_bytes / 2;
+  gc_threshold_bytes_ = bytes_ + limits_.memory_bytes / 2;
   timed_out_ = false;
   unchecked_ns_ = 0;
   run_ns_ = run_us * 1000;
@@ -71,9 +71,9 @@ bool Context::count_lookup() {
 }
 
 int Context::instructions_per_check() const {
-  const size_t bytes = std::min(kBytesPerCheck, limits_.memory_bytes / kShareBetweenChecks);
-  return static_cast<int>(
-      std::clamp<size_t>(bytes / std::max<size_t>(longest_, 1), 1, kInstructionsPerCheck));
+  const size_t bytes = std::min(kBytesPerCheck, limits_.memory_bytes / kMemoryCheckIntervalDivisor);
+  return static_cast<int>(std::clamp<size_t>(bytes / std::max<size_t>(largest_block_bytes_, 1), 1,
+                                             kInstructionsPerCheck));
 }
 
 // --- memory -------------------------------------------------------------------------------------
@@ -87,11 +87,11 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
     return nullptr;
   }
   if (bytes > old_bytes && own.ceiling_ != kNoCeiling) {
-    if (bytes - old_bytes > own.room()) return nullptr;
+    if (bytes - old_bytes > own.bytes_available()) return nullptr;
     if (bytes >= kLargeBytes && !own.spend_ns(bytes / kBytesPerNs)) return nullptr;
   }
-  if (bytes > own.longest_) {
-    own.longest_ = bytes;
+  if (bytes > own.largest_block_bytes_) {
+    own.largest_block_bytes_ = bytes;
     const int count = own.instructions_per_check();
     if (own.caller_ != nullptr && count < lua_gethookcount(own.lua_)) {
       lua_sethook(own.lua_, lua_gethook(own.lua_), lua_gethookmask(own.lua_), count);
@@ -108,16 +108,17 @@ void Context::collect_garbage(lua_State* lua) {
   for (int cycles = 0; cycles < 2 && spend_ns(kUncheckedNsMax);) {
     cycles += lua_gc(lua, LUA_GCSTEP, kStepKb);
   }
-  collect_at_ = bytes_ + std::max(room() / 2, limits_.memory_bytes / kShareBetweenCollections);
+  gc_threshold_bytes_ =
+      bytes_ + std::max(bytes_available() / 2, limits_.memory_bytes / kGcIntervalDivisor);
 }
 
 void Context::grow_stack(lua_State* lua, lua_State* coroutine, int slots) {
-  if (room() > 0) {
+  if (bytes_available() > 0) {
     const size_t ceiling = std::exchange(ceiling_, kNoCeiling);
     lua_checkstack(coroutine, slots);  // only allocates: it runs no script and no collector
     ceiling_ = ceiling;
   }
-  if (room() == 0) raise_no_memory(lua);
+  if (bytes_available() == 0) raise_no_memory(lua);
 }
 
 bool Context::resize_scratch(size_t bytes) {
@@ -158,7 +159,7 @@ bool next_pair(lua_State* lua) {
   return false;
 }
 
-int pin_pairs(lua_State* lua) {
+int pin_table_pairs(lua_State* lua) {
   if (luaL_getmetafield(lua, -1, "__mode") == 0) return 0;
   lua_pop(lua, 1);
   lua_newtable(lua);

@@ -72,11 +72,11 @@ class Context {
   static void* allocate(void* context, void* old, size_t old_bytes, size_t bytes);
   size_t bytes() const { return bytes_; }
   // Returns how many bytes the run may still allocate.
-  size_t room() const { return ceiling_ - std::min(bytes_, ceiling_); }
+  size_t bytes_available() const { return ceiling_ - std::min(bytes_, ceiling_); }
   // Lua 5.1 can't collect garbage when an allocation fails. So this collects in advance, if `bytes`
   // more would use up half of the room that the last collection has left.
   void make_room(lua_State* lua, size_t bytes) {
-    if (bytes_ + bytes > collect_at_) collect_garbage(lua);
+    if (bytes_ + bytes > gc_threshold_bytes_) collect_garbage(lua);
   }
   // Collects incrementally, so that it can pause, and stops on timeout.
   void collect_garbage(lua_State* lua);
@@ -107,10 +107,10 @@ class Context {
   const Limits limits_;
   Caller* caller_ = nullptr;
   lua_State* lua_ = nullptr;
-  size_t longest_ = 0;  // the largest block of memory that the run has allocated
+  size_t largest_block_bytes_ = 0;  // the largest block of memory that the run has allocated
   size_t bytes_ = 0;
   size_t ceiling_ = kNoCeiling;  // for bytes_
-  size_t collect_at_ = kNoCeiling;
+  size_t gc_threshold_bytes_ = kNoCeiling;
   std::span<char> scratch_;
   bool timed_out_ = false;
   uint64_t deadline_ns_ = UINT64_MAX;
@@ -144,7 +144,7 @@ bool next_pair(lua_State* lua);
 // Call this before the pairs of the table at the top are counted and then visited: the collector
 // may clear those of a weak table in between. For such a table, pushes a copy that keeps its pairs
 // alive, and then the table again. Returns how many values it has pushed. Needs 6 stack slots.
-int pin_pairs(lua_State* lua);
+int pin_table_pairs(lua_State* lua);
 
 // Like lua_pushlstring(), but collects garbage first if the script is near its memory limit.
 void push_string(lua_State* lua, std::string_view text);
@@ -182,11 +182,11 @@ int load_text(lua_State* lua, std::string_view text, const char* name);
 void push_globals(lua_State* lua);
 // Replaces the table at the top of the stack by a read-only view of it. Tables within that table
 // can still be changed.
-void protect(lua_State* lua);
+void make_table_readonly(lua_State* lua);
 // Makes it an error to read a field that the table at the top does not have.
 void raise_on_missing_field(lua_State* lua);
 // Raises Redis's error for an attempt to change a protected table.
-int refuse_change(lua_State* lua);
+int raise_readonly_table_error(lua_State* lua);
 
 // Pushes the globals of a library of functions while its code runs (library_api.cc).
 void push_library_globals(lua_State* lua);
@@ -201,6 +201,6 @@ int open_cmsgpack(lua_State* lua);
 int open_struct(lua_State* lua);
 // Protects the table at the top, and moves it into the globals below it: as `redis`, and as
 // `server`, which is Valkey's name for it.
-void set_redis(lua_State* lua);
+void set_redis_global(lua_State* lua);
 
 }  // namespace raftkv::lua

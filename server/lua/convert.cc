@@ -10,14 +10,14 @@ namespace raftkv::lua {
 namespace {
 
 template <typename Number>
-Number number_in(std::string_view line) {
+Number parse_reply_number(std::string_view line) {
   Number value = 0;
   std::from_chars(line.data(), line.data() + line.size(), value);
   return value;
 }
 
 // Replaces the value at the top by a table {name = value}.
-void wrap(lua_State* lua, const char* name) {
+void wrap_in_table(lua_State* lua, const char* name) {
   lua_createtable(lua, 0, 1);
   lua_insert(lua, -2);
   lua_setfield(lua, -2, name);
@@ -34,7 +34,7 @@ class ReplyReader {
   void push() {
     lua_checkstack(lua_, 8);
     const char mark = piece().front();
-    const std::string_view line = take_line().substr(1);
+    const std::string_view line = consume_reply_line().substr(1);
     switch (mark) {
       case '-':
         push_error(lua_, line);
@@ -42,26 +42,27 @@ class ReplyReader {
         return lua_setfield(lua_, -2, "ignore_error_stats_update");
       case '+':
         push_string(lua_, line);
-        return wrap(lua_, "ok");
+        return wrap_in_table(lua_, "ok");
       case ':':
-        return lua_pushnumber(lua_, static_cast<lua_Number>(number_in<int64_t>(line)));
+        return lua_pushnumber(lua_, static_cast<lua_Number>(parse_reply_number<int64_t>(line)));
       case '$':
       case '*':
         if (line.starts_with('-')) return lua_pushboolean(lua_, 0);
-        return mark == '$' ? push_bulk(number_in<size_t>(line)) : push_array(number_in<int>(line));
+        return mark == '$' ? push_bulk(parse_reply_number<size_t>(line))
+                           : push_array(parse_reply_number<int>(line));
       case '%':
       case '~':
-        return push_pairs(number_in<int>(line), mark == '%');
+        return push_pairs(parse_reply_number<int>(line), mark == '%');
       case '=':
-        return push_verbatim(number_in<size_t>(line));
+        return push_verbatim(parse_reply_number<size_t>(line));
       case '#':
         return lua_pushboolean(lua_, line == "t");
       case ',':
-        lua_pushnumber(lua_, number_in<double>(line));
-        return wrap(lua_, "double");
+        lua_pushnumber(lua_, parse_reply_number<double>(line));
+        return wrap_in_table(lua_, "double");
       case '(':
         push_string(lua_, line);
-        return wrap(lua_, "big_number");
+        return wrap_in_table(lua_, "big_number");
       default:  // '_'
         return lua_pushnil(lua_);
     }
@@ -78,27 +79,27 @@ class ReplyReader {
     return piece_;
   }
   // Takes up to `bytes`, but not more than one piece.
-  std::string_view take(size_t bytes) {
+  std::string_view consume_bytes(size_t bytes) {
     const std::string_view taken = piece().substr(0, bytes);
     piece_.remove_prefix(taken.size());
     return taken;
   }
-  std::string_view take_line() {
-    const std::string_view line = take(piece().find(resp::kCrlf));
-    take(resp::kCrlf.size());
+  std::string_view consume_reply_line() {
+    const std::string_view line = consume_bytes(piece().find(resp::kCrlf));
+    consume_bytes(resp::kCrlf.size());
     return line;
   }
 
   void push_bulk(size_t bytes) {
     if (piece().size() >= bytes) {
-      push_string(lua_, take(bytes));
+      push_string(lua_, consume_bytes(bytes));
     } else {
       StringBuilder whole(lua_);
       whole.reserve(bytes);
-      while (whole.view().size() < bytes) whole.add(take(bytes - whole.view().size()));
+      while (whole.view().size() < bytes) whole.add(consume_bytes(bytes - whole.view().size()));
       whole.push();
     }
-    take(resp::kCrlf.size());
+    consume_bytes(resp::kCrlf.size());
   }
 
   void push_array(int count) {
@@ -119,17 +120,17 @@ class ReplyReader {
       is_map ? push() : lua_pushboolean(lua_, 1);
       lua_rawset(lua_, -3);
     }
-    wrap(lua_, is_map ? "map" : "set");
+    wrap_in_table(lua_, is_map ? "map" : "set");
   }
 
   void push_verbatim(size_t bytes) {
     constexpr size_t kFormatBytes = 3;  // a colon follows
     lua_createtable(lua_, 0, 2);
-    push_string(lua_, take(kFormatBytes + 1).substr(0, kFormatBytes));
+    push_string(lua_, consume_bytes(kFormatBytes + 1).substr(0, kFormatBytes));
     lua_setfield(lua_, -2, "format");
     push_bulk(bytes - kFormatBytes - 1);
     lua_setfield(lua_, -2, "string");
-    wrap(lua_, "verbatim_string");
+    wrap_in_table(lua_, "verbatim_string");
   }
 
   lua_State* const lua_;
@@ -190,7 +191,7 @@ class ValueWriter {
   }
 
   // Pushes the field if it has this type.
-  bool has(const char* name, int type) {
+  bool push_field_if_type(const char* name, int type) {
     lua_pushstring(lua_, name);
     lua_rawget(lua_, -2);
     if (lua_type(lua_, -1) == type) return true;
@@ -199,18 +200,19 @@ class ValueWriter {
   }
 
   void write_table() {
-    if (has("err", LUA_TSTRING)) return reply_.error(string_at(lua_, -1));
-    if (has("ok", LUA_TSTRING)) return reply_.simple(one_line(string_at(lua_, -1)));
-    if (has("double", LUA_TNUMBER)) return reply_.double_value(lua_tonumber(lua_, -1));
-    if (has("map", LUA_TTABLE)) return write_pairs(true);
-    if (has("set", LUA_TTABLE)) return write_pairs(false);
-    if (has("big_number", LUA_TSTRING)) {
+    if (push_field_if_type("err", LUA_TSTRING)) return reply_.error(string_at(lua_, -1));
+    if (push_field_if_type("ok", LUA_TSTRING)) return reply_.simple(one_line(string_at(lua_, -1)));
+    if (push_field_if_type("double", LUA_TNUMBER))
+      return reply_.double_value(lua_tonumber(lua_, -1));
+    if (push_field_if_type("map", LUA_TTABLE)) return write_pairs(true);
+    if (push_field_if_type("set", LUA_TTABLE)) return write_pairs(false);
+    if (push_field_if_type("big_number", LUA_TSTRING)) {
       return reply_.big_number(one_line(string_at(lua_, -1)));
     }
-    if (has("verbatim_string", LUA_TTABLE)) {
-      if (has("string", LUA_TSTRING)) {
+    if (push_field_if_type("verbatim_string", LUA_TTABLE)) {
+      if (push_field_if_type("string", LUA_TSTRING)) {
         lua_insert(lua_, -2);
-        if (has("format", LUA_TSTRING)) return write_verbatim();
+        if (push_field_if_type("format", LUA_TSTRING)) return write_verbatim();
         lua_pop(lua_, 1);
       }
       lua_pop(lua_, 1);
@@ -225,7 +227,7 @@ class ValueWriter {
   }
 
   void write_pairs(bool is_map) {
-    pin_pairs(lua_);  // write() restores the stack
+    pin_table_pairs(lua_);  // write() restores the stack
     size_t count = 0;
     for (lua_pushnil(lua_); next_pair(lua_); lua_pop(lua_, 1)) ++count;
     is_map ? reply_.map(count) : reply_.set(count);
@@ -263,7 +265,7 @@ class ValueWriter {
 
 void push_error(lua_State* lua, std::string_view text) {
   push_string(lua, text);
-  wrap(lua, "err");
+  wrap_in_table(lua, "err");
 }
 
 bool push_reply(lua_State* lua, resp::ReplyBuffer& reply) {

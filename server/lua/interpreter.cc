@@ -18,10 +18,10 @@ namespace {
 constexpr uint64_t kNsPerInstruction = 10;
 // What Lua may keep between runs, beside the limit: compiled scripts and garbage.
 constexpr size_t kIdleBytesMax = size_t{8} << 20;
-constexpr size_t kShareOfIdle = 16;  // of the memory limit
+constexpr size_t kIdleMemoryDivisor = 16;  // of the memory limit
 // A larger Lua state is freed on a background thread: collecting it would block the event loop.
-constexpr size_t kCollectedBytesMax = 2 * kIdleBytesMax;
-constexpr size_t kCompiledMax = 1000;
+constexpr size_t kInlineGcBytesMax = 2 * kIdleBytesMax;
+constexpr size_t kCompiledScriptsMax = 1000;
 constexpr size_t kSourceBytesMax = size_t{1} << 20;
 
 // The hook is called after a number of instructions, and at each call: the library function that
@@ -87,12 +87,13 @@ int describe_error(lua_State* lua) {
   return 1;
 }
 
-std::string stopped(std::string_view why) {
+std::string script_stopped_error(std::string_view why) {
   return fmt::format("ERR the script was stopped {}. It has changed nothing", why);
 }
 
 std::string timeout_error(const Limits& limits) {
-  return stopped(fmt::format("after {} ms, the longest that one may take", limits.run_us / 1000));
+  return script_stopped_error(
+      fmt::format("after {} ms, the longest that one may take", limits.run_us / 1000));
 }
 
 std::string memory_limit(const Limits& limits) {
@@ -100,8 +101,8 @@ std::string memory_limit(const Limits& limits) {
                      static_cast<double>(limits.memory_bytes) / (1 << 20));
 }
 
-std::string too_large(const Limits& limits) {
-  return stopped("because it needs more than " + memory_limit(limits));
+std::string script_memory_error(const Limits& limits) {
+  return script_stopped_error("because it needs more than " + memory_limit(limits));
 }
 
 // The last argument points to a std::function. The results are the stack that it leaves.
@@ -137,24 +138,24 @@ std::string sha1_hex(std::string_view bytes) {
 }
 
 // A Lua state with the scripts and libraries that it has compiled.
-class Interpreter::Machine {
+class Interpreter::LuaVm {
  public:
-  explicit Machine(const Limits& limits)
+  explicit LuaVm(const Limits& limits)
       : context_(limits), lua_(lua_newstate(Context::allocate, &context_)) {
-    lua_checkstack(lua_, 2 * LUA_MINSTACK);  // guarded() copies the stack
+    lua_checkstack(lua_, 2 * LUA_MINSTACK);  // run_protected() copies the stack
     // These values stay on the stack, at the indexes kDescribeError, kGlobals etc.
     lua_pushcfunction(lua_, describe_error);
     push_globals(lua_);
-    push_access(kGlobals);
+    push_readonly_metatable(kGlobals);
     push_function_globals(lua_, kGlobals);
-    push_access(kFunctionGlobals);
+    push_readonly_metatable(kFunctionGlobals);
     push_library_globals(lua_);
-    push_access(kLibraryGlobals);
+    push_readonly_metatable(kLibraryGlobals);
     lua_pushcfunction(lua_, run_step);
   }
-  ~Machine() { lua_close(lua_); }
-  Machine(const Machine&) = delete;
-  Machine& operator=(const Machine&) = delete;
+  ~LuaVm() { lua_close(lua_); }
+  LuaVm(const LuaVm&) = delete;
+  LuaVm& operator=(const LuaVm&) = delete;
 
   bool knows(std::string_view sha) const { return functions_.contains(sha); }
 
@@ -176,27 +177,30 @@ class Interpreter::Machine {
       return {};
     }
     const std::string error = refused + lua_tostring(lua_, -1);
-    lua_settop(lua_, kKept);
+    lua_settop(lua_, kReservedStackSlots);
     if (context_.timed_out()) return timeout_error(context_.limits());
-    return status == LUA_ERRMEM ? too_large(context_.limits()) : error;
+    return status == LUA_ERRMEM ? script_memory_error(context_.limits()) : error;
   }
 
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
     const Limits& limits = context_.limits();
     const resp::ReplyBuffer::Position before = reply.buffer().end();
     begin(caller, run.random_seed, limits.run_us, /*may_continue=*/true);
-    int status = run.function.empty() ? guarded([&] { push_script(run); }) : push_function(run);
-    if (status == 0) status = lua_pcall(lua_, lua_gettop(lua_) - kKept - 1, 1, kDescribeError);
+    int status =
+        run.function.empty() ? run_protected([&] { push_script(run); }) : push_function(run);
+    if (status == 0)
+      status = lua_pcall(lua_, lua_gettop(lua_) - kReservedStackSlots - 1, 1, kDescribeError);
     bool fits = true;
     if (status == 0)
-      status = guarded([&] { fits = write_value(lua_, reply, limits.memory_bytes); });
+      status = run_protected([&] { fits = write_value(lua_, reply, limits.memory_bytes); });
     end();
     const bool done = fits && status != LUA_ERRMEM && !context_.timed_out();
     if (!done) {
       reply.buffer().truncate_to(before);
-      reply.error(context_.timed_out() ? timeout_error(limits)
-                  : fits               ? too_large(limits)
-                         : stopped("because its reply has more than " + memory_limit(limits)));
+      reply.error(
+          context_.timed_out() ? timeout_error(limits)
+          : fits               ? script_memory_error(limits)
+                 : script_stopped_error("because its reply has more than " + memory_limit(limits)));
     } else if (status != 0) {
       reply_error(run.function.empty() ? run.sha : run.function, reply);
     }
@@ -230,8 +234,9 @@ class Interpreter::Machine {
 
   // Frees memory between runs. False if this machine should not be reused.
   bool reclaim_memory() {
-    if (functions_.size() > kCompiledMax || bytes() > kCollectedBytesMax) return false;
-    const size_t most = std::min(kIdleBytesMax, context_.limits().memory_bytes / kShareOfIdle);
+    if (functions_.size() > kCompiledScriptsMax || bytes() > kInlineGcBytesMax) return false;
+    const size_t most =
+        std::min(kIdleBytesMax, context_.limits().memory_bytes / kIdleMemoryDivisor);
     if (bytes() > most) lua_gc(lua_, LUA_GCCOLLECT, 0);
     return bytes() <= most;
   }
@@ -250,16 +255,16 @@ class Interpreter::Machine {
   static constexpr int kFunctionGlobals = 4;
   static constexpr int kLibraryGlobals = 6;
   static constexpr int kRunStep = 8;
-  static constexpr int kKept = 8;
+  static constexpr int kReservedStackSlots = 8;
 
-  void push_access(int globals) {
+  void push_readonly_metatable(int globals) {
     lua_createtable(lua_, 0, 3);
     lua_pushvalue(lua_, globals);
     lua_setfield(lua_, -2, "__index");
-    lua_pushcfunction(lua_, refuse_change);
+    lua_pushcfunction(lua_, raise_readonly_table_error);
     lua_setfield(lua_, -2, "__newindex");
     lua_createtable(lua_, 0, 0);
-    protect(lua_);
+    make_table_readonly(lua_);
     lua_setfield(lua_, -2, "__metatable");
   }
 
@@ -275,18 +280,18 @@ class Interpreter::Machine {
 
   // Calls `step`, which may use the stack as it is, and catches its errors: during a run each
   // allocation may fail. Returns Lua's status; if that is not 0, the error is at the top.
-  int guarded(std::function<void()> step) {
+  int run_protected(std::function<void()> step) {
     const int count = lua_gettop(lua_);
     lua_pushvalue(lua_, kRunStep);
     for (int i = 1; i <= count; ++i) lua_pushvalue(lua_, i);
     lua_pushlightuserdata(lua_, &step);
     const int status = lua_pcall(lua_, count + 1, LUA_MULTRET, 0);
-    for (int i = 0; status == 0 && i < count; ++i) lua_remove(lua_, kKept + 1);
+    for (int i = 0; status == 0 && i < count; ++i) lua_remove(lua_, kReservedStackSlots + 1);
     return status;
   }
 
   void clear_stack() {
-    lua_settop(lua_, kKept);
+    lua_settop(lua_, kReservedStackSlots);
     for (const char* name : {"KEYS", "ARGV", "_G"}) {
       lua_pushnil(lua_);
       lua_setfield(lua_, kGlobals, name);
@@ -330,7 +335,7 @@ class Interpreter::Machine {
 
   // Runs the code of a library. Returns Lua's status; if that is not 0, the error is at the top.
   int run_library(std::string_view sha, Registrations& registrations) {
-    if (const int status = guarded([&] { push_code(sha, kLibraryGlobals); })) return status;
+    if (const int status = run_protected([&] { push_code(sha, kLibraryGlobals); })) return status;
     context_.registrations = &registrations;
     const int status = lua_pcall(lua_, 0, 0, kDescribeError);
     context_.registrations = nullptr;
@@ -343,10 +348,10 @@ class Interpreter::Machine {
     Registrations registrations{.wanted = run.function};
     if (const int status = run_library(run.sha, registrations)) return status;
     if (!registrations.found) {  // the code may register it in some runs only
-      const int status = guarded([&] { push_error(lua_, "ERR Function not found"); });
+      const int status = run_protected([&] { push_error(lua_, "ERR Function not found"); });
       return status != 0 ? status : LUA_ERRRUN;
     }
-    return guarded([&] {
+    return run_protected([&] {
       lua_pushvalue(lua_, LUA_GLOBALSINDEX);
       lua_pushvalue(lua_, kFunctionGlobals + 1);
       lua_setmetatable(lua_, -2);
@@ -393,7 +398,7 @@ std::string Interpreter::compile(std::string_view sha, std::string_view source, 
   // Reclaim memory here too, not only after runs: SCRIPT LOAD compiles scripts without running
   // them.
   if (machine_ != nullptr && !machine_->reclaim_memory()) drop_machine();
-  if (machine_ == nullptr) machine_ = std::make_unique<Machine>(limits_);
+  if (machine_ == nullptr) machine_ = std::make_unique<LuaVm>(limits_);
   return machine_->compile(sha, source, caller, library);
 }
 
@@ -429,8 +434,8 @@ void Interpreter::count_run(uint64_t began_ns, bool done) {
 // Lazy free: freeing millions of values would block the event loop, so a thread does it. Waits for
 // the previous such thread, if it still runs.
 void Interpreter::drop_machine() {
-  if (machine_->bytes() <= kCollectedBytesMax) return machine_.reset();
-  freeing_ = std::async([machine = std::move(machine_)]() mutable { machine.reset(); });
+  if (machine_->bytes() <= kInlineGcBytesMax) return machine_.reset();
+  lazy_free_done_ = std::async([machine = std::move(machine_)]() mutable { machine.reset(); });
 }
 
 uint64_t Interpreter::next_time_us(uint64_t clock_us) {

@@ -90,14 +90,14 @@ class Interpreter {
   const Limits& limits() const { return limits_; }
 
  private:
-  class Machine;
+  class LuaVm;
   std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library);
   void count_run(uint64_t began_ns, bool done);
   void drop_machine();
 
   const Limits limits_;
-  std::unique_ptr<Machine> machine_;
-  std::future<void> freeing_;  // the lazy free of the last large Lua state
+  std::unique_ptr<LuaVm> machine_;
+  std::future<void> lazy_free_done_;  // the lazy free of the last large Lua state
   uint64_t busy_ns_ = 0;
   uint64_t clock_us_ = 0;      // of the last call of next_time_us()
   uint64_t next_time_us_ = 0;  // the least that the next call returns

@@ -18,8 +18,8 @@ class JsonReader {
   JsonReader(lua_State* lua, const char* text, const JsonSettings& settings)
       : lua_(lua), text_(text), next_(text), settings_(settings) {}
 
-  void push_all() {
-    push_value(read("value"), 0);
+  void push_document() {
+    push_value(read_token("value"), 0);
     expect(kEnd, "the end");
   }
 
@@ -27,7 +27,7 @@ class JsonReader {
   // clang-format off
   enum Token : uint8_t { kObject, kObjectEnd, kArray, kArrayEnd, kColon, kComma, kEnd,
                          kString, kNumber, kBoolean, kNull };
-  static constexpr const char* kNames[] = {
+  static constexpr const char* kTokenNames[] = {
       "T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END", "T_COLON", "T_COMMA", "T_END",
       "T_STRING", "T_NUMBER", "T_BOOLEAN", "T_NULL"};
   // clang-format on
@@ -37,7 +37,7 @@ class JsonReader {
   // Completes the value that begins with `token`.
   void push_value(Token token, int depth) {
     if (token >= kString) return;
-    if (token != kObject && token != kArray) return refuse(token);
+    if (token != kObject && token != kArray) return fail_unexpected_token(token);
     const int slots = token == kObject ? 3 : 2;  // the table, perhaps a key, and a value
     if (++depth > settings_.decode_depth_max || lua_checkstack(lua_, slots) == 0) {
       luaL_error(lua_, "Found too many nested data structures (%d) at character %d", depth,
@@ -49,21 +49,21 @@ class JsonReader {
 
   void fill_object(int depth) {
     constexpr char kKey[] = "object key string";
-    Token token = read(kKey);
+    Token token = read_token(kKey);
     if (token == kObjectEnd) return;
-    for (;; token = read(kKey)) {
-      if (token != kString) refuse(token);
+    for (;; token = read_token(kKey)) {
+      if (token != kString) fail_unexpected_token(token);
       expect(kColon, "colon");
-      push_value(read("value"), depth);
+      push_value(read_token("value"), depth);
       lua_rawset(lua_, -3);
       if (ends_with(kObjectEnd, "comma or object end")) return;
     }
   }
 
   void fill_array(int depth) {
-    Token token = read("value");
+    Token token = read_token("value");
     if (token == kArrayEnd) return;
-    for (int position = 1;; token = read("value")) {
+    for (int position = 1;; token = read_token("value")) {
       push_value(token, depth);
       lua_rawseti(lua_, -2, position++);
       if (ends_with(kArrayEnd, "comma or array end")) return;
@@ -71,15 +71,15 @@ class JsonReader {
   }
 
   void expect(Token wanted, const char* expected) {
-    if (const Token token = read(expected); token != wanted) refuse(token);
+    if (const Token token = read_token(expected); token != wanted) fail_unexpected_token(token);
   }
   bool ends_with(Token end, const char* expected) {
-    const Token token = read(expected);
-    if (token != end && token != kComma) refuse(token);
+    const Token token = read_token(expected);
+    if (token != end && token != kComma) fail_unexpected_token(token);
     return token == end;
   }
 
-  void refuse(Token token) { fail(kNames[token], token_); }
+  void fail_unexpected_token(Token token) { fail(kTokenNames[token], token_); }
   void fail(const char* found, const char* at) {
     luaL_error(lua_, "Expected %s but found %s at character %d", expected_, found,
                static_cast<int>(at - text_) + 1);
@@ -88,7 +88,7 @@ class JsonReader {
   // --- tokens
 
   // Pushes the value of the token, if it has one. `expected` is for errors.
-  Token read(const char* expected) {
+  Token read_token(const char* expected) {
     constexpr uint64_t kNsPerToken = 30;
     spend(lua_, kNsPerToken);
     expected_ = expected;
@@ -100,15 +100,15 @@ class JsonReader {
       ++next_;
       return static_cast<Token>(mark);
     }
-    if (take("\"")) {
+    if (consume_if_next("\"")) {
       push_text();
       return kString;
     }
-    if (take("true") || take("false")) {
+    if (consume_if_next("true") || consume_if_next("false")) {
       lua_pushboolean(lua_, *token_ == 't');
       return kBoolean;
     }
-    if (take("null")) {
+    if (consume_if_next("null")) {
       lua_pushlightuserdata(lua_, nullptr);
       return kNull;
     }
@@ -116,7 +116,7 @@ class JsonReader {
     return kNumber;
   }
 
-  bool take(std::string_view word) {
+  bool consume_if_next(std::string_view word) {
     if (std::strncmp(next_, word.data(), word.size()) != 0) return false;
     next_ += word.size();
     return true;
@@ -143,7 +143,7 @@ class JsonReader {
 
   // --- strings
 
-  std::string_view take_plain() {
+  std::string_view read_unescaped_run() {
     const std::string_view plain(next_, std::strcspn(next_, "\"\\"));
     next_ += plain.size();
     return plain;
@@ -151,18 +151,18 @@ class JsonReader {
 
   void push_text() {
     spend_on_lookup(lua_);
-    std::string_view plain = take_plain();
-    if (take("\"")) return push_string(lua_, plain);
-    for (StringBuilder out(lua_);; plain = take_plain()) {
+    std::string_view plain = read_unescaped_run();
+    if (consume_if_next("\"")) return push_string(lua_, plain);
+    for (StringBuilder out(lua_);; plain = read_unescaped_run()) {
       out.add(plain);
-      if (take("\"")) return out.push();
+      if (consume_if_next("\"")) return out.push();
       if (*next_ == '\0') fail("unexpected end of string", next_);
       add_escape(out);
     }
   }
 
   void add_escape(StringBuilder& out) {
-    if (next_[1] == 'u') return add_utf8(out, take_code_point());
+    if (next_[1] == 'u') return add_utf8(out, read_escaped_code_point());
     const size_t letter = kJsonEscapeLetters.find(next_[1]);
     if (letter == std::string_view::npos) return fail("invalid escape code", next_);
     out.add(kJsonEscaped[letter]);
@@ -170,19 +170,19 @@ class JsonReader {
   }
 
   // Takes \uXXXX, a unit of UTF-16.
-  bool take_unit(uint32_t& unit) {
-    if (!take("\\u") || strnlen(next_, 4) != 4) return false;
+  bool read_utf16_unit(uint32_t& unit) {
+    if (!consume_if_next("\\u") || strnlen(next_, 4) != 4) return false;
     next_ += 4;
     return std::from_chars(next_ - 4, next_, unit, 16).ptr == next_;
   }
 
-  uint32_t take_code_point() {
+  uint32_t read_escaped_code_point() {
     const char* begin = next_;
     uint32_t first = 0;
     uint32_t second = 0;
-    const bool has_first = take_unit(first);
+    const bool has_first = read_utf16_unit(first);
     if (has_first && (first & 0xF800) != 0xD800) return first;
-    if (!has_first || first >= 0xDC00 || !take_unit(second) || (second & 0xFC00) != 0xDC00) {
+    if (!has_first || first >= 0xDC00 || !read_utf16_unit(second) || (second & 0xFC00) != 0xDC00) {
       fail("invalid unicode escape code", begin);
     }
     return 0x10000 + ((first & 0x3FF) << 10 | (second & 0x3FF));
@@ -211,7 +211,7 @@ void decode_json(lua_State* lua, const JsonSettings& settings) {
   if (size >= 2 && (text[0] == '\0' || text[1] == '\0')) {
     luaL_error(lua, "JSON parser does not support UTF-16 or UTF-32");
   }
-  JsonReader(lua, text, settings).push_all();
+  JsonReader(lua, text, settings).push_document();
 }
 
 }  // namespace raftkv::lua

@@ -11,7 +11,7 @@ namespace raftkv::lua {
 
 namespace {
 
-std::unexpected<std::string> wrong(std::string_view text) {
+std::unexpected<std::string> library_header_error(std::string_view text) {
   return std::unexpected("ERR " + std::string(text));
 }
 
@@ -38,26 +38,28 @@ bool is_library_name(std::string_view name) {
 std::expected<LibraryHead, std::string> read_library_head(std::string_view code) {
   constexpr std::string_view kBegin = "#!";
   constexpr std::string_view kName = "name=";
-  if (!code.starts_with(kBegin)) return wrong("Missing library metadata");
+  if (!code.starts_with(kBegin)) return library_header_error("Missing library metadata");
   const size_t end = code.find_first_of(std::string_view("\n\0", 2));
   std::vector<std::string_view> parts;
   std::string storage;
   if (end == std::string_view::npos || code[end] != '\n' ||
       !resp::split_inline(code.substr(0, end), parts, storage)) {
-    return wrong("Invalid library metadata");
+    return library_header_error("Invalid library metadata");
   }
   std::optional<std::string> name;
   for (const std::string_view part : std::span(parts).subspan(1)) {
     if (lower_name(part.substr(0, kName.size())) != kName) {
-      return wrong("Invalid metadata value given: " + std::string(part));
+      return library_header_error("Invalid metadata value given: " + std::string(part));
     }
-    if (name) return wrong("Invalid metadata value, name argument was given multiple times");
+    if (name)
+      return library_header_error("Invalid metadata value, name argument was given multiple times");
     name = part.substr(kName.size());
   }
-  if (!name) return wrong("Library name was not given");
+  if (!name) return library_header_error("Library name was not given");
   if (!is_library_name(*name)) return std::unexpected(std::string(kBadLibraryName));
   const std::string_view engine = parts[0].substr(kBegin.size());
-  if (lower_name(engine) != "lua") return wrong("Engine '" + std::string(engine) + "' not found");
+  if (lower_name(engine) != "lua")
+    return library_header_error("Engine '" + std::string(engine) + "' not found");
   return LibraryHead{.name = std::move(*name), .bytes = end};
 }
 

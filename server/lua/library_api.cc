@@ -11,12 +11,12 @@
 namespace raftkv::lua {
 namespace {
 
-// Where the arguments of redis.register_function() are on the stack, once read_named() or
-// read_positional() has sorted them.
+// Where the arguments of redis.register_function() are on the stack, once read_named_arguments() or
+// read_positional_arguments() has sorted them.
 constexpr int kName = 1;
 constexpr int kDescription = 2;
 constexpr int kCallback = 3;
-constexpr int kNamed = 4;  // the table that had the arguments by name
+constexpr int kNamedArgsIndex = 4;  // the table that had the arguments by name
 
 // The next functions return an error for the client, or null.
 
@@ -68,17 +68,17 @@ const char* read_named_argument(lua_State* lua, const char* name, uint32_t& flag
   return nullptr;
 }
 
-const char* read_named(lua_State* lua, uint32_t& flags) {
+const char* read_named_arguments(lua_State* lua, uint32_t& flags) {
   if (!lua_istable(lua, 1)) {
     return "ERR calling redis.register_function with a single argument is only applicable to Lua "
            "table (representing named arguments).";
   }
-  for (int i = 1; i < kNamed; ++i) {
+  for (int i = 1; i < kNamedArgsIndex; ++i) {
     lua_pushnil(lua);
     lua_insert(lua, 1);
   }
   lua_pushnil(lua);
-  while (lua_next(lua, kNamed) != 0) {
+  while (lua_next(lua, kNamedArgsIndex) != 0) {
     if (!lua_isstring(lua, -2)) {
       return "ERR named argument key given to redis.register_function is not a string";
     }
@@ -95,7 +95,7 @@ const char* read_named(lua_State* lua, uint32_t& flags) {
   return nullptr;
 }
 
-const char* read_positional(lua_State* lua) {
+const char* read_positional_arguments(lua_State* lua) {
   if (!lua_isstring(lua, 1)) {
     return "ERR first argument to redis.register_function must be a string";
   }
@@ -126,7 +126,7 @@ const char* add_function(lua_State* lua, Registrations& all, uint32_t flags) {
   return nullptr;
 }
 
-bool is_wanted(lua_State* lua, const Registrations& all) {
+bool is_called_function(lua_State* lua, const Registrations& all) {
   return all.functions == nullptr && !all.found && string_at(lua, kName) == all.wanted;
 }
 
@@ -140,10 +140,11 @@ int register_function(lua_State* lua) {
     return raise(lua, "ERR wrong number of arguments to redis.register_function");
   }
   uint32_t flags = 0;
-  const char* wrong = count == 1 ? read_named(lua, flags) : read_positional(lua);
+  const char* wrong =
+      count == 1 ? read_named_arguments(lua, flags) : read_positional_arguments(lua);
   if (wrong == nullptr && all->functions != nullptr) wrong = add_function(lua, *all, flags);
   if (wrong != nullptr) return raise(lua, wrong);
-  if (is_wanted(lua, *all)) {
+  if (is_called_function(lua, *all)) {
     lua_pushvalue(lua, kCallback);
     lua_setfield(lua, LUA_REGISTRYINDEX, Registrations::kCallback);
     all->found = true;
@@ -166,7 +167,7 @@ void push_library_globals(lua_State* lua) {
   lua_pushcfunction(lua, register_function);
   lua_setfield(lua, -2, "register_function");
   raise_on_missing_field(lua);
-  set_redis(lua);
+  set_redis_global(lua);
   raise_on_missing_field(lua);
 }
 
@@ -183,7 +184,7 @@ void push_function_globals(lua_State* lua, int globals) {
     lua_pushnil(lua);
     lua_setfield(lua, -2, name);
   }
-  set_redis(lua);
+  set_redis_global(lua);
   raise_on_missing_field(lua);
 }
 

@@ -31,7 +31,7 @@ void collect_arguments(lua_State* lua, Context& context) {
   if (bytes > context.limits().memory_bytes) raise_no_memory(lua);
 }
 
-void ask(lua_State* lua, Context& context) {
+void call_redis_command(lua_State* lua, Context& context) {
   collect_arguments(lua, context);
   context.reply.clear();
   resp::ReplyWriter writer(context.reply, context.protocol);
@@ -61,7 +61,7 @@ bool call_command(lua_State* lua) {
   }
   Context& context = context_of(lua);
   const uint64_t before = context.now_ns();
-  ask(lua, context);
+  call_redis_command(lua, context);
   if (context.reply.size() > context.limits().memory_bytes) {
     context.reply.clear();
     raise_no_memory(lua);
@@ -81,13 +81,13 @@ int redis_pcall(lua_State* lua) {
   return 1;
 }
 
-bool is_one_string(lua_State* lua) {
+bool has_one_string_argument(lua_State* lua) {
   return lua_gettop(lua) == 1 && lua_type(lua, 1) == LUA_TSTRING;
 }
 
 // A message without a code gets one: "x" becomes "ERR x", "MY x" and "-MY x" stay.
 int error_reply(lua_State* lua) {
-  if (!is_one_string(lua)) {
+  if (!has_one_string_argument(lua)) {
     push_error(lua, "ERR wrong number or type of arguments");
     return 1;
   }
@@ -100,7 +100,7 @@ int error_reply(lua_State* lua) {
 }
 
 int status_reply(lua_State* lua) {
-  if (!is_one_string(lua)) {
+  if (!has_one_string_argument(lua)) {
     push_error(lua, "ERR wrong number or type of arguments");
     return 1;
   }
@@ -221,8 +221,8 @@ int open_redis(lua_State* lua) {
   return 1;
 }
 
-void set_redis(lua_State* lua) {
-  protect(lua);
+void set_redis_global(lua_State* lua) {
+  make_table_readonly(lua);
   lua_pushvalue(lua, -1);
   lua_setfield(lua, -3, "server");
   lua_setfield(lua, -2, "redis");

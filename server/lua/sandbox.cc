@@ -21,7 +21,7 @@ bool unwrap_protected(lua_State* lua, int index) {
   if ((type != LUA_TUSERDATA && type != LUA_TTABLE) || !lua_getmetatable(lua, index)) return false;
   lua_pushliteral(lua, "__newindex");
   lua_rawget(lua, -2);
-  const bool is_protected = lua_tocfunction(lua, -1) == refuse_change;
+  const bool is_protected = lua_tocfunction(lua, -1) == raise_readonly_table_error;
   lua_pop(lua, 1);
   if (is_protected) {
     lua_pushliteral(lua, "__index");
@@ -73,7 +73,7 @@ int rawset(lua_State* lua) {
 
 // Upvalue 1 is Lua's own function.
 int setmetatable(lua_State* lua) {
-  if (unwrap_protected(lua, 1)) return refuse_change(lua);
+  if (unwrap_protected(lua, 1)) return raise_readonly_table_error(lua);
   return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
@@ -288,9 +288,9 @@ void open(lua_State* lua, lua_CFunction library) {
   lua_call(lua, 0, 1);
 }
 
-void open_own(lua_State* lua, const char* name, lua_CFunction library) {
+void open_bundled_library(lua_State* lua, const char* name, lua_CFunction library) {
   open(lua, library);
-  protect(lua);
+  make_table_readonly(lua);
   lua_setfield(lua, -2, name);
 }
 
@@ -303,14 +303,14 @@ void protect_string_metatable(lua_State* lua) {
   lua_createtable(lua, 0, 1);
   lua_getfield(lua, globals, "string");
   lua_setfield(lua, -2, "__index");
-  protect(lua);
+  make_table_readonly(lua);
   lua_setfield(lua, -2, "__metatable");
   lua_pop(lua, 2);
 }
 
 }  // namespace
 
-int refuse_change(lua_State* lua) {
+int raise_readonly_table_error(lua_State* lua) {
   return luaL_error(lua, kReadonly);
 }
 
@@ -320,12 +320,12 @@ void raise_on_missing_field(lua_State* lua) {
   lua_setmetatable(lua, -2);
 }
 
-void protect(lua_State* lua) {
+void make_table_readonly(lua_State* lua) {
   lua_newuserdata(lua, 0);
   lua_createtable(lua, 0, 3);
   lua_pushvalue(lua, -3);
   lua_setfield(lua, -2, "__index");
-  set_function(lua, "__newindex", refuse_change);
+  set_function(lua, "__newindex", raise_readonly_table_error);
   lua_pushboolean(lua, 0);
   lua_setfield(lua, -2, "__metatable");
   lua_setmetatable(lua, -2);
@@ -376,16 +376,16 @@ void push_globals(lua_State* lua) {
   lua_pop(lua, 1);
   for (const char* library : {"coroutine", "math", "string", "table"}) {
     lua_getfield(lua, -1, library);
-    protect(lua);
+    make_table_readonly(lua);
     lua_setfield(lua, -2, library);
   }
-  open_own(lua, "bit", open_bit);
-  open_own(lua, "cjson", open_cjson);
-  open_own(lua, "cmsgpack", open_cmsgpack);
-  open_own(lua, "struct", open_struct);
-  open_own(lua, "os", open_os);
+  open_bundled_library(lua, "bit", open_bit);
+  open_bundled_library(lua, "cjson", open_cjson);
+  open_bundled_library(lua, "cmsgpack", open_cmsgpack);
+  open_bundled_library(lua, "struct", open_struct);
+  open_bundled_library(lua, "os", open_os);
   open(lua, open_redis);
-  set_redis(lua);
+  set_redis_global(lua);
 
   protect_string_metatable(lua);
   raise_on_missing_field(lua);

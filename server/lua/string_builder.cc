@@ -18,7 +18,7 @@ void StringBuilder::grow(size_t bytes) {
   constexpr size_t kBytesMin = 256;
   const size_t capacity = context_.scratch().size();
   context_.make_room(lua_, 2 * bytes - capacity);
-  const size_t most = (context_.room() + capacity) / 2;
+  const size_t most = (context_.bytes_available() + capacity) / 2;
   const size_t wanted = std::min(std::max({bytes, 2 * capacity, kBytesMin}), most);
   if (bytes > most || !context_.resize_scratch(wanted)) raise_no_memory(lua_);
 }

@@ -39,7 +39,7 @@ int read_number(lua_State* lua, Format& format, int otherwise) {
 }
 
 // A letter of the format. The size is 0 if it is not fixed, or if the letter is no value.
-struct Item {
+struct FormatItem {
   char letter = 0;
   size_t size = 0;
 };
@@ -67,7 +67,7 @@ size_t integer_size(lua_State* lua, Format& format, char letter) {
   }
 }
 
-Item read_item(lua_State* lua, Format& format) {
+FormatItem read_item(lua_State* lua, Format& format) {
   constexpr uint64_t kNsPerItem = 20;
   spend(lua, kNsPerItem);
   const char letter = *format.next++;
@@ -116,7 +116,7 @@ Item read_item(lua_State* lua, Format& format) {
   }
 }
 
-size_t padding(const Format& format, const Item& item, size_t at) {
+size_t padding(const Format& format, const FormatItem& item, size_t at) {
   if (item.size == 0 || item.letter == 'c' || item.letter == 'x') return 0;
   const size_t align = std::min(item.size, static_cast<size_t>(format.align_max));
   return align <= 1 ? 0 : (align - (at & (align - 1))) & (align - 1);
@@ -155,7 +155,7 @@ void add_float(StringBuilder& out, lua_Number number, bool big_endian) {
   out.add({bytes, sizeof value});
 }
 
-void add_string(lua_State* lua, StringBuilder& out, const Item& item, int argument) {
+void add_string(lua_State* lua, StringBuilder& out, const FormatItem& item, int argument) {
   size_t length = 0;
   const char* text = luaL_checklstring(lua, argument, &length);
   const size_t size = item.size == 0 ? length : item.size;
@@ -170,7 +170,7 @@ int struct_pack(lua_State* lua) {
   lua_pushnil(lua);  // as in Redis, the error for a missing argument calls it nil
   StringBuilder out(lua);
   while (!format.done()) {
-    const Item item = read_item(lua, format);
+    const FormatItem item = read_item(lua, format);
     for (size_t i = padding(format, item, out.view().size()); i > 0; --i) out.add('\0');
     if (item.letter == 'x') {
       out.add('\0');
@@ -190,7 +190,7 @@ int struct_pack(lua_State* lua) {
 
 // --- unpack
 
-lua_Number integer_at(const char* bytes, const Item& item, bool big_endian) {
+lua_Number integer_at(const char* bytes, const FormatItem& item, bool big_endian) {
   uint64_t value = 0;
   const size_t size = std::min(item.size, sizeof value);
   for (size_t i = 0; i < size; ++i) {
@@ -223,7 +223,7 @@ int struct_unpack(lua_State* lua) {
   size_t at = from > static_cast<lua_Number>(length) ? length : static_cast<size_t>(from) - 1;
   lua_settop(lua, 2);
   while (!format.done()) {
-    Item item = read_item(lua, format);
+    FormatItem item = read_item(lua, format);
     at += padding(format, item, at);
     luaL_argcheck(lua, at <= length && item.size <= length - at, 2, "data string too short");
     luaL_checkstack(lua, 2, "too many results");
@@ -263,7 +263,7 @@ int size(lua_State* lua) {
   Format format{.next = luaL_checkstring(lua, 1)};
   size_t at = 0;
   while (!format.done()) {
-    const Item item = read_item(lua, format);
+    const FormatItem item = read_item(lua, format);
     at += padding(format, item, at);
     if (item.letter == 's') luaL_argerror(lua, 1, "option 's' has no fixed size");
     if (item.letter == 'c' && item.size == 0)

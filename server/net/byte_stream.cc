@@ -28,14 +28,14 @@ constexpr int kReadsAtOnce = 32;
 
 using NameFunction = int (*)(const uv_tcp_t*, sockaddr*, int*);
 
-sockaddr_storage end_of(const uv_tcp_t& tcp, NameFunction name_of) {
+sockaddr_storage tcp_end_address(const uv_tcp_t& tcp, NameFunction name_of) {
   sockaddr_storage address{};
   int length = sizeof address;
   if (name_of(&tcp, reinterpret_cast<sockaddr*>(&address), &length) != 0) return {};
   return address;
 }
 
-const sockaddr* plain(const sockaddr_storage& address) {
+const sockaddr* as_generic_sockaddr(const sockaddr_storage& address) {
   return reinterpret_cast<const sockaddr*>(&address);
 }
 
@@ -234,7 +234,7 @@ int ByteStream::accept(ListeningSocket& listener) {
   RAFTKV_CHECK(listener.is_open(), "only an open socket accepts");
   ListeningSocket::Port& port = *listener.port_;
   if (port.ready) return attach(*port.ready);
-  if (port.tls != nullptr) plain_token_ = port.tls->plain_token;
+  if (port.tls != nullptr) plaintext_count_token_ = port.tls->plaintext_count_token;
   return uv_accept(reinterpret_cast<uv_stream_t*>(&port.tcp), socket_.stream());
 }
 
@@ -243,13 +243,13 @@ int ByteStream::attach(OpenSocket& socket) {
   const int error = uv_tcp_open(&socket_.tcp_, socket.descriptor_);
   if (error != 0) return error;
   socket.descriptor_ = -1;
-  plain_token_ = std::move(socket.plain_token_);
+  plaintext_count_token_ = std::move(socket.plaintext_count_token_);
   if (socket.session_ != nullptr) start_tls(std::move(socket.session_));
   return 0;
 }
 
 int ByteStream::connect(const sockaddr_storage& address) {
-  return uv_tcp_connect(&connect_, &socket_.tcp_, plain(address),
+  return uv_tcp_connect(&connect_, &socket_.tcp_, as_generic_sockaddr(address),
                         [](uv_connect_t* request, int status) {
                           ByteStream& stream = stream_of(request->handle);
                           if (!stream.is_closing()) stream.owner_.on_connected(status);
@@ -258,7 +258,7 @@ int ByteStream::connect(const sockaddr_storage& address) {
 
 void ByteStream::close() {
   if (is_closing()) return;
-  RAFTKV_CHECK(!asking_, "libuv can't close a stream that it is about to read");
+  RAFTKV_CHECK(!in_space_callback_, "libuv can't close a stream that it is about to read");
   if (tls() != nullptr && !tls_->writer.waits_for_room()) {
     tls_->session->end_output();
     tls_->writer.send_records();
@@ -287,7 +287,7 @@ OpenSocket ByteStream::detach() {
   // The peer has not even read our TLS handshake records, so give up: return an empty OpenSocket.
   if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
   if (tls_ != nullptr) socket.session_ = std::move(tls_->session);
-  socket.plain_token_ = std::move(plain_token_);
+  socket.plaintext_count_token_ = std::move(plaintext_count_token_);
   // libuv can't release a descriptor without closing it, so the new owner gets a duplicate.
   if (const int fd = socket_.descriptor(); fd >= 0) {
     socket.descriptor_ = fcntl(fd, F_DUPFD_CLOEXEC, 0);
@@ -298,21 +298,21 @@ OpenSocket ByteStream::detach() {
 // --- input ------------------------------------------------------------------------------------
 
 void ByteStream::set_reading(bool reading) {
-  if (reading == reading_ || input_over_ || is_closing()) return;
+  if (reading == reading_ || input_ended_ || is_closing()) return;
   reading_ = reading;
-  if (asking_) return;  // on_read() stops
+  if (in_space_callback_) return;  // on_read() stops
   watch_socket(reading);
   if (reading && tls_ != nullptr) decrypt_next_turn();
 }
 
 void ByteStream::await_input() {
   RAFTKV_CHECK(!reading_, "the input would be read");
-  awaiting_ = true;
+  awaiting_input_ = true;
   watch_socket(true);
 }
 
 void ByteStream::watch_socket(bool watching) {
-  if (std::exchange(watching_, watching) == watching) return;
+  if (std::exchange(watching_socket_, watching) == watching) return;
   if (!watching) {
     uv_read_stop(socket_.stream());
     return;
@@ -330,10 +330,10 @@ void ByteStream::watch_socket(bool watching) {
 
 // Without space libuv reads nothing, and reports UV_ENOBUFS.
 uv_buf_t ByteStream::ask_for_space() {
-  if (awaiting_ || tls_ != nullptr) return uv_buf_init(nullptr, 0);
-  asking_ = true;
+  if (awaiting_input_ || tls_ != nullptr) return uv_buf_init(nullptr, 0);
+  in_space_callback_ = true;
   const std::span<char> space = owner_.space();
-  asking_ = false;
+  in_space_callback_ = false;
   if (!reading_) return uv_buf_init(nullptr, 0);
   return uv_buf_init(space.data(), static_cast<unsigned>(space.size()));
 }
@@ -344,13 +344,13 @@ void ByteStream::on_read(ssize_t bytes) {
   if (bytes != UV_ENOBUFS) return end_input(static_cast<int>(bytes));
   // libuv can't stop reading while it asks for space, but it can now.
   watch_socket(reading_);
-  if (std::exchange(awaiting_, false)) return owner_.on_input_waiting();
+  if (std::exchange(awaiting_input_, false)) return owner_.on_input_waiting();
   if (tls_ != nullptr) decrypt();
 }
 
 void ByteStream::end_input(int status) {
   set_reading(false);
-  input_over_ = true;
+  input_ended_ = true;
   owner_.on_input_end(status);
 }
 
@@ -380,7 +380,7 @@ int ByteStream::write(std::span<const Piece> pieces) {
 void ByteStream::written(int status) {
   writing_ = false;
   if (is_closing()) return;
-  if (output_over_) shut_down_output();
+  if (output_ended_) shut_down_output();
   owner_.on_written(status);
 }
 
@@ -394,7 +394,7 @@ bool ByteStream::delivered() const {
 }
 
 void ByteStream::end_output() {
-  output_over_ = true;
+  output_ended_ = true;
   if (!writing_) shut_down_output();
 }
 
@@ -411,7 +411,7 @@ void ByteStream::shut_down_output() {
 
 void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
   RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS begins with the first byte");
-  plain_token_.reset();
+  plaintext_count_token_.reset();
   const uv_write_cb on_sent = [](uv_write_t* request, int status) {
     stream_of(request->handle).records_sent(status);
   };
@@ -479,7 +479,7 @@ void ByteStream::records_sent(int status) {
   if (is_closing()) return;
   if (status == 0) status = tls_->writer.send_records();
   if (!writing_) {
-    if (output_over_) shut_down_output();
+    if (output_ended_) shut_down_output();
     return;
   }
   if (const auto result = tls_->writer.continue_write(plain_bytes, status)) written(*result);
@@ -488,11 +488,11 @@ void ByteStream::records_sent(int status) {
 // --- TcpSocket --------------------------------------------------------------------------------
 
 sockaddr_storage TcpSocket::remote_end() const {
-  return end_of(tcp_, uv_tcp_getpeername);
+  return tcp_end_address(tcp_, uv_tcp_getpeername);
 }
 
 sockaddr_storage TcpSocket::local_end() const {
-  return end_of(tcp_, uv_tcp_getsockname);
+  return tcp_end_address(tcp_, uv_tcp_getsockname);
 }
 
 int TcpSocket::descriptor() const {
@@ -555,7 +555,7 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
     port_->acceptor = std::make_unique<TlsAcceptor>(loop, *request.tls, request.purpose, offer);
     ++port_->handles;
   }
-  int error = uv_tcp_bind(&port_->tcp, plain(*address), 0);
+  int error = uv_tcp_bind(&port_->tcp, as_generic_sockaddr(*address), 0);
   if (error == 0) error = port_->listen(request.backlog);
   if (error == 0) return {};
   close([] {});
@@ -622,17 +622,18 @@ void ListeningSocket::close(std::function<void()> closed) {
   Port& port = *port_.release();
   for (auto* each : {reinterpret_cast<uv_handle_t*>(&port.tcp),
                      reinterpret_cast<uv_handle_t*>(&port.next_turn)}) {
-    uv_close(each, [](uv_handle_t* handle) { static_cast<Port*>(handle->data)->closed_one(); });
+    uv_close(each,
+             [](uv_handle_t* handle) { static_cast<Port*>(handle->data)->on_handle_closed(); });
   }
-  if (port.acceptor != nullptr) port.acceptor->close([&port] { port.closed_one(); });
+  if (port.acceptor != nullptr) port.acceptor->close([&port] { port.on_handle_closed(); });
 }
 
-void ListeningSocket::Port::closed_one() {
+void ListeningSocket::Port::on_handle_closed() {
   if (--handles == 0) std::unique_ptr<Port>(this)->closed();
 }
 
 uint16_t ListeningSocket::port() const {
-  return is_open() ? port_of(end_of(port_->tcp, uv_tcp_getsockname)) : 0;
+  return is_open() ? port_of(tcp_end_address(port_->tcp, uv_tcp_getsockname)) : 0;
 }
 
 }  // namespace raftkv::server

@@ -37,7 +37,7 @@ class OpenSocket {
   OpenSocket& operator=(OpenSocket&& other) noexcept {
     std::swap(descriptor_, other.descriptor_);
     std::swap(session_, other.session_);
-    std::swap(plain_token_, other.plain_token_);
+    std::swap(plaintext_count_token_, other.plaintext_count_token_);
     return *this;
   }
   OpenSocket(const OpenSocket&) = delete;
@@ -48,7 +48,7 @@ class OpenSocket {
 
   int descriptor_ = -1;  // -1: no socket, or the process had no descriptor left for it
   std::unique_ptr<tls::Session> session_;
-  std::shared_ptr<const void> plain_token_;  // see TlsPolicy
+  std::shared_ptr<const void> plaintext_count_token_;  // see TlsPolicy
 };
 
 // The socket of a ByteStream: its addresses and its options.
@@ -207,14 +207,14 @@ class ByteStream {
     uv_write_t write_;
   };
   std::unique_ptr<Tls> tls_;
-  std::shared_ptr<const void> plain_token_;  // see TlsPolicy
+  std::shared_ptr<const void> plaintext_count_token_;  // see TlsPolicy
   bool reading_ = false;
-  bool watching_ = false;    // libuv reports input
-  bool awaiting_ = false;    // from await_input() to on_input_waiting()
-  bool asking_ = false;      // in Owner::space()
-  bool input_over_ = false;  // on_input_end() was called
-  bool writing_ = false;     // from write() to on_written()
-  bool output_over_ = false;
+  bool watching_socket_ = false;    // libuv reports input
+  bool awaiting_input_ = false;     // from await_input() to on_input_waiting()
+  bool in_space_callback_ = false;  // in Owner::space()
+  bool input_ended_ = false;        // on_input_end() was called
+  bool writing_ = false;            // from write() to on_written()
+  bool output_ended_ = false;
   bool closed_ = false;  // on_closed() was called
 };
 
@@ -255,7 +255,7 @@ class ListeningSocket {
     int listen(int backlog);
     void offer(int status);
     void begin_turn();
-    void closed_one();
+    void on_handle_closed();
 
     ListeningSocket& owner;
     TlsPolicy* tls = nullptr;

@@ -77,7 +77,7 @@ std::span<char> ClientConnection::space() {
             std::min(ConnectionContext::kReadBufferBytes, input_.allowance(logged_in_))};
   }
   prefetch();  // while the system call reads
-  if (stopped() && !reads_ahead()) {
+  if (is_execution_paused() && !reads_ahead()) {
     // Reading stops here, and not already when the command began to wait: most waits end before the
     // client sends more, and stopping and starting costs two system calls.
     stream_.set_reading(false);
@@ -85,14 +85,15 @@ std::span<char> ClientConnection::space() {
   }
   const size_t allowance = input_.allowance(logged_in_);
   if (allowance == 0) return {};  // reading goes on in the next turn
-  const std::span<char> room = reads_into_shared() ? input_.shared_space() : own_space(allowance);
+  const std::span<char> room =
+      reads_into_shared() ? input_.shared_space() : private_read_space(allowance);
   return room.first(std::min(room.size(), allowance));
 }
 
 // Returns room to read into in the connection's own buffer. Empty while other clients' large
 // requests use up maxmemory-clients. If those stall, the largest client is evicted at the end of
 // the turn, which may be this one.
-std::span<char> ClientConnection::own_space(size_t allowance) {
+std::span<char> ClientConnection::private_read_space(size_t allowance) {
   const size_t bytes = logged_in_ ? input_.next_read_bytes() : allowance;
   if (!input_.grows_large(bytes)) return input_.prepare(bytes);
   const ClientInput::Growth growth = input_.admit(bytes);
@@ -108,7 +109,7 @@ std::span<char> ClientConnection::own_space(size_t allowance) {
 }
 
 bool ClientConnection::reads_into_shared() const {
-  return logged_in_ && !stopped() && input_.may_share();
+  return logged_in_ && !is_execution_paused() && input_.may_share();
 }
 
 void ClientConnection::on_received(size_t bytes) {
@@ -127,18 +128,18 @@ void ClientConnection::on_received(size_t bytes) {
     throttled_ = true;
     mark_dirty();
   }
-  if (!stopped()) return execute_from(input_.view(), false);
+  if (!is_execution_paused()) return execute_from(input_.view(), false);
   sink_->state().input_bytes = input_.size();
 }
 
 void ClientConnection::on_input_end(int status) {
   if (status != UV_EOF || phase_ != Phase::kOpen) return close();
   // Received requests are still answered: the client may have closed only its sending side.
-  input_over_ = true;
+  input_ended_ = true;
   deadline_ms_ = uv_now(context_.loop) + kHalfClosedMs;
   if (sink_->awaits_element()) return close();
-  if (!stopped()) no_more_requests();
-  if (over() && sink_->output().empty() && !output_.busy()) close();
+  if (!is_execution_paused()) no_more_requests();
+  if (has_no_more_work() && sink_->output().empty() && !output_.busy()) close();
 }
 
 // --- requests ---------------------------------------------------------------------------------
@@ -162,7 +163,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
   sink_->state().input_bytes = input_.size();
   account_memory();
   if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
-  if (!stopped() && input_.size() > context_.options.query_buffer_bytes_max) {
+  if (!is_execution_paused() && input_.size() > context_.options.query_buffer_bytes_max) {
     LOG(WARNING) << "client " << name_in_log(state()) << " closed: its request takes more than "
                  << context_.options.query_buffer_bytes_max << " bytes (client-query-buffer-limit)";
     ++context_.stats->query_limit_disconnections;
@@ -240,9 +241,9 @@ void ClientConnection::proceed() {
   }
   blocked_ = resume_ = throttled_ = false;
   execute_from(input_.view(), false);
-  if (input_over_ && sink_->awaits_element()) return close();
-  if (phase_ != Phase::kOpen || stopped()) return;
-  if (input_over_) {
+  if (input_ended_ && sink_->awaits_element()) return close();
+  if (phase_ != Phase::kOpen || is_execution_paused()) return;
+  if (input_ended_) {
     no_more_requests();
   } else {
     stream_.set_reading(true);
@@ -333,9 +334,9 @@ void ClientConnection::write_replies() {
   if (output_.flush(*sink_) != 0) return close();
   account_memory();
   if (killed_) return close();
-  if (over() && sink_->output().empty() && !output_.busy()) return finish();
+  if (has_no_more_work() && sink_->output().empty() && !output_.busy()) return finish();
   if (can_proceed()) return mark_dirty();
-  if (phase_ == Phase::kOpen && stopped() && reads_ahead()) stream_.set_reading(true);
+  if (phase_ == Phase::kOpen && is_execution_paused() && reads_ahead()) stream_.set_reading(true);
 }
 
 void ClientConnection::on_written(int status) {
@@ -348,7 +349,7 @@ void ClientConnection::close_for_output() {
   close();
 }
 
-bool ClientConnection::over() const {
+bool ClientConnection::has_no_more_work() const {
   return sink_->finished() || (phase_ == Phase::kDraining && sink_->state().outstanding == 0);
 }
 
@@ -356,7 +357,7 @@ bool ClientConnection::over() const {
 // send.
 void ClientConnection::finish() {
   if (phase_ == Phase::kLingering) return;
-  if (input_over_ || !linger_) return close();
+  if (input_ended_ || !linger_) return close();
   phase_ = Phase::kLingering;
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
@@ -382,7 +383,7 @@ void ClientConnection::close() {
   // The side that ends a connection first keeps its port for a minute (TIME_WAIT), unless it gets a
   // reset. A node that proxies many short connections would have no port left. Linux lets that
   // node still read the bytes that it has acknowledged.
-  const bool frees_port = route_ == ClientRoute::kProxied && input_over_ && stream_.delivered();
+  const bool frees_port = route_ == ClientRoute::kProxied && input_ended_ && stream_.delivered();
   if (output_.busy() || frees_port) {
     stream_.reset();
   } else {
@@ -399,15 +400,15 @@ void ClientConnection::housekeep() {
     VLOG(1) << "client " << name_in_log(state()) << " closed: it has not logged in";
     return close();
   }
-  if (input_over_ || phase_ == Phase::kLingering) {
+  if (input_ended_ || phase_ == Phase::kLingering) {
     // A client that still takes bytes of its replies has not crashed.
-    if (now >= deadline_ms_ && now - output_.taken_ms() >= kHalfClosedMs) close();
+    if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= kHalfClosedMs) close();
     return;
   }
   if (output_.stalled(sink_->state()) || output_.exceeds_limit(*sink_)) return close_for_output();
   // A client that waits for the reply to a command (WAIT, SAVE, RAFT.MEMBERS ...) is not idle.
   const bool idle = sink_->state().outstanding == 0 && !blocked_ && !sink_->awaits_messages();
-  const uint64_t quiet_ms = now - std::max(received_ms_, output_.taken_ms());
+  const uint64_t quiet_ms = now - std::max(received_ms_, output_.last_send_progress_ms());
   const uint64_t idle_limit_s = context_.options.idle_timeout_s;
   if (idle_limit_s != 0 && idle && quiet_ms >= idle_limit_s * 1000) {
     VLOG(1) << "client " << name_in_log(state()) << " closed: idle for " << quiet_ms / 1000 << " s";

@@ -88,7 +88,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void on_received(size_t bytes) override;
   void on_input_end(int status) override;
   bool reads_into_shared() const;
-  std::span<char> own_space(size_t allowance);
+  std::span<char> private_read_space(size_t allowance);
 
   // Requests.
   void execute_from(std::string_view input, bool shared);
@@ -97,7 +97,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void hang_up();
   void no_more_requests();
   // The input may have commands that must wait.
-  bool stopped() const { return blocked_ || throttled_; }
+  bool is_execution_paused() const { return blocked_ || throttled_; }
   bool must_throttle() const;
   bool reads_ahead() const;
   bool can_proceed() const;
@@ -107,7 +107,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void on_closed() override { context_.on_closed(*this); }
   void account_memory();
   void close_for_output();
-  bool over() const;
+  bool has_no_more_work() const;
   void finish();
   void mark_dirty();
 
@@ -126,12 +126,12 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   bool throttled_ = false;  // execution stopped at a limit, with input left
   bool logged_in_ = false;  // or needs no password. Stays true after RESET
   bool killed_ = false;
-  bool hung_up_ = false;     // killed, and the output is not sent
-  bool input_over_ = false;  // the client sends no more
-  bool linger_ = false;      // the client may still be sending when all is answered
+  bool hung_up_ = false;      // killed, and the output is not sent
+  bool input_ended_ = false;  // the client sends no more
+  bool linger_ = false;       // the client may still be sending when all is answered
   size_t dirty_slot_ = DirtyConnections::kNone;
   uint64_t received_ms_ = 0;  // loop time of the last input, or of start()
-  uint64_t deadline_ms_ = 0;  // when to close, if input_over_ or while lingering
+  uint64_t deadline_ms_ = 0;  // when to close, if input_ended_ or while lingering
   uint64_t started_ms_ = 0;
 };
 

@@ -73,9 +73,11 @@ ClientInput::Growth ClientInput::admit(size_t bytes) {
   const size_t whole = final_capacity(bytes);
   const size_t more = whole - std::min(whole, buffer_.capacity());
   const size_t limit = context_.buffer_limit();
-  if (limit == 0 || (waits_since_ms_ == 0 && more <= wanted_)) return Growth::kAllowed;
+  if (limit == 0 || (waits_since_ms_ == 0 && more <= reserved_growth_bytes_))
+    return Growth::kAllowed;
   // The last quarter is left for replies and small requests.
-  if (context_.memory.buffers - wanted_ + more <= limit - limit / 4) return Growth::kAllowed;
+  if (context_.memory.buffers - reserved_growth_bytes_ + more <= limit - limit / 4)
+    return Growth::kAllowed;
   const uint64_t now = uv_now(context_.loop);
   if (waits_since_ms_ == 0) waits_since_ms_ = now;
   if (now >= context_.no_wait_until_ms) {
@@ -83,13 +85,13 @@ ClientInput::Growth ClientInput::admit(size_t bytes) {
     if (waited_ms < kMemoryWaitMs) return Growth::kWaits;
     context_.no_wait_until_ms = now + kNoMemoryWaitMs;
   }
-  wanted_ = more;
+  reserved_growth_bytes_ = more;
   return Growth::kOverdue;
 }
 
 std::span<char> ClientInput::prepare_large(size_t bytes) {
   waits_since_ms_ = 0;
-  wanted_ = final_capacity(bytes) - buffer_.growth_for(bytes);
+  reserved_growth_bytes_ = final_capacity(bytes) - buffer_.growth_for(bytes);
   return buffer_.prepare(bytes);
 }
 
@@ -102,7 +104,7 @@ void ClientInput::keep(std::string_view rest, bool shared) {
   }
   if (!buffer_.empty() || buffer_.capacity() <= kKeptBytes) return;
   buffer_.reset();
-  wanted_ = 0;
+  reserved_growth_bytes_ = 0;
   context_.input_freed_ms = uv_now(context_.loop);
 }
 

@@ -68,7 +68,8 @@ class ClientInput {
   void trim();
   // In bytes, with what is set aside for the rest of a large request.
   size_t memory() const {
-    return buffer_.capacity() + wanted_ + parser_.args().capacity() * sizeof(std::string_view);
+    return buffer_.capacity() + reserved_growth_bytes_ +
+           parser_.args().capacity() * sizeof(std::string_view);
   }
 
  private:
@@ -84,9 +85,9 @@ class ClientInput {
   ConnectionContext& context_;
   resp::RequestParser parser_;
   ByteBuffer buffer_;
-  size_t wanted_ = 0;            // memory that is set aside for the growth of buffer_
-  uint64_t waits_since_ms_ = 0;  // for that memory; 0: it does not wait
-  uint64_t turn_ = 0;            // the turn in which turn_bytes_ were read
+  size_t reserved_growth_bytes_ = 0;  // memory that is set aside for the growth of buffer_
+  uint64_t waits_since_ms_ = 0;       // for that memory; 0: it does not wait
+  uint64_t turn_ = 0;                 // the turn in which turn_bytes_ were read
   size_t turn_bytes_ = 0;
 };
 

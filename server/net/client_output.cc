@@ -17,7 +17,7 @@ int ClientOutput::flush(RequestSink& sink) {
   ClientState& client = sink.state();
   resp::ReplyBuffer& replies = sink.output();
   if (!replies.empty() && !writer_.busy()) {
-    taken_ms_ = uv_now(context_.loop);
+    last_send_progress_ms_ = uv_now(context_.loop);
     if (const int error = writer_.write(replies); error != 0) return error;
     account_sent(client);
   }
@@ -42,7 +42,7 @@ bool ClientOutput::full(RequestSink& sink) const {
 // replies.
 bool ClientOutput::stalled(const ClientState& client) const {
   const ClientOptions& options = context_.options;
-  const uint64_t quiet_ms = uv_now(context_.loop) - taken_ms_;
+  const uint64_t quiet_ms = uv_now(context_.loop) - last_send_progress_ms_;
   const bool scarce = context_.output_is_scarce && !client.no_evict;
   const size_t limit = scarce ? options.output_bytes_soft : options.output_bytes_hard;
   if (writer_.unsent() <= limit || quiet_ms < options.output_stall_ms) return false;
@@ -70,7 +70,7 @@ bool ClientOutput::exceeds_limit(RequestSink& sink) {
 void ClientOutput::account_sent(ClientState& client) {
   const uint64_t sent = writer_.sent();
   if (sent == accounted_) return;
-  taken_ms_ = uv_now(context_.loop);
+  last_send_progress_ms_ = uv_now(context_.loop);
   ++context_.stats->socket_writes;
   context_.stats->output_bytes += sent - accounted_;
   client.total_output_bytes += sent - accounted_;
@@ -81,16 +81,16 @@ void ClientOutput::account_sent(ClientState& client) {
 // command.
 void ClientOutput::time_command(Execution execution, size_t outstanding_before,
                                 size_t outstanding) {
-  asked_later_ += std::max(outstanding, outstanding_before) - outstanding_before;
-  if (execution == Execution::kWait || asked_ns_ != 0 || outstanding == 0) return;
-  asked_ns_ = uv_hrtime();
-  asked_later_ = 0;
+  commands_after_timed_ += std::max(outstanding, outstanding_before) - outstanding_before;
+  if (execution == Execution::kWait || timed_command_start_ns_ != 0 || outstanding == 0) return;
+  timed_command_start_ns_ = uv_hrtime();
+  commands_after_timed_ = 0;
 }
 
 // Replies come in order: the timed command is answered when only later ones are outstanding.
 void ClientOutput::time_reply(size_t outstanding) {
-  if (asked_ns_ == 0 || outstanding > asked_later_) return;
-  context_.reply_times.add((uv_hrtime() - std::exchange(asked_ns_, 0)) / 1000);
+  if (timed_command_start_ns_ == 0 || outstanding > commands_after_timed_) return;
+  context_.reply_times.add((uv_hrtime() - std::exchange(timed_command_start_ns_, 0)) / 1000);
 }
 
 }  // namespace raftkv::server

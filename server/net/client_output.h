@@ -32,7 +32,7 @@ class ClientOutput {
   }
   size_t buffer_bytes() const { return writer_.buffer_bytes(); }
   // The loop's time when the socket last took bytes, or was offered new ones; 0: never.
-  uint64_t taken_ms() const { return taken_ms_; }
+  uint64_t last_send_progress_ms() const { return last_send_progress_ms_; }
 
   // --- limits
 
@@ -57,11 +57,12 @@ class ClientOutput {
   ConnectionContext& context_;
   const ByteStream& stream_;
   OutputWriter writer_;
-  uint64_t taken_ms_ = 0;
+  uint64_t last_send_progress_ms_ = 0;
   uint64_t above_soft_ms_ = 0;  // since when OutputLimit::soft_bytes is exceeded; 0: it is not
   uint64_t accounted_ = 0;      // sent bytes that the statistics include
-  uint64_t asked_ns_ = 0;       // when the command that is being timed came; 0: none is timed
-  size_t asked_later_ = 0;      // outstanding commands that came after that one
+  uint64_t timed_command_start_ns_ =
+      0;                             // when the command that is being timed came; 0: none is timed
+  size_t commands_after_timed_ = 0;  // outstanding commands that came after that one
 };
 
 }  // namespace raftkv::server

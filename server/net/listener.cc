@@ -81,12 +81,13 @@ class ClientListener::Impl {
     tls_.handshakes_max = [this] { return handshakes_max(); };
   }
   ~Impl() {
-    RAFTKV_CHECK(handles_ == 0 && clients_.empty() && closing_.empty(),
+    RAFTKV_CHECK(open_handles_ == 0 && clients_.empty() && closing_.empty(),
                  "the client listener was destroyed before stop() was done");
   }
 
   std::expected<void, std::string> start();
-  std::expected<void, std::string> listen_also(const ListenRequest& request, OpenSession open);
+  std::expected<void, std::string> listen_on_second_port(const ListenRequest& request,
+                                                         OpenSession open);
   void stop(uint64_t grace_ms, std::function<void()> done);
   void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
   void disconnect_standalone();
@@ -107,13 +108,13 @@ class ClientListener::Impl {
  private:
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
   bool has_room(size_t descriptors);
-  void shed_one();
+  void drop_one_not_logged_in();
   size_t not_logged_in_max(bool standalone_port) const;
   size_t handshakes_max() const;
   std::string_view refusal(bool from_loopback, size_t descriptors);
   std::string_view refusal_of_proxied(const ClientSource& source) const;
-  void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source,
-               const OpenSession& open_session);
+  void register_connection(std::unique_ptr<ClientConnection> made, int error,
+                           const ClientSource* source, const OpenSession& open_session);
   void closing(ClientConnection& connection);
   void closed(ClientConnection& connection);
   void evict_clients();
@@ -130,16 +131,16 @@ class ClientListener::Impl {
   ListeningSocket listener_;
   ListeningSocket second_listener_;
   uv_timer_t timer_{};
-  int handles_ = 0;  // how many of the two listeners and the timer are open or closing
+  int open_handles_ = 0;  // how many of the two listeners and the timer are open or closing
 
   std::map<uint64_t, std::unique_ptr<ClientConnection>> clients_;
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
   uint64_t last_id_ = 0;
-  uint64_t housekept_id_ = 0;   // the last client that the present round of housekeeping has done
-  size_t descriptors_for_ = 0;  // how many connections the limit on open files was asked for
-  size_t descriptors_ = 0;      // how many it allows
-  size_t trimmed_to_ = 0;       // the least memory of all clients since trim_clients()
-  size_t proxied_ = 0;          // clients that are proxied to the leader
+  uint64_t housekept_id_ = 0;  // the last client that the present round of housekeeping has done
+  size_t fd_limit_connections_ = 0;   // how many connections the limit on open files was asked for
+  size_t descriptors_ = 0;            // how many it allows
+  size_t memory_low_since_trim_ = 0;  // the least memory of all clients since trim_clients()
+  size_t proxied_ = 0;                // clients that are proxied to the leader
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;
@@ -148,8 +149,8 @@ class ClientListener::Impl {
 
 std::expected<void, std::string> ClientListener::Impl::start() {
   ignore_sigpipe();
-  descriptors_for_ = context_.options.clients_max;
-  descriptors_ = raise_fd_limit(descriptors_for_);
+  fd_limit_connections_ = context_.options.clients_max;
+  descriptors_ = raise_fd_limit(fd_limit_connections_);
   const ListenRequest request{.host = context_.options.listen_host,
                               .port = context_.options.listen_port,
                               .purpose = "clients",
@@ -164,18 +165,18 @@ std::expected<void, std::string> ClientListener::Impl::start() {
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->housekeep(); },
       kHousekeepingTickMs, kHousekeepingTickMs);
-  handles_ = 2;
+  open_handles_ = 2;
   return {};
 }
 
-std::expected<void, std::string> ClientListener::Impl::listen_also(const ListenRequest& request,
-                                                                   OpenSession open) {
+std::expected<void, std::string> ClientListener::Impl::listen_on_second_port(
+    const ListenRequest& request, OpenSession open) {
   ListenRequest with_tls = request;
   with_tls.tls = &tls_;
   auto opened = second_listener_.open(context_.loop, with_tls, [this, open](int status) {
     accept(second_listener_, open, status);
   });
-  if (opened) ++handles_;
+  if (opened) ++open_handles_;
   return opened;
 }
 
@@ -184,8 +185,8 @@ bool ClientListener::Impl::has_room(size_t descriptors) {
   const size_t clients_max = context_.options.clients_max;
   // Twice as many descriptors are requested only if clients may be proxied: most nodes never do
   // that.
-  if (clients_max * descriptors > descriptors_for_) {
-    descriptors_for_ = clients_max * descriptors;
+  if (clients_max * descriptors > fd_limit_connections_) {
+    fd_limit_connections_ = clients_max * descriptors;
     descriptors_ = raise_fd_limit(clients_max, descriptors);
   }
   const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
@@ -193,7 +194,7 @@ bool ClientListener::Impl::has_room(size_t descriptors) {
 }
 
 // Closes a connection that has not logged in, in favour of a new one.
-void ClientListener::Impl::shed_one() {
+void ClientListener::Impl::drop_one_not_logged_in() {
   ClientConnection& connection = context_.not_logged_in.pop();
   LOG_EVERY_T(WARNING, 60) << "too many connections have not logged in; some are closed, such as "
                            << "that of " << connection.state().address;
@@ -204,7 +205,7 @@ void ClientListener::Impl::shed_one() {
 
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
 std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors) {
-  while (!has_room(descriptors) && !context_.not_logged_in.empty()) shed_one();
+  while (!has_room(descriptors) && !context_.not_logged_in.empty()) drop_one_not_logged_in();
   std::string_view why;
   if (!has_room(descriptors)) {
     why = kTooManyClients;
@@ -243,7 +244,7 @@ void ClientListener::Impl::accept(ListeningSocket& listener, const OpenSession& 
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kDirect);
   const int error = made->stream().accept(listener);
   if (error == 0) made->stream().socket().set_tcp_options(context_.options.keepalive_s);
-  welcome(std::move(made), error, nullptr, open_session);
+  register_connection(std::move(made), error, nullptr, open_session);
 }
 
 void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source,
@@ -251,13 +252,14 @@ void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSourc
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_, route);
   // The socket has its TCP options already.
   const int error = stopping_ ? UV_ECANCELED : made->stream().attach(socket);
-  welcome(std::move(made), error, &source, open_session_);
+  register_connection(std::move(made), error, &source, open_session_);
 }
 
 // Opens a session, or refuses the client. `source` is null unless the client came to the standalone
 // port. If `error` is not 0, accepting the connection has failed.
-void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int error,
-                                   const ClientSource* source, const OpenSession& open_session) {
+void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection> made, int error,
+                                               const ClientSource* source,
+                                               const OpenSession& open_session) {
   ClientConnection& connection = *made;
   std::string_view why;
   bool from_loopback = false;
@@ -288,7 +290,8 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   views_.services.access().reset_login(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));
-  if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();
+  if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr))
+    drop_one_not_logged_in();
 }
 
 // The limit for connections that have not logged in. A proxying node can't tell which of its
@@ -298,14 +301,16 @@ size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
   if (!standalone_port) return limit;
-  const size_t slots = clients_max * std::min(descriptors_, descriptors_for_) / descriptors_for_;
+  const size_t slots =
+      clients_max * std::min(descriptors_, fd_limit_connections_) / fd_limit_connections_;
   return std::min(limit, slots - slots / 4);
 }
 
 // How many TLS handshakes may be in flight: they use only file descriptors that clients leave free.
 size_t ClientListener::Impl::handshakes_max() const {
   const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
-  const size_t each = descriptors_for_ > context_.options.clients_max ? kDescriptorsPerProxied : 1;
+  const size_t each =
+      fd_limit_connections_ > context_.options.clients_max ? kDescriptorsPerProxied : 1;
   return std::min(not_logged_in_max(false), (descriptors_ - std::min(descriptors_, taken)) / each);
 }
 
@@ -373,10 +378,10 @@ void ClientListener::Impl::evict_clients() {
 // This visits every client, so it is repeated only after their memory has grown again.
 void ClientListener::Impl::trim_clients(size_t limit) {
   const size_t& buffers = context_.memory.buffers;
-  trimmed_to_ = std::min(trimmed_to_, buffers);
-  if (buffers <= std::min(limit, std::max(limit / 2, trimmed_to_ + limit / 8))) return;
+  memory_low_since_trim_ = std::min(memory_low_since_trim_, buffers);
+  if (buffers <= std::min(limit, std::max(limit / 2, memory_low_since_trim_ + limit / 8))) return;
   for (const auto& [id, connection] : clients_) connection->trim();
-  trimmed_to_ = buffers;
+  memory_low_since_trim_ = buffers;
 }
 
 bool ClientListener::Impl::kill(uint64_t client_id) {
@@ -424,7 +429,7 @@ void ClientListener::Impl::close_all() {
 }
 
 void ClientListener::Impl::stop(uint64_t grace_ms, std::function<void()> done) {
-  RAFTKV_CHECK(handles_ != 0, "stop() without start()");
+  RAFTKV_CHECK(open_handles_ != 0, "stop() without start()");
   RAFTKV_CHECK(!stopping_, "stop() was called twice");
   stopping_ = true;
   done_ = std::move(done);
@@ -437,15 +442,15 @@ void ClientListener::Impl::stop(uint64_t grace_ms, std::function<void()> done) {
 
 // The timer is closed last, because it ends the connections that are left after the grace period.
 void ClientListener::Impl::finish_if_stopped() {
-  if (!stopping_ || !clients_.empty() || !closing_.empty() || handles_ != 1) return;
+  if (!stopping_ || !clients_.empty() || !closing_.empty() || open_handles_ != 1) return;
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
   if (uv_is_closing(timer) != 0) return;
   uv_close(timer, [](uv_handle_t* handle) { static_cast<Impl*>(handle->data)->handle_closed(); });
 }
 
 void ClientListener::Impl::handle_closed() {
-  --handles_;
-  if (handles_ != 0) return finish_if_stopped();
+  --open_handles_;
+  if (open_handles_ != 0) return finish_if_stopped();
   // `done` may destroy this.
   const auto done = std::move(done_);
   done();
@@ -460,9 +465,9 @@ ClientListener::~ClientListener() = default;
 std::expected<void, std::string> ClientListener::start() {
   return impl_->start();
 }
-std::expected<void, std::string> ClientListener::listen_also(const ListenRequest& request,
-                                                             OpenSession open_session) {
-  return impl_->listen_also(request, std::move(open_session));
+std::expected<void, std::string> ClientListener::listen_on_second_port(const ListenRequest& request,
+                                                                       OpenSession open_session) {
+  return impl_->listen_on_second_port(request, std::move(open_session));
 }
 void ClientListener::stop(uint64_t grace_ms, std::function<void()> done) {
   impl_->stop(grace_ms, std::move(done));

@@ -47,8 +47,8 @@ class ClientListener {
   std::expected<void, std::string> start();
   // After start(), once at most: also accepts clients at a second port, and gives them other
   // sessions. They share all limits with the other clients.
-  std::expected<void, std::string> listen_also(const ListenRequest& request,
-                                               OpenSession open_session);
+  std::expected<void, std::string> listen_on_second_port(const ListenRequest& request,
+                                                         OpenSession open_session);
   // Stops accepting clients and executing commands. Closes each connection once its outstanding
   // replies are sent, or after `grace_ms`. Then calls `done`, which may destroy the listener. The
   // host must go on calling flush() until then.

@@ -44,7 +44,7 @@ void gather(const resp::ReplyBuffer& output, size_t limit, Pieces& pieces) {
 
 int OutputWriter::write(resp::ReplyBuffer& output) {
   if (busy_ || output.empty()) return 0;
-  accepted_ += output.size();
+  submitted_bytes_ += output.size();
   Pieces pieces;
   gather(output, kStepBytes, pieces);
   const int taken = stream_.try_write(pieces.span());
@@ -54,30 +54,30 @@ int OutputWriter::write(resp::ReplyBuffer& output) {
     output.clear();
     return 0;
   }
-  std::swap(rest_, output);
+  std::swap(pending_replies_, output);
   busy_ = true;
   return write_step();
 }
 
 int OutputWriter::write_step() {
   Pieces pieces;
-  gather(rest_, kStepBytes, pieces);
-  step_ = pieces.bytes;
+  gather(pending_replies_, kStepBytes, pieces);
+  bytes_in_flight_ = pieces.bytes;
   return stream_.write(pieces.span());
 }
 
 int OutputWriter::written(int status) {
-  rest_.drop_front(step_);
-  step_ = 0;
-  if (status == 0 && !rest_.empty()) status = write_step();
-  if (status == 0 && !rest_.empty()) return 0;
+  pending_replies_.drop_front(bytes_in_flight_);
+  bytes_in_flight_ = 0;
+  if (status == 0 && !pending_replies_.empty()) status = write_step();
+  if (status == 0 && !pending_replies_.empty()) return 0;
   busy_ = false;
-  if (rest_.text().capacity() >= kSlowToFreeBytes) {
-    const auto text = std::make_shared<std::string>(std::move(rest_.text()));
+  if (pending_replies_.text().capacity() >= kSlowToFreeBytes) {
+    const auto text = std::make_shared<std::string>(std::move(pending_replies_.text()));
     on_pool(
         stream_.loop(), [text] { std::string().swap(*text); }, [] {});
   }
-  rest_.clear();
+  pending_replies_.clear();
   return status;
 }
 

@@ -25,19 +25,22 @@ class OutputWriter {
   // Bytes of an earlier write() are still unsent.
   bool busy() const { return busy_; }
   // Bytes given to write() and not yet taken by the kernel.
-  size_t unsent() const { return busy_ ? rest_.size() - step_ + stream_.unsent() : 0; }
+  size_t unsent() const {
+    return busy_ ? pending_replies_.size() - bytes_in_flight_ + stream_.unsent() : 0;
+  }
   // Memory for the kept replies, without the long strings that they refer to.
-  size_t buffer_bytes() const { return rest_.memory() + stream_.encrypted_bytes(); }
-  uint64_t sent() const { return accepted_ - unsent(); }
+  size_t buffer_bytes() const { return pending_replies_.memory() + stream_.encrypted_bytes(); }
+  uint64_t sent() const { return submitted_bytes_ - unsent(); }
 
  private:
   int write_step();
 
   ByteStream& stream_;
-  resp::ReplyBuffer rest_;  // the kept replies; the stream is sending the bytes at the front
-  size_t step_ = 0;         // how many bytes those are
+  resp::ReplyBuffer
+      pending_replies_;         // the kept replies; the stream is sending the bytes at the front
+  size_t bytes_in_flight_ = 0;  // how many bytes those are
   bool busy_ = false;
-  uint64_t accepted_ = 0;  // bytes given to write()
+  uint64_t submitted_bytes_ = 0;  // bytes given to write()
 };
 
 }  // namespace raftkv::server

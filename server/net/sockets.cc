@@ -20,7 +20,7 @@ namespace {
 
 constexpr uint32_t kLoopbackNet = 127;
 
-std::string advice(int error, const char* flag) {
+std::string listen_error_advice(int error, const char* flag) {
   switch (error) {
     case UV_EADDRINUSE:
       return fmt::format("end the process that uses it, or choose another port with {}", flag);
@@ -37,7 +37,7 @@ std::string advice(int error, const char* flag) {
 }
 
 // True if the file is a socket on which no process listens.
-bool is_stale(const sockaddr_un& address) {
+bool is_stale_unix_socket(const sockaddr_un& address) {
   struct stat file {};
   if (::lstat(address.sun_path, &file) != 0 || !S_ISSOCK(file.st_mode)) return false;
   const Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -166,7 +166,7 @@ std::expected<sockaddr_storage, std::string> listen_address(const ListenRequest&
 std::string listen_error(const ListenRequest& request, int error) {
   return fmt::format("can't listen for {} on {}: {}; {}", request.purpose,
                      format_host_port(request.host, request.port), uv_strerror(error),
-                     advice(error, request.flag));
+                     listen_error_advice(error, request.flag));
 }
 
 std::expected<void, std::string> bind_unix_socket(int socket, const std::string& path,
@@ -177,7 +177,7 @@ std::expected<void, std::string> bind_unix_socket(int socket, const std::string&
         fmt::format("the path has more than {} bytes", sizeof address.sun_path - 1));
   }
   path.copy(address.sun_path, path.size());
-  if (is_stale(address)) ::unlink(path.c_str());
+  if (is_stale_unix_socket(address)) ::unlink(path.c_str());
   // Nobody can connect before listen(), so the permissions come in time.
   if (::bind(socket, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
       (mode == 0 || ::chmod(path.c_str(), mode) == 0)) {

@@ -27,7 +27,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   void accept(ListeningSocket& listener) {
     if (stream_.accept(listener) != 0) return close();
     remote_ = stream_.socket().remote_end();
-    acceptor_.open_.push(*this, source_of(remote_));
+    acceptor_.open_candidates_.push(*this, source_of(remote_));
     stream_.await_input();
   }
 
@@ -35,7 +35,8 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
     // Skip the costly signature for a client that hung up while queued. Under overload, that work
     // would keep the queue so long that the next clients give up, too.
-    if (steps_ == 1 && stream_.socket().has_hung_up()) return fail("it has closed the connection");
+    if (handshake_steps_ == 1 && stream_.socket().has_hung_up())
+      return fail("it has closed the connection");
     const auto done = stream_.step_handshake();
     if (!done) return fail(done.error());
     if (*done) hand_over();
@@ -55,7 +56,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   void close() {
     if (stream_.is_closing()) return;
     if (queue_position_) acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
-    acceptor_.open_.remove(*this);
+    acceptor_.open_candidates_.remove(*this);
     --acceptor_.policy_.handshakes;
     stream_.close();
   }
@@ -66,7 +67,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
  private:
   friend class TlsAcceptor;
 
-  const TlsTerms& terms() const { return acceptor_.policy_.terms; }
+  const TlsPortConfig& terms() const { return acceptor_.policy_.terms; }
 
   void on_input_waiting() override {
     if (stream_.tls() != nullptr) return acceptor_.enqueue(*this);
@@ -123,7 +124,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   const uint64_t accepted_ms_;
   ByteStream stream_;
   sockaddr_storage remote_{};
-  size_t steps_ = 0;
+  size_t handshake_steps_ = 0;
   std::optional<std::list<Candidate*>::iterator> queue_position_;  // in the queue
 };
 
@@ -135,14 +136,14 @@ TlsAcceptor::TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose
 }
 
 TlsAcceptor::~TlsAcceptor() {
-  RAFTKV_CHECK(handles_ == 0 && candidates_.empty(), "an acceptor ends by close()");
+  RAFTKV_CHECK(open_handles_ == 0 && candidates_.empty(), "an acceptor ends by close()");
 }
 
 void TlsAcceptor::accept(ListeningSocket& listener) {
   const uint64_t id = ++last_id_;
   candidates_.emplace(id, std::make_unique<Candidate>(*this, id)).first->second->accept(listener);
-  if (open_.size() > kHandshakesMin && policy_.handshakes > policy_.handshakes_max()) {
-    open_.pop().give_up("too many connections are in their handshake");
+  if (open_candidates_.size() > kHandshakesMin && policy_.handshakes > policy_.handshakes_max()) {
+    open_candidates_.pop().give_up("too many connections are in their handshake");
   }
   if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
   const uint64_t tick_ms = policy_.handshake_timeout_ms / 8 + 1;
@@ -156,13 +157,14 @@ void TlsAcceptor::accept(ListeningSocket& listener) {
 // be served before all have begun, and on a slow machine all would time out. Only that one step may
 // jump the queue, so a stranger gains nothing by sending single bytes.
 void TlsAcceptor::enqueue(Candidate& candidate) {
-  const bool second = ++candidate.steps_ == 2;
+  const bool second = ++candidate.handshake_steps_ == 2;
   candidate.queue_position_ = queue_.insert(second ? queue_.begin() : queue_.end(), &candidate);
-  uv_idle_start(&each_turn_,
-                [](uv_idle_t* idle) { static_cast<TlsAcceptor*>(idle->data)->work(); });
+  uv_idle_start(&each_turn_, [](uv_idle_t* idle) {
+    static_cast<TlsAcceptor*>(idle->data)->run_queued_handshakes();
+  });
 }
 
-void TlsAcceptor::work() {
+void TlsAcceptor::run_queued_handshakes() {
   // Stops only in a turn without work: the loop must not sleep before it has ended this turn.
   if (queue_.empty()) uv_idle_stop(&each_turn_);
   const uint64_t began_ns = uv_hrtime();
@@ -194,14 +196,14 @@ void TlsAcceptor::close(std::function<void()> closed) {
        {reinterpret_cast<uv_handle_t*>(&each_turn_), reinterpret_cast<uv_handle_t*>(&timer_)}) {
     uv_close(each, [](uv_handle_t* handle) {
       auto* self = static_cast<TlsAcceptor*>(handle->data);
-      --self->handles_;
+      --self->open_handles_;
       self->finish_if_closed();
     });
   }
 }
 
 void TlsAcceptor::finish_if_closed() {
-  if (handles_ == 0 && candidates_.empty()) std::exchange(closed_, nullptr)();
+  if (open_handles_ == 0 && candidates_.empty()) std::exchange(closed_, nullptr)();
 }
 
 }  // namespace raftkv::server

@@ -47,7 +47,7 @@ class TlsAcceptor {
   class Candidate;
 
   void enqueue(Candidate& candidate);
-  void work();
+  void run_queued_handshakes();
   void expire_handshakes();
   void report(const Candidate& candidate, std::string_view failure);
   void finish_if_closed();
@@ -58,10 +58,10 @@ class TlsAcceptor {
   const Ready ready_;
   uv_idle_t each_turn_{};
   uv_timer_t timer_{};  // runs while there are candidates
-  int handles_ = 2;
+  int open_handles_ = 2;
   std::map<uint64_t, std::unique_ptr<Candidate>> candidates_;  // by age; also closing ones
   uint64_t last_id_ = 0;
-  ShedQueue<Candidate> open_;
+  ShedQueue<Candidate> open_candidates_;
   std::list<Candidate*> queue_;  // those with input for their next step
   LogThrottle failures_;
   std::function<void()> closed_;

@@ -15,7 +15,7 @@ namespace raftkv::server {
 
 enum class TlsMode : uint8_t { kOff, kAllow, kRequire };
 
-struct TlsTerms {
+struct TlsPortConfig {
   TlsMode mode = TlsMode::kOff;
   tls::Context context{};  // needed unless the mode is kOff
   tls::Verify clients = tls::Verify::kNo;
@@ -23,7 +23,7 @@ struct TlsTerms {
 
 // Loop thread only. It must outlive its ports.
 struct TlsPolicy {
-  TlsTerms terms{};
+  TlsPortConfig terms{};
   std::string_view plain_refusal{};  // the reply to plain text while TLS is required
   uint64_t handshake_timeout_ms = 30'000;
   // How many connections may be in their handshake now, on all of these ports together. Each port
@@ -34,9 +34,11 @@ struct TlsPolicy {
   size_t handshakes = 0;
   uint64_t failures = 0;  // of handshakes; also plain text that was refused
   // Its use_count() counts the plain connections: each holds a copy, which moves with its socket.
-  std::shared_ptr<const void> plain_token = std::make_shared<char>();
+  std::shared_ptr<const void> plaintext_count_token = std::make_shared<char>();
 
-  size_t plain_connections() const { return static_cast<size_t>(plain_token.use_count() - 1); }
+  size_t plain_connections() const {
+    return static_cast<size_t>(plaintext_count_token.use_count() - 1);
+  }
 };
 
 }  // namespace raftkv::server

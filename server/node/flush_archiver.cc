@@ -19,18 +19,18 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// The file in an archive that stores its KeptFlushes. It is written last, so an archive without it
-// is unfinished.
+// The file in an archive that stores its FlushArchiveInfo. It is written last, so an archive
+// without it is unfinished.
 constexpr char kFlushFile[] = "/FLUSH";
 
-std::optional<KeptFlushes> read_kept_flushes(const std::string& directory) {
-  KeptFlushes kept;
+std::optional<FlushArchiveInfo> read_flush_archive_info(const std::string& directory) {
+  FlushArchiveInfo kept;
   std::ifstream file(directory + kFlushFile);
   file >> kept.index >> kept.keys >> kept.time_us >> kept.last_index >> kept.last_time_us;
   return file ? std::optional(kept) : std::nullopt;
 }
 
-std::vector<std::string> paths_in(const std::string& directory) {
+std::vector<std::string> list_directory_paths(const std::string& directory) {
   std::vector<std::string> paths;
   std::error_code error;
   for (fs::directory_iterator it(directory, error), end; !error && it != end; it.increment(error)) {
@@ -41,7 +41,7 @@ std::vector<std::string> paths_in(const std::string& directory) {
 
 }  // namespace
 
-struct FlushArchiver::Copy {
+struct FlushArchiver::ArchiveJob {
   Done open(const std::string& data_dir, std::string cluster_id) {
     const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     if (base.index != 0) {
@@ -59,7 +59,7 @@ struct FlushArchiver::Copy {
     writer.emplace(*std::move(opened));
     if (base.index == 0) return {};
     fs::create_hard_link(snapshot, writer->incoming_path(), error);
-    if (error) return storage::cannot("link", snapshot, error.value());
+    if (error) return storage::file_operation_error("link", snapshot, error.value());
     const auto added = writer->add_snapshot();
     return added ? Done() : std::unexpected(added.error());
   }
@@ -80,7 +80,7 @@ struct FlushArchiver::Copy {
 
   bool is_complete() const { return next > flushes.last_index; }
 
-  const KeptFlushes flushes;
+  const FlushArchiveInfo flushes;
   const std::string path;
   const storage::SnapshotId base;
   raft::Index next = base.index + 1;
@@ -89,28 +89,28 @@ struct FlushArchiver::Copy {
 };
 
 FlushArchiver::FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log,
-                             std::string data_dir, Ports ports)
+                             std::string data_dir, Callbacks callbacks)
     : loop_(loop),
       replica_(replica),
       log_(log),
       data_dir_(std::move(data_dir)),
-      ports_(std::move(ports)) {
-  for (const std::string& path : paths_in(fs::path(data_dir_) / kFlushesDirectory)) {
-    if (const auto kept = read_kept_flushes(path)) {
-      kept_.push_back(*kept);
+      callbacks_(std::move(callbacks)) {
+  for (const std::string& path : list_directory_paths(fs::path(data_dir_) / kFlushesDirectory)) {
+    if (const auto kept = read_flush_archive_info(path)) {
+      archives_.push_back(*kept);
     } else {
       remove(path);
     }
   }
 }
 
-std::string FlushArchiver::path_of(const KeptFlushes& flushes) const {
+std::string FlushArchiver::path_of(const FlushArchiveInfo& flushes) const {
   return fmt::format("{}/{}/{}", data_dir_, kFlushesDirectory, flushes.index);
 }
 
 void FlushArchiver::on_flush(const Flush& flush) {
-  const auto has_it = [&](const KeptFlushes& kept) { return kept.last_index >= flush.index; };
-  if (keep_us_ == 0 || flush.keys == 0 || std::ranges::any_of(kept_, has_it)) return;
+  const auto has_it = [&](const FlushArchiveInfo& kept) { return kept.last_index >= flush.index; };
+  if (keep_us_ == 0 || flush.keys == 0 || std::ranges::any_of(archives_, has_it)) return;
   if (would_starve_snapshot(flush)) return;
   if (!pending_ || flush.keys > pending_->keys || has_expired(*pending_)) {
     pending_ = {.index = flush.index, .keys = flush.keys, .time_us = flush.time_us};
@@ -129,24 +129,24 @@ bool FlushArchiver::would_starve_snapshot(const Flush& flush) const {
          flush.keys <= delays_.keys_max && snapshots.is_wanted(replica_.state());
 }
 
-void FlushArchiver::count_delay() {
+void FlushArchiver::count_snapshot_delay() {
   const raft::Index base = replica_.dataset().snapshots().newest().index;
   if (delays_.base != base) delays_ = {.base = base};
   ++delays_.count;
   delays_.keys_max = std::max(delays_.keys_max, pending_->keys);
 }
 
-bool FlushArchiver::has_expired(const KeptFlushes& flushes) const {
+bool FlushArchiver::has_expired(const FlushArchiveInfo& flushes) const {
   return keep_us_ == 0 || flushes.last_time_us + keep_us_ <= replica_.consensus().log_now_us();
 }
 
-bool FlushArchiver::is_worth_keeping(const KeptFlushes& flushes) const {
-  return kept_.size() < kArchivesMax ||
-         flushes.keys > std::ranges::min(kept_, {}, &KeptFlushes::keys).keys;
+bool FlushArchiver::is_worth_keeping(const FlushArchiveInfo& flushes) const {
+  return archives_.size() < kArchivesMax ||
+         flushes.keys > std::ranges::min(archives_, {}, &FlushArchiveInfo::keys).keys;
 }
 
-std::optional<KeptFlushes> FlushArchiver::largest() const {
-  std::vector<KeptFlushes> all = kept_;
+std::optional<FlushArchiveInfo> FlushArchiver::largest() const {
+  std::vector<FlushArchiveInfo> all = archives_;
   if (copy_ != nullptr) all.push_back(copy_->flushes);
   if (pending_) all.push_back(*pending_);
   if (all.empty()) return std::nullopt;
@@ -154,12 +154,12 @@ std::optional<KeptFlushes> FlushArchiver::largest() const {
 }
 
 bool FlushArchiver::advance(const std::string& cluster_id) {
-  std::erase_if(kept_, [this](const KeptFlushes& kept) {
+  std::erase_if(archives_, [this](const FlushArchiveInfo& kept) {
     if (has_expired(kept)) remove(path_of(kept));
     return has_expired(kept);
   });
   SnapshotManager& snapshots = replica_.dataset().snapshots();
-  if (!snapshots.is_suspended() || busy_ || stopped_) return false;
+  if (!snapshots.is_suspended() || step_in_flight_ || stopped_) return false;
   if (copy_ != nullptr) continue_copy();
   if (copy_ != nullptr) return false;
   // Drops a pending flush that is past its retention time, or whose log entries were replaced by a
@@ -169,7 +169,7 @@ bool FlushArchiver::advance(const std::string& cluster_id) {
   }
   if (pending_) {
     if (!snapshots.is_wanted(replica_.state())) return false;
-    count_delay();
+    count_snapshot_delay();
     if (is_worth_keeping(*pending_)) begin_copy(cluster_id);
     pending_.reset();
   }
@@ -179,62 +179,64 @@ bool FlushArchiver::advance(const std::string& cluster_id) {
 
 void FlushArchiver::begin_copy(const std::string& cluster_id) {
   const raft::SnapshotMeta& base = replica_.dataset().snapshots().newest();
-  copy_ = std::make_shared<Copy>(Copy{.flushes = *pending_,
-                                      .path = path_of(*pending_),
-                                      .base = {.term = base.term, .index = base.index}});
-  run_step(
-      [data_dir = data_dir_, cluster_id](Copy& copy) { return copy.open(data_dir, cluster_id); });
+  copy_ =
+      std::make_shared<ArchiveJob>(ArchiveJob{.flushes = *pending_,
+                                              .path = path_of(*pending_),
+                                              .base = {.term = base.term, .index = base.index}});
+  run_step([data_dir = data_dir_, cluster_id](ArchiveJob& copy) {
+    return copy.open(data_dir, cluster_id);
+  });
 }
 
 void FlushArchiver::continue_copy() {
-  Copy& copy = *copy_;
+  ArchiveJob& copy = *copy_;
   if (!copy.failure.empty() || copy.is_complete()) return end_copy();
   // On a full disk the copy is abandoned: it holds up the snapshot, without which the log can't be
   // compacted, so the node would refuse writes permanently.
   if (replica_.consensus().ports().disk_full()) copy.failure = "the disk is full";
   if (replica_.node().first_index() > copy.next) copy.failure = "a snapshot has replaced the log";
   if (!copy.failure.empty()) return end_copy();
-  const raft::Index last = std::min(copy.flushes.last_index, last_readable(replica_));
+  const raft::Index last = std::min(copy.flushes.last_index, last_readable_index(replica_));
   if (last < copy.next) return;
   std::vector<raft::Entry> entries;
   log_.read(copy.next, last, LogReads::kReadBytesMax, entries);
-  run_step([entries = std::move(entries)](Copy& same) { return same.append(entries); });
+  run_step([entries = std::move(entries)](ArchiveJob& same) { return same.append(entries); });
 }
 
-void FlushArchiver::run_step(std::function<Done(Copy&)> step) {
-  busy_ = true;
+void FlushArchiver::run_step(std::function<Done(ArchiveJob&)> step) {
+  step_in_flight_ = true;
   on_pool(
       loop_,
       [copy = copy_, step = std::move(step)] {
         if (const Done done = step(*copy); !done) copy->failure = done.error().text;
       },
       [this] {
-        busy_ = false;
-        if (!stopped_) ports_.wake();
+        step_in_flight_ = false;
+        if (!stopped_) callbacks_.wake();
       });
 }
 
 void FlushArchiver::end_copy() {
-  const std::shared_ptr<Copy> copy = std::exchange(copy_, nullptr);
+  const std::shared_ptr<ArchiveJob> copy = std::exchange(copy_, nullptr);
   if (!copy->failure.empty()) {
     remove(copy->path);
-    return ports_.report(
+    return callbacks_.report(
         Severity::kWarning,
         fmt::format("This node can't keep the state before the flush at index {}: {}.",
                     copy->flushes.index, copy->failure));
   }
-  kept_.push_back(copy->flushes);
-  if (kept_.size() <= kArchivesMax) return;
-  const auto smallest = std::ranges::min_element(kept_, {}, &KeptFlushes::keys);
+  archives_.push_back(copy->flushes);
+  if (archives_.size() <= kArchivesMax) return;
+  const auto smallest = std::ranges::min_element(archives_, {}, &FlushArchiveInfo::keys);
   remove(path_of(*smallest));
-  kept_.erase(smallest);
+  archives_.erase(smallest);
 }
 
 // Deletes an archive, its FLUSH file first. So the next start takes any remains for an unfinished
 // archive, and removes them.
 void FlushArchiver::remove(const std::string& path) {
   (void)remover_.remove(path + kFlushFile);
-  for (const std::string& file : paths_in(path)) (void)remover_.remove(file);
+  for (const std::string& file : list_directory_paths(path)) (void)remover_.remove(file);
   std::error_code ignored;
   fs::remove(path, ignored);
 }

@@ -34,7 +34,7 @@ inline constexpr std::string_view kFlushesDirectory = "flushes";
 
 // Describes the FLUSHALL and FLUSHDB commands between two snapshots, which share one archive. Times
 // are on the log's clock.
-struct KeptFlushes {
+struct FlushArchiveInfo {
   // The flush that has deleted the most keys: its log index, number of keys and time.
   raft::Index index = 0;
   uint64_t keys = 0;
@@ -50,7 +50,7 @@ class FlushArchiver {
   // flushes again and again does not displace the flush that has deleted the real data.
   static constexpr size_t kArchivesMax = 3;
 
-  struct Ports {
+  struct Callbacks {
     std::function<void(Severity, const std::string&)> report;
     std::function<void()> wake;  // asks for a turn
   };
@@ -58,7 +58,7 @@ class FlushArchiver {
   // Finds the archives in `data_dir`, and removes unfinished ones. The references must outlive this
   // object, and so must the work that it has given to the loop.
   FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log, std::string data_dir,
-                Ports ports);
+                Callbacks callbacks);
 
   // Sets the retention time. 0: keep nothing.
   void set_keep_us(uint64_t keep_us) { keep_us_ = keep_us; }
@@ -67,45 +67,46 @@ class FlushArchiver {
   // Call this after each turn. True if a snapshot may begin now.
   bool advance(const std::string& cluster_id);
   // Returns the undoable flush that deleted the most keys.
-  std::optional<KeptFlushes> largest() const;
-  // After this, Ports::wake is not called any more.
+  std::optional<FlushArchiveInfo> largest() const;
+  // After this, Callbacks::wake is not called any more.
   void stop() { stopped_ = true; }
 
  private:
-  struct Copy;
+  struct ArchiveJob;
   using Done = std::expected<void, Error>;
 
   // How often archiving has delayed the next snapshot after the one at index `base`, and the most
   // keys that one of those flushes has deleted.
-  struct Delays {
+  struct SnapshotDelays {
     raft::Index base = 0;
     size_t count = 0;
     uint64_t keys_max = 0;
   };
 
   bool would_starve_snapshot(const Flush& flush) const;
-  void count_delay();
-  std::string path_of(const KeptFlushes& flushes) const;
-  bool has_expired(const KeptFlushes& flushes) const;
-  bool is_worth_keeping(const KeptFlushes& flushes) const;
+  void count_snapshot_delay();
+  std::string path_of(const FlushArchiveInfo& flushes) const;
+  bool has_expired(const FlushArchiveInfo& flushes) const;
+  bool is_worth_keeping(const FlushArchiveInfo& flushes) const;
   void begin_copy(const std::string& cluster_id);
   void continue_copy();
   void end_copy();
-  void run_step(std::function<Done(Copy&)> step);
+  void run_step(std::function<Done(ArchiveJob&)> step);
   void remove(const std::string& path);
 
   uv_loop_t* const loop_;
   Replica& replica_;
   const raft::LogReader& log_;
   const std::string data_dir_;
-  const Ports ports_;
+  const Callbacks callbacks_;
   uint64_t keep_us_ = 0;
-  std::optional<KeptFlushes> pending_;  // flushes since the newest snapshot, not yet being copied
-  std::shared_ptr<Copy> copy_;
-  std::vector<KeptFlushes> kept_;
-  Delays delays_;
+  std::optional<FlushArchiveInfo>
+      pending_;  // flushes since the newest snapshot, not yet being copied
+  std::shared_ptr<ArchiveJob> copy_;
+  std::vector<FlushArchiveInfo> archives_;
+  SnapshotDelays delays_;
   storage::FileRemover remover_;
-  bool busy_ = false;  // the pool uses copy_
+  bool step_in_flight_ = false;  // the pool uses copy_
   bool stopped_ = false;
 };
 

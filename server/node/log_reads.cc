@@ -8,13 +8,13 @@
 
 namespace raftkv::server {
 
-raft::Index last_readable(const Replica& replica) {
+raft::Index last_readable_index(const Replica& replica) {
   const raft::Status status = replica.node().status();
   return std::max(std::min(status.commit, status.durable), status.first - 1);
 }
 
 LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t bytes) {
-  LogPart part{.first = replica_.node().first_index(), .last = last_readable(replica_)};
+  LogPart part{.first = replica_.node().first_index(), .last = last_readable_index(replica_)};
   if (bytes == 0 || index < part.first) return part;
   record_reader(client, index);
   if (index > part.last) return part;
@@ -34,7 +34,7 @@ void LogReads::record_reader(const ClientState& client, raft::Index index) {
                                               [](const auto& one) { return one.second.read_us; }));
     }
   }
-  readers_[client.id] = {.needs = index, .read_us = replica_.monotonic_us()};
+  readers_[client.id] = {.first_needed_index = index, .read_us = replica_.monotonic_us()};
   forget_idle();
 }
 
@@ -44,7 +44,7 @@ void LogReads::forget_idle() {
     return one.second.read_us + patience_us <= replica_.monotonic_us();
   });
   std::vector<raft::Index> needed;
-  for (const auto& [id, reader] : readers_) needed.push_back(reader.needs);
+  for (const auto& [id, reader] : readers_) needed.push_back(reader.first_needed_index);
   replica_.dataset().snapshots().keep_for_readers(std::move(needed));
 }
 

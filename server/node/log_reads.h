@@ -27,7 +27,7 @@ class LogReads {
 
  private:
   struct Reader {
-    raft::Index needs = 0;
+    raft::Index first_needed_index = 0;
     uint64_t read_us = 0;
   };
 
@@ -39,6 +39,6 @@ class LogReads {
 };
 
 // The last entry that is committed, and can be read from this node's disk.
-raft::Index last_readable(const Replica& replica);
+raft::Index last_readable_index(const Replica& replica);
 
 }  // namespace raftkv::server

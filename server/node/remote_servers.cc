@@ -25,7 +25,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
 
   void send(resp::ReplyBuffer commands, size_t count, Done done) override {
     output_ = std::move(commands);
-    awaited_ = count;
+    expected_reply_count_ = count;
     done_ = std::move(done);
     if (connected_) return write_next();
     restart_timer();
@@ -81,7 +81,8 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   void on_received(size_t bytes) override {
     std::string_view text(input_.data(), received_ + bytes);
     for (size_t end = text.find("\r\n"); end != text.npos; end = text.find("\r\n")) {
-      if (replies_.ok.size() == awaited_ || !take_reply(text.substr(0, end))) return fail();
+      if (replies_.ok.size() == expected_reply_count_ || !parse_reply_line(text.substr(0, end)))
+        return fail();
       text.remove_prefix(end + 2);
       restart_timer();
     }
@@ -93,7 +94,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
 
   // Records one reply line. False if it is neither +OK nor an error: then the following replies
   // can't be trusted either.
-  bool take_reply(std::string_view line) {
+  bool parse_reply_line(std::string_view line) {
     const bool ok = line == "+OK";
     if (!ok && !line.starts_with('-')) return false;
     replies_.ok.push_back(ok);
@@ -124,12 +125,12 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   }
 
   void finish_if_answered() {
-    if (output_.empty() && replies_.ok.size() == awaited_) finish();
+    if (output_.empty() && replies_.ok.size() == expected_reply_count_) finish();
   }
 
   void finish() {
     uv_timer_stop(&timer_);
-    awaited_ = 0;
+    expected_reply_count_ = 0;
     if (done_ != nullptr) std::exchange(done_, nullptr)(std::exchange(replies_, {}));
   }
 
@@ -150,7 +151,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     hung_up_ = true;
     resolver_.stop();
     if (stream_ == nullptr || stream_->is_closing()) return;
-    connected_&& awaited_ != 0 ? stream_->reset() : stream_->close();
+    connected_&& expected_reply_count_ != 0 ? stream_->reset() : stream_->close();
   }
 
   const Address address_;
@@ -166,7 +167,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   size_t writing_ = 0;              // bytes at the front of output_
   std::array<char, 4096> input_{};  // also the limit for one reply
   size_t received_ = 0;
-  size_t awaited_ = 0;
+  size_t expected_reply_count_ = 0;
   Replies replies_;
   Done done_;
 };

@@ -20,7 +20,7 @@ namespace {
 constexpr uint64_t kProgressIntervalMs = 2000;
 constexpr char kDamagedSuffix[] = ".damaged";
 
-storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
+storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
 }
 
@@ -35,7 +35,7 @@ class SnapshotService::Load {
        std::function<void()> on_done)
       : loader_(std::move(file), id, "", std::move(on_done),
                 [this](storage::LoadedSnapshot& snapshot) -> std::expected<void, std::string> {
-                  auto state = state_from(std::move(snapshot));
+                  auto state = decode_loaded_state(std::move(snapshot));
                   if (!state) return std::unexpected(state.error());
                   state_ = std::move(*state);
                   return {};
@@ -67,8 +67,8 @@ struct SnapshotService::Install {
 };
 
 SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
-  async_.data = progress_timer_.data = this;
-  uv_async_init(loop_, &async_, [](uv_async_t* async) {
+  wake_handle_.data = progress_timer_.data = this;
+  uv_async_init(loop_, &wake_handle_, [](uv_async_t* async) {
     static_cast<SnapshotService*>(async->data)->on_progress();
   });
   uv_timer_init(loop_, &progress_timer_);
@@ -87,7 +87,7 @@ std::expected<std::string, std::string> SnapshotService::open(const std::string&
   directory_ = std::move(*directory);
   auto start = find_start_point(log, *directory_, options, restored);
   if (!start) return std::unexpected(start.error());
-  start_ = start->snapshot;
+  startup_snapshot_ = start->snapshot;
   return std::move(start->notice);
 }
 
@@ -97,12 +97,12 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
   replica_ = &replica;
   peers_ = &peers;
   on_load_error_ = std::move(on_load_error);
-  if (start_.index == 0) return;
-  auto file = directory_->open(start_);
+  if (startup_snapshot_.index == 0) return;
+  auto file = directory_->open(startup_snapshot_);
   if (!file) return on_load_error_(file.error());
-  LOG(INFO) << "loading " << path_of(start_) << ", " << (*file)->size() << " bytes";
+  LOG(INFO) << "loading " << path_of(startup_snapshot_) << ", " << (*file)->size() << " bytes";
   load_began_us_ = uv_hrtime() / 1000;
-  load_ = std::make_unique<Load>(std::move(*file), start_, [this] { wake(); });
+  load_ = std::make_unique<Load>(std::move(*file), startup_snapshot_, [this] { wake(); });
   uv_timer_start(
       &progress_timer_,
       [](uv_timer_t* timer) {
@@ -148,7 +148,7 @@ void SnapshotService::fail_initial_load(const std::string& why) {
   auto damaged = std::make_shared<bool>(true);
   on_pool(
       loop_,
-      [damaged, path = path_of(start_), file = directory_->open(start_)] {
+      [damaged, path = path_of(startup_snapshot_), file = directory_->open(startup_snapshot_)] {
         *damaged = !file || !storage::is_undamaged(**file);
         std::error_code error;
         if (*damaged) std::filesystem::rename(path, path + kDamagedSuffix, error);
@@ -159,7 +159,7 @@ void SnapshotService::fail_initial_load(const std::string& why) {
       },
       [this, damaged, why] {
         if (stopped_) return;
-        const std::string path = path_of(start_);
+        const std::string path = path_of(startup_snapshot_);
         const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
         if (*damaged) {
           return on_load_error_(
@@ -180,7 +180,7 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
   raft::encode_snapshot_meta(meta, bytes);
   const std::lock_guard lock(peer_loop_->lock());
   FileSnapshotSource::open(
-      peer_loop_->get(), path_of(id_of(meta)), std::move(bytes),
+      peer_loop_->get(), path_of(snapshot_id_from_meta(meta)), std::move(bytes),
       [this, to,
        index = meta.index](std::expected<std::shared_ptr<SnapshotSource>, std::string> source) {
         if (stopped_) return;
@@ -251,10 +251,10 @@ void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
 
 void SnapshotService::begin_install(std::unique_ptr<Install> install) {
   install_ = std::move(install);
-  auto file = directory_->open_other(install_->partial_name);
+  auto file = directory_->open_by_path(install_->partial_name);
   if (!file) return fail_install(file.error().text);
-  install_->load =
-      std::make_unique<Load>(std::move(*file), id_of(install_->meta), [this] { wake(); });
+  install_->load = std::make_unique<Load>(std::move(*file), snapshot_id_from_meta(install_->meta),
+                                          [this] { wake(); });
 }
 
 // Sends `result` to the snapshot's sender. Takes the consensus lock, because the sink and the
@@ -291,7 +291,7 @@ void SnapshotService::rename_installed_file() {
   auto named = std::make_shared<std::expected<void, Error>>();
   on_pool(
       loop_,
-      [named, partial = install_->partial, path = path_of(id_of(install_->meta)),
+      [named, partial = install_->partial, path = path_of(snapshot_id_from_meta(install_->meta)),
        folder = directory_->path()] {
         std::error_code error;
         std::filesystem::rename(partial, path, error);
@@ -319,11 +319,11 @@ void SnapshotService::install_loaded() {
 
 void SnapshotService::stop() {
   stopped_ = true;
-  // Joins the loader threads before async_ is closed, because they signal it.
+  // Joins the loader threads before wake_handle_ is closed, because they signal it.
   load_.reset();
   install_.reset();
   uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);
-  uv_close(reinterpret_cast<uv_handle_t*>(&async_), nullptr);
+  uv_close(reinterpret_cast<uv_handle_t*>(&wake_handle_), nullptr);
 }
 
 }  // namespace raftkv::server

@@ -42,7 +42,7 @@ class SnapshotService {
                                                raft::RecoveredState& restored);
   storage::SnapshotStore& store() { return *directory_; }
   // Wakes the loop, because a thread has made progress. May be called from any thread.
-  void wake() { uv_async_send(&async_); }
+  void wake() { uv_async_send(&wake_handle_); }
 
   // Called when the snapshot from which this node should start can't be used. kCorruption: its file
   // has been renamed, so that the next start ignores it. Else the file is unchanged: it can't be
@@ -84,17 +84,17 @@ class SnapshotService {
   std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
 
   uv_loop_t* loop_;
-  uv_async_t async_{};
+  uv_async_t wake_handle_{};
   std::atomic<bool> stopped_ = false;
 
   std::unique_ptr<storage::SnapshotDirectory> directory_;
-  storage::SnapshotId start_;  // index 0: from an empty dataset
+  storage::SnapshotId startup_snapshot_;  // index 0: from an empty dataset
   Replica* replica_ = nullptr;
   PeerLoop* peer_loop_ = nullptr;
   PeerTransport* peers_ = nullptr;
   OnLoadError on_load_error_;
 
-  std::unique_ptr<Load> load_;  // loads start_
+  std::unique_ptr<Load> load_;  // loads startup_snapshot_
   uint64_t load_began_us_ = 0;
   uv_timer_t progress_timer_{};
   std::unique_ptr<Install> install_;

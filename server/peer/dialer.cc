@@ -53,7 +53,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
  private:
-  bool inquires() const { return request_.purpose == Purpose::kInquiry; }
+  bool is_inquiry() const { return request_.purpose == Purpose::kInquiry; }
 
   // Connects to one of the host's cached addresses. False if the resolver has none.
   bool connect_by_name() {
@@ -66,7 +66,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void connect(const sockaddr_storage& address) {
     since_ms_ = uv_now(dialer_.loop_);
     stream_ = std::make_unique<FrameStream>(
-        dialer_.loop_, *this, kHandshakeBytesMax + (inquires() ? kInquiryBytesMax : 0));
+        dialer_.loop_, *this, kHandshakeBytesMax + (is_inquiry() ? kInquiryBytesMax : 0));
     stream_->connect(with_port(address, request_.port), new_session());
   }
 
@@ -83,8 +83,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
     const auto lock = lock_if_any(dialer_.registry_lock_);
-    Hello hello = inquires() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
-                             : dialer_.registry_.hello(request_.peer_id, request_.purpose);
+    Hello hello = is_inquiry() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
+                               : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
     hello.uses_leases = dialer_.options_.uses_leases;
     handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
@@ -97,19 +97,19 @@ class Dialer::Attempt final : public FrameStream::Owner {
     if (!step) {
       return fail(step.error());
     }
-    if (step->welcome) return welcomed(*step->welcome);
+    if (step->welcome) return on_welcome(*step->welcome);
     stream_->send(FrameType::kProof, step->proof);
     stream_->flush();
     return {};
   }
 
   std::expected<void, std::string> validate(const Hello& welcome) {
-    if (inquires()) return {};
+    if (is_inquiry()) return {};
     const auto lock = lock_if_any(dialer_.registry_lock_);
     return dialer_.registry_.validate_welcome(welcome, request_.peer_id);
   }
 
-  std::expected<void, std::string> welcomed(const Hello& welcome) {
+  std::expected<void, std::string> on_welcome(const Hello& welcome) {
     if (const auto verdict = validate(welcome); !verdict) {
       return fail({ErrorCode::kRefused, "we refuse it: " + verdict.error()});
     }
@@ -124,7 +124,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   // The stream closes with the error's text, which comes back in on_closed().
   std::unexpected<std::string> fail(const Error& error) {
-    code_ = error.code;
+    failure_code_ = error.code;
     return fault(error.text);
   }
 
@@ -134,7 +134,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     const Done done = std::move(done_);
     const bool port_closed =
         stream_ != nullptr && stream_->closed_by_peer() && stream_->received_total() == 0;
-    const Result failure = make_error(port_closed ? ErrorCode::kPortClosed : code_, reason);
+    const Result failure = make_error(port_closed ? ErrorCode::kPortClosed : failure_code_, reason);
     dialer_.remove(id_);
     if (done) done(failure);
   }
@@ -146,7 +146,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
   std::unique_ptr<FrameStream> stream_;  // null during the lookup
   std::optional<OutgoingHandshake> handshake_;  // once it is connected
-  ErrorCode code_ = ErrorCode::kIo;             // of the failure that ends the attempt
+  ErrorCode failure_code_ = ErrorCode::kIo;     // of the failure that ends the attempt
 };
 
 Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,

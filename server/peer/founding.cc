@@ -11,29 +11,29 @@
 namespace raftkv::server {
 namespace {
 
-std::string different_lists(const Hello& one, const Hello& other) {
+std::string list_mismatch_refusal(const Hello& one, const Hello& other) {
   return fmt::format(
       "nodes {} and {} differ in --cluster or --cluster_id: all founders of a cluster need the "
       "same",
       one.node_id, other.node_id);
 }
 
-std::string file_of(const Hello& hello) {
+std::string import_file_text(const Hello& hello) {
   if (hello.import_digest.empty()) return fmt::format("node {} has none", hello.node_id);
   return fmt::format("node {} has {}", hello.node_id, printable(hello.import_digest));
 }
 
 // Returns a refusal if two founders have different --import_rdb files, and "" otherwise. Raft would
 // never notice that their initial data differ.
-std::string different_files(const Hello& one, const Hello& other) {
+std::string import_mismatch_refusal(const Hello& one, const Hello& other) {
   if (one.import_digest == other.import_digest) return "";
   return fmt::format("all founders of a cluster need the same file in --import_rdb, but {}, and {}",
-                     file_of(one), file_of(other));
+                     import_file_text(one), import_file_text(other));
 }
 
 // Returns why the node `empty`, which has no cluster yet, is not a founder of the cluster of
 // `member`; "" if it is one.
-std::string not_a_founder(const Hello& empty, const Hello& member) {
+std::string non_founder_refusal(const Hello& empty, const Hello& member) {
   const auto founder = member.founders.find(empty.node_id);
   if (founder == member.founders.end()) {
     return fmt::format(
@@ -42,12 +42,12 @@ std::string not_a_founder(const Hello& empty, const Hello& member) {
         "and run raftkv-cli members add",
         member.node_id, printable(member.cluster_id), empty.node_id);
   }
-  if (founder->second != empty.incarnation) return replaced_directory(empty.node_id);
+  if (founder->second != empty.incarnation) return replaced_directory_refusal(empty.node_id);
   // Compares only the founders' ids: their addresses may have changed since the founding.
   const bool same =
       std::ranges::equal(std::views::keys(empty.founders), std::views::keys(member.founders)) &&
       (empty.cluster_id.empty() || empty.cluster_id == member.cluster_id);
-  return same ? different_files(empty, member) : different_lists(empty, member);
+  return same ? import_mismatch_refusal(empty, member) : list_mismatch_refusal(empty, member);
 }
 
 }  // namespace
@@ -63,10 +63,10 @@ uint64_t list_digest(const std::vector<Member>& listed) {
 std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
   if (theirs.founding() && own.founding()) {
     const bool same = theirs.list_digest == own.list_digest && theirs.cluster_id == own.cluster_id;
-    return same ? different_files(theirs, own) : different_lists(theirs, own);
+    return same ? import_mismatch_refusal(theirs, own) : list_mismatch_refusal(theirs, own);
   }
-  if (theirs.founding()) return not_a_founder(theirs, own);
-  if (own.founding()) return not_a_founder(own, theirs);
+  if (theirs.founding()) return non_founder_refusal(theirs, own);
+  if (own.founding()) return non_founder_refusal(own, theirs);
   if (theirs.cluster_id != own.cluster_id) {
     return fmt::format("node {} belongs to cluster {}, node {} to cluster {}", theirs.node_id,
                        printable(theirs.cluster_id), own.node_id, own.cluster_id);
@@ -78,7 +78,7 @@ std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
       theirs.node_id, own.node_id);
 }
 
-std::string replaced_directory(uint64_t id) {
+std::string replaced_directory_refusal(uint64_t id) {
   return fmt::format(
       "node {0} is not the one that it was: its data directory was replaced, so it has forgotten "
       "its votes and must not come back under its old id. Give it its old directory back, or let "
@@ -87,7 +87,7 @@ std::string replaced_directory(uint64_t id) {
       id);
 }
 
-std::string empty_directory(uint64_t id) {
+std::string empty_directory_refusal(uint64_t id) {
   return fmt::format(
       "node {} has an empty data directory. It gets an id from the leader by itself, if a quorum "
       "of the others runs",

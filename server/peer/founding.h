@@ -26,9 +26,9 @@ uint64_t list_digest(const std::vector<Member>& listed);
 std::string cluster_mismatch(const Hello& theirs, const Hello& own);
 
 // Returns the text that refuses member `id` because its data directory was wiped or replaced.
-std::string replaced_directory(uint64_t id);
+std::string replaced_directory_refusal(uint64_t id);
 
 // The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/applicant.h).
-std::string empty_directory(uint64_t id);
+std::string empty_directory_refusal(uint64_t id);
 
 }  // namespace raftkv::server

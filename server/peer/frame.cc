@@ -28,7 +28,7 @@ uint64_t checksum(const char* header, std::string_view payload) {
   return XXH3_64bits_withSeed(payload.data(), payload.size(), load_fixed<uint64_t>(header));
 }
 
-bool known(uint8_t type) {
+bool is_known_frame_type(uint8_t type) {
   return type >= static_cast<uint8_t>(FrameType::kHello) &&
          type <= static_cast<uint8_t>(FrameType::kProof);
 }
@@ -58,10 +58,11 @@ void append_frame(std::string& out, FrameType type, std::string_view payload) {
 }
 
 std::span<char> FrameReader::space() {
-  input_.consume(taken_);
-  taken_ = 0;
+  input_.consume(returned_frame_bytes_);
+  returned_frame_bytes_ = 0;
   if (input_.empty() && input_.capacity() > kKeptBytes) input_.reset();
-  const size_t missing = wanted_ > input_.size() ? wanted_ - input_.size() : 0;
+  const size_t missing =
+      expected_frame_bytes_ > input_.size() ? expected_frame_bytes_ - input_.size() : 0;
   return input_.prepare(input_.room_for(missing, kReadBytes));
 }
 
@@ -74,7 +75,8 @@ std::expected<std::optional<size_t>, std::string> FrameReader::payload_length() 
         fmt::format("unknown frame version {} (this node speaks {})", version, kFrameVersion));
   }
   const auto type = load_fixed<uint8_t>(bytes.data() + kTypeAt);
-  if (!known(type)) return std::unexpected(fmt::format("unknown frame type {}", type));
+  if (!is_known_frame_type(type))
+    return std::unexpected(fmt::format("unknown frame type {}", type));
   if (load_fixed<uint16_t>(bytes.data() + kZeroAt) != 0) {
     return std::unexpected(std::string("reserved bytes of a frame header are not zero"));
   }
@@ -87,14 +89,14 @@ std::expected<std::optional<size_t>, std::string> FrameReader::payload_length() 
 }
 
 std::expected<std::optional<Frame>, std::string> FrameReader::next() {
-  input_.consume(taken_);
-  taken_ = 0;
-  wanted_ = 0;
+  input_.consume(returned_frame_bytes_);
+  returned_frame_bytes_ = 0;
+  expected_frame_bytes_ = 0;
   const auto length = payload_length();
   if (!length) return std::unexpected(length.error());
   if (!*length) return std::nullopt;
-  wanted_ = kFrameHeaderBytes + **length;
-  if (input_.size() < wanted_) return std::nullopt;
+  expected_frame_bytes_ = kFrameHeaderBytes + **length;
+  if (input_.size() < expected_frame_bytes_) return std::nullopt;
 
   const char* const header = input_.view().data();
   const std::string_view payload(header + kFrameHeaderBytes, **length);
@@ -102,8 +104,8 @@ std::expected<std::optional<Frame>, std::string> FrameReader::next() {
     return std::unexpected(
         std::string("a frame's checksum is wrong: bytes were changed on the way"));
   }
-  taken_ = wanted_;
-  wanted_ = 0;
+  returned_frame_bytes_ = expected_frame_bytes_;
+  expected_frame_bytes_ = 0;
   return Frame{static_cast<FrameType>(header[kTypeAt]), payload};
 }
 

@@ -66,7 +66,7 @@ class FrameReader {
   void set_payload_bytes_max(size_t bytes) { payload_bytes_max_ = bytes; }
 
   // A frame has begun and is not complete.
-  bool is_inside_frame() const { return wanted_ != 0; }
+  bool is_inside_frame() const { return expected_frame_bytes_ != 0; }
   // Space for new bytes, never empty. The last frame's payload is not valid after this call.
   std::span<char> space();
   // Reports that `bytes` were read into that space.
@@ -75,7 +75,7 @@ class FrameReader {
   // is valid until the next call of next() or space().
   std::expected<std::optional<Frame>, std::string> next();
   // What has been received after the last frame.
-  std::string_view rest() const { return input_.view().substr(taken_); }
+  std::string_view rest() const { return input_.view().substr(returned_frame_bytes_); }
 
  private:
   // Validates the header of the first buffered frame and returns its payload length; nullopt while
@@ -84,8 +84,8 @@ class FrameReader {
 
   size_t payload_bytes_max_;
   ByteBuffer input_;
-  size_t taken_ = 0;   // the last frame's bytes, still at the front of input_
-  size_t wanted_ = 0;  // bytes of a frame whose header is known, 0 if none
+  size_t returned_frame_bytes_ = 0;  // the last frame's bytes, still at the front of input_
+  size_t expected_frame_bytes_ = 0;  // bytes of a frame whose header is known, 0 if none
 };
 
 }  // namespace raftkv::server

@@ -67,7 +67,7 @@ void FrameStream::on_input_end(int status) {
 }
 
 void FrameStream::on_received(size_t bytes) {
-  if (ending_) {  // the reader does not get the bytes, so they are dropped
+  if (closing_after_send_) {  // the reader does not get the bytes, so they are dropped
     if (bytes > discard_bytes_left_) return stream_.close();
     discard_bytes_left_ -= bytes;
     return;
@@ -75,7 +75,7 @@ void FrameStream::on_received(size_t bytes) {
   received_ += bytes;
   received_ms_ = uv_now(loop_);
   reader_.received(bytes);
-  while (!is_closing() && !ending_) {
+  while (!is_closing() && !closing_after_send_) {
     const auto frame = reader_.next();
     if (!frame) return close(frame.error());
     if (!*frame) {
@@ -134,12 +134,12 @@ void FrameStream::recycle() {
 void FrameStream::on_written(int status) {
   sending_.clear();
   if (status != 0) return fail(status);
-  if (ending_) finish_ending();
+  if (closing_after_send_) finish_ending();
 }
 
 void FrameStream::close_after_sending(std::string reason, size_t discard_bytes_max) {
-  if (is_closing() || ending_) return;
-  ending_ = true;
+  if (is_closing() || closing_after_send_) return;
+  closing_after_send_ = true;
   discard_bytes_left_ = discard_bytes_max;
   reason_ = std::move(reason);
   finish_ending();
@@ -161,7 +161,7 @@ FrameStream::Rest FrameStream::hand_over(std::string reason) {
 void FrameStream::close(std::string reason) {
   if (is_closing()) return;
   // The caller of close_after_sending() has given a reason already.
-  if (!ending_) reason_ = std::move(reason);
+  if (!closing_after_send_) reason_ = std::move(reason);
   stream_.close();
 }
 

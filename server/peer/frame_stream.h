@@ -130,8 +130,8 @@ class FrameStream final : private ByteStream::Owner {
   uint64_t received_ = 0;
   uint64_t received_ms_ = 0;
   std::vector<std::string> sending_;  // chunks that the socket had no room for
-  bool ending_ = false;               // close_after_sending() was called
-  size_t discard_bytes_left_ = 0;     // while ending_
+  bool closing_after_send_ = false;   // close_after_sending() was called
+  size_t discard_bytes_left_ = 0;     // while closing_after_send_
   std::string reason_;
   bool closed_by_peer_ = false;
 };

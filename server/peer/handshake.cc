@@ -20,9 +20,9 @@ namespace {
 constexpr size_t kProofBytes = 32;
 // These labels keep the proofs apart: a side's proof can't be sent back as that of the other side,
 // and a refusal can't pass for a welcome.
-constexpr std::string_view kDialler = "dialler";
-constexpr std::string_view kWelcomes = "welcome";
-constexpr std::string_view kRefuses = "refusal";
+constexpr std::string_view kDiallerProofLabel = "dialler";
+constexpr std::string_view kWelcomeProofLabel = "welcome";
+constexpr std::string_view kRefusalProofLabel = "refusal";
 
 constexpr std::string_view kRefusedWithoutReason =
     "it refuses us and does not say why, as two nodes do that have no secret in common; give both "
@@ -72,17 +72,17 @@ OutgoingHandshake::OutgoingHandshake(Hello hello, const std::vector<std::string>
 std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChallenge && challenge_.empty() && !frame.payload.empty()) {
     challenge_ = frame.payload;
-    return Step{.proof = prove(secret_, {kDialler, channel_, hello_, challenge_})};
+    return Step{.proof = prove(secret_, {kDiallerProofLabel, channel_, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
     if (frame.payload.empty())
       return make_error(ErrorCode::kRefused, std::string(kRefusedWithoutReason));
-    const auto words = proved(kRefuses, frame.payload);
+    const auto words = proved(kRefusalProofLabel, frame.payload);
     if (!words) return make_error(ErrorCode::kRefused, words.error());
     return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));
   }
   if (frame.type == FrameType::kWelcome) {
-    const auto bytes = proved(kWelcomes, frame.payload);
+    const auto bytes = proved(kWelcomeProofLabel, frame.payload);
     if (!bytes) return make_error(ErrorCode::kCorruption, bytes.error());
     auto hello = decode_hello(*bytes);
     if (!hello) return make_error(ErrorCode::kCorruption, hello.error());
@@ -119,7 +119,7 @@ const std::string& IncomingHandshake::challenge(std::string_view hello) {
 
 std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proof) {
   const auto known = std::ranges::find_if(secrets_, [&](const std::string& secret) {
-    return equal(proof, prove(secret, {kDialler, channel_, hello_, challenge_}));
+    return equal(proof, prove(secret, {kDiallerProofLabel, channel_, hello_, challenge_}));
   });
   if (known == secrets_.end()) {
     return fault(
@@ -133,12 +133,12 @@ std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proo
 std::string IncomingHandshake::welcome(const Hello& own) const {
   std::string said;
   encode_hello(own, said);
-  return prove(secret_, {kWelcomes, channel_, hello_, challenge_, said}) + said;
+  return prove(secret_, {kWelcomeProofLabel, channel_, hello_, challenge_, said}) + said;
 }
 
 std::string IncomingHandshake::refusal(std::string_view reason) const {
   const std::string said = printable(reason);
-  return prove(secret_, {kRefuses, channel_, hello_, challenge_, said}) + said;
+  return prove(secret_, {kRefusalProofLabel, channel_, hello_, challenge_, said}) + said;
 }
 
 }  // namespace raftkv::server

@@ -32,13 +32,13 @@ std::string encode_peers(const std::map<uint64_t, KnownPeer>& peers) {
   return text;
 }
 
-bool take(std::string_view& text, std::string_view words) {
+bool consume_peers_token(std::string_view& text, std::string_view words) {
   if (!text.starts_with(words)) return false;
   text.remove_prefix(words.size());
   return true;
 }
 
-bool take(std::string_view& text, uint64_t& number, int base) {
+bool consume_peers_token(std::string_view& text, uint64_t& number, int base) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base);
   if (error != std::errc()) return false;
   text.remove_prefix(static_cast<size_t>(end - text.data()));
@@ -49,17 +49,17 @@ bool take(std::string_view& text, uint64_t& number, int base) {
 std::optional<std::map<uint64_t, KnownPeer>> decode_peers(std::string_view text) {
   std::map<uint64_t, KnownPeer> peers;
   std::string_view rest = text;
-  if (!take(rest, kKnownPeersTitle)) return std::nullopt;
-  while (take(rest, "peer ")) {
+  if (!consume_peers_token(rest, kKnownPeersTitle)) return std::nullopt;
+  while (consume_peers_token(rest, "peer ")) {
     uint64_t id = 0;
     KnownPeer peer;
-    if (!take(rest, id, 10) || !take(rest, " ") || !take(rest, peer.incarnation, 16) ||
-        !take(rest, " ")) {
+    if (!consume_peers_token(rest, id, 10) || !consume_peers_token(rest, " ") ||
+        !consume_peers_token(rest, peer.incarnation, 16) || !consume_peers_token(rest, " ")) {
       return std::nullopt;
     }
     peer.mark = rest.substr(0, rest.find('\n'));
     rest.remove_prefix(peer.mark.size());
-    if (!take(rest, "\n")) return std::nullopt;
+    if (!consume_peers_token(rest, "\n")) return std::nullopt;
     peers[id] = std::move(peer);
   }
   if (encode_peers(peers) != text) return std::nullopt;

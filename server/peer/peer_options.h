@@ -99,14 +99,14 @@ struct PeerOptions {
 
   // The connection to a removed member stays for this time, because the message that commits the
   // removal needs a reply.
-  uint64_t leave_ms = 5000;
+  uint64_t removed_peer_linger_ms = 5000;
   // When a peer has moved or was removed, its old connection gets this long to send what is queued.
   uint64_t drain_ms = 2000;
 
   // The peers that earlier runs of this node have met, and a function that stores changes. The
   // function gets an empty value when a node is not a member any more.
   std::map<uint64_t, KnownPeer> known;
-  std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
+  std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known_peer_changed;
 
   // For clients that another member proxies. The first function accepts or refuses such a client,
   // and the second takes its connection. Without these functions all such clients are refused.

@@ -42,7 +42,7 @@ std::optional<Member> parse_address(uint64_t id, const std::string& text) {
   return member ? std::optional(*std::move(member)) : std::nullopt;
 }
 
-std::string second_process(uint64_t id) {
+std::string second_process_text(uint64_t id) {
   return fmt::format(
       "node {} {}. After a crash of its machine this ends in a few seconds. Otherwise two copies "
       "of its data directory are in use",
@@ -75,7 +75,7 @@ const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
 }  // namespace
 
 PeerRegistry::PeerRegistry(Options options) : options_(std::move(options)) {
-  follow(std::exchange(options_.members, {}), {});
+  adopt_membership(std::exchange(options_.members, {}), {});
 }
 
 void PeerRegistry::restore(const storage::Identity& identity) {
@@ -88,9 +88,9 @@ void PeerRegistry::restore(const storage::Identity& identity) {
   import_digest_ = identity.import_digest;
   for (const Member& founder : first) {
     founders_.try_emplace(founder.id, 0);
-    if (founder.id == self_id()) first_self_ = founder;
+    if (founder.id == self_id()) self_in_first_membership_ = founder;
   }
-  follow(first, {});
+  adopt_membership(first, {});
   follow_own_address(false);
 }
 
@@ -121,7 +121,7 @@ bool PeerRegistry::set_members(const std::vector<Member>& members, const Members
   const auto now = std::ranges::find(members, self_id(), &Member::id);
   const bool moved =
       before != nullptr && now != members.end() && address_text(*before) != address_text(*now);
-  follow(members, status);
+  adopt_membership(members, status);
   follow_own_address(moved);
   if (status.committed && !members.empty()) forget_former_members();
   return moved;
@@ -136,9 +136,9 @@ void PeerRegistry::follow_own_address(bool moved) {
   const bool alone = members_.size() == 1;
   if (moved && own_address_ && (alone || same_address(*own_address_, *own))) own_address_.reset();
   const Member* const flagged = member_with_id(options_.listed, self_id());
-  if (!alone || !first_self_ || flagged == nullptr) return;
+  if (!alone || !self_in_first_membership_ || flagged == nullptr) return;
   const std::string logged = address_text(*own);
-  if (logged == address_text(*first_self_) && logged != address_text(options_.self)) {
+  if (logged == address_text(*self_in_first_membership_) && logged != address_text(options_.self)) {
     own_address_ = *flagged;
   }
 }
@@ -146,23 +146,24 @@ void PeerRegistry::follow_own_address(bool moved) {
 void PeerRegistry::forget_former_members() {
   std::erase_if(options_.known, [&](const auto& known) {
     if (members_.contains(known.first)) return false;
-    if (options_.on_known) options_.on_known(known.first, std::nullopt);
+    if (options_.on_known_peer_changed) options_.on_known_peer_changed(known.first, std::nullopt);
     return true;
   });
 }
 
-void PeerRegistry::follow(const std::vector<Member>& members, const MembershipStatus& status) {
+void PeerRegistry::adopt_membership(const std::vector<Member>& members,
+                                    const MembershipStatus& status) {
   for (const auto& [id, member] : std::exchange(members_, {})) removed_.insert(id);
   for (const Member& member : members) {
     RAFTKV_CHECK(members_.emplace(member.id, member).second,
                  "two members have the id " + std::to_string(member.id));
     removed_.erase(member.id);
   }
-  index_ = status.index;
+  membership_index_ = status.index;
   committed_ = status.committed;
-  if (committed_) committed_index_ = index_;
+  if (committed_) committed_index_ = membership_index_;
   // A node that is not a member dials nobody. It only replies to nodes that are connected to it.
-  if (belongs()) {
+  if (self_is_member()) {
     for (const auto& [id, member] : members_) {
       if (id != self_id()) peers_.try_emplace(id);
     }
@@ -193,7 +194,8 @@ Hello PeerRegistry::hello(uint64_t target_id, Purpose purpose) const {
     hello.target_address = address_text(*target);
   }
   if (own != nullptr) {
-    hello.claim = MembershipClaim{.index = index_, .committed = committed_, .mark = own->mark};
+    hello.claim =
+        MembershipClaim{.index = membership_index_, .committed = committed_, .mark = own->mark};
   }
   return hello;
 }
@@ -275,8 +277,8 @@ bool PeerRegistry::is_second_process(const Hello& hello) const {
 // cluster with the same id. That happens when a member loses its data directory and is restarted
 // without other nodes in its flags.
 bool PeerRegistry::is_claimed_by(const Hello& hello) const {
-  const bool alone =
-      founders_.size() == 1 && founders_.contains(self_id()) && belongs() && members_.size() == 1;
+  const bool alone = founders_.size() == 1 && founders_.contains(self_id()) && self_is_member() &&
+                     members_.size() == 1;
   return alone && hello.claim && hello.target_id == self_id() && !hello.founding() &&
          hello.cluster_id == options_.cluster_id && !hello.founders.empty() &&
          hello.founders != founders_;
@@ -300,7 +302,7 @@ std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hel
   if (is_second_process(hello) ||
       (stored != nullptr && is_other_run(hello, stored->incarnation, stored->run))) {
     if (!rival || proved) rival = Peer::Rival{.run = hello.run};
-    return refusal(second_process(hello.node_id));
+    return refusal(second_process_text(hello.node_id));
   }
   if (probe.pending && found->second.run != hello.run &&
       names_other_address(hello, member(hello.node_id))) {
@@ -351,7 +353,7 @@ std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& wel
                     welcome.node_id, dialled));
   }
   if (auto met = check_compatible(welcome); !met) return met;
-  if (is_second_process(welcome)) return refusal(second_process(dialled));
+  if (is_second_process(welcome)) return refusal(second_process_text(dialled));
   // Guests and removed members are dialled because they need replies.
   const Member* const known = member(dialled);
   return known == nullptr ? std::expected<void, std::string>() : validate_member(welcome, *known);
@@ -376,16 +378,16 @@ std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hell
   }
   const auto founder = founders_.find(member.id);
   if (member.mark.empty() && founder != founders_.end() && founder->second != hello.incarnation) {
-    return refusal(replaced_directory(member.id));
+    return refusal(replaced_directory_refusal(member.id));
   }
   const auto known = options_.known.find(member.id);
   if (known != options_.known.end() && known->second.mark == member.mark) {
     if (known->second.incarnation == hello.incarnation) return {};
-    return refusal(replaced_directory(member.id));
+    return refusal(replaced_directory_refusal(member.id));
   }
   const KnownPeer peer{.incarnation = hello.incarnation, .mark = member.mark};
   options_.known[member.id] = peer;
-  if (options_.on_known) options_.on_known(member.id, peer);
+  if (options_.on_known_peer_changed) options_.on_known_peer_changed(member.id, peer);
   return {};
 }
 
@@ -399,7 +401,7 @@ std::expected<void, std::string> PeerRegistry::validate_guest(const Hello& hello
   const auto known = options_.known.find(id);
   if (known != options_.known.end() && known->second.incarnation != hello.incarnation &&
       (!hello.claim || hello.claim->mark == known->second.mark)) {
-    return refusal(replaced_directory(id));
+    return refusal(replaced_directory_refusal(id));
   }
   const auto guests = std::ranges::count_if(
       peers_, [](const auto& peer) { return peer.second.state == PeerState::kGuest; });
@@ -425,10 +427,10 @@ void PeerRegistry::on_connected(const Hello& hello) {
   peer.listed = parse_address(hello.node_id, hello.listed_address);
   // Keeps dialling a fallback address if the peer's own --cluster names it. Otherwise a peer that
   // has restarted, or has not answered there, is dialled at its regular address again.
-  if (peer.trying && peer.listed && same_address(*peer.trying, *peer.listed)) {
-    peer.trying = peer.listed;
+  if (peer.trial_address && peer.listed && same_address(*peer.trial_address, *peer.listed)) {
+    peer.trial_address = peer.listed;
   } else if (restarted || !peer.answered_by) {
-    peer.trying.reset();
+    peer.trial_address.reset();
   }
   peer.advertised.reset();
   if ((hello.claim || awaits_first_membership()) && can_be_dialled(hello)) {
@@ -484,16 +486,16 @@ Member PeerRegistry::reached(Member logged) const {
   return logged;
 }
 
-void PeerRegistry::left(uint64_t id) {
+void PeerRegistry::on_disconnected(uint64_t id) {
   const auto peer = peers_.find(id);
   if (peer == peers_.end()) return;
   peer->second.connected = false;
   const bool stays = peer->second.state == PeerState::kLeaving ||
-                     (peer->second.state == PeerState::kMember && belongs());
+                     (peer->second.state == PeerState::kMember && self_is_member());
   if (!stays) {
     peers_.erase(peer);
   } else if (!peer->second.answered_by) {
-    peer->second.trying.reset();
+    peer->second.trial_address.reset();
     update_peer(id, peer->second);
   }
 }
@@ -522,7 +524,7 @@ void PeerRegistry::try_other_address(uint64_t id) {
   auto next = std::ranges::find_if(all, std::bind_front(same_address, peer.where));
   if (next == all.end() || ++next == all.end()) next = all.begin();
   if (same_address(*next, peer.where)) return;
-  peer.trying = *next;
+  peer.trial_address = *next;
   update_peer(id, peer);
   notify_reached();
 }
@@ -538,7 +540,8 @@ const Member* PeerRegistry::reachable_member(uint64_t id) const {
 bool PeerRegistry::takes_precedence(const Peer::Advertised& advertised,
                                     const Member* member) const {
   const bool same = member != nullptr && member->mark == advertised.where.mark;
-  return awaits_first_membership() || advertised.index > (same ? index_ : committed_index_);
+  return awaits_first_membership() ||
+         advertised.index > (same ? membership_index_ : committed_index_);
 }
 
 void PeerRegistry::update_peer(uint64_t id, Peer& peer) const {
@@ -547,15 +550,16 @@ void PeerRegistry::update_peer(uint64_t id, Peer& peer) const {
   const Member before = peer.where;
   // Drops the fallback address once the log has the same one, so that later changes in the log take
   // effect.
-  if (known != nullptr && !advertised && peer.trying && same_address(*peer.trying, *known)) {
-    peer.trying.reset();
+  if (known != nullptr && !advertised && peer.trial_address &&
+      same_address(*peer.trial_address, *known)) {
+    peer.trial_address.reset();
   }
   if (known != nullptr) {
     peer.state = PeerState::kMember;
-    peer.where = peer.trying.value_or(advertised ? peer.advertised->where : *known);
+    peer.where = peer.trial_address.value_or(advertised ? peer.advertised->where : *known);
   } else if (advertised) {
     peer.state = PeerState::kGuest;
-    peer.where = peer.trying.value_or(peer.advertised->where);
+    peer.where = peer.trial_address.value_or(peer.advertised->where);
   } else {
     peer.state = PeerState::kLeaving;
   }

@@ -48,7 +48,7 @@ class PeerRegistry {
     // The peers that earlier runs of this node have met, and a function that stores changes. The
     // function gets an empty value when a node is not a member any more.
     std::map<uint64_t, KnownPeer> known;
-    std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
+    std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known_peer_changed;
     uint64_t run = 0;  // Hello::run
     // ClusterFlags::listed: the nodes to found a cluster with, and later only hints for addresses.
     std::vector<Member> listed{};
@@ -124,8 +124,8 @@ class PeerRegistry {
       Member where{};      // with the peer's Member::mark in that membership
     };
     std::optional<Advertised> advertised{};
-    std::optional<Member> listed{};  // Hello::listed_address
-    std::optional<Member> trying{};  // set by try_other_address()
+    std::optional<Member> listed{};         // Hello::listed_address
+    std::optional<Member> trial_address{};  // set by try_other_address()
 
     // A second process with this peer's id and data directory, refused because the first was still
     // connected.
@@ -147,7 +147,7 @@ class PeerRegistry {
 
   // An accepted node has connected, or its last connection has ended.
   void on_connected(const Hello& hello);
-  void left(uint64_t id);
+  void on_disconnected(uint64_t id);
   // An accepted node has answered at `where`.
   void answered(const Hello& welcome, const Member& where);
   // The process that sent `welcome` has answered a ping. Only one ping may be in flight.
@@ -160,10 +160,10 @@ class PeerRegistry {
   void drop_peer(uint64_t id) { peers_.erase(id); }
 
  private:
-  void follow(const std::vector<Member>& members, const MembershipStatus& status);
+  void adopt_membership(const std::vector<Member>& members, const MembershipStatus& status);
   void follow_own_address(bool moved);
   void forget_former_members();
-  bool belongs() const { return member(self_id()) != nullptr; }
+  bool self_is_member() const { return member(self_id()) != nullptr; }
   bool awaits_first_membership() const;
   bool takes_precedence(const Peer::Advertised& advertised, const Member* member) const;
   std::string incompatibility(const Hello& hello) const;
@@ -182,12 +182,12 @@ class PeerRegistry {
 
   Options options_;
   bool founding_ = false;
-  Founders founders_;                   // as in Hello
-  std::string import_digest_;           // as in Hello
-  std::optional<Member> first_self_;    // this node in the first membership
+  Founders founders_;                               // as in Hello
+  std::string import_digest_;                       // as in Hello
+  std::optional<Member> self_in_first_membership_;  // this node in the first membership
   std::optional<Member> own_address_;   // where this node is reached, if the log has it elsewhere
   std::map<uint64_t, Member> members_;  // in force
-  uint64_t index_ = 0;                  // of that membership's entry in the log
+  uint64_t membership_index_ = 0;       // of that membership's entry in the log
   bool committed_ = true;
   // The index of the newest membership that is known to be committed. An uncommitted membership may
   // be replaced by one at a lower index, so it does not prove that a node is not a member.

@@ -38,14 +38,15 @@ std::expected<void, std::string> Authentication::read_cluster_secrets() {
   auto secrets = ClusterSecrets::open(config_.cluster_secret_file);
   if (!secrets) return std::unexpected(secrets.error());
   secrets_.emplace(std::move(*secrets));
-  return check_secret_for(config_.members.size());
+  return require_secret_for_cluster_size(config_.members.size());
 }
 
 void Authentication::add_peer_callbacks(PeerOptions& options) {
   options.secrets = [this] { return secrets_->current(); };
 }
 
-std::expected<void, std::string> Authentication::check_secret_for(size_t nodes) const {
+std::expected<void, std::string> Authentication::require_secret_for_cluster_size(
+    size_t nodes) const {
   const std::string refusal = nodes > 1 || config_.may_join() ? why_peers_impossible() : "";
   if (refusal.empty()) return {};
   return std::unexpected(refusal);
@@ -81,9 +82,10 @@ std::expected<void, std::string> Authentication::read_passwords() {
                    << "o-r " << file;
     }
   }
-  auto of_operator = read_operator_passwords(config_.data_dir);
-  if (!of_operator) return std::unexpected(of_operator.error());
-  passwords_ = {.of_default = passwords.hashes(), .of_operator = std::move(*of_operator)};
+  auto operator_hashes = read_operator_passwords(config_.data_dir);
+  if (!operator_hashes) return std::unexpected(operator_hashes.error());
+  passwords_ = {.default_user_hashes = passwords.hashes(),
+                .operator_hashes = std::move(*operator_hashes)};
   return {};
 }
 
@@ -94,13 +96,13 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
   }
   replica_->access().set_passwords(passwords_);
   turns_.request_turn();
-  if (passwords_.of_operator != before.of_operator) {
-    events_.audit(Severity::kWarning, passwords_.of_operator.empty()
+  if (passwords_.operator_hashes != before.operator_hashes) {
+    events_.audit(Severity::kWarning, passwords_.operator_hashes.empty()
                                           ? "SIGHUP: the operator can't log in any more."
                                           : "SIGHUP: the operator can log in from this machine.");
   } else if (!settings_accepted && config_.requirepass_file.empty()) {
     return {};
-  } else if (!passwords_.of_default.empty()) {
+  } else if (!passwords_.default_user_hashes.empty()) {
     const bool count = replica_->access().users().in_force().find(acl::kDefaultUser)->nopass();
     events_.report(
         count ? Severity::kNote : Severity::kWarning, "settings",
@@ -108,7 +110,7 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
                     settings_accepted ? "the files" : config_.requirepass_file,
                     count ? "take effect now; connected clients stay connected"
                           : "are ignored, because the user default has its own (ACL SETUSER)"));
-  } else if (!before.of_default.empty() && !replica_->access().password_required()) {
+  } else if (!before.default_user_hashes.empty() && !replica_->access().password_required()) {
     events_.report(
         Severity::kWarning, "settings",
         "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");
@@ -128,7 +130,7 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
   if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
     LOG(INFO) << "the cluster has users of its own, so --aclfile is used only by ACL LOAD";
   }
-  if (!passwords_.of_operator.empty()) {
+  if (!passwords_.operator_hashes.empty()) {
     events_.audit(
         Severity::kWarning,
         "The operator can log in from this machine. When that is no longer needed, remove " +
@@ -139,7 +141,7 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
   return {};
 }
 
-void Authentication::follow_users(bool caught_up) {
+void Authentication::apply_user_changes(bool caught_up) {
   if (!user_watch_->follow(caught_up)) return;
   const std::lock_guard lock(peer_loop_.lock());
   standby_accounts_ = replica_->access().accounts();

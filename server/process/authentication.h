@@ -34,7 +34,7 @@ class Authentication {
   std::expected<void, std::string> read_cluster_secrets();
   void add_peer_callbacks(PeerOptions& options);
   // Fails if a cluster of `nodes` members needs a secret, and this node has none.
-  std::expected<void, std::string> check_secret_for(size_t nodes) const;
+  std::expected<void, std::string> require_secret_for_cluster_size(size_t nodes) const;
   // Returns why this node can't have peers; empty if it can.
   std::string why_peers_impossible() const;
 
@@ -47,8 +47,8 @@ class Authentication {
   // For SIGHUP. After an error the previous passwords stay in effect.
   std::expected<void, std::string> reload_passwords(bool settings_accepted);
   // Call this in each turn, before replies are sent. `caught_up`: as for UserWatch::follow().
-  void follow_users(bool caught_up);
-  bool admits_operator() const { return !passwords_.of_operator.empty(); }
+  void apply_user_changes(bool caught_up);
+  bool admits_operator() const { return !passwords_.operator_hashes.empty(); }
   // Under the consensus lock: the accounts as of the last turn.
   const acl::Accounts* standby_accounts() const { return standby_accounts_.get(); }
 

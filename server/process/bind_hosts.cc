@@ -34,7 +34,7 @@ std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
 }
 
 // Returns a member whose peer host resolves to another machine; null if there is none.
-const Member* remote_member(uint64_t self_id, const std::vector<Member>& members) {
+const Member* find_remote_member(uint64_t self_id, const std::vector<Member>& members) {
   std::vector<std::string> hosts;
   for (const Member& member : members) {
     if (member.id != self_id) hosts.push_back(member.peer_host);
@@ -54,7 +54,7 @@ std::string describe(const std::string& given, const std::string& bound, uint16_
 
 // Advice for a listen host that resolves to loopback. The cause may be /etc/hosts: Debian, for one,
 // writes "127.0.1.1 NAME" there on a machine called NAME.
-std::string advice_for(const std::string& given) {
+std::string loopback_bind_advice(const std::string& given) {
   if (names_loopback(given)) return kLoopbackAdvice;
   return fmt::format("{}, or correct the line for {} in /etc/hosts", kLoopbackAdvice, given);
 }
@@ -83,13 +83,13 @@ std::expected<void, std::string> check_members_can_connect(const Config& config,
                                                            const BindHosts& bound,
                                                            const std::vector<Member>& members) {
   if (!names_loopback(bound.peer)) return {};
-  const Member* const remote = remote_member(config.node_id, members);
+  const Member* const remote = find_remote_member(config.node_id, members);
   if (remote == nullptr) return {};
   return std::unexpected(fmt::format(
       "this node would listen for peers on {}, a loopback address, but node {} at {} is on "
       "another machine. Other machines can't connect. {}",
       describe(config.peer_host, bound.peer, config.peer_port), remote->id, remote->peer_host,
-      advice_for(config.peer_host)));
+      loopback_bind_advice(config.peer_host)));
 }
 
 void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members) {
@@ -114,7 +114,7 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
   for (const auto& [name, address] : by_name) {
     if (names_loopback(name) || !names_loopback(address)) continue;
     LOG(WARNING) << name << " is the loopback address " << address
-                 << " here. Other machines can't connect. " << advice_for(name);
+                 << " here. Other machines can't connect. " << loopback_bind_advice(name);
   }
 }
 

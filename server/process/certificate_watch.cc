@@ -37,7 +37,7 @@ std::expected<void, std::string> CertificateWatch::use(const TlsSettings& settin
 
 void CertificateWatch::apply(Certificates certificates) {
   certificates_ = std::move(certificates);
-  const TlsTerms terms = certificates_.terms();
+  const TlsPortConfig terms = certificates_.terms();
   client_ports_.listener().tls().terms = terms;
   process_.tls.expiry_s = static_cast<uint64_t>(terms.context.validity().until_s);
   process_.tls.reload_error.clear();

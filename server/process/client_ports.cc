@@ -66,9 +66,10 @@ std::expected<void, std::string> ClientPorts::bind_sentinel_port(Host& host,
                               .purpose = "clients of Sentinel",
                               .flag = "--sentinel_listen",
                               .backlog = kClientBacklog};
-  return listener_->listen_also(request, [this, &host](SessionOwner& owner, ClientState state) {
-    return SentinelSession::open(*sentinel_, host, owner, std::move(state));
-  });
+  return listener_->listen_on_second_port(
+      request, [this, &host](SessionOwner& owner, ClientState state) {
+        return SentinelSession::open(*sentinel_, host, owner, std::move(state));
+      });
 }
 
 void ClientPorts::stop(const std::function<void()>& done) {
@@ -80,13 +81,13 @@ void ClientPorts::stop(const std::function<void()>& done) {
   standalone_->stop(config_.shutdown_grace_ms, one_done);
 }
 
-void ClientPorts::follow_leader() {
-  const StandalonePort::Leader leader = leader_now();
+void ClientPorts::propagate_leader_change() {
+  const StandalonePort::Leader leader = current_leader();
   standalone_->follow(leader);
   if (sentinel_) sentinel_->follow(leader.id, leader.term);
 }
 
-StandalonePort::Leader ClientPorts::leader_now() const {
+StandalonePort::Leader ClientPorts::current_leader() const {
   const raft::NodeId id = replica_->node().leader();
   if (id == 0) return {};
   return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};

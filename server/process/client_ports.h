@@ -40,7 +40,7 @@ class ClientPorts final : public ClientRegistry {
   void stop(const std::function<void()>& done);
 
   // Call this in each turn, before messages to peers and replies are sent.
-  void follow_leader();
+  void propagate_leader_change();
   // Under the consensus lock: publishes whether this node accepts proxied clients.
   void publish_to_peer_loop() { serves_proxied_ = standalone_->serves_clients(); }
   bool has_pending_work() const {
@@ -62,7 +62,7 @@ class ClientPorts final : public ClientRegistry {
 
  private:
   std::expected<void, std::string> bind_sentinel_port(Host& host, const std::string& listen_host);
-  StandalonePort::Leader leader_now() const;
+  StandalonePort::Leader current_leader() const;
 
   const Config& config_;
   uv_loop_t* const loop_;

@@ -19,10 +19,10 @@ namespace {
 
 // After the founding, the restart for --import_rdb waits this long, so that the other founders can
 // learn of the founding from this node's handshake. Else they would import only after this node.
-constexpr uint64_t kLingerUs = 400'000;
+constexpr uint64_t kDelayBeforeImportRestartUs = 400'000;
 
 // "n2 (connection refused) and n3"; empty if no node is awaited.
-std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
+std::string awaited_founders_text(const std::vector<PeerLinkStatus>& links) {
   std::string text;
   for (const PeerLinkStatus& link : links) {
     if (!link.awaited) continue;
@@ -87,7 +87,7 @@ void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) 
 void ClusterBootstrap::restart_for_import() {
   const std::lock_guard lock(peer_loop_.lock());
   if (!directory_.identity().import_pending || process_.stopping) return;
-  if (monotonic_clock_us() < founded_us_ + kLingerUs) return;
+  if (monotonic_clock_us() < founded_us_ + kDelayBeforeImportRestartUs) return;
   restart_as_planned("all founders have the same file");
 }
 
@@ -98,7 +98,8 @@ void ClusterBootstrap::add_peer_callbacks(PeerOptions& options) {
 }
 
 void ClusterBootstrap::store_founding(const Founders& founders, const std::string& id) {
-  directory_.store_identity(as_founder(directory_.identity(), {config_.members, id}, founders));
+  directory_.store_identity(
+      founder_identity(directory_.identity(), {config_.members, id}, founders));
   founded_us_ = monotonic_clock_us();
   peer_loop_.post([this, id] {
     directory_.set_cluster_id(id);
@@ -115,7 +116,7 @@ void ClusterBootstrap::store_joining(const Founders& founders) {
   const storage::Identity& own = directory_.identity();
   const auto self = founders.find(own.node_id);
   if (self == founders.end() || self->second != own.incarnation) {
-    return directory_.store_identity(as_joined(own, founders));
+    return directory_.store_identity(joined_identity(own, founders));
   }
   directory_.store_identity({.node_id = own.node_id, .incarnation = own.incarnation});
   exit_because("this node is a founder of its cluster: start it with --cluster instead of --join",
@@ -148,7 +149,7 @@ void ClusterBootstrap::watch_links() {
             link.id, config_.node_id, config_.node_id),
         EX_CONFIG);
   }
-  process_.awaited_founders = awaited_text(links);
+  process_.awaited_founders = awaited_founders_text(links);
   if (std::exchange(awaited_founders_, awaited) == awaited || awaited.empty()) return;
   LOG(INFO) << "a new cluster needs all nodes in --cluster: this node waits for "
             << process_.awaited_founders;

@@ -51,7 +51,7 @@ std::expected<void, std::string> Enrollment::finish_setting_aside() {
 void Enrollment::start(std::expected<std::string, std::string> import_digest) {
   if (!config_.named()) return;
   import_digest_ = std::move(import_digest);
-  applies_ = true;
+  is_enrolling_ = true;
   applicant_.emplace(Applicant::Options{.name = config_.node_name,
                                         .addresses = config_.announced,
                                         .peers = config_.peers,
@@ -73,7 +73,7 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
 }
 
 void Enrollment::ask_peers() {
-  if (!applies_ || process_.stopping || std::exchange(asking_, true)) return;
+  if (!is_enrolling_ || process_.stopping || std::exchange(inquiries_in_flight_, true)) return;
   std::string no_founding = why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000);
   if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
   const std::lock_guard lock(peer_loop_.lock());
@@ -102,14 +102,14 @@ void Enrollment::ask_peers() {
 
 void Enrollment::on_answers(const std::vector<Applicant::Answer>& answers) {
   using Kind = Applicant::Decision::Kind;
-  asking_ = false;
-  if (!applies_ || process_.stopping) return;
+  inquiries_in_flight_ = false;
+  if (!is_enrolling_ || process_.stopping) return;
   // The lock is held until the process restarts, so that no peer gets an answer that predates the
   // decision.
   const std::lock_guard lock(peer_loop_.lock());
   Applicant::Decision decision =
       applicant_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
-  applies_ = decision.kind != Kind::kDone;
+  is_enrolling_ = decision.kind != Kind::kDone;
   if (decision.kind == Kind::kAskAgain || decision.kind == Kind::kDone) {
     if (decision.what != process_.enrollment.what) LOG(INFO) << decision.what;
     process_.enrollment = {std::move(decision.what), std::move(decision.advice)};
@@ -153,7 +153,7 @@ std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_v
 std::string Enrollment::refusal_without_id(const Hello& hello) {
   if (!applicant_ || directory_.identity().has_cluster()) return "";
   if (!hello.founding()) applicant_->on_cluster_seen(printable(hello.cluster_id));
-  return empty_directory(hello.target_id);
+  return empty_directory_refusal(hello.target_id);
 }
 
 // Proposes the membership change that adds `asker`. It asks the Registrar again, because the

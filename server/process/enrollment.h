@@ -39,7 +39,7 @@ class Enrollment {
   // Call this twice a second. Begins a round of inquiries, whose result may restart the process.
   void ask_peers();
   // Stops enrolling: this process has seen its own removal and must not rejoin.
-  void withdraw() { applies_ = false; }
+  void withdraw() { is_enrolling_ = false; }
 
  private:
   void on_answers(const std::vector<Applicant::Answer>& answers);
@@ -60,8 +60,8 @@ class Enrollment {
   ProcessStatus& process_;
 
   std::expected<std::string, std::string> import_digest_;
-  bool asking_ = false;   // a round of inquiries is in flight
-  bool applies_ = false;  // until Applicant::Decision::Kind::kDone, or withdraw()
+  bool inquiries_in_flight_ = false;  // a round of inquiries is in flight
+  bool is_enrolling_ = false;         // until Applicant::Decision::Kind::kDone, or withdraw()
 
   // Under the consensus lock.
   std::optional<Applicant> applicant_;  // with --node_name

@@ -13,7 +13,7 @@ namespace {
 // After this long without a command, all clients are assumed to have moved to the new leader.
 constexpr uint64_t kQuietUs = 50'000;
 // How long a node that stops waits for the other members to acknowledge its published messages.
-constexpr uint64_t kLastAcksUs = 1'000'000;
+constexpr uint64_t kPublishAckTimeoutUs = 1'000'000;
 // The longest wait for the snapshot at shutdown. Service managers kill a process that has not
 // exited after 15 to 30 seconds.
 constexpr uint64_t kSaveTimeoutUs = 10'000'000;
@@ -93,14 +93,15 @@ void GracefulShutdown::advance() {
   }
   phase_ = Phase::kRedirecting;
   quiet_since_us_ = monotonic_clock_us();
-  quiet_commands_ = stats_.commands_processed;
+  commands_at_quiet_start_ = stats_.commands_processed;
   redirect_deadline_us_ = quiet_since_us_ + config_.shutdown_grace_ms * 1000;
   return wait_for_quiet();
 }
 
 void GracefulShutdown::wait_for_quiet() {
   const uint64_t now = monotonic_clock_us();
-  if (std::exchange(quiet_commands_, stats_.commands_processed) != stats_.commands_processed) {
+  if (std::exchange(commands_at_quiet_start_, stats_.commands_processed) !=
+      stats_.commands_processed) {
     quiet_since_us_ = now;
   }
   if (transferring_ && now < std::min(quiet_since_us_ + kQuietUs, redirect_deadline_us_)) return;
@@ -111,7 +112,7 @@ void GracefulShutdown::wait_for_quiet() {
 void GracefulShutdown::drain_clients() {
   client_ports_.stop([this] {
     phase_ = Phase::kAwaitingAcks;
-    acks_deadline_us_ = monotonic_clock_us() + kLastAcksUs;
+    acks_deadline_us_ = monotonic_clock_us() + kPublishAckTimeoutUs;
     turns_.request_turn();
     wait_for_acks();
   });

@@ -71,7 +71,7 @@ class GracefulShutdown {
   bool transferring_ = false;  // a leadership transfer has begun
   uint64_t transfer_deadline_us_ = 0;
   uint64_t quiet_since_us_ = 0;
-  uint64_t quiet_commands_ = 0;  // Stats::commands_processed at that time
+  uint64_t commands_at_quiet_start_ = 0;  // Stats::commands_processed at that time
   uint64_t redirect_deadline_us_ = 0;
   uint64_t acks_deadline_us_ = 0;
 };

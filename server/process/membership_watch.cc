@@ -16,12 +16,12 @@ bool same_addresses(const Member& a, const Member& b) {
   return client_endpoint(a) == client_endpoint(b) && peer_endpoint(a) == peer_endpoint(b);
 }
 
-std::string update_advice(const Member& wanted) {
+std::string address_update_advice(const Member& wanted) {
   return fmt::format("raftkv-cli members update --id {} --client {} --peer {}", wanted.id,
                      client_endpoint(wanted).to_string(), peer_endpoint(wanted).to_string());
 }
 
-std::string names_of(const std::vector<Member>& members) {
+std::string member_list_text(const std::vector<Member>& members) {
   std::string text;
   for (const Member& member : members) {
     text += fmt::format("{}{} {} {}", text.empty() ? "" : ", ", member.id,
@@ -51,7 +51,7 @@ void MembershipWatch::on_change(const MembershipStatus& membership,
   // During shutdown no member is dialled any more.
   if (phase != Phase::kDraining && phase != Phase::kClosing)
     peers_.set_members(members, membership);
-  peers_.follow_addresses();
+  peers_.refresh_member_addresses();
   if (phase == Phase::kDraining) return;
   if (!std::exchange(compared_with_flags_, true)) {
     compare_with_flags();
@@ -60,7 +60,7 @@ void MembershipWatch::on_change(const MembershipStatus& membership,
     enrollment_.withdraw();
   }
   LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", membership.index,
-                           membership_phase_text(membership), names_of(members));
+                           membership_phase_text(membership), member_list_text(members));
   watch_.on_membership(membership, members, monotonic_clock_us());
   if (membership.self != own_state_) report_own_state(membership.self);
 }
@@ -114,7 +114,7 @@ void MembershipWatch::compare_with_flags() {
         Severity::kWarning, "members",
         fmt::format("The flags name {}, but the stored members are {}. The stored members take "
                     "precedence; only raftkv-cli members changes them",
-                    names_of(config_.members), names_of(stored)));
+                    member_list_text(config_.members), member_list_text(stored)));
   }
   const Member* known = replica_->members().find(config_.node_id);
   if (known == nullptr || same_addresses(config_.announced, *known)) return;
@@ -127,7 +127,7 @@ void MembershipWatch::compare_with_flags() {
         fmt::format("The stored address of this node is {} (peers {}), not the one in its flags. "
                     "If it has moved: {}",
                     client_endpoint(*known).to_string(), peer_endpoint(*known).to_string(),
-                    update_advice(*flagged)));
+                    address_update_advice(*flagged)));
   } else if (known->client_port != config_.listen_port || known->peer_port != config_.peer_port) {
     LOG(WARNING) << "this node listens on ports " << config_.listen_port << " and "
                  << config_.peer_port << ", but the others know it as "

@@ -22,11 +22,11 @@ void NodePersistence::start() {
   snapshot_reads_.emplace(storage_.snapshots().store());
   log_reads_.emplace(*replica_, storage_.log());
   flushes_.emplace(loop_, *replica_, storage_.log(), config_.data_dir,
-                   FlushArchiver::Ports{.report =
-                                            [this](Severity severity, const std::string& text) {
-                                              events_.report(severity, "data", text);
-                                            },
-                                        .wake = [this] { turns_.request_turn(); }});
+                   FlushArchiver::Callbacks{.report =
+                                                [this](Severity severity, const std::string& text) {
+                                                  events_.report(severity, "data", text);
+                                                },
+                                            .wake = [this] { turns_.request_turn(); }});
   flushes_->set_keep_us(config_.flush_keep_us);
   std::error_code ignored;
   process_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
@@ -36,7 +36,7 @@ void NodePersistence::tick(uint64_t now_us) {
   snapshot_reads_->close_idle(now_us);
   log_reads_->forget_idle();
   process_.backup_age_s = backup_age_s();
-  const KeptFlushes flush = flushes_->largest().value_or(KeptFlushes());
+  const FlushArchiveInfo flush = flushes_->largest().value_or(FlushArchiveInfo());
   process_.flush = {
       .index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
 }

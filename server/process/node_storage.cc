@@ -45,7 +45,7 @@ std::expected<raft::RecoveredState, std::string> NodeStorage::recover() {
 std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& restored) {
   storage::RocksLogOptions log;
   log.memtable_bytes /= small_machine_divisor(usable_memory());
-  log.first_flush_bytes = staggered(config_.node_id, log.memtable_bytes);
+  log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
   auto store = storage::open_log(config_.data_dir, log);
   if (!store) return std::unexpected(store.error().text);
   store_ = std::move(*store);

@@ -30,9 +30,10 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
   options.queue_bytes_max = config_.peer_queue_bytes_max;
   options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;
   options.on_reached = [this] {
-    if (!std::exchange(addresses_changed_, true)) peer_loop_.post([this] { follow_addresses(); });
+    if (!std::exchange(addresses_changed_, true))
+      peer_loop_.post([this] { refresh_member_addresses(); });
   };
-  options.on_known = std::bind_front(&PeerNetwork::persist_known_peer, this);
+  options.on_known_peer_changed = std::bind_front(&PeerNetwork::persist_known_peer, this);
   options.on_part_of_message = [this](uint64_t id) {
     replica_->consensus().shared().receiving_from(id);
   };
@@ -84,7 +85,7 @@ void PeerNetwork::set_members(const std::vector<Member>& members,
   transport_->set_members(members, membership);
 }
 
-void PeerNetwork::follow_addresses() {
+void PeerNetwork::refresh_member_addresses() {
   const std::lock_guard lock(peer_loop_.lock());
   addresses_changed_ = false;
   reached_members_ = replica_->members().all();
@@ -109,7 +110,7 @@ std::vector<LinkInfo> PeerNetwork::links() const {
 // Writes in the thread pool, because an fsync may outlast an election timeout. Nothing waits for
 // it: at worst, a crash loses the write, and a wipe at the same moment goes unnoticed.
 void PeerNetwork::persist_known_peer(uint64_t id, const std::optional<KnownPeer>& peer) {
-  known_changes_.emplace_back(id, peer);
+  unwritten_peer_changes_.emplace_back(id, peer);
   if (!writing_known_peers_) write_known_peers();
 }
 
@@ -117,7 +118,7 @@ void PeerNetwork::write_known_peers() {
   writing_known_peers_ = true;
   on_pool(
       peer_loop_.get(),
-      [this, changes = std::exchange(known_changes_, {})] {
+      [this, changes = std::exchange(unwritten_peer_changes_, {})] {
         for (const auto& [id, peer] : changes) {
           const auto kept = peer ? known_peers_->learn(id, *peer) : known_peers_->forget(id);
           // Without the file, a member whose directory was wiped is detected only until this
@@ -127,7 +128,7 @@ void PeerNetwork::write_known_peers() {
       },
       [this] {
         writing_known_peers_ = false;
-        if (!known_changes_.empty()) write_known_peers();
+        if (!unwritten_peer_changes_.empty()) write_known_peers();
       });
 }
 

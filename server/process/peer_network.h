@@ -47,7 +47,7 @@ class PeerNetwork final : public ReplicaClusterState {
   // Dials new members, and disconnects removed ones.
   void set_members(const std::vector<Member>& members, const MembershipStatus& membership);
   // Updates members().
-  void follow_addresses();
+  void refresh_member_addresses();
 
   const std::string& cluster_id() const override { return directory_.cluster_id(); }
   const std::vector<Member>& members() const override { return reached_members_; }
@@ -71,9 +71,10 @@ class PeerNetwork final : public ReplicaClusterState {
   std::optional<KnownPeers> known_peers_;
 
   // Under the consensus lock.
-  std::vector<std::pair<uint64_t, std::optional<KnownPeer>>> known_changes_;  // not written yet
+  std::vector<std::pair<uint64_t, std::optional<KnownPeer>>>
+      unwritten_peer_changes_;  // not written yet
   bool writing_known_peers_ = false;
-  bool addresses_changed_ = false;  // follow_addresses() is posted
+  bool addresses_changed_ = false;  // refresh_member_addresses() is posted
   PeerTraffic traffic_;
   std::unique_ptr<PeerTransport> transport_;
 };

@@ -62,7 +62,8 @@ std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec
   return value;
 }
 
-std::expected<void, std::string> change_in(Config& config, const SettingChange& change) {
+std::expected<void, std::string> apply_change_to_config(Config& config,
+                                                        const SettingChange& change) {
   const SettingSpec* const spec = find_by_config_name(change.name);
   if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
     return std::unexpected("can't set immutable config");
@@ -75,7 +76,7 @@ std::expected<void, std::string> change_in(Config& config, const SettingChange& 
 
 // Refuses requirepass among other settings in one CONFIG SET, and an empty one while a password is
 // required. An empty one is accepted otherwise: tools send it to be sure that there is none.
-std::expected<void, std::string> keep_passwords(std::string_view text, bool required) {
+std::expected<void, std::string> reject_password_change(std::string_view text, bool required) {
   if (text.empty() && !required) return {};
   return std::unexpected(
       text.empty()
@@ -110,8 +111,8 @@ std::vector<Setting> RuntimeSettings::all() const {
     }
   }
   inert_settings_.add_to(settings);
-  const SharedValues& shared = replica_->state().settings();
-  for (const std::string_view name : SharedValues::names()) {
+  const SharedSettingValues& shared = replica_->state().settings();
+  for (const std::string_view name : SharedSettingValues::names()) {
     settings.push_back({std::string(name), shared.text(name), true});
   }
   settings.push_back({std::string(kRequirepass),
@@ -130,11 +131,11 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
   for (const SettingChange& change : changes) {
     std::expected<void, std::string> changed;
     if (change.name == kRequirepass) {
-      changed = keep_passwords(change.value, replica_->access().password_required());
+      changed = reject_password_change(change.value, replica_->access().password_required());
     } else if (InertSettings::has(change.name)) {
       changed = limits.change(change.name, change.value);
     } else {
-      changed = change_in(wanted, change);
+      changed = apply_change_to_config(wanted, change);
     }
     if (!changed) return std::unexpected(SettingError{change.name, changed.error()});
     if (suspect.empty() && find_conflict(wanted)) suspect = change.name;

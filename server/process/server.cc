@@ -104,7 +104,7 @@ std::expected<void, std::string> Server::start() {
   enrollment_.start(bootstrap_.import_digest());
   sampler_.start();
   persistence_.start();
-  peers_.follow_addresses();
+  peers_.refresh_member_addresses();
   bootstrap_.watch_links();
   return authentication_.start_users(host_);
 }
@@ -159,7 +159,7 @@ std::expected<void, std::string> Server::check_settings_for_members() const {
     if (auto open = check_members_can_connect(config_, bind_hosts_, peers_.members()); !open)
       return open;
   }
-  return authentication_.check_secret_for(peers_.members().size());
+  return authentication_.require_secret_for_cluster_size(peers_.members().size());
 }
 
 // --- serving -------------------------------------------------------------------------------------

@@ -62,7 +62,8 @@ void ServiceManager::show(std::string status) {
   // A line break would begin another message, and systemd refuses invalid UTF-8.
   std::ranges::replace_if(
       status, [](char c) { return c < ' ' || c > '~'; }, ' ');
-  if (status != shown_ && send("STATUS=" + status, MSG_DONTWAIT)) shown_ = std::move(status);
+  if (status != last_status_sent_ && send("STATUS=" + status, MSG_DONTWAIT))
+    last_status_sent_ = std::move(status);
 }
 
 void ServiceManager::reloaded(const std::string& error) const {

@@ -41,7 +41,7 @@ class ServiceManager {
 
   std::string address_;  // of systemd's socket
   Descriptor socket_;
-  std::string shown_;
+  std::string last_status_sent_;
   clockid_t main_cpu_clock_{};
   std::atomic<bool> ready_ = false;
   std::jthread watchdog_;  // last, because it uses the other members

@@ -65,7 +65,7 @@ std::jthread StatusService::serve_during_import() {
   });
 }
 
-void StatusService::set_tls(const TlsTerms& terms) {
+void StatusService::set_tls(const TlsPortConfig& terms) {
   const std::lock_guard lock(peer_loop_.lock());
   http_->set_tls(terms);
 }
@@ -92,7 +92,7 @@ void StatusService::answer_as_standby() {
                         .hangs = core.main_thread_hangs(),
                         .was_ready = was_ready_,
                         .access = {.accounts = authentication_.standby_accounts(),
-                                   .guesses = &standby_guesses_,
+                                   .guesses = &standby_guess_limiter_,
                                    .now_us = core.monotonic_us(),
                                    .protected_mode = config_.clients.protected_mode}};
   if (busy.away_us < kHttpWaitUs) return;

@@ -35,7 +35,7 @@ class StatusService {
   std::expected<void, std::string> start(Host& host, const std::string& listen_host);
   // Before the loops run: answers health checks in a thread, until the result is destroyed.
   std::jthread serve_during_import();
-  void set_tls(const TlsTerms& terms);
+  void set_tls(const TlsPortConfig& terms);
   // Call this twice a second. The standby answers /readyz from the last result.
   void record_readiness(const Host& host);
   Monitor& monitor() { return *monitor_; }
@@ -65,7 +65,7 @@ class StatusService {
 
   // Under the consensus lock.
   bool was_ready_ = false;
-  acl::GuessLimiter standby_guesses_;
+  acl::GuessLimiter standby_guess_limiter_;
   std::unique_ptr<HttpServer> http_;
 };
 

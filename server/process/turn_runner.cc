@@ -18,11 +18,11 @@ namespace {
 
 // Sending replies may let waiting commands run, which need another turn. This is the number of
 // consecutive turns before the sockets are polled again.
-constexpr int kTurnsInARow = 4;
+constexpr int kConsecutiveTurnsMax = 4;
 // For tests of the threads: if this variable is set, the standby takes over at once, and the main
 // thread leaves it some time for that in each turn.
 constexpr char kAlwaysStandby[] = "RAFTKV_TEST_ALWAYS_STANDBY";
-constexpr std::chrono::microseconds kTimeForStandby{200};
+constexpr std::chrono::microseconds kForcedStandbySleep{200};
 
 }  // namespace
 
@@ -64,7 +64,7 @@ TurnLoop::NextTurn TurnRunner::run() {
 
 void TurnRunner::poll_peers() {
   // Only in tests: the sleep forces the interleaving of the two threads that is otherwise rare.
-  if (always_standby_) std::this_thread::sleep_for(kTimeForStandby);
+  if (always_standby_) std::this_thread::sleep_for(kForcedStandbySleep);
   peer_loop_.run_if_due(monotonic_clock_us());
   replica_->visit_core();
 }
@@ -72,12 +72,12 @@ void TurnRunner::poll_peers() {
 // Ends the replica's turn and sends its output: to peers first, because commits wait for those
 // messages, and then to clients. True if there is more to do at once.
 bool TurnRunner::end_replica_turns() {
-  for (int i = 0; i < kTurnsInARow; ++i) {
+  for (int i = 0; i < kConsecutiveTurnsMax; ++i) {
     client_ports_.listener().resume();
     const bool more = replica_->end_turn();
-    authentication_.follow_users(status_.monitor().caught_up() ||
-                                 replica_->executor().is_current());
-    client_ports_.follow_leader();
+    authentication_.apply_user_changes(status_.monitor().caught_up() ||
+                                       replica_->executor().is_ready_leader());
+    client_ports_.propagate_leader_change();
     flush_peers();
     client_ports_.listener().flush();
     // Commands that waited may have run while replies were sent.

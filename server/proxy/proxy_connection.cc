@@ -28,13 +28,13 @@ ProxyConnection::ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer
       dialer_(dialer),
       port_(port),
       accepted_ms_(uv_now(loop)),
-      client_(loop, *this, up_, down_),
-      leader_(loop, *this, down_, up_),
-      up_(client_.stream, leader_.stream, buffer, *this),
-      down_(leader_.stream, client_.stream, buffer, *this) {}
+      client_(loop, *this, to_leader_, to_client_),
+      leader_(loop, *this, to_client_, to_leader_),
+      to_leader_(client_.stream, leader_.stream, buffer, *this),
+      to_client_(leader_.stream, client_.stream, buffer, *this) {}
 
 ProxyConnection::~ProxyConnection() {
-  RAFTKV_CHECK(sides_ == 0, "a proxy connection ends by gone()");
+  RAFTKV_CHECK(open_sides_ == 0, "a proxy connection ends by gone()");
 }
 
 int ProxyConnection::accept(ListeningSocket& listener, unsigned keepalive_s) {
@@ -84,8 +84,8 @@ void ProxyConnection::dialled(const Dialer::Result& result) {
     return wait_again("this process has no descriptor left");
   }
   state_ = State::kForwarding;
-  down_.start(rest.received);
-  if (state_ == State::kForwarding) up_.start();
+  to_client_.start(rest.received);
+  if (state_ == State::kForwarding) to_leader_.start();
   port_.on_dialled(*this, {});
 }
 
@@ -99,19 +99,19 @@ void ProxyConnection::wait_again(const std::string& reason) {
 
 void ProxyConnection::on_source_end(Pump& pump, int status) {
   if (state_ == State::kClosed) return;
-  if (&pump == &down_) return close_gracefully();
+  if (&pump == &to_client_) return close_gracefully();
   if (status != UV_EOF) return close();
-  client_over_ = true;
+  client_input_ended_ = true;
   if (state_ == State::kForwarding) return leader_.stream.end_output();
   // The client may still be reading its last replies: see check().
-  if (!down_.busy()) close();
+  if (!to_client_.busy()) close();
 }
 
 void ProxyConnection::target_failed(Pump& pump) {
   if (state_ == State::kClosed) return;
-  if (&pump == &down_) return close();
+  if (&pump == &to_client_) return close();
   // Replies that the leader has sent before it ended are still to be read.
-  up_.drop_rest();
+  to_leader_.drop_rest();
 }
 
 void ProxyConnection::end(uint64_t quiet_ms) {
@@ -122,8 +122,8 @@ void ProxyConnection::end(uint64_t quiet_ms) {
   if (state_ != State::kForwarding) return;
   state_ = State::kEnding;
   since_ms_ = uv_now(loop_);
-  quiet_ms_ = quiet_ms;
-  up_.pause();
+  close_after_idle_ms_ = quiet_ms;
+  to_leader_.pause();
   end_requests();
 }
 
@@ -131,18 +131,18 @@ void ProxyConnection::end(uint64_t quiet_ms) {
 // crashed looks the same. So the proxy passes the end of the input on only after the leader has
 // replied.
 void ProxyConnection::end_requests() {
-  if (!client_over_ && !awaits_reply_) leader_.stream.end_output();
+  if (!client_input_ended_ && !awaits_reply_) leader_.stream.end_output();
 }
 
 void ProxyConnection::close_gracefully() {
   if (state_ == State::kLingering || state_ == State::kClosed) return;
   state_ = State::kLingering;
   since_ms_ = uv_now(loop_);
-  if (client_over_ && !down_.busy()) return close();
+  if (client_input_ended_ && !to_client_.busy()) return close();
   // Start the timer for check(), because the client may never close its side.
   port_.watch();
   client_.stream.end_output();
-  if (!client_over_) up_.drop_rest();
+  if (!client_input_ended_) to_leader_.drop_rest();
 }
 
 bool ProxyConnection::check() {
@@ -151,15 +151,18 @@ bool ProxyConnection::check() {
   switch (state_) {
     case State::kEnding:
       // While the client reads slowly, the leader may have more replies.
-      if (!down_.busy() && now - std::max(since_ms_, down_.moved_ms()) >= quiet_ms_) {
+      if (!to_client_.busy() &&
+          now - std::max(since_ms_, to_client_.last_activity_ms()) >= close_after_idle_ms_) {
         close_gracefully();
-      } else if (now - std::max(since_ms_, down_.moved_ms()) >= kStallMs) {
+      } else if (now - std::max(since_ms_, to_client_.last_activity_ms()) >= kStallMs) {
         close();
       }
       return true;
     case State::kLingering:
-      if (lasted_ms >= kProxyLingerMs || client_over_) {
-        if (!down_.busy() || now - std::max(since_ms_, down_.moved_ms()) >= kStallMs) close();
+      if (lasted_ms >= kProxyLingerMs || client_input_ended_) {
+        if (!to_client_.busy() ||
+            now - std::max(since_ms_, to_client_.last_activity_ms()) >= kStallMs)
+          close();
       }
       return true;
     case State::kWaiting:
@@ -168,7 +171,7 @@ bool ProxyConnection::check() {
     case State::kForwarding:
       // Close if the client has stalled and the leader has hung up. The leader's socket is not read
       // while the client takes nothing, so its EOF must be polled for.
-      if (down_.busy() && now - down_.moved_ms() >= kStallMs &&
+      if (to_client_.busy() && now - to_client_.last_activity_ms() >= kStallMs &&
           leader_.stream.socket().has_hung_up()) {
         close();
       }
@@ -196,7 +199,7 @@ void ProxyConnection::Side::on_received(size_t bytes) {
 }
 
 void ProxyConnection::Side::on_closed() {
-  if (--proxy_.sides_ == 0) proxy_.port_.gone(proxy_);
+  if (--proxy_.open_sides_ == 0) proxy_.port_.gone(proxy_);
 }
 
 }  // namespace raftkv::server

@@ -117,10 +117,10 @@ class ProxyConnection final : public Pump::Owner {
   State state_ = State::kWaiting;
   ClientSource source_;
   uint64_t accepted_ms_ = 0;
-  uint64_t since_ms_ = 0;      // loop time at which the state began
-  uint64_t quiet_ms_ = 0;      // end()
-  bool client_over_ = false;   // the client sends no more
-  bool awaits_reply_ = false;  // the client has sent bytes, and the leader none since then
+  uint64_t since_ms_ = 0;             // loop time at which the state began
+  uint64_t close_after_idle_ms_ = 0;  // end()
+  bool client_input_ended_ = false;   // the client sends no more
+  bool awaits_reply_ = false;         // the client has sent bytes, and the leader none since then
 
   uint64_t leader_id_ = 0;
   uint64_t term_ = 0;
@@ -128,9 +128,9 @@ class ProxyConnection final : public Pump::Owner {
 
   Side client_;
   Side leader_;
-  int sides_ = 2;  // how many of client_ and leader_ are open or closing
-  Pump up_;        // client to leader
-  Pump down_;      // leader to client
+  int open_sides_ = 2;  // how many of client_ and leader_ are open or closing
+  Pump to_leader_;      // client to leader
+  Pump to_client_;      // leader to client
 };
 
 }  // namespace raftkv::server

@@ -3,7 +3,7 @@
 namespace raftkv::server {
 
 void Pump::start(std::string_view received) {
-  moved_ms_ = uv_now(from_.loop());
+  last_activity_ms_ = uv_now(from_.loop());
   if (!received.empty()) forward(received);
   from_.set_reading(!busy_ && !paused_);
 }
@@ -19,7 +19,7 @@ void Pump::drop_rest() {
 }
 
 void Pump::received(size_t bytes) {
-  moved_ms_ = uv_now(from_.loop());
+  last_activity_ms_ = uv_now(from_.loop());
   if (!dropping_) forward({buffer_.data(), bytes});
 }
 
@@ -29,8 +29,8 @@ void Pump::forward(std::string_view bytes) {
   if (sent < 0) return owner_.target_failed(*this);
   bytes.remove_prefix(static_cast<size_t>(sent));
   if (bytes.empty()) return;
-  kept_ = bytes;
-  piece = ByteStream::piece(kept_);
+  unsent_data_ = bytes;
+  piece = ByteStream::piece(unsent_data_);
   if (to_.write({&piece, 1}) != 0) return owner_.target_failed(*this);
   busy_ = true;
   from_.set_reading(false);
@@ -39,12 +39,12 @@ void Pump::forward(std::string_view bytes) {
 void Pump::written(int status) {
   busy_ = false;
   // Free the buffer of unsent bytes, so that an idle connection takes no memory for it.
-  std::string().swap(kept_);
+  std::string().swap(unsent_data_);
   if (status != 0) {
     if (!dropping_) owner_.target_failed(*this);
     return;
   }
-  moved_ms_ = uv_now(from_.loop());
+  last_activity_ms_ = uv_now(from_.loop());
   if (!paused_) from_.set_reading(true);
 }
 

@@ -49,7 +49,7 @@ class Pump {
   // True while a write to the receiver is in flight.
   bool busy() const { return busy_; }
   // Loop time at which bytes last came, or were taken.
-  uint64_t moved_ms() const { return moved_ms_; }
+  uint64_t last_activity_ms() const { return last_activity_ms_; }
 
  private:
   void forward(std::string_view bytes);
@@ -58,11 +58,11 @@ class Pump {
   ByteStream& to_;
   std::span<char> buffer_;
   Owner& owner_;
-  std::string kept_;  // what the receiver has yet to take
+  std::string unsent_data_;  // what the receiver has yet to take
   bool busy_ = false;
   bool paused_ = false;
   bool dropping_ = false;
-  uint64_t moved_ms_ = 0;
+  uint64_t last_activity_ms_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -40,7 +40,7 @@ StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTra
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
 
 StandalonePort::~StandalonePort() {
-  RAFTKV_CHECK(handles_ == 0 && proxies_.empty(),
+  RAFTKV_CHECK(open_handles_ == 0 && proxies_.empty(),
                "the standalone port was destroyed before stop() was done");
 }
 
@@ -57,7 +57,7 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
   }
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
-  ++handles_;
+  ++open_handles_;
   if (listener_.is_open()) begin_listening();
   return {};
 }
@@ -72,7 +72,7 @@ std::expected<void, std::string> StandalonePort::listen_unix(const std::string& 
 }
 
 void StandalonePort::begin_listening() {
-  ++handles_;
+  ++open_handles_;
   clients_.prepare_for_proxying();
   watch();
 }
@@ -124,13 +124,13 @@ void StandalonePort::follow(const Leader& leader) {
 void StandalonePort::serve_waiting() {
   if (stopping_ || leader_.id == 0) return;
   if (leader_.here) {
-    serve_here();
+    serve_waiting_locally();
   } else {
     dial_leader();
   }
 }
 
-void StandalonePort::serve_here() {
+void StandalonePort::serve_waiting_locally() {
   while (!waiting_.empty()) {
     ProxyConnection& proxy = *waiting_.front();
     waiting_.pop_front();
@@ -140,23 +140,23 @@ void StandalonePort::serve_here() {
 }
 
 void StandalonePort::dial_leader() {
-  while (!waiting_.empty() && dials_ < kDialsMax && uv_now(loop_) >= retry_at_ms_) {
+  while (!waiting_.empty() && dials_in_flight_ < kDialsMax && uv_now(loop_) >= retry_at_ms_) {
     ProxyConnection& proxy = *waiting_.front();
     ClientSource source = proxy.source();
     source.password_required = clients_.password_required();
     auto leader = peers_.proxy_request(leader_.id, std::move(source));
     if (!leader) return dial_failed(leader.error());
     waiting_.pop_front();
-    ++dials_;
+    ++dials_in_flight_;
     proxy.dial(std::move(*leader), leader_.term);
   }
 }
 
 void StandalonePort::on_dialled(ProxyConnection& proxy,
                                 const std::expected<void, std::string>& result) {
-  --dials_;
+  --dials_in_flight_;
   if (result) {
-    reached_ms_ = uv_now(loop_);
+    leader_last_reached_ms_ = uv_now(loop_);
     clear_failures();
   } else if (stopping_) {
     proxy.close_gracefully();
@@ -245,7 +245,7 @@ void StandalonePort::give_up_waiting() {
   const uint64_t now = uv_now(loop_);
   while (!waiting_.empty()) {
     ProxyConnection& proxy = *waiting_.front();
-    if (now - std::max(proxy.accepted_ms(), reached_ms_) < wait_ms_) return;
+    if (now - std::max(proxy.accepted_ms(), leader_last_reached_ms_) < wait_ms_) return;
     waiting_.pop_front();
     proxy.close_gracefully();
     LOG_EVERY_T(WARNING, 10) << "standalone clients are disconnected: for " << wait_ms_ / 1000
@@ -280,7 +280,7 @@ void StandalonePort::gone(ProxyConnection& proxy) {
 }
 
 void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
-  RAFTKV_CHECK(handles_ != 0 && !stopping_, "stop() without start(), or twice");
+  RAFTKV_CHECK(open_handles_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;
@@ -288,16 +288,16 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
   for (ListeningSocket* listener : {&listener_, &unix_listener_}) {
     if (!listener->is_open()) continue;
     listener->close([this] {
-      --handles_;
+      --open_handles_;
       finish_if_stopped();
     });
   }
   for (ProxyConnection* proxy : std::exchange(waiting_, {})) proxy->close_gracefully();
   for (auto& [proxy, entry] : proxies_) proxy->end(grace_ms);
   watch();
-  ++handles_;
+  ++open_handles_;
   dialer_->stop([this] {
-    --handles_;
+    --open_handles_;
     finish_if_stopped();
   });
 }
@@ -305,10 +305,10 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
 // The timer goes last: until then it checks the grace period.
 void StandalonePort::finish_if_stopped() {
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
-  if (!stopping_ || !proxies_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;
+  if (!stopping_ || !proxies_.empty() || open_handles_ != 1 || uv_is_closing(timer) != 0) return;
   uv_close(timer, [](uv_handle_t* handle) {
     auto* port = static_cast<StandalonePort*>(handle->data);
-    --port->handles_;
+    --port->open_handles_;
     // `done` may destroy the port.
     const auto done = std::move(port->done_);
     done();

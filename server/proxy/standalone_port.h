@@ -99,7 +99,7 @@ class StandalonePort final : public ProxyConnection::Port {
   void probe_leader();
   void dial_failed(const std::string& reason);
   void clear_failures();
-  void serve_here();
+  void serve_waiting_locally();
   void give_up_waiting();
   void drop_hung_up();
   void release_slot(Entry& entry);
@@ -115,16 +115,16 @@ class StandalonePort final : public ProxyConnection::Port {
 
   ListeningSocket listener_;
   ListeningSocket unix_listener_;
-  uv_timer_t timer_{};  // runs while the port is open or a timeout is possible
-  int handles_ = 0;     // open or closing listeners and timer, plus the dialer while it stops
+  uv_timer_t timer_{};    // runs while the port is open or a timeout is possible
+  int open_handles_ = 0;  // open or closing listeners and timer, plus the dialer while it stops
 
   Leader leader_;
   uint64_t leaderless_since_ms_ = 0;
   std::unordered_map<ProxyConnection*, Entry> proxies_;
   std::deque<ProxyConnection*> waiting_;      // for a leader, or for a dial; oldest first
-  size_t dials_ = 0;                          // in flight to the leader
+  size_t dials_in_flight_ = 0;                // in flight to the leader
   uint64_t retry_at_ms_ = 0;                  // no dial before this time, after one has failed
-  uint64_t reached_ms_ = 0;                   // when the leader took the last client
+  uint64_t leader_last_reached_ms_ = 0;       // when the leader took the last client
   uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last
   Dialer::Id probe_ = 0;                      // 0: none is in flight
   std::optional<uint64_t> failing_since_ms_;  // the first failed dial since the last good one

@@ -94,7 +94,7 @@ void CrashMarker::accept_skipping(const CommandPosition& command) {
 
 namespace {
 
-bool in_log(const CommandPosition& command, const raft::RecoveredState& restored) {
+bool is_command_in_log(const CommandPosition& command, const raft::RecoveredState& restored) {
   return command.index > restored.snapshot.index && command.index >= restored.first_index &&
          command.index <= restored.last_index;
 }
@@ -117,7 +117,7 @@ std::string command_name(const raft::LogReader& log, const CommandPosition& comm
 std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
                      const raft::RecoveredState& restored) {
   const CommandPosition& command = crash.command;
-  const std::string name = in_log(command, restored) ? command_name(log, command) : "";
+  const std::string name = is_command_in_log(command, restored) ? command_name(log, command) : "";
   const std::string which = fmt::format("command {} of entry {}{}", command.ordinal, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
   if (crash.times < 2)
@@ -125,7 +125,8 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
   for (const CommandPosition& skipped : crash.skipped_earlier) {
-    if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
+    if (is_command_in_log(skipped, restored))
+      earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
   }
   return fmt::format(
       "THIS NODE HAS CRASHED {} TIMES WHILE IT APPLIED {}. If it crashes there again, and the "
@@ -145,7 +146,7 @@ std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
         "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
     return std::nullopt;
   }
-  if (!in_log(wanted, restored)) {
+  if (!is_command_in_log(wanted, restored)) {
     notice = fmt::format(
         "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
         "may crash when it gets the entry, and then needs the flag to start",

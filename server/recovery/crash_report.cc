@@ -11,7 +11,7 @@ namespace raftkv::server {
 
 namespace {
 
-[[maybe_unused]] void report(int signal) {
+[[maybe_unused]] void report_fatal_signal(int signal) {
   if (const char* name = RunningCommand::name()) {
     for (const std::string_view part : {"this node crashed in the command '", name, "'\n"}) {
       if (write(STDERR_FILENO, part.data(), part.size()) < 0) break;
@@ -25,7 +25,7 @@ namespace {
 void install_crash_handler() {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
   struct sigaction action {};
-  action.sa_handler = report;
+  action.sa_handler = report_fatal_signal;
   action.sa_flags = static_cast<int>(SA_RESETHAND);
   for (const int signal : {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL}) {
     sigaction(signal, &action, nullptr);

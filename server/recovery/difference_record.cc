@@ -23,7 +23,7 @@ namespace {
 constexpr std::string_view kDifferencesTitle = "raftkv differences 1\n";
 constexpr size_t kSinkStepBytes = 1 << 16;
 
-std::string path_of(const std::string& data_dir) {
+std::string difference_record_path(const std::string& data_dir) {
   return data_dir + "/" + DifferenceRecord::kFile;
 }
 
@@ -37,7 +37,7 @@ std::string encode_differences(const DifferenceRecord& record) {
   return text;
 }
 
-std::optional<std::string_view> take_line(std::string_view& text, std::string_view name) {
+std::optional<std::string_view> consume_field_line(std::string_view& text, std::string_view name) {
   const size_t end = text.find('\n');
   if (end == std::string_view::npos || !text.starts_with(name)) return std::nullopt;
   const std::string_view value = text.substr(name.size(), end - name.size());
@@ -50,9 +50,9 @@ std::optional<DifferenceRecord> decode_differences(std::string_view text) {
   std::string_view rest = text;
   if (!rest.starts_with(kDifferencesTitle)) return std::nullopt;
   rest.remove_prefix(kDifferencesTitle.size());
-  const auto discard = take_line(rest, "discard ");
-  const auto count = take_line(rest, "count ");
-  const auto last = take_line(rest, "last ");
+  const auto discard = consume_field_line(rest, "discard ");
+  const auto count = consume_field_line(rest, "count ");
+  const auto last = consume_field_line(rest, "last ");
   if (!discard || !count || !last) return std::nullopt;
   DifferenceRecord record{.discard = *discard == "yes", .last = std::string(*last)};
   std::from_chars(count->data(), count->data() + count->size(), record.count);
@@ -63,7 +63,7 @@ std::optional<DifferenceRecord> decode_differences(std::string_view text) {
 }  // namespace
 
 std::expected<DifferenceRecord, std::string> read_differences(const std::string& data_dir) {
-  const std::string path = path_of(data_dir);
+  const std::string path = difference_record_path(data_dir);
   std::error_code error;
   const bool there = std::filesystem::exists(path, error);
   if (!there && !error) return DifferenceRecord{};
@@ -87,7 +87,7 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
 
 std::expected<void, std::string> write_differences(const std::string& data_dir,
                                                    const DifferenceRecord& record) {
-  storage::SnapshotOutput sink(data_dir, path_of(data_dir), kSinkStepBytes);
+  storage::SnapshotOutput sink(data_dir, difference_record_path(data_dir), kSinkStepBytes);
   auto done = sink.open();
   if (done) done = sink.append(encode_differences(record));
   if (done) done = sink.commit();

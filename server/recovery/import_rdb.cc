@@ -58,7 +58,8 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
   return {};
 }
 
-std::expected<void, std::string> record(storage::LogStore& log, const raft::SnapshotMeta& meta) {
+std::expected<void, std::string> record_snapshot_in_log(storage::LogStore& log,
+                                                        const raft::SnapshotMeta& meta) {
   raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
@@ -69,9 +70,9 @@ std::expected<void, std::string> record(storage::LogStore& log, const raft::Snap
   return {};
 }
 
-std::expected<void, std::string> store(const ImportRdbOptions& options,
-                                       const storage::Identity& identity, Dump& dump,
-                                       storage::LogStore& log) {
+std::expected<void, std::string> store_imported_dump(const ImportRdbOptions& options,
+                                                     const storage::Identity& identity, Dump& dump,
+                                                     storage::LogStore& log) {
   // The time is 0, as in an empty cluster: the first leader starts the log's clock.
   const raft::SnapshotMeta meta{.index = kFirstIndex,
                                 .term = kFirstTerm,
@@ -88,7 +89,7 @@ std::expected<void, std::string> store(const ImportRdbOptions& options,
       return written;
     }
   }
-  return record(log, meta);
+  return record_snapshot_in_log(log, meta);
 }
 
 // Stores the RDB file as the first snapshot, unless that is done. Returns the number of keys
@@ -119,7 +120,7 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
     return Failure(
         fmt::format("--import_rdb={} has {}. {}", options.file, (*dump)->digest, needed));
   }
-  if (auto stored = store(options, identity, **dump, **log); !stored) {
+  if (auto stored = store_imported_dump(options, identity, **dump, **log); !stored) {
     return Failure(stored.error() + "; solve that, and start again");
   }
   const uint64_t keys = (*dump)->databases.size();

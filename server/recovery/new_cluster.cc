@@ -44,8 +44,8 @@ std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                   restored.snapshot.index, data_dir));
 }
 
-std::expected<Member, std::string> addresses_of(const NewClusterOptions& options,
-                                                const raft::Membership& membership) {
+std::expected<Member, std::string> own_member_record(const NewClusterOptions& options,
+                                                     const raft::Membership& membership) {
   if (options.addresses) return *options.addresses;
   for (const Member& member : members_of(membership)) {
     if (member.id == options.node_id && !member.client_host.empty()) return member;
@@ -152,7 +152,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
   }
   const auto history =
       raft::MembershipHistory::restored(restored, bootstrap_membership(first_members(old, {})));
-  auto self = addresses_of(options, history.current().membership);
+  auto self = own_member_record(options, history.current().membership);
   if (!self) return Failure(self.error());
   self->id = options.node_id;
   self->role = MemberRole::kVoter;
@@ -164,7 +164,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
   }
   storage::Identity identity = new_identity(options.node_id);
   if (!options.node_name.empty()) self = with_name(*self, options.node_name, identity.incarnation);
-  self->other_parts = used.written_into(self->other_parts);
+  self->other_parts = used.context_with_ids(self->other_parts);
 
   identity = *identity_at_start(identity, {.listed = {*self}});
   identity.import_digest = old.import_digest;  // so that --import_rdb may stay in the settings

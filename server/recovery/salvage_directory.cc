@@ -34,8 +34,8 @@ std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::
 
 // Lists the logs to salvage entries from: the one at `path` and, during an unfinished repair, the
 // discarded older log. If both have an entry, the newer log wins, because a leader has sent it.
-std::vector<storage::LogPart> parts_of(const std::string& path,
-                                       const raft::RecoveredState* repairing) {
+std::vector<storage::LogPart> log_parts_to_salvage(const std::string& path,
+                                                   const raft::RecoveredState* repairing) {
   const std::string given_up = storage::kept_path(path);
   if (repairing == nullptr) return {{.path = path}};
   if (!fs::exists(given_up)) return {};
@@ -44,11 +44,11 @@ std::vector<storage::LogPart> parts_of(const std::string& path,
           {.path = given_up, .first = repairing->last_index + 1}};
 }
 
-std::string describe(const storage::Salvaged& salvaged) {
+std::string describe(const storage::SalvageResult& salvaged) {
   std::string text = storage::describe(salvaged.lost);
-  if (salvaged.open_end != 0) {
+  if (salvaged.uncertain_last_index != 0) {
     if (!text.empty()) text += ", and ";
-    text += fmt::format("what may have come after entry {}", salvaged.open_end);
+    text += fmt::format("what may have come after entry {}", salvaged.uncertain_last_index);
   }
   return text.empty() ? "nothing" : text;
 }
@@ -65,7 +65,7 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
     if (restored && restored->repair_until == 0) {
       return LogToKeep{.log = *std::move(log), .restored = *std::move(restored)};
     }
-    parts = parts_of(path, restored ? &*restored : nullptr);
+    parts = log_parts_to_salvage(path, restored ? &*restored : nullptr);
     why = restored
               ? fmt::format(
                     "the other nodes had not finished the repair of {}, which must reach entry {}",

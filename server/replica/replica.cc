@@ -59,7 +59,7 @@ void Replica::visit_core() {
   stats().standby_turns += inbox.standby_turns;
   // Starts leading at once, so that the commands in the rest of this turn are executed. There is no
   // other leader to redirect them to.
-  if (node().is_leader() && node().term() != consensus_.leading_term()) turn_.follow_core();
+  if (node().is_leader() && node().term() != consensus_.leading_term()) turn_.sync_role_with_core();
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
   }
@@ -115,7 +115,7 @@ bool Replica::install(LoadedState state) {
   dataset_.snapshots().abandon();
   if (!consensus_.node().restore(state.meta)) return false;
   // Leadership may have been lost in this turn.
-  turn_.follow_core();
+  turn_.sync_role_with_core();
   digests_.forget();
   applier_.forget();
   dataset_.install(std::move(state));

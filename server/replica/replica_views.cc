@@ -5,7 +5,7 @@ namespace raftkv::server {
 MemoryStats ReplicaDatasetView::memory() const {
   const MemoryBudget& memory = replica_->memory();
   return {.counted = memory.used(),
-          .smallest_limit = memory.limits().smallest(),
+          .smallest_maxmemory = memory.limits().smallest(),
           .retained = memory.retained(),
           .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
           .replies_over_budget = memory.replies_over_budget()};

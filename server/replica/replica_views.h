@@ -32,7 +32,7 @@ class ReplicaClusterState : public ClusterState {
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);
   }
-  bool handing_over() const override { return replica_->leadership().transferring(); }
+  bool transferring_leadership() const override { return replica_->leadership().transferring(); }
 
  protected:
   const ReplicaSlot& replica_;

@@ -19,7 +19,7 @@ bool Turn::end() {
   applier_.begin_turn();
   // A deposed leader first learns which of its batches were committed.
   if (consensus_.leading() && !node().is_leader()) process_ready();
-  follow_core();
+  sync_role_with_core();
   members_.broadcast_memory_limit();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
@@ -33,12 +33,12 @@ bool Turn::end() {
   } while (process_ready());
   // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
   // index from before the restart, which a log that an operator has truncated does not reach.
-  if (state_.users().remembers() && executor_.is_current()) state_.users().applied(UINT64_MAX);
+  if (state_.users().remembers() && executor_.is_ready_leader()) state_.users().applied(UINT64_MAX);
   versions_.advance();
   clock_sync_.advance();
   const bool more_in_background = work_in_background();
   executor_.end_turn();
-  feed_.end_turn(executor_.is_current());
+  feed_.end_turn(executor_.is_ready_leader());
   observers_.end_turn({.batch = batches_.newest()});
   gates_.release();
   pub_sub_.end_turn();
@@ -48,8 +48,8 @@ bool Turn::end() {
 }
 
 // Adopts the core's membership and role.
-void Turn::follow_core() {
-  members_.follow_log();
+void Turn::sync_role_with_core() {
+  members_.sync_with_core();
   const raft::Term term = node().is_leader() ? node().term() : 0;
   if (term == consensus_.leading_term()) return;
   if (consensus_.leading()) stop_leading();
@@ -78,8 +78,8 @@ void Turn::lead() {
 // Promotes a learner that has caught up, if it supports the cluster version. Otherwise it would
 // stop at the upgrade's entry, and count for the quorum without ever answering.
 void Turn::promote_learner() {
-  const raft::NodeId learner = members_.promotable();
-  if (learner == 0 || !may_vote(learner, executor_, versions_)) return;
+  const raft::NodeId learner = members_.learner_to_promote();
+  if (learner == 0 || !may_become_voter(learner, executor_, versions_)) return;
   // If another change is in progress, a later turn tries again.
   (void)members_.change({.kind = raft::MemberChange::Kind::kPromote, .id = learner});
 }
@@ -98,15 +98,15 @@ bool Turn::work_in_background() {
   more |= digests_.advance();
   more |= state_.databases().work_slice(kFreeingSteps);
   dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
-  return more || consensus_.node().has_ready(applier_.takes_entries());
+  return more || consensus_.node().has_ready(applier_.accepts_entries());
 }
 
 // Processes the core's raft::Ready. False if there is none.
 bool Turn::process_ready() {
-  if (!consensus_.node().has_ready(applier_.takes_entries())) return false;
-  raft::Ready ready = consensus_.node().take_ready(applier_.takes_entries());
-  applier_.take(std::move(ready.apply));
-  follow_core();
+  if (!consensus_.node().has_ready(applier_.accepts_entries())) return false;
+  raft::Ready ready = consensus_.node().take_ready(applier_.accepts_entries());
+  applier_.enqueue_committed(std::move(ready.apply));
+  sync_role_with_core();
   for (const raft::ReadGrant& grant : ready.reads) {
     read_barrier_.on_grant(grant);
     stats().reads_granted += grant.last - grant.first + 1;

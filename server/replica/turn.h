@@ -17,8 +17,9 @@ namespace raftkv::server {
 
 // True if the leader may promote the member to a voter: it is known to support the cluster version
 // at the end of the log.
-inline bool may_vote(raft::NodeId id, const Executor& executor, const MemberVersions& versions) {
-  return executor.is_past_barriers() && versions.is_up_to_date(id);
+inline bool may_become_voter(raft::NodeId id, const Executor& executor,
+                             const MemberVersions& versions) {
+  return executor.has_applied_barriers() && versions.is_up_to_date(id);
 }
 
 class Turn {
@@ -53,7 +54,7 @@ class Turn {
 
   // Runs all phases. True: there is more to do at once.
   bool end();
-  void follow_core();
+  void sync_role_with_core();
   // Undoes the writes that are not committed, and ends a paused script.
   void stop_leading();
   // True if no write is being executed or in flight. Batches that only carry a time for reads don't

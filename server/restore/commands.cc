@@ -47,15 +47,15 @@ int report_error(std::string_view command, bool json, const std::string& why,
 
 // The new file. Until it is complete and verified, it is in a temporary directory beside its
 // destination.
-class Output {
+class RestoreOutput {
  public:
-  explicit Output(std::string path) : path_(std::move(path)) {}
-  ~Output() {
+  explicit RestoreOutput(std::string path) : path_(std::move(path)) {}
+  ~RestoreOutput() {
     std::error_code ignored;
     if (directory_ != nullptr) fs::remove_all(directory_->path(), ignored);
   }
-  Output(const Output&) = delete;
-  Output& operator=(const Output&) = delete;
+  RestoreOutput(const RestoreOutput&) = delete;
+  RestoreOutput& operator=(const RestoreOutput&) = delete;
 
   std::expected<void, std::string> open() {
     if (std::error_code ignored; fs::exists(fs::symlink_status(path_, ignored))) {
@@ -120,10 +120,11 @@ class Output {
   std::unique_ptr<storage::SnapshotDirectory> directory_;
 };
 
-std::expected<raft::Index, std::string> find_target(const History& history, const RestoreCall& call,
+std::expected<raft::Index, std::string> find_target(const History& history,
+                                                    const RestoreArguments& call,
                                                     std::optional<int64_t> until_us) {
   std::expected<raft::Index, std::string> target = history.committed();
-  if (until_us) target = index_at(history, *until_us);
+  if (until_us) target = last_index_at_time(history, *until_us);
   if (call.before_index != 0) target = call.before_index - 1;
   if (!target) return target;
   if (*target == 0) {
@@ -145,8 +146,9 @@ std::expected<raft::Index, std::string> find_target(const History& history, cons
   return target;
 }
 
-std::expected<Json, std::string> restore(const RestoreCall& call, std::optional<int64_t> until_us) {
-  Output output(call.out);
+std::expected<Json, std::string> restore(const RestoreArguments& call,
+                                         std::optional<int64_t> until_us) {
+  RestoreOutput output(call.out);
   if (auto opened = output.open(); !opened) return Failure(opened.error());
   const auto history = History::open(call.from);
   if (!history) return Failure(history.error());
@@ -186,7 +188,7 @@ Json json_of(const History& history, const Survey& found, bool ok) {
                {"flushes", Json::array()},
                {"flush_count", found.flush_count},
                {"problems", found.problems}};
-  for (const Period& period : found.periods) {
+  for (const RestorablePeriod& period : found.periods) {
     json["periods"].push_back({{"first", json_of(period.first)}, {"last", json_of(period.last)}});
   }
   for (const ListedFlush& flush : found.flushes) {
@@ -197,8 +199,8 @@ Json json_of(const History& history, const Survey& found, bool ok) {
 
 void print_survey(const History& history, const Survey& found) {
   fmt::print("cluster {}\n", history.cluster_id());
-  const Period* before = nullptr;
-  for (const Period& period : found.periods) {
+  const RestorablePeriod* before = nullptr;
+  for (const RestorablePeriod& period : found.periods) {
     if (before != nullptr && before->last.index + 1 < period.first.index) {
       fmt::print("gap       index {} to {}\n", before->last.index + 1, period.first.index - 1);
     }
@@ -219,7 +221,7 @@ void print_survey(const History& history, const Survey& found) {
 
 }  // namespace
 
-int run_restore(const RestoreCall& call) {
+int run_restore(const RestoreArguments& call) {
   if (call.out.empty() || (!call.until.empty() && call.before_index != 0)) {
     return report_error("restore", call.json, "give --out, and not both --until and --before_index",
                         kExitUsage);
@@ -247,7 +249,7 @@ int run_restore(const RestoreCall& call) {
 int run_list_backup(const std::string& from, bool json) {
   const auto history = History::open(from);
   if (!history) return report_error("backup list", json, history.error());
-  Survey found = survey(*history, Depth::kEverything);
+  Survey found = survey(*history, SurveyDepth::kEverything);
   if (found.periods.empty()) found.problems.emplace_back("nothing can be restored");
   const bool ok = found.problems.empty();
   if (json) {

@@ -8,7 +8,7 @@
 
 namespace raftkv::server {
 
-struct RestoreCall {
+struct RestoreArguments {
   std::string from;  // an archive, or a data directory
   std::string out;
   // At most one of these two. With neither, the newest state is restored.
@@ -17,7 +17,7 @@ struct RestoreCall {
   bool json = false;
 };
 
-int run_restore(const RestoreCall& call);
+int run_restore(const RestoreArguments& call);
 int run_list_backup(const std::string& from, bool json);
 
 }  // namespace raftkv::server

@@ -49,8 +49,8 @@ std::expected<History, std::string> History::open(const std::string& path) {
     history.cluster_id_ = (*identity)->cluster_id;
     history.add_data_directory();
   }
-  std::ranges::stable_sort(history.runs_, {}, &Run::first);
-  if (history.reach(0) != 0) history.bases_.emplace_back();
+  std::ranges::stable_sort(history.runs_, {}, &EntryRange::first);
+  if (history.last_contiguous_index(0) != 0) history.bases_.emplace_back();
   std::ranges::stable_sort(history.bases_, {}, [](const auto& base) { return base.id.index; });
   return history;
 }
@@ -63,7 +63,7 @@ void History::add(storage::Archive archive) {
     if (segment.last < segment.first) continue;
     runs_.push_back(
         {segment.first, segment.last, [shared, &segment](raft::Index, const auto& visit) {
-           return storage::read_archived(*shared, segment, visit);
+           return storage::read_archived_segment(*shared, segment, visit);
          }});
   }
 }
@@ -107,12 +107,12 @@ void History::add_log() {
 raft::Index History::end() const {
   raft::Index last = 0;
   for (const storage::ArchivedSnapshot& base : bases_) last = std::max(last, base.id.index);
-  for (const Run& run : runs_) last = std::max(last, run.last);
+  for (const EntryRange& run : runs_) last = std::max(last, run.last);
   return last;
 }
 
-raft::Index History::reach(raft::Index index) const {
-  for (const Run& run : runs_) {
+raft::Index History::last_contiguous_index(raft::Index index) const {
+  for (const EntryRange& run : runs_) {
     if (run.first <= index + 1) index = std::max(index, run.last);
   }
   return index;
@@ -121,7 +121,7 @@ raft::Index History::reach(raft::Index index) const {
 std::expected<void, std::string> History::walk(raft::Index after, raft::Index last,
                                                const storage::VisitEntry& visit) const {
   bool keep_going = after < last;
-  for (const Run& run : runs_) {
+  for (const EntryRange& run : runs_) {
     if (!keep_going || run.first > after + 1) break;
     if (run.last <= after) continue;
     auto read = run.read(after + 1, [&](const raft::Entry& entry) {

@@ -36,14 +36,14 @@ class History {
   // The entries up to this one are known to be committed.
   raft::Index committed() const { return std::min(end(), committed_); }
   // Returns the end of the gapless run of entries after `index`; `index` itself if none does.
-  raft::Index reach(raft::Index index) const;
-  // Visits the entries after `after` up to `last`, which is at most reach(after).
+  raft::Index last_contiguous_index(raft::Index index) const;
+  // Visits the entries after `after` up to `last`, which is at most last_contiguous_index(after).
   [[nodiscard]] std::expected<void, std::string> walk(raft::Index after, raft::Index last,
                                                       const storage::VisitEntry& visit) const;
 
  private:
   // Consecutive entries in one segment or log.
-  struct Run {
+  struct EntryRange {
     raft::Index first = 0;
     raft::Index last = 0;
     // Visits the entries from this index on, and perhaps earlier ones.
@@ -58,7 +58,7 @@ class History {
   std::string cluster_id_;
   std::string snapshots_cluster_id_;
   std::vector<storage::ArchivedSnapshot> bases_;
-  std::vector<Run> runs_;  // ascending by `first`; they may overlap
+  std::vector<EntryRange> runs_;  // ascending by `first`; they may overlap
   std::vector<std::string> problems_;
   raft::Index committed_ = UINT64_MAX;
 };

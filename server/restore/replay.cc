@@ -25,20 +25,21 @@ constexpr raft::Index kLookAheadEntries = 100'000;
 
 // What later log entries have decided about the replayed ones: which poison commands are skipped,
 // and which digest the dataset must have.
-struct Decisions {
+struct LoggedSkipsAndVerdict {
   std::set<CommandPosition> skipped;
   // The last digest that the cluster agreed on. Earlier ones are not checked, because each digest
   // walks the whole dataset.
   DigestVerdict verdict;
 };
 
-std::expected<Decisions, std::string> find_decisions(const History& history, raft::Index base,
-                                                     raft::Index target) {
-  Decisions decisions;
+std::expected<LoggedSkipsAndVerdict, std::string> find_skips_and_verdict(const History& history,
+                                                                         raft::Index base,
+                                                                         raft::Index target) {
+  LoggedSkipsAndVerdict decisions;
   raft::Index read = base;
   if (base == target) return decisions;
-  const raft::Index last =
-      std::min({history.reach(base), history.committed(), target + kLookAheadEntries});
+  const raft::Index last = std::min(
+      {history.last_contiguous_index(base), history.committed(), target + kLookAheadEntries});
   const auto walked = history.walk(base, last, [&](const raft::Entry& entry) {
     read = entry.index;
     print_progress("entries checked", read - base, last - base);
@@ -60,7 +61,7 @@ std::expected<Decisions, std::string> find_decisions(const History& history, raf
 
 class Replay {
  public:
-  Replay(OfflineState& state, Decisions decisions)
+  Replay(OfflineState& state, LoggedSkipsAndVerdict decisions)
       : state_(state), machine_(state.machine), decisions_(std::move(decisions)) {}
 
   // Applies `entry` to the state machine. False on failure; error() says why.
@@ -82,10 +83,11 @@ class Replay {
  private:
   bool apply_commands(const raft::Entry& entry) {
     reader_.reset(*entry.payload);
-    machine_.set_stamp({.time_us = entry.time_us, .seed = entry.index});
+    machine_.set_replay_inputs({.time_us = entry.time_us, .seed = entry.index});
     for (CommandPosition place{.index = entry.index}; !reader_.done();) {
       const PayloadReader::Record record = reader_.next();
-      if (record == PayloadReader::Record::kStamp) machine_.set_stamp(reader_.stamp());
+      if (record == PayloadReader::Record::kReplayInputs)
+        machine_.set_replay_inputs(reader_.replay_inputs());
       if (record == PayloadReader::Record::kExpiry) machine_.expire(reader_.expiry_limit());
       if (record != PayloadReader::Record::kCommand) continue;
       ++place.ordinal;
@@ -104,9 +106,9 @@ class Replay {
       return fail(fmt::format("entry {} has a command of a newer release", place.index));
     }
     if (!spec->is_write()) return true;
-    resp::ReplyWriter reply(unread_);
+    resp::ReplyWriter reply(discarded_replies_);
     machine_.run_write(*spec, reader_.args(), reader_.database(), reply);
-    unread_.clear();
+    discarded_replies_.clear();
     return true;
   }
 
@@ -138,9 +140,9 @@ class Replay {
 
   OfflineState& state_;
   StateMachine& machine_;
-  const Decisions decisions_;
+  const LoggedSkipsAndVerdict decisions_;
   PayloadReader reader_{""};
-  resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
+  resp::ReplyBuffer discarded_replies_ = resp::ReplyBuffer::unread();
   raft::Index compared_index_ = 0;
   std::string error_;
 };
@@ -155,7 +157,7 @@ std::string why_unreachable(const History& history, raft::Index target) {
   if (history.bases().empty()) return text + ": it has no snapshot";
   if (!base)
     return fmt::format("{}: it begins after index {}", text, history.bases().front().id.index);
-  const raft::Index missing = history.reach(*base) + 1;
+  const raft::Index missing = history.last_contiguous_index(*base) + 1;
   return fmt::format("{}: {} entry {}. The last state before that is --before_index {}", text,
                      missing > history.end() ? "it ends before" : "there is a gap from", missing,
                      missing);
@@ -176,21 +178,22 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
   auto taken = loader.take();
-  auto loaded = taken ? state_from(*std::move(taken)) : Failure(taken.error().text);
+  auto loaded = taken ? decode_loaded_state(*std::move(taken)) : Failure(taken.error().text);
   if (!loaded) return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error()));
   state->machine.restore(*std::move(loaded));
   state->term = snapshot.id.term;
   return state;
 }
 
-std::expected<Replayed, std::string> replay_to(const History& history, raft::Index target) {
+std::expected<OfflineReplayResult, std::string> replay_to(const History& history,
+                                                          raft::Index target) {
   std::vector<std::string> problems = history.problems();
   bool reachable = false;
   for (auto base = history.bases().rbegin(); base != history.bases().rend(); ++base) {
     const raft::Index index = base->id.index;
-    if (index > target || history.reach(index) < target) continue;
+    if (index > target || history.last_contiguous_index(index) < target) continue;
     reachable = true;
-    auto decisions = find_decisions(history, index, target);
+    auto decisions = find_skips_and_verdict(history, index, target);
     if (!decisions) {
       problems.push_back(decisions.error());
       break;
@@ -207,7 +210,7 @@ std::expected<Replayed, std::string> replay_to(const History& history, raft::Ind
     });
     if (!walked) return Failure(walked.error());
     if (!replay.error().empty()) return Failure(replay.error());
-    return Replayed{*std::move(state), replay.compared_index(), std::move(problems)};
+    return OfflineReplayResult{*std::move(state), replay.compared_index(), std::move(problems)};
   }
   if (!reachable) problems.insert(problems.begin(), why_unreachable(history, target));
   return Failure(fmt::format("{}", fmt::join(problems, ". ")));

@@ -22,7 +22,7 @@ struct OfflineState {
 std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
     const storage::ArchivedSnapshot& snapshot, const std::string& cluster_id);
 
-struct Replayed {
+struct OfflineReplayResult {
   std::unique_ptr<OfflineState> state;
   // At this entry the replay had the digest on which the cluster had agreed. 0: there was none.
   raft::Index compared_index = 0;
@@ -30,6 +30,7 @@ struct Replayed {
 };
 
 // The error is a sentence for the operator.
-std::expected<Replayed, std::string> replay_to(const History& history, raft::Index target);
+std::expected<OfflineReplayResult, std::string> replay_to(const History& history,
+                                                          raft::Index target);
 
 }  // namespace raftkv::server

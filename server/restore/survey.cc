@@ -29,15 +29,16 @@ std::optional<int64_t> new_epoch_us(const raft::Entry& entry) {
 
 class Surveyor {
  public:
-  Surveyor(const History& history, Depth depth) : history_(history), depth_(depth) {}
+  Surveyor(const History& history, SurveyDepth depth) : history_(history), depth_(depth) {}
 
   Survey run() && {
     survey_.problems = history_.problems();
     const std::vector<SnapshotHeader> bases = usable_bases();
     for (size_t i = 0; i < bases.size(); ++i) {
-      follow(bases[i], i + 1 < bases.size() ? &bases[i + 1] : nullptr);
+      scan_from_snapshot(bases[i], i + 1 < bases.size() ? &bases[i + 1] : nullptr);
     }
-    std::erase_if(survey_.periods, [](const Period& period) { return period.last.index == 0; });
+    std::erase_if(survey_.periods,
+                  [](const RestorablePeriod& period) { return period.last.index == 0; });
     return std::move(survey_);
   }
 
@@ -47,7 +48,7 @@ class Surveyor {
     for (const storage::ArchivedSnapshot& base : history_.bases()) {
       print_progress("snapshots checked", bases.size(), history_.bases().size());
       auto header = base.id.index == 0 ? SnapshotHeader()
-                    : depth_ == Depth::kTimes
+                    : depth_ == SurveyDepth::kTimes
                         ? storage::read_snapshot_header(base.path)
                         : storage::verify_archived(base, history_.snapshots_cluster_id());
       if (header) {
@@ -61,15 +62,16 @@ class Surveyor {
 
   // Extends the survey from the snapshot `base` up to the snapshot `next` (null: none), or as far
   // as there are consecutive entries.
-  void follow(const SnapshotHeader& base, const SnapshotHeader* next) {
+  void scan_from_snapshot(const SnapshotHeader& base, const SnapshotHeader* next) {
     const raft::Index index = base.meta.index;
     if (survey_.periods.empty() || period().last.index != index) {
       begin_period(index, base.meta.time_us, base.unix_epoch * 1000);
     }
-    const raft::Index last = std::min(history_.reach(index), next ? next->meta.index : UINT64_MAX);
+    const raft::Index last =
+        std::min(history_.last_contiguous_index(index), next ? next->meta.index : UINT64_MAX);
     const bool plain = next != nullptr && last == next->meta.index && has_begun() &&
                        next->unix_epoch == base.unix_epoch;
-    if (plain && depth_ == Depth::kTimes) {
+    if (plain && depth_ == SurveyDepth::kTimes) {
       period().last = moment_of(last, next->meta.time_us, period().epoch_us);
       return;
     }
@@ -86,14 +88,14 @@ class Surveyor {
     if (!has_begun()) period().first = moment;
     if (const auto epoch_us = new_epoch_us(entry)) {
       period().last.unix_us = moment.unix_us;
-      stale_us_ = static_cast<int64_t>(entry.time_us);
+      log_time_at_reset_us_ = static_cast<int64_t>(entry.time_us);
       return begin_period(entry.index, entry.time_us, *epoch_us);
     }
     period().last = moment;
-    if (depth_ == Depth::kTimes || entry.kind != raft::EntryKind::kCommands || !entry.payload)
+    if (depth_ == SurveyDepth::kTimes || entry.kind != raft::EntryKind::kCommands || !entry.payload)
       return;
     for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t database) {
-      const CommandSpec* flush = flush_in(spec, args);
+      const CommandSpec* flush = find_flush_command(spec, args);
       if (flush == nullptr) return;
       const bool all = (flush->flags & kFlushesAllDatabases) != 0;
       add_flush({moment, all ? "FLUSHALL" : fmt::format("FLUSHDB of database {}", database)});
@@ -112,21 +114,22 @@ class Surveyor {
     const Moment moment = moment_of(index, log_time_us, epoch_us);
     survey_.periods.push_back({.first = moment, .last = moment, .epoch_us = epoch_us});
   }
-  Period& period() { return survey_.periods.back(); }
+  RestorablePeriod& period() { return survey_.periods.back(); }
   // True if the current period has a real start time. Only entries with commands are sure to have
   // their own time: a cluster's first entry may have none, and a clock reset has that of the write
   // before it.
-  bool has_begun() { return period().first.unix_us + period().epoch_us != stale_us_; }
+  bool has_begun() { return period().first.unix_us + period().epoch_us != log_time_at_reset_us_; }
 
   const History& history_;
-  const Depth depth_;
+  const SurveyDepth depth_;
   const raft::Index end_ = history_.end();
-  int64_t stale_us_ = 0;  // the log's time at the last reset
+  int64_t log_time_at_reset_us_ = 0;  // the log's time at the last reset
   Survey survey_;
 };
 
-std::expected<raft::Index, std::string> index_in(const History& history, const Period& period,
-                                                 int64_t unix_us) {
+std::expected<raft::Index, std::string> index_at_time_in_period(const History& history,
+                                                                const RestorablePeriod& period,
+                                                                int64_t unix_us) {
   const auto time_us = static_cast<uint64_t>(unix_us + period.epoch_us);
   raft::Index index = period.first.index;
   for (const storage::ArchivedSnapshot& base : history.bases()) {
@@ -142,13 +145,13 @@ std::expected<raft::Index, std::string> index_in(const History& history, const P
   return index;
 }
 
-std::string not_covered(const History& history, const Survey& found, int64_t unix_us) {
+std::string time_not_covered_error(const History& history, const Survey& found, int64_t unix_us) {
   std::string text =
       fmt::format("{} does not have the state of {}", history.path(), time_text(unix_us));
   const auto& periods = found.periods;
-  const auto before = std::find_if(periods.rbegin(), periods.rend(), [&](const Period& period) {
-    return period.last.unix_us < unix_us;
-  });
+  const auto before =
+      std::find_if(periods.rbegin(), periods.rend(),
+                   [&](const RestorablePeriod& period) { return period.last.unix_us < unix_us; });
   if (before != periods.rend()) {
     text += fmt::format(". Its last state before that is of {}: --before_index {}",
                         time_text(before->last.unix_us), before->last.index + 1);
@@ -161,20 +164,21 @@ std::string not_covered(const History& history, const Survey& found, int64_t uni
 
 }  // namespace
 
-Survey survey(const History& history, Depth depth) {
+Survey survey(const History& history, SurveyDepth depth) {
   return Surveyor(history, depth).run();
 }
 
-std::expected<raft::Index, std::string> index_at(const History& history, int64_t unix_us) {
-  const Survey found = survey(history, Depth::kTimes);
+std::expected<raft::Index, std::string> last_index_at_time(const History& history,
+                                                           int64_t unix_us) {
+  const Survey found = survey(history, SurveyDepth::kTimes);
   std::vector<raft::Index> indexes;
-  for (const Period& period : found.periods) {
+  for (const RestorablePeriod& period : found.periods) {
     if (unix_us < period.first.unix_us || unix_us > period.last.unix_us) continue;
-    const auto index = index_in(history, period, unix_us);
+    const auto index = index_at_time_in_period(history, period, unix_us);
     if (!index) return index;
     indexes.push_back(*index);
   }
-  if (indexes.empty()) return std::unexpected(not_covered(history, found, unix_us));
+  if (indexes.empty()) return std::unexpected(time_not_covered_error(history, found, unix_us));
   if (indexes.size() == 1) return indexes.front();
   return std::unexpected(fmt::format(
       "{} is ambiguous, because the cluster's clock was set back: use --before_index {} for the "

@@ -17,7 +17,7 @@ struct Moment {
 };
 
 // Every moment from `first` to `last` can be restored, and time does not jump between them.
-struct Period {
+struct RestorablePeriod {
   Moment first;
   Moment last;
   int64_t epoch_us = 0;  // the log's time minus Unix time
@@ -31,19 +31,19 @@ struct ListedFlush {
 struct Survey {
   static constexpr size_t kFlushesMax = 1000;
 
-  std::vector<Period> periods;       // ascending by index
-  std::vector<ListedFlush> flushes;  // the first kFlushesMax / 2 of them, and the last ones
+  std::vector<RestorablePeriod> periods;  // ascending by index
+  std::vector<ListedFlush> flushes;       // the first kFlushesMax / 2 of them, and the last ones
   uint64_t flush_count = 0;
   std::vector<std::string> problems;  // damaged files
 };
 
-enum class Depth : uint8_t {
+enum class SurveyDepth : uint8_t {
   kTimes,       // reads only what it needs for the periods, so it misses damage and flushes
   kEverything,  // verifies all snapshots, and all entries that follow one
 };
-Survey survey(const History& history, Depth depth);
+Survey survey(const History& history, SurveyDepth depth);
 
 // The last entry at or before that time. The error says what can be restored instead.
-std::expected<raft::Index, std::string> index_at(const History& history, int64_t unix_us);
+std::expected<raft::Index, std::string> last_index_at_time(const History& history, int64_t unix_us);
 
 }  // namespace raftkv::server

@@ -22,7 +22,7 @@ std::tm local_time(time_t time) {
 }
 
 // Removes the date and the time from the front of `text`. The result is as if they were UTC.
-std::optional<time_t> take_date(std::string_view& text) {
+std::optional<time_t> consume_date_time(std::string_view& text) {
   constexpr size_t kLength = std::string_view("2026-12-26 14:02:11").size();
   std::string date(text.substr(0, kLength));
   text.remove_prefix(date.size());
@@ -37,7 +37,7 @@ std::optional<time_t> take_date(std::string_view& text) {
   return time;
 }
 
-int64_t take_fraction_us(std::string_view& text) {
+int64_t consume_fraction_us(std::string_view& text) {
   if (!text.starts_with('.')) return 0;
   text.remove_prefix(1);
   int64_t us = 0;
@@ -49,7 +49,7 @@ int64_t take_fraction_us(std::string_view& text) {
   return us;
 }
 
-std::optional<time_t> zone_seconds(std::string_view text) {
+std::optional<time_t> parse_zone_offset_seconds(std::string_view text) {
   if (text.starts_with(' ')) text.remove_prefix(1);
   if (text == "Z" || text == "UTC") return 0;
   const bool has_colon = text.size() == 6 && text[3] == ':';
@@ -62,7 +62,7 @@ std::optional<time_t> zone_seconds(std::string_view text) {
 }
 
 // The moments at which the local clock shows what the clock of UTC shows at `shown`.
-std::set<time_t> local_moments(time_t shown) {
+std::set<time_t> unix_times_for_local_time(time_t shown) {
   std::set<time_t> moments;
   for (const time_t near : {shown - kDaySeconds, shown + kDaySeconds}) {
     const time_t offset = local_time(near).tm_gmtoff;
@@ -75,14 +75,15 @@ std::set<time_t> local_moments(time_t shown) {
 
 std::expected<int64_t, std::string> parse_time(std::string_view text) {
   std::string_view rest = text;
-  const std::optional<time_t> shown = take_date(rest);
-  const int64_t fraction_us = take_fraction_us(rest);
-  const std::optional<time_t> zone = zone_seconds(rest);
+  const std::optional<time_t> shown = consume_date_time(rest);
+  const int64_t fraction_us = consume_fraction_us(rest);
+  const std::optional<time_t> zone = parse_zone_offset_seconds(rest);
   if (!shown || (!rest.empty() && !zone)) {
     return std::unexpected(fmt::format(
         "'{}' is not a time such as '2026-12-26 14:02:11' or '2026-12-26T14:02:11.5+01:00'", text));
   }
-  const std::set<time_t> moments = zone ? std::set{*shown - *zone} : local_moments(*shown);
+  const std::set<time_t> moments =
+      zone ? std::set{*shown - *zone} : unix_times_for_local_time(*shown);
   if (moments.empty()) {
     return std::unexpected(
         fmt::format("'{}' does not exist here, because the clocks were set forward", text));

@@ -11,7 +11,7 @@
 namespace raftkv::server {
 namespace {
 
-Endpoint with_host(const Endpoint& endpoint, std::string_view host) {
+Endpoint with_default_host(const Endpoint& endpoint, std::string_view host) {
   return is_wildcard_host(endpoint.host) ? Endpoint{std::string(host), endpoint.port} : endpoint;
 }
 
@@ -23,7 +23,7 @@ Sentinel::Sentinel(Host& host, SentinelOptions options, Peers peers)
 // --- the other members ---------------------------------------------------------------------------
 
 void Sentinel::tick(uint64_t interval_ms) {
-  for (auto& [id, node] : others_) node.silent_ms += interval_ms;
+  for (auto& [id, node] : other_nodes_) node.silent_ms += interval_ms;
   if (!has_leader_) leaderless_ms_ += interval_ms;
   broadcast_hello();
   update();
@@ -31,7 +31,7 @@ void Sentinel::tick(uint64_t interval_ms) {
 
 void Sentinel::follow(uint64_t leader, uint64_t term) {
   const bool changed = leader != leader_ || term != term_;
-  if (!changed && waiting_.empty() && !must_probe_) return;
+  if (!changed && waiting_clients_.empty() && !must_probe_) return;
   leader_ = leader;
   term_ = term;
   const bool asks = std::exchange(must_probe_, false);
@@ -93,11 +93,11 @@ void Sentinel::update_peer(const Member& member, const SentinelMessage& message)
   // Ignores a member on another machine whose standalone port is on loopback: at that address, this
   // node's clients would reach their own machine.
   if (message.on_loopback && !names_loopback(member.client_host)) return;
-  const auto [place, is_new] = others_.try_emplace(member.id, SentinelNode{});
+  const auto [place, is_new] = other_nodes_.try_emplace(member.id, SentinelNode{});
   SentinelNode& node = place->second;
   node = {.id = member.id,
-          .standalone = with_host(message.standalone, member.client_host),
-          .sentinel = with_host(message.sentinel, member.client_host),
+          .standalone = with_default_host(message.standalone, member.client_host),
+          .sentinel = with_default_host(message.sentinel, member.client_host),
           .run_id = message.run_id,
           .down = node.down};
   if (is_new || node.down) update();
@@ -113,8 +113,9 @@ const Member* Sentinel::find_member(uint64_t id) const {
 }
 
 const SentinelNode* Sentinel::remote_leader() const {
-  const auto found = others_.find(leader_);
-  return !has_leader_ || found == others_.end() || found->second.down ? nullptr : &found->second;
+  const auto found = other_nodes_.find(leader_);
+  return !has_leader_ || found == other_nodes_.end() || found->second.down ? nullptr
+                                                                           : &found->second;
 }
 
 // True if the leader has sent no side message for down_after_ms, but is still the leader. Then a
@@ -130,8 +131,9 @@ void Sentinel::update() {
   const bool belongs = find_member(host_.cluster.self_id()) != nullptr;
   has_leader_ = leads() ? !stopping_ : belongs && is_connected(leader_);
   if (has_leader_) leaderless_ms_ = 0;
-  std::erase_if(others_, [this](const auto& one) { return find_member(one.first) == nullptr; });
-  for (auto& [id, node] : others_) {
+  std::erase_if(other_nodes_,
+                [this](const auto& one) { return find_member(one.first) == nullptr; });
+  for (auto& [id, node] : other_nodes_) {
     const bool silent = id != leader_ && node.silent_ms >= options_.down_after_ms;
     const bool down = !is_connected(id) || silent;
     if (std::exchange(node.down, down) != down) announce_health(node);
@@ -145,11 +147,11 @@ void Sentinel::update() {
 bool Sentinel::confirm_master(SessionOwner& client, uint64_t& probe) {
   if (probe == 0) update();
   if (remote_leader() == nullptr) {
-    named_itself_ |= !leads();
+    claimed_master_as_follower_ |= !leads();
   } else if (!leader_is_busy() && (probe == 0 || probe > last_probe_answered_)) {
     if (probe == 0) probe = last_probe_sent_ + 1;
     must_probe_ |= probe > last_probe_sent_;
-    waiting_.insert(&client);
+    waiting_clients_.insert(&client);
     return false;
   }
   probe = 0;
@@ -157,15 +159,15 @@ bool Sentinel::confirm_master(SessionOwner& client, uint64_t& probe) {
 }
 
 void Sentinel::wake_clients() {
-  for (SessionOwner* client : std::exchange(waiting_, {})) client->may_resume();
+  for (SessionOwner* client : std::exchange(waiting_clients_, {})) client->may_resume();
 }
 
 SentinelNode Sentinel::own_node(std::string_view local_host) const {
   const Member* self = find_member(host_.cluster.self_id());
   if (self != nullptr && !is_wildcard_host(self->client_host)) local_host = self->client_host;
   return {.id = host_.cluster.self_id(),
-          .standalone = with_host(options_.standalone, local_host),
-          .sentinel = with_host(options_.sentinel, local_host),
+          .standalone = with_default_host(options_.standalone, local_host),
+          .sentinel = with_default_host(options_.sentinel, local_host),
           .run_id = host_.node.run_id(),
           .down = stopping_ || leaderless_ms_ >= options_.down_after_ms};
 }
@@ -183,7 +185,7 @@ SentinelView Sentinel::view(std::string_view local_host) const {
                     .members = std::max<size_t>(members.size(), 1),
                     .quorum = (members.size() - static_cast<size_t>(learners)) / 2 + 1};
   if (leader != nullptr) view.replicas.push_back(own);
-  for (const auto& [id, node] : others_) {
+  for (const auto& [id, node] : other_nodes_) {
     if (&node != leader) view.replicas.push_back(node);
     view.sentinels.push_back(node);
   }
@@ -193,11 +195,11 @@ SentinelView Sentinel::view(std::string_view local_host) const {
 std::string_view Sentinel::fail_over() {
   constexpr std::string_view kInProgress = "INPROG Failover already in progress";
   if (leads()) {
-    if (host_.cluster.handing_over()) return kInProgress;
+    if (host_.cluster.transferring_leadership()) return kInProgress;
     return host_.cluster.transfer_leadership(0) ? "" : "NOGOODSLAVE No suitable replica to promote";
   }
   update();
-  if (has_leader_ && !others_.contains(leader_)) {
+  if (has_leader_ && !other_nodes_.contains(leader_)) {
     return "ERR the leader has no Sentinel port (--sentinel_listen); use raftkv-cli transfer";
   }
   if (remote_leader() == nullptr) return kInProgress;
@@ -214,8 +216,9 @@ std::string_view Sentinel::fail_over() {
 void Sentinel::announce_master() {
   const SentinelNode own = own_node({});
   const Endpoint master = leads() ? own.standalone : remote_leader()->standalone;
-  Endpoint before = std::exchange(announced_, master).value_or(own.standalone);
-  if (std::exchange(named_itself_, false) && before == master) before = own.standalone;
+  Endpoint before = std::exchange(announced_master_, master).value_or(own.standalone);
+  if (std::exchange(claimed_master_as_follower_, false) && before == master)
+    before = own.standalone;
   if (before == master) return;
   publish("+switch-master", fmt::format("{} {} {} {} {}", options_.name, before.host, before.port,
                                         master.host, master.port));
@@ -238,7 +241,7 @@ void Sentinel::publish(std::string_view channel, std::string message) {
 
 // Formats `node` as in the payload of Sentinel's events: "slave <name> <ip> <port> @ <master>".
 std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const {
-  const Endpoint master = announced_.value_or(own_node({}).standalone);
+  const Endpoint master = announced_master_.value_or(own_node({}).standalone);
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);
   if (as_sentinel) {
     return fmt::format("sentinel {} {} {} @ {}",

@@ -71,7 +71,7 @@ class Sentinel {
   // True if `client` may be given the master's address now. If not, `client` gets may_resume() and
   // must call again with the same `probe`, which is 0 at first.
   bool confirm_master(SessionOwner& client, uint64_t& probe);
-  void forget(SessionOwner& client) { waiting_.erase(&client); }
+  void forget(SessionOwner& client) { waiting_clients_.erase(&client); }
   // Returns the master, replicas and Sentinels as this node sees them. `local_host`, the address
   // that the client has connected to, is used if this node knows only a wildcard address of its
   // own.
@@ -106,21 +106,21 @@ class Sentinel {
   const Peers peers_;
   Subscriptions subscriptions_;
 
-  std::map<uint64_t, SentinelNode> others_;
+  std::map<uint64_t, SentinelNode> other_nodes_;
   uint64_t leader_ = 0;
   uint64_t term_ = 0;
   bool has_leader_ = false;  // it is this node, or there is a link to it
   uint64_t leaderless_ms_ = 0;
   bool stopping_ = false;
 
-  std::optional<Endpoint> announced_;  // the master, as subscribers know it
-  bool named_itself_ = false;          // has since named itself as master while not leading
+  std::optional<Endpoint> announced_master_;  // the master, as subscribers know it
+  bool claimed_master_as_follower_ = false;   // has since named itself as master while not leading
 
   // One probe of the leader serves all clients that have asked before it was sent.
   uint64_t last_probe_sent_ = 0;
   uint64_t last_probe_answered_ = 0;
   bool must_probe_ = false;
-  std::unordered_set<SessionOwner*> waiting_;
+  std::unordered_set<SessionOwner*> waiting_clients_;
 };
 
 }  // namespace raftkv::server

@@ -29,12 +29,12 @@ void subscribe_to_events(Sentinel& sentinel, LocalContext& context) {
         fmt::format("ERR a client of the Sentinel port may have {} subscriptions of {} bytes each",
                     kSentinelSubscriptionsMax, kSentinelChannelBytesMax));
   }
-  pubsub::subscribe_in(sentinel.subscriptions(), context, kKind);
+  pubsub::subscribe_by_kind(sentinel.subscriptions(), context, kKind);
 }
 
 template <ChannelKind kKind>
 void unsubscribe_from_events(Sentinel& sentinel, LocalContext& context) {
-  pubsub::unsubscribe_in(sentinel.subscriptions(), context, kKind);
+  pubsub::unsubscribe_by_kind(sentinel.subscriptions(), context, kKind);
 }
 
 void reply_sentinel_id(Sentinel&, LocalContext& context) {
@@ -116,23 +116,25 @@ class SentinelTable {
 
  private:
   SentinelTable() {
-    borrow({"ping", "auth", "hello", "quit"});
-    borrow({"role"}, sentinel_replies::role);
-    borrow({"info"}, sentinel_replies::info);
-    borrow({"subscribe"}, subscribe_to_events<ChannelKind::kChannel>);
-    borrow({"psubscribe"}, subscribe_to_events<ChannelKind::kPattern>);
-    borrow({"unsubscribe"}, unsubscribe_from_events<ChannelKind::kChannel>);
-    borrow({"punsubscribe"}, unsubscribe_from_events<ChannelKind::kPattern>);
-    borrow({"command", "command|count", "command|docs", "command|info"}, describe_commands);
+    reuse_server_commands({"ping", "auth", "hello", "quit"});
+    reuse_server_commands({"role"}, sentinel_replies::role);
+    reuse_server_commands({"info"}, sentinel_replies::info);
+    reuse_server_commands({"subscribe"}, subscribe_to_events<ChannelKind::kChannel>);
+    reuse_server_commands({"psubscribe"}, subscribe_to_events<ChannelKind::kPattern>);
+    reuse_server_commands({"unsubscribe"}, unsubscribe_from_events<ChannelKind::kChannel>);
+    reuse_server_commands({"punsubscribe"}, unsubscribe_from_events<ChannelKind::kPattern>);
+    reuse_server_commands({"command", "command|count", "command|docs", "command|info"},
+                          describe_commands);
     // Only the CLIENT subcommands that concern the client's own connection.
-    borrow({"client", "client|id", "client|info", "client|getname", "client|setname",
-            "client|setinfo", "client|capa"});
+    reuse_server_commands({"client", "client|id", "client|info", "client|getname", "client|setname",
+                           "client|setinfo", "client|capa"});
     add_sentinel();
   }
 
-  void borrow(std::initializer_list<const char*> names, SentinelHandler run = nullptr) {
+  void reuse_server_commands(std::initializer_list<const char*> names,
+                             SentinelHandler run = nullptr) {
     for (const char* name : names) {
-      const NamedCommand named = find_named(CommandTable::instance(), name);
+      const NamedCommand named = find_by_full_name(CommandTable::instance(), name);
       commands_.push_back({.spec = named.spec, .run = run, .full_name = name});
       if (named.parent == nullptr) top_level_.push_back(named.spec);
     }

@@ -18,13 +18,13 @@ namespace {
 constexpr char kNoSuchMaster[] = "ERR No such master with that name";
 // The reply instead of a master that is down. An error makes client libraries ask their next
 // Sentinel, whereas after the flag s_down some ask this one again.
-constexpr char kCutOff[] =
+constexpr char kMasterUnknownError[] =
     "NOQUORUM this node reaches no leader, or is shutting down; ask another Sentinel";
 
 // Sentinel sends all values as strings.
 using Fields = std::vector<std::pair<std::string_view, std::string>>;
 
-std::string text_of(uint64_t number) {
+std::string decimal_text(uint64_t number) {
   return std::to_string(number);
 }
 
@@ -36,14 +36,15 @@ void reply_fields(resp::ReplyWriter& reply, const Fields& fields) {
   }
 }
 
-SentinelView view_for(const Sentinel& sentinel, const LocalContext& context) {
+SentinelView view_for_client(const Sentinel& sentinel, const LocalContext& context) {
   return sentinel.view(split_address(context.client.local_address).host);
 }
 
 // Returns the view of the master that the command names. For an unknown name, replies with an error
 // and returns nullopt.
-std::optional<SentinelView> named_view(const Sentinel& sentinel, LocalContext& context) {
-  if (context.args[2] == sentinel.options().name) return view_for(sentinel, context);
+std::optional<SentinelView> view_if_master_name_matches(const Sentinel& sentinel,
+                                                        LocalContext& context) {
+  if (context.args[2] == sentinel.options().name) return view_for_client(sentinel, context);
   context.reply.error(kNoSuchMaster);
   return std::nullopt;
 }
@@ -55,20 +56,20 @@ struct Instance {
   const std::string& run_id;
 };
 
-Fields fields_of(const Sentinel& sentinel, const SentinelNode& node, const Instance& instance,
-                 const Fields& more) {
+Fields instance_fields(const Sentinel& sentinel, const SentinelNode& node, const Instance& instance,
+                       const Fields& more) {
   Fields fields = {{"name", instance.name},
                    {"ip", instance.address.host},
-                   {"port", text_of(instance.address.port)},
+                   {"port", decimal_text(instance.address.port)},
                    {"runid", instance.run_id},
                    {"flags", fmt::format(fmt::runtime(node.down ? "s_down,{},disconnected" : "{}"),
                                          instance.role)},
                    {"link-pending-commands", "0"},
                    {"link-refcount", "1"},
                    {"last-ping-sent", "0"},
-                   {"last-ok-ping-reply", text_of(node.silent_ms)},
-                   {"last-ping-reply", text_of(node.silent_ms)},
-                   {"down-after-milliseconds", text_of(sentinel.options().down_after_ms)}};
+                   {"last-ok-ping-reply", decimal_text(node.silent_ms)},
+                   {"last-ping-reply", decimal_text(node.silent_ms)},
+                   {"down-after-milliseconds", decimal_text(sentinel.options().down_after_ms)}};
   fields.insert(fields.end(), more.begin(), more.end());
   return fields;
 }
@@ -77,17 +78,17 @@ Fields fields_of(const Sentinel& sentinel, const SentinelNode& node, const Insta
 // heard from, or a client that demands a minimum number of Sentinels would not trust this one.
 Fields master_fields(const Sentinel& sentinel, const SentinelView& view) {
   const SentinelNode& node = view.master;
-  return fields_of(sentinel, node,
-                   {sentinel.options().name, "master", node.standalone, node.run_id},
-                   {{"info-refresh", text_of(node.silent_ms)},
-                    {"role-reported", "master"},
-                    {"role-reported-time", "0"},
-                    {"config-epoch", text_of(view.term)},
-                    {"num-slaves", text_of(view.replicas.size())},
-                    {"num-other-sentinels", text_of(view.members - 1)},
-                    {"quorum", text_of(view.quorum)},
-                    {"failover-timeout", text_of(sentinel.options().down_after_ms)},
-                    {"parallel-syncs", text_of(view.members - 1)}});
+  return instance_fields(sentinel, node,
+                         {sentinel.options().name, "master", node.standalone, node.run_id},
+                         {{"info-refresh", decimal_text(node.silent_ms)},
+                          {"role-reported", "master"},
+                          {"role-reported-time", "0"},
+                          {"config-epoch", decimal_text(view.term)},
+                          {"num-slaves", decimal_text(view.replicas.size())},
+                          {"num-other-sentinels", decimal_text(view.members - 1)},
+                          {"quorum", decimal_text(view.quorum)},
+                          {"failover-timeout", decimal_text(sentinel.options().down_after_ms)},
+                          {"parallel-syncs", decimal_text(view.members - 1)}});
 }
 
 void write_server(const Sentinel&, const LocalContext& context, InfoText& text) {
@@ -110,7 +111,7 @@ void write_clients(const Sentinel&, const LocalContext& context, InfoText& text)
 }
 
 void write_sentinel(const Sentinel& sentinel, const LocalContext& context, InfoText& text) {
-  const SentinelView view = view_for(sentinel, context);
+  const SentinelView view = view_for_client(sentinel, context);
   text.field("sentinel_masters", 1);
   text.field("sentinel_tilt", 0);
   text.field("sentinel_tilt_since_seconds", -1);
@@ -128,20 +129,20 @@ void write_sentinel(const Sentinel& sentinel, const LocalContext& context, InfoT
 
 void masters(Sentinel& sentinel, LocalContext& context) {
   context.reply.array(1);
-  reply_fields(context.reply, master_fields(sentinel, view_for(sentinel, context)));
+  reply_fields(context.reply, master_fields(sentinel, view_for_client(sentinel, context)));
 }
 
 void master(Sentinel& sentinel, LocalContext& context) {
-  const auto view = named_view(sentinel, context);
+  const auto view = view_if_master_name_matches(sentinel, context);
   if (!view) return;
-  if (view->master.down) return context.reply.error(kCutOff);
+  if (view->master.down) return context.reply.error(kMasterUnknownError);
   reply_fields(context.reply, master_fields(sentinel, *view));
 }
 
 void master_address(Sentinel& sentinel, LocalContext& context) {
   if (context.args[2] != sentinel.options().name) return context.reply.null_array();
-  const SentinelNode master = view_for(sentinel, context).master;
-  if (master.down) return context.reply.error(kCutOff);
+  const SentinelNode master = view_for_client(sentinel, context).master;
+  if (master.down) return context.reply.error(kMasterUnknownError);
   context.reply.array(2);
   context.reply.bulk(master.standalone.host);
   context.reply.bulk_integer(master.standalone.port);
@@ -150,41 +151,41 @@ void master_address(Sentinel& sentinel, LocalContext& context) {
 // SENTINEL REPLICAS. No replica is shown as lagging, because each proxies all commands to the
 // leader.
 void replicas(Sentinel& sentinel, LocalContext& context) {
-  const auto view = named_view(sentinel, context);
+  const auto view = view_if_master_name_matches(sentinel, context);
   if (!view) return;
   context.reply.array(view->replicas.size());
   for (const SentinelNode& node : view->replicas) {
     const Instance instance{node.standalone.to_string(), "slave", node.standalone, node.run_id};
-    const Fields more = {{"info-refresh", text_of(node.silent_ms)},
+    const Fields more = {{"info-refresh", decimal_text(node.silent_ms)},
                          {"role-reported", "slave"},
                          {"role-reported-time", "0"},
                          {"master-link-down-time", "0"},
                          {"master-link-status", node.down || !view->has_leader ? "err" : "ok"},
                          {"master-host", view->master.standalone.host},
-                         {"master-port", text_of(view->master.standalone.port)},
+                         {"master-port", decimal_text(view->master.standalone.port)},
                          {"slave-priority", "100"},
-                         {"slave-repl-offset", text_of(context.host.dataset.applied_index())},
+                         {"slave-repl-offset", decimal_text(context.host.dataset.applied_index())},
                          {"replica-announced", "1"}};
-    reply_fields(context.reply, fields_of(sentinel, node, instance, more));
+    reply_fields(context.reply, instance_fields(sentinel, node, instance, more));
   }
 }
 
 void sentinels(Sentinel& sentinel, LocalContext& context) {
-  const auto view = named_view(sentinel, context);
+  const auto view = view_if_master_name_matches(sentinel, context);
   if (!view) return;
   context.reply.array(view->sentinels.size());
   for (const SentinelNode& node : view->sentinels) {
     const std::string id = cluster_node_name(context.host.cluster.cluster_id(), node.id);
-    const Fields more = {{"last-hello-message", text_of(node.silent_ms)},
+    const Fields more = {{"last-hello-message", decimal_text(node.silent_ms)},
                          {"voted-leader", "?"},
                          {"voted-leader-epoch", "0"}};
     reply_fields(context.reply,
-                 fields_of(sentinel, node, {id, "sentinel", node.sentinel, id}, more));
+                 instance_fields(sentinel, node, {id, "sentinel", node.sentinel, id}, more));
   }
 }
 
 void check_quorum(Sentinel& sentinel, LocalContext& context) {
-  const auto view = named_view(sentinel, context);
+  const auto view = view_if_master_name_matches(sentinel, context);
   if (!view) return;
   const auto usable = 1 + std::ranges::count(view->sentinels, false, &SentinelNode::down);
   if (view->has_leader) {
@@ -202,7 +203,7 @@ void failover(Sentinel& sentinel, LocalContext& context) {
   if (options.size() > 1 || (options.size() == 1 && !same_word(options[0], "coordinated"))) {
     return context.reply.error("ERR wrong number of arguments for 'sentinel|failover' command");
   }
-  if (!named_view(sentinel, context)) return;
+  if (!view_if_master_name_matches(sentinel, context)) return;
   const std::string_view error = sentinel.fail_over();
   if (!error.empty()) return context.reply.error(error);
   context.reply.ok();

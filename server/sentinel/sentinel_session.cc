@@ -52,8 +52,8 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       return acl::denial_error(denial, state_.login.user);
     }
   }
-  if (!(flags & kAllowSubscribed) && is_only_listening(state_)) {
-    return only_listening_error(command.full_name);
+  if (!(flags & kAllowSubscribed) && is_in_subscriber_mode(state_)) {
+    return subscriber_mode_error(command.full_name);
   }
   return {};
 }

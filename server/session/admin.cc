@@ -21,16 +21,16 @@ constexpr std::string_view kInProgress =
     "LIST says when the phase is stable";
 constexpr std::string_view kTransferring =
     "TRYAGAIN leadership is being handed over; try again when CLUSTER LEADER names the new leader";
-constexpr std::string_view kUnknownChange =
+constexpr std::string_view kChangeOutcomeUnknownError =
     "UNKNOWN leadership was lost while members were being changed; RAFT.MEMBERS LIST on the leader "
     "shows whether that was done";
-constexpr std::string_view kUnknownTransfer =
+constexpr std::string_view kTransferOutcomeUnknownError =
     "UNKNOWN this node has handed over leadership, but knows no leader yet";
 
 // The highest id that an operator may freely choose for a new member. Above it only the lowest free
 // id is allowed, so that ids never run out: all ids below those of former members eventually count
 // as used (used_ids.h).
-constexpr raft::NodeId kChosenIdMax = 1'000'000'000'000'000'000;
+constexpr raft::NodeId kOperatorChosenIdMax = 1'000'000'000'000'000'000;
 
 std::unexpected<std::string> admin_error(std::string text) {
   return std::unexpected(std::move(text));
@@ -44,7 +44,7 @@ std::expected<uint64_t, std::string> parse_id(std::string_view text) {
   return id;
 }
 
-std::string describe(const Member& member) {
+std::string admin_member_text(const Member& member) {
   return fmt::format("node {} ({}, clients {}, peers {})", member.id, member_role_text(member.role),
                      client_endpoint(member).to_string(), peer_endpoint(member).to_string());
 }
@@ -67,7 +67,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
     case raft::ChangeError::kAlreadyMember: {
       const Member* member = replica.members().find(change.id);
       return fmt::format("ERR {} has that role already",
-                         member ? describe(*member) : fmt::format("node {}", change.id));
+                         member ? admin_member_text(*member) : fmt::format("node {}", change.id));
     }
     case raft::ChangeError::kLastVoter:
       return fmt::format(
@@ -104,7 +104,7 @@ std::string unreachable_majority(const Replica& replica, const std::vector<raft:
 
 // Returns why writes would stop while the voter `id` moves to another address. Empty if a quorum
 // answers without it, or if there is no other voter.
-std::string quorum_needs(const Replica& replica, raft::NodeId id) {
+std::string why_quorum_needs_member(const Replica& replica, raft::NodeId id) {
   const std::vector<raft::NodeId>& voters = replica.node().membership().membership.voters;
   if (voters.size() == 1 || !std::ranges::binary_search(voters, id)) return "";
   std::vector<raft::NodeId> silent = unresponsive_voters(replica, voters);
@@ -122,7 +122,7 @@ std::string quorum_needs(const Replica& replica, raft::NodeId id) {
 // the change. So no command is left with an unknown outcome, and no client is redirected to an
 // address where nobody listens yet. Null if `id` is another node, or if no other node can take
 // over.
-std::unique_ptr<AdminWait> transfer_first(Replica& replica, raft::NodeId id) {
+std::unique_ptr<AdminWait> transfer_leadership_first(Replica& replica, raft::NodeId id) {
   if (id != replica.options().raft.id || !replica.leadership().transfer(0)) return nullptr;
   return std::make_unique<AdminWait>(replica, raft::NodeId{0}, true);
 }
@@ -164,10 +164,10 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   }
   member->role = MemberRole::kLearner;
   member->promote = args.size() == 5;
-  member->mark = new_mark(replica.node().term(), replica.node().last_index());
+  member->mark = new_member_mark(replica.node().term(), replica.node().last_index());
   if (const Member* known = replica.members().find(member->id)) {
     return admin_error(fmt::format("ERR {} is a member already; a new node needs an id of its own",
-                                   describe(*known)));
+                                   admin_member_text(*known)));
   }
   const raft::Membership& membership = replica.node().membership().membership;
   const UsedIds used(membership);
@@ -178,7 +178,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
                     "directory and a new id, such as {}",
                     member->id, free_id));
   }
-  if (member->id > std::max(kChosenIdMax, free_id)) {
+  if (member->id > std::max(kOperatorChosenIdMax, free_id)) {
     return admin_error(
         fmt::format("ERR the id {} is too high; start the new node with an empty data "
                     "directory and a lower id, such as {}",
@@ -212,11 +212,11 @@ BegunAdmin begin_update(Replica& replica, Args args) {
   moved.peer_port = member->peer_port;
   if (moved == *known) return nullptr;
   if (!force) {
-    if (const std::string why = quorum_needs(replica, moved.id); !why.empty()) {
+    if (const std::string why = why_quorum_needs_member(replica, moved.id); !why.empty()) {
       return admin_error("ERR " + why);
     }
   }
-  if (auto wait = transfer_first(replica, moved.id)) return wait;
+  if (auto wait = transfer_leadership_first(replica, moved.id)) return wait;
   return change_members(replica, {.kind = raft::MemberChange::Kind::kUpdateContext,
                                   .id = moved.id,
                                   .context = encode_member_context(moved)});
@@ -232,7 +232,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   if (member == nullptr) return admin_error(not_a_member(*id));
   const bool promote = kind == raft::MemberChange::Kind::kPromote;
   if (promote && member->role != MemberRole::kLearner) {
-    return admin_error(fmt::format("ERR {} is a voter already", describe(*member)));
+    return admin_error(fmt::format("ERR {} is a voter already", admin_member_text(*member)));
   }
   std::vector<raft::NodeId> voters = replica.node().membership().membership.voters;
   if (promote) {
@@ -247,14 +247,14 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
           fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
     }
   }
-  if (promote && !force && !may_vote(*id, replica.executor(), replica.versions())) {
+  if (promote && !force && !may_become_voter(*id, replica.executor(), replica.versions())) {
     return admin_error(
         fmt::format("TRYAGAIN node {} has not said lately that it supports cluster version {}; "
                     "start it with a release that does",
                     *id, replica.state().cluster_version()));
   }
   if (!promote) {
-    if (auto wait = transfer_first(replica, *id)) return wait;
+    if (auto wait = transfer_leadership_first(replica, *id)) return wait;
   }
   return change_members(replica, {.kind = kind, .id = *id});
 }
@@ -278,7 +278,8 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
     const Member* member = replica.members().find(target);
     if (member == nullptr) return admin_error(not_a_member(target));
     if (member->role != MemberRole::kVoter) {
-      return admin_error(fmt::format("ERR {} can't lead: it does not vote", describe(*member)));
+      return admin_error(
+          fmt::format("ERR {} can't lead: it does not vote", admin_member_text(*member)));
     }
   }
   if (replica.leadership().transferring() && !replica.leadership().transfer(target))
@@ -313,7 +314,8 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
 // RAFT.UPGRADE FINISH. Later writes wait until its entry is applied, so each write runs under the
 // same cluster version on the leader and in a replay.
 BegunAdmin begin_upgrade(Replica& replica, Args) {
-  if (!replica.executor().is_current()) return admin_error("TRYAGAIN this leader has just begun");
+  if (!replica.executor().is_ready_leader())
+    return admin_error("TRYAGAIN this leader has just begun");
   const auto version = replica.versions().common();
   if (!version) return admin_error(version.error());
   if (*version <= replica.state().cluster_version()) return nullptr;
@@ -342,8 +344,9 @@ bool AdminWait::over(Replica& replica) {
 
 bool AdminWait::outcome_timed_out(const Replica& replica) {
   const uint64_t now = replica.monotonic_us();
-  if (lost_until_us_ == 0) lost_until_us_ = now + 2 * replica.options().raft.election_timeout_us;
-  return now >= lost_until_us_;
+  if (outcome_deadline_us_ == 0)
+    outcome_deadline_us_ = now + 2 * replica.options().raft.election_timeout_us;
+  return now >= outcome_deadline_us_;
 }
 
 // The change is complete when it is committed, whichever node leads by then. For example, a leader
@@ -376,7 +379,7 @@ std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
   // index is committed. Until then a third leader may still commit the original entry.
   if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
   if (!outcome_timed_out(replica)) return std::nullopt;
-  return std::string(kUnknownChange);
+  return std::string(kChangeOutcomeUnknownError);
 }
 
 std::optional<std::string> AdminWait::barrier_outcome(const Replica& replica) const {
@@ -397,7 +400,7 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   const raft::NodeId leader = node.leader();
   if (leader == 0) {
     if (!outcome_timed_out(replica)) return std::nullopt;
-    return std::string(kUnknownTransfer);
+    return std::string(kTransferOutcomeUnknownError);
   }
   if (then_redirect_) return replica.leadership().redirect(0);
   if (target_ == 0 || leader == target_) return "";

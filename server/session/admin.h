@@ -33,7 +33,7 @@ class AdminWait final : public PendingOperation {
   bool over(Replica& replica) override;
   const std::string& outcome() const override { return outcome_; }
   uint64_t deadline_us() const override {
-    return lost_until_us_ == 0 ? UINT64_MAX : lost_until_us_;
+    return outcome_deadline_us_ == 0 ? UINT64_MAX : outcome_deadline_us_;
   }
 
  private:
@@ -48,7 +48,7 @@ class AdminWait final : public PendingOperation {
   raft::NodeId target_ = 0;
   bool then_redirect_ = false;
   raft::Term term_ = 0;
-  uint64_t lost_until_us_ = 0;
+  uint64_t outcome_deadline_us_ = 0;
   bool over_ = false;
   std::string outcome_;
 };

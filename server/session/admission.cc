@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
 
-std::string too_large(size_t bytes, size_t limit) {
+std::string request_too_large_error(size_t bytes, size_t limit) {
   return fmt::format(
       "ERR the command has {} bytes, more than --max_entry_bytes={} allows; send smaller values or "
       "raise the limit on every node",
@@ -47,7 +47,7 @@ bool touches_keys(const CommandSpec& spec) {
 }
 
 // True for publish and subscribe commands, which need the messages between the members.
-bool uses_bus(const CommandSpec& spec) {
+bool uses_pubsub_bus(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
 }
 
@@ -66,8 +66,8 @@ void validate_command(const acl::Access& access, const ClientState& client, Args
     verdict.error = kNoAuthError;
   } else if (client.standalone && spec.group == std::string_view("cluster")) {
     verdict.error = "ERR This instance has cluster support disabled";
-  } else if (!(spec.flags & kAllowSubscribed) && is_only_listening(client)) {
-    verdict.error = only_listening_error(table.full_name(spec));
+  } else if (!(spec.flags & kAllowSubscribed) && is_in_subscriber_mode(client)) {
+    verdict.error = subscriber_mode_error(table.full_name(spec));
   } else if (client.monitors && touches_keys(spec)) {
     verdict.error = "ERR Replica can't interact with the keyspace";
   } else if ((spec.flags & kNoMulti) && is_queued(client, spec)) {
@@ -91,7 +91,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = transient_error(spec, busy_error(*replica_.executor().scripts().running()));
     return verdict;
   }
-  if (uses_bus(spec) && !replica_.members().belongs()) {
+  if (uses_pubsub_bus(spec) && !replica_.members().belongs()) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
     return verdict;
   }
@@ -110,7 +110,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
              !lack.empty()) {
     verdict.error = transient_error(spec, lack);
   } else if (bytes > replica_.options().command_bytes_max) {
-    verdict.error = too_large(bytes, replica_.options().command_bytes_max);
+    verdict.error = request_too_large_error(bytes, replica_.options().command_bytes_max);
   }
   return verdict;
 }
@@ -183,13 +183,13 @@ std::string_view Admission::node_error(Route route, Needs needs) const {
 // paused script, decides that.
 bool Admission::lacks_memory() const {
   const Executor& executor = replica_.executor();
-  return executor.evictions().lacks_memory() && executor.is_current() && executor.idle();
+  return executor.evictions().lacks_memory() && executor.is_ready_leader() && executor.idle();
 }
 
 // A retry of RAFT.ONCE gets its first reply, even if there is no memory to execute it now.
 bool Admission::is_duplicate(const CommandSpec& spec, Args args) const {
   if (spec.wrapped_at == nullptr) return false;
-  const OnceCall call = read_once(args);
+  const OnceCall call = parse_once_call(args);
   return replica_.state().once().is_duplicate(call.session, call.sequence);
 }
 
@@ -201,12 +201,12 @@ std::string transient_error(const CommandSpec& spec, std::string_view error) {
       error);
 }
 
-bool is_only_listening(const ClientState& client) {
+bool is_in_subscriber_mode(const ClientState& client) {
   return client.protocol == resp::Protocol::kResp2 && client.listener != nullptr &&
          client.listener->subscribed_to_any();
 }
 
-std::string only_listening_error(std::string_view full_name) {
+std::string subscriber_mode_error(std::string_view full_name) {
   return fmt::format(
       "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
       "allowed in this context",

@@ -84,8 +84,8 @@ inline constexpr char kNoAuthError[] = "NOAUTH Authentication required.";
 
 // In RESP2 a subscribed client can't tell a reply from a message, so it may send only commands with
 // kAllowSubscribed. The others get this error.
-bool is_only_listening(const ClientState& client);
-std::string only_listening_error(std::string_view full_name);
+bool is_in_subscriber_mode(const ClientState& client);
+std::string subscriber_mode_error(std::string_view full_name);
 
 // True for the first word of an HTTP POST request, or of its Host header. As in Redis, such a
 // connection is closed, because an attacker may have made a browser send the request. Neither word

@@ -59,18 +59,19 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
       requester_(item.requester()),
       spec_(spec),
       tracked_(tracked),
-      claims_(reads_streams(spec) && stream::has_claim(args)),
+      has_claim_option_(reads_streams(spec) && stream::has_claim(args)),
       slot_(command_slot(spec, args)),
       on_answered_(std::move(on_answered)) {
   const uint32_t database = requester_.client.database;
-  KeyWaits::Queue queue{.type = type_of_keys(spec), .competes = spec.is_write() && !claims_};
+  KeyWaits::Queue queue{.type = type_of_keys(spec),
+                        .competes = spec.is_write() && !has_claim_option_};
   if (spec.is_write()) {
-    words_.assign(args.begin(), args.end());
+    owned_args_.assign(args.begin(), args.end());
     if (reads_streams(spec)) queue.group = stream::group_of(args);
   } else {
-    words_ = stream::with_last_ids(replica.state().keyspace(database), item.clock().now, args);
+    owned_args_ = stream::with_last_ids(replica.state().keyspace(database), item.clock().now, args);
   }
-  args_.assign(words_.begin(), words_.end());
+  args_.assign(owned_args_.begin(), owned_args_.end());
   for (const std::string_view word : args_) bytes_ += registered_bytes(word);
   const uint64_t timeout = timeout_us(spec, args);
   if (timeout != 0) timeout_at_us_ = replica.monotonic_us() + timeout;
@@ -89,7 +90,7 @@ void BlockedCommand::finish() {
   on_answered_();
 }
 
-bool BlockedCommand::may_find(const DatabaseKeyView& key, data::TimeMs now) const {
+bool BlockedCommand::may_find_data_in(const DatabaseKeyView& key, data::TimeMs now) const {
   const data::Keyspace& keyspace = replica_.state().keyspace(key.database);
   if (reads_streams(spec_)) return stream::has_entries(keyspace, now, args_);
   data::Clock clock = data::Clock::at(now);
@@ -106,9 +107,10 @@ bool BlockedCommand::serve(const DatabaseKeyView& key) {
     return true;
   }
   const StateMachine& state = replica_.state();
-  const data::TimeMs now = claims_ ? replica_.consensus().log_now_ms() : state.stamp().time_ms();
-  if (!may_find(key, std::max(now, state.log_time_ms()))) return false;
-  const bool executes = replica_.executor().is_current() || !replica_.batches().empty();
+  const data::TimeMs now =
+      has_claim_option_ ? replica_.consensus().log_now_ms() : state.replay_inputs().time_ms();
+  if (!may_find_data_in(key, std::max(now, state.log_time_ms()))) return false;
+  const bool executes = replica_.executor().is_ready_leader() || !replica_.batches().empty();
   const View view{executes ? View::Kind::kExecuted : View::Kind::kCommitted,
                   data::Clock::at(state.log_time_ms())};
   replica_.executor().execute(
@@ -123,7 +125,7 @@ bool BlockedCommand::serve(const DatabaseKeyView& key) {
 }
 
 uint64_t BlockedCommand::next_deadline_us() const {
-  if (!claims_) return timeout_at_us_;
+  if (!has_claim_option_) return timeout_at_us_;
   const data::Keyspace& keyspace = replica_.state().keyspace(requester_.client.database);
   const data::TimeMs now = replica_.consensus().log_now_ms();
   return std::min(timeout_at_us_,
@@ -148,13 +150,13 @@ void BlockedCommand::run(Item& item) {
   }
   resp::ReplyWriter reply(item.reply(), client.protocol);
   item.run(spec_, args_, client.database, reply, &client);
-  if (tracked_ && (spec_.flags & kReadonly) != 0) item.remember_keys(spec_, args_);
+  if (tracked_ && (spec_.flags & kReadonly) != 0) item.track_read_keys(spec_, args_);
 }
 
 // Replies null, or the UNBLOCKED error. "Nothing found" is a read, too, so the reply waits until
 // earlier writes are committed and leadership is confirmed.
 void BlockedCommand::unblock(bool with_error) {
-  const Outcome outcome{both(requester_.last_gate, replica_.executor().gate_of_read())};
+  const Outcome outcome{both(requester_.last_gate, replica_.executor().linearizable_read_gate())};
   replica_.counter().count_call(spec_, with_error ? "-" : "*");
   if (with_error) {
     replies_.add_error(kUnblockedError, outcome, slot_);

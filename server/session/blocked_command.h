@@ -40,7 +40,7 @@ class BlockedCommand final : private KeyWaiter {
   void time_out() override;
   void redirect() override;
 
-  bool may_find(const DatabaseKeyView& key, data::TimeMs now) const;
+  bool may_find_data_in(const DatabaseKeyView& key, data::TimeMs now) const;
   uint64_t next_deadline_us() const;
   void run(Item& item);
   void finish();
@@ -50,12 +50,12 @@ class BlockedCommand final : private KeyWaiter {
   Requester& requester_;
   const CommandSpec& spec_;
   const bool tracked_;
-  const bool claims_;  // XREADGROUP CLAIM also waits for pending entries to become idle
+  const bool has_claim_option_;  // XREADGROUP CLAIM also waits for pending entries to become idle
   uint64_t timeout_at_us_ = UINT64_MAX;
   const uint16_t slot_;
   const std::function<void()> on_answered_;
-  std::vector<std::string> words_;
-  std::vector<std::string_view> args_;  // of words_
+  std::vector<std::string> owned_args_;
+  std::vector<std::string_view> args_;  // of owned_args_
   size_t bytes_ = 0;
   KeyWaits::Ticket ticket_ = 0;  // 0: it has ended
 };

@@ -54,7 +54,8 @@ bool CommandWait::can_resume() {
     case WaitReason::kWritable:
       return executor.may_write() || !replica_.is_leader() || admission.busy();
     case WaitReason::kReadIndex:
-      return ticket_.is_ready(replica_) || now_us >= ticket_.deadline_us() || executor.is_current();
+      return ticket_.is_ready(replica_) || now_us >= ticket_.deadline_us() ||
+             executor.is_ready_leader();
     case WaitReason::kAdmin:
     case WaitReason::kSaved:
       return operation_->over(replica_);

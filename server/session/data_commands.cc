@@ -34,7 +34,7 @@ std::expected<View, WaitReason> DataCommands::view_for(Route route, bool writes)
     return View{View::Kind::kExecuted};
   }
   if (!executor.idle()) return std::unexpected(WaitReason::kIdle);
-  if (executor.is_current()) return View{View::Kind::kExecuted};
+  if (executor.is_ready_leader()) return View{View::Kind::kExecuted};
   // Reads wait while a leader whose data have diverged has yet to roll back its uncommitted writes.
   if (!replica.batches().empty()) return std::unexpected(WaitReason::kReadable);
   if (route == Route::kStale || replica.options().read_mode == ReadMode::kStale) {
@@ -67,12 +67,12 @@ void DataCommands::run_in_item(Item& item, const CommandSpec& spec, Args args, b
   ClientState& client = context_.client;
   resp::ReplyWriter reply(item.reply(), client.protocol);
   item.run(spec, args, client.database, reply, &client);
-  if (tracked && (spec.flags & kReadonly) != 0) item.remember_keys(spec, args);
+  if (tracked && (spec.flags & kReadonly) != 0) item.track_read_keys(spec, args);
 }
 
 void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args) {
   if (BlockedCommand::must_block(spec, args, item)) {
-    deferred_ = Deferred::kRunning;
+    deferred_ = DeferredState::kRunning;
     blocked_ = std::make_unique<BlockedCommand>(context_.replica, context_.replies, item, spec,
                                                 args, context_.tracked, [this] { on_answered(); });
     return;
@@ -101,7 +101,7 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
   replica.executor().execute(
       context_.requester, *view,
       [&](Item& item) {
-        run_in_item(item, spec, args, context_.tracks_next());
+        run_in_item(item, spec, args, context_.tracks_next_command());
         unsettled = item.unsettled();
         if (unsettled) item.stop("it runs again");
       },
@@ -143,7 +143,7 @@ Execution DataCommands::run_scripts(std::function<void(Item&)> run_item,
   if (executor.execute_scripts(context_.requester, std::move(run_item), std::move(answer_item))) {
     return Execution::kDone;
   }
-  deferred_ = Deferred::kRunning;
+  deferred_ = DeferredState::kRunning;
   // As in Redis, a script goes on if its client disconnects. `session` keeps this object alive.
   executor.after_scripts([this, session = session_] {
     if (context_.replies.closed()) return session->stop_listening();
@@ -155,12 +155,12 @@ Execution DataCommands::run_scripts(std::function<void(Item&)> run_item,
 // --- deferred commands ---------------------------------------------------------------------------
 
 void DataCommands::on_answered() {
-  deferred_ = Deferred::kAnswered;
+  deferred_ = DeferredState::kAnswered;
   context_.replies.owner().may_resume();
 }
 
 void DataCommands::end_deferred() {
-  deferred_ = Deferred::kNo;
+  deferred_ = DeferredState::kNo;
   blocked_.reset();
 }
 

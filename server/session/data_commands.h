@@ -40,9 +40,9 @@ class DataCommands {
   // --- a deferred command is blocked, or its script is paused, so a later turn answers it
 
   // True from when a command blocks, or its script pauses, until end_deferred().
-  bool deferred() const { return deferred_ != Deferred::kNo; }
+  bool deferred() const { return deferred_ != DeferredState::kNo; }
   // True while the blocked command or paused script has not been answered.
-  bool running() const { return deferred_ == Deferred::kRunning; }
+  bool running() const { return deferred_ == DeferredState::kRunning; }
   // Call this when the connection passes the answered command again.
   void end_deferred();
   // Null unless the deferred command has blocked.
@@ -55,7 +55,7 @@ class DataCommands {
   void release_idle_buffers();
 
  private:
-  enum class Deferred : uint8_t { kNo, kRunning, kAnswered };
+  enum class DeferredState : uint8_t { kNo, kRunning, kAnswered };
 
   Execution run_after_barrier(const CommandSpec& spec, Args args);
   Execution run_script(const CommandSpec& spec, Args args);
@@ -64,7 +64,7 @@ class DataCommands {
 
   SessionContext& context_;
   const std::shared_ptr<RequestSink>& session_;
-  Deferred deferred_ = Deferred::kNo;
+  DeferredState deferred_ = DeferredState::kNo;
   std::unique_ptr<BlockedCommand> blocked_;
   std::string script_call_;  // the arguments of the command, if it runs a script
   PayloadReader script_args_{""};

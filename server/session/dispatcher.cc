@@ -19,13 +19,14 @@ namespace raftkv::server {
 Execution Dispatcher::execute(Args args) {
   Replica& replica = context_.replica;
   replica.consensus().begin_turn();
-  if (data_commands_.deferred() || handlers_.begun() != nullptr) return continue_command(args);
+  if (data_commands_.deferred() || handlers_.waiting_command() != nullptr)
+    return continue_command(args);
   if (ReplicaLink* link = handlers_.link()) [[unlikely]] {
     link->on_command(args);
     return Execution::kDone;
   }
   if (context_.replies.may_roll_back_connection()) return context_.wait.begin(WaitReason::kDrained);
-  if (must_disconnect()) return context_.leave();
+  if (must_disconnect()) return context_.close_unanswered();
   const Verdict verdict = Admission(replica).admit(context_.client, args);
   if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
   const CommandSpec& spec = *verdict.spec;
@@ -38,7 +39,7 @@ Execution Dispatcher::execute(Args args) {
   }
   if (is_config_set(spec)) [[unlikely]] {
     if (const auto setting = shared_setting_of(args)) return set_shared(spec, args, *setting);
-    if (const auto words = acl::setuser_for(args, replica.state().users())) {
+    if (const auto words = acl::setuser_for_requirepass(args, replica.state().users())) {
       return execute(std::vector<std::string_view>(words->begin(), words->end()));
     }
   }
@@ -52,10 +53,11 @@ Execution Dispatcher::execute(Args args) {
 
 Execution Dispatcher::continue_command(Args args) {
   if (data_commands_.running()) return Execution::kWait;
-  const CommandSpec* begun = handlers_.begun();
-  if (begun != nullptr && handlers_.run(*begun, args) == Execution::kWait) return Execution::kWait;
+  const CommandSpec* waiting_command = handlers_.waiting_command();
+  if (waiting_command != nullptr && handlers_.run(*waiting_command, args) == Execution::kWait)
+    return Execution::kWait;
   data_commands_.end_deferred();
-  return must_disconnect() ? context_.leave() : Execution::kDone;
+  return must_disconnect() ? context_.close_unanswered() : Execution::kDone;
 }
 
 // A client of the standalone port must be connected to the leader.
@@ -86,7 +88,7 @@ WaitReason Dispatcher::pause_for(const CommandSpec& spec, Args args) const {
 // the same call are changed first, but only if that write is admitted. If it has to wait, changing
 // them again does no harm.
 Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args setting) {
-  const std::vector<std::string_view> own = node_settings_of(args);
+  const std::vector<std::string_view> own = per_node_setting_pairs(args);
   if (own.empty() || !Admission(context_.replica).admit(context_.client, setting).error.empty()) {
     return execute(setting);
   }
@@ -120,7 +122,8 @@ Execution Dispatcher::run(const Verdict& verdict, Args args) {
 Execution Dispatcher::run_monitored(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   const bool local = !spec.is_data() && spec.session == nullptr;
-  if (!local && !std::exchange(context_.shown, true)) context_.show_to_monitors(spec, args);
+  if (!local && !std::exchange(context_.shown_to_monitors, true))
+    context_.show_to_monitors(spec, args);
   const Execution execution = run(verdict, args);
   if (local && execution == Execution::kDone) context_.show_to_monitors(spec, args);
   return execution;
@@ -176,7 +179,7 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   ClientState& client = context_.client;
   acl::Access& access = context_.replica.access();
   if (access.is_changing(client.login)) return context_.wait.begin(WaitReason::kUsers);
-  if (access.is_revoked(client)) return context_.leave();
+  if (access.is_revoked(client)) return context_.close_unanswered();
   if (users_may_be_stale()) return context_.wait.begin(WaitReason::kReadIndex);
   client.last_command = verdict.spec;
   access.record(context_.requester.host.node, client, verdict.denial,
@@ -187,8 +190,8 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
 // True if AUTH or HELLO has a wrong password, but this node may lack the latest ACL changes. The
 // attempt already counts as a failed login, because the client can tell that from the delay.
 bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
-  if (context_.replica.executor().is_current()) return false;
-  const std::optional<acl::Credentials> credentials = credentials_in(spec, args);
+  if (context_.replica.executor().is_ready_leader()) return false;
+  const std::optional<acl::Credentials> credentials = credentials_of_call(spec, args);
   if (!credentials) return false;
   const auto login =
       context_.replica.access().verify(context_.requester.host.node, context_.client, *credentials);
@@ -199,7 +202,7 @@ bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
 // ReadIndex round, and returns false once that is confirmed or has timed out.
 bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
-  if (replica.executor().is_current() || replica.node().leader() == 0) return false;
+  if (replica.executor().is_ready_leader() || replica.node().leader() == 0) return false;
   return !context_.ticket.request_view(replica, context_.client) &&
          replica.monotonic_us() < context_.ticket.deadline_us();
 }

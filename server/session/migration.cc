@@ -13,14 +13,14 @@ namespace raftkv::server {
 namespace {
 
 // In Redis, too, IOERR means that a key may be on both servers.
-constexpr char kMigratedAndKept[] =
+constexpr char kMigratedButNotDeletedError[] =
     "IOERR the target has the keys, but they could not be deleted here. Repeat the command with "
     "REPLACE";
-constexpr char kMigratedAndUnknown[] =
+constexpr char kMigratedDeletionUnknownError[] =
     "UNKNOWN the target has the keys, but their deletion here was not committed in time; it may or "
     "may not take effect";
 
-std::string changed_meanwhile(std::string_view key) {
+std::string key_changed_error(std::string_view key) {
   return fmt::format(
       "IOERR the key '{}' has changed while it was sent, so it was not deleted, and the target has "
       "its earlier value. Repeat the command with REPLACE",
@@ -34,7 +34,8 @@ std::string changed_meanwhile(std::string_view key) {
 template <typename Run>
 void Migration::execute(Run run, std::string error_if_undone) {
   const auto answer = [&](Item& item, const Outcome& outcome) {
-    if (item.stopped()) error_ = step_ == Step::kDumped ? item.error() : kMigratedAndKept;
+    if (item.stopped())
+      error_ = step_ == Step::kDumped ? item.error() : kMigratedButNotDeletedError;
     replies_.add_text("", outcome);
     replies_.on_roll_back([this, error = std::move(error_if_undone)] { error_ = error; });
   };
@@ -60,7 +61,7 @@ Migration::Migration(Replica& replica, Requester& requester, ReplyQueue& replies
   login.bulk(call.database);
   execute([&](Item& item) { dump_keys(item, call); },
           "CLUSTERDOWN no quorum has confirmed the keys in time; nothing was sent");
-  bytes_ += login_.memory() + restores_.memory();
+  bytes_ += login_.memory() + restore_commands_.memory();
 }
 
 Migration::~Migration() {
@@ -78,7 +79,7 @@ std::optional<WaitReason> Migration::advance() {
 
 void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
   const uint32_t database = requester_.client.database;
-  resp::ReplyWriter restore(restores_);
+  resp::ReplyWriter restore(restore_commands_);
   std::unordered_set<std::string_view> seen;
   for (const std::string_view name : call.keys) {
     if (item.stopped()) return;
@@ -93,7 +94,7 @@ void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
     restore.bulk(name);
     restore.bulk(std::to_string(
         key.expiry == data::kNoExpiry ? 0 : std::max<data::TimeMs>(key.expiry - clock.now, 1)));
-    key.checksum = dump(item, key, restores_);
+    key.checksum = dump(item, key, restore_commands_);
     if (call.replace) restore.bulk("REPLACE");
   }
 }
@@ -120,7 +121,7 @@ void Migration::send() {
   step_ = Step::kSending;
   target_->send(std::move(login_), login_commands_, [this](RemoteServer::Replies login) {
     if (!login.error.empty()) return on_sent({.ok = {}, .error = std::move(login.error)});
-    target_->send(std::move(restores_), keys_.size(),
+    target_->send(std::move(restore_commands_), keys_.size(),
                   [this](RemoteServer::Replies replies) { on_sent(std::move(replies)); });
   });
 }
@@ -137,13 +138,13 @@ void Migration::on_sent(RemoteServer::Replies replies) {
 
 std::optional<WaitReason> Migration::begin_deletion() {
   if (!replica_.is_leader()) {
-    error_ = kMigratedAndKept;
+    error_ = kMigratedButNotDeletedError;
     return std::nullopt;
   }
   if (replica_.pause().holds_writes(replica_.monotonic_us())) return WaitReason::kWritePause;
   if (!replica_.executor().may_write()) return WaitReason::kWritable;
   step_ = Step::kOver;
-  execute([this](Item& item) { delete_keys(item); }, kMigratedAndUnknown);
+  execute([this](Item& item) { delete_keys(item); }, kMigratedDeletionUnknownError);
   return advance();
 }
 
@@ -156,14 +157,14 @@ void Migration::delete_keys(Item& item) {
     // The ACL may have changed since admission, because the target may be slow.
     const std::string_view call[] = {"MIGRATE", address_.host, "0", key.name, "0", "0"};
     if (item.check_permission(*CommandTable::instance().find("migrate"), call, "toplevel")) {
-      error_ = kMigratedAndKept;
+      error_ = kMigratedButNotDeletedError;
       continue;
     }
     const bool exists = item.exists({database, key.name});
     if (exists && is_unchanged(item, key)) {
       del.push_back(key.name);
     } else if (error_.empty() && (exists || !data::is_due(key.expiry, item.clock().now))) {
-      error_ = changed_meanwhile(key.name);
+      error_ = key_changed_error(key.name);
     }
   }
   if (del.size() == 1) return;

@@ -73,7 +73,7 @@ class Migration {
   std::deque<Key> keys_;
   resp::ReplyBuffer login_;  // AUTH and SELECT
   size_t login_commands_ = 1;
-  resp::ReplyBuffer restores_;
+  resp::ReplyBuffer restore_commands_;
   size_t bytes_ = 0;
   std::shared_ptr<RemoteServer> target_;
   std::vector<bool> acknowledged_;  // by index in keys_; may be shorter

@@ -13,23 +13,23 @@ std::optional<View> ReadTicket::request_view(Replica& replica, const ClientState
     ReadBarrier& barrier = replica.read_barrier();
     round_ = barrier.request();
     input_bytes_ = client.total_input_bytes;
-    command_ = client.commands;
-    now_ = replica.consensus().log_now_ms();
+    requesting_command_number_ = client.commands;
+    log_time_at_request_ = replica.consensus().log_now_ms();
     deadline_us_ = replica.monotonic_us() + barrier.timeout_us();
-    unsettled_at_us_ = 0;
+    log_time_to_pass_us_ = 0;
   }
   if (!is_ready(replica)) return std::nullopt;
   const data::TimeMs settled = replica.state().log_time_ms();
-  return View{View::Kind::kCommitted, {settled, std::max(settled, now_)}};
+  return View{View::Kind::kCommitted, {settled, std::max(settled, log_time_at_request_)}};
 }
 
 bool ReadTicket::is_ready(Replica& replica) const {
   return replica.gates().is_open({.round = round_}) &&
-         (unsettled_at_us_ == 0 || replica.state().log_time_us() > unsettled_at_us_);
+         (log_time_to_pass_us_ == 0 || replica.state().log_time_us() > log_time_to_pass_us_);
 }
 
 void ReadTicket::await_log_time(const Replica& replica, uint64_t now_us) {
-  if (std::exchange(unsettled_at_us_, replica.state().log_time_us()) == 0) {
+  if (std::exchange(log_time_to_pass_us_, replica.state().log_time_us()) == 0) {
     deadline_us_ = now_us + 2 * replica.options().raft.heartbeat_us;
   }
 }

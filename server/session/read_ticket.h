@@ -20,7 +20,9 @@ class ReadTicket {
   // Requests a ReadIndex round, unless the command had arrived before the last request.
   std::optional<View> request_view(Replica& replica, const ClientState& client);
   // True if the last round was requested by the client's next command itself.
-  bool requested_by_command(const ClientState& client) const { return command_ == client.commands; }
+  bool requested_by_command(const ClientState& client) const {
+    return requesting_command_number_ == client.commands;
+  }
 
   // The following functions may be called only after request_view().
   bool is_ready(Replica& replica) const;
@@ -29,15 +31,15 @@ class ReadTicket {
   // Call this if the read has found a key that has expired by this node's clock, but not by the
   // log's. The ticket is not ready again until the log's time has advanced.
   void await_log_time(const Replica& replica, uint64_t now_us);
-  void stop_awaiting_log_time() { unsettled_at_us_ = 0; }
+  void stop_awaiting_log_time() { log_time_to_pass_us_ = 0; }
 
  private:
   ReadRound round_ = 0;
-  uint64_t input_bytes_ = 0;       // ClientState::total_input_bytes at the request
-  uint64_t command_ = UINT64_MAX;  // ClientState::commands at the request
-  data::TimeMs now_ = 0;           // the log's clock at the request
+  uint64_t input_bytes_ = 0;  // ClientState::total_input_bytes at the request
+  uint64_t requesting_command_number_ = UINT64_MAX;  // ClientState::commands at the request
+  data::TimeMs log_time_at_request_ = 0;             // the log's clock at the request
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_at_us_ = 0;  // the log's time must be later than this; 0: any will do
+  uint64_t log_time_to_pass_us_ = 0;  // the log's time must be later than this; 0: any will do
 };
 
 }  // namespace raftkv::server

@@ -14,13 +14,13 @@ namespace {
 // Otherwise a queue that is never empty would grow forever.
 constexpr size_t kCompactedFromBytes = size_t{64} << 10;
 
-constexpr std::string_view kUnknown =
+constexpr std::string_view kWriteOutcomeUnknownError =
     "UNKNOWN leadership was lost while this command was being replicated; it may or may not take "
     "effect";
-constexpr std::string_view kUnknownStalled =
+constexpr std::string_view kStalledOutcomeUnknownError =
     "UNKNOWN no quorum has stored this command in time; it may or may not take effect";
 // For a client of the standalone port, which can't follow a redirect.
-constexpr std::string_view kUnanswered =
+constexpr std::string_view kLeadershipLostError =
     "CLUSTERDOWN leadership was lost before this command; it did not take effect";
 
 }  // namespace
@@ -39,7 +39,7 @@ void ReplyQueue::close() {
 }
 
 void ReplyQueue::reset() {
-  held_.clear();
+  held_replies_.clear();
   parts_.clear();
   first_part_ = held_push_bytes_ = 0;
   undo_ = nullptr;
@@ -48,7 +48,7 @@ void ReplyQueue::reset() {
 
 void ReplyQueue::release_idle_buffers() {
   if (!parts_.empty()) return;
-  held_.reset();
+  held_replies_.reset();
   parts_.shrink_to_fit();
 }
 
@@ -71,11 +71,11 @@ resp::ReplyBuffer& ReplyQueue::begin(const Part& part) {
     held_push_bytes_ += part.bytes;
     if (!parts_.empty() && parts_.back().kind == Kind::kPush && parts_.back().gate == part.gate) {
       parts_.back().bytes += part.bytes;
-      return held_;
+      return held_replies_;
     }
   }
   parts_.push_back(part);
-  return held_;
+  return held_replies_;
 }
 
 resp::ReplyBuffer& ReplyQueue::begin_reply(size_t bytes, const Outcome& outcome, uint16_t slot) {
@@ -149,30 +149,32 @@ std::optional<Gate> ReplyQueue::release() {
   }
   owner_->output_ready();
   if (first_part_ == parts_.size()) {
-    output_.append(held_);
+    output_.append(held_replies_);
     reset();
     return std::nullopt;
   }
-  held_.move_front(bytes, output_);
+  held_replies_.move_front(bytes, output_);
   if (first_part_ > parts_.size() / 2) {
     parts_.erase(parts_.begin(), parts_.begin() + static_cast<ptrdiff_t>(first_part_));
     first_part_ = 0;
   }
-  if (held_.spent_bytes() > std::max(kCompactedFromBytes, held_.text().size() / 2)) {
+  if (held_replies_.consumed_front_bytes() >
+      std::max(kCompactedFromBytes, held_replies_.text().size() / 2)) {
     resp::ReplyBuffer rest;
-    held_.move_front(held_.size(), rest);
-    held_ = std::move(rest);
+    held_replies_.move_front(held_replies_.size(), rest);
+    held_replies_ = std::move(rest);
   }
   return parts_[first_part_].gate;
 }
 
 // A write in the log may still commit. Every other command is in no log, and may be sent again.
-std::string ReplyQueue::error_instead_of(const Part& part) {
+std::string ReplyQueue::replacement_error_for(const Part& part) {
   if (part.kind == Kind::kWrite && replica_.gates().is_proposed(part.gate.batch)) {
     ++replica_.stats().unknown_outcomes;
-    return std::string(replica_.is_leader() ? kUnknownStalled : kUnknown);
+    return std::string(replica_.is_leader() ? kStalledOutcomeUnknownError
+                                            : kWriteOutcomeUnknownError);
   }
-  if (requester_.client.standalone) return std::string(kUnanswered);
+  if (requester_.client.standalone) return std::string(kLeadershipLostError);
   return replica_.leadership().redirect(part.slot);
 }
 
@@ -184,16 +186,16 @@ void ReplyQueue::roll_back() {
   for (const Part& part : std::span(parts_).subspan(first_part_)) {
     const bool open = replica_.gates().is_open(part.gate);
     if (open) {
-      held_.move_front(part.bytes, unanswered.empty() ? output_ : unanswered);
+      held_replies_.move_front(part.bytes, unanswered.empty() ? output_ : unanswered);
     } else {
-      held_.drop_front(part.bytes);
+      held_replies_.drop_front(part.bytes);
     }
     if (!open && part.kind != Kind::kPush) {
       if (undo_ != nullptr && requester_.client.outstanding == 1) undo_();
-      const std::string error = error_instead_of(part);
+      const std::string error = replacement_error_for(part);
       replica_.counter().count_error("-" + error);
       if (part.bytes != 0) resp::ReplyWriter(unanswered).error(error);
-      if (error == kUnanswered) {
+      if (error == kLeadershipLostError) {
         requester_.client.close_after_reply = true;
       } else {
         output_.append(unanswered);

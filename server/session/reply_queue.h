@@ -58,8 +58,8 @@ class ReplyQueue final : private GatedOutput {
 
   // True if no reply waits.
   bool drained() const { return requester_.client.outstanding == 0; }
-  size_t held_bytes() const { return held_.size(); }
-  size_t buffer_bytes() const { return held_.memory() + output_.memory(); }
+  size_t held_bytes() const { return held_replies_.size(); }
+  size_t buffer_bytes() const { return held_replies_.memory() + output_.memory(); }
   // A log index at which the last answered write of this connection is committed.
   raft::Index last_write_index() const { return last_write_index_; }
   // Frees memory that was kept for the next replies.
@@ -67,7 +67,7 @@ class ReplyQueue final : private GatedOutput {
 
  private:
   enum class Kind : uint8_t { kPush, kReply, kWrite };
-  // Consecutive bytes of held_.
+  // Consecutive bytes of held_replies_.
   struct Part {
     Gate gate;
     size_t bytes = 0;  // 0: a reply that the client does not want
@@ -82,7 +82,7 @@ class ReplyQueue final : private GatedOutput {
   resp::ReplyBuffer& begin(const Part& part);
   resp::ReplyBuffer& begin_reply(size_t bytes, const Outcome& outcome, uint16_t slot);
   void end(const Part& part);
-  std::string error_instead_of(const Part& part);
+  std::string replacement_error_for(const Part& part);
   void reset();
 
   Replica& replica_;
@@ -91,7 +91,7 @@ class ReplyQueue final : private GatedOutput {
   SessionOwner* owner_;  // null once closed
   bool silent_ = false;
 
-  resp::ReplyBuffer held_;
+  resp::ReplyBuffer held_replies_;
   std::vector<Part> parts_;
   size_t first_part_ = 0;
   std::function<void()> undo_;

@@ -16,13 +16,13 @@ std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
 bool SaveWait::over(Replica& replica) {
   if (over_) return true;
   const SnapshotStatus& status = replica.snapshot_status();
-  if (status.recorded_index >= wanted_) return over_ = true;
+  if (status.recorded_index >= wanted_index_) return over_ = true;
   // The failure of an older snapshot, which was already running, does not count.
-  if (status.failures > failures_ && status.failed_index >= wanted_) {
+  if (status.failures > failures_ && status.failed_index >= wanted_index_) {
     outcome_ = "ERR the snapshot failed: " + status.error;
     return over_ = true;
   }
-  if (status.index < wanted_ && !status.in_progress && !status.requested) {
+  if (status.index < wanted_index_ && !status.in_progress && !status.requested) {
     replica.dataset().request_snapshot();
   }
   return false;

@@ -23,10 +23,10 @@ class SaveWait final : public PendingOperation {
   const std::string& outcome() const override { return outcome_; }
 
  private:
-  SaveWait(raft::Index wanted, uint64_t failures) : wanted_(wanted), failures_(failures) {}
+  SaveWait(raft::Index wanted, uint64_t failures) : wanted_index_(wanted), failures_(failures) {}
 
-  raft::Index wanted_;  // the snapshot must have at least this index
-  uint64_t failures_;   // of snapshots, before SAVE began
+  raft::Index wanted_index_;  // the snapshot must have at least this index
+  uint64_t failures_;         // of snapshots, before SAVE began
   bool over_ = false;
   std::string outcome_;
 };

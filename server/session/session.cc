@@ -37,7 +37,7 @@ void Session::close() {
 
 void Session::stop_listening() {
   stop_blocking();
-  context_.stop_messages();
+  context_.stop_push_messages();
 }
 
 void Session::protocol_error(std::string_view error) {
@@ -51,7 +51,7 @@ void Session::protocol_error(std::string_view error) {
 // is answered first: see Dispatcher::continue_command().
 void Session::force_reconnect() {
   const bool in_script = data_commands_.running() && data_commands_.blocked() == nullptr;
-  if (handlers_.begun() == nullptr && !in_script) context_.leave();
+  if (handlers_.waiting_command() == nullptr && !in_script) context_.close_unanswered();
 }
 
 // --- memory --------------------------------------------------------------------------------------

@@ -58,7 +58,7 @@ class Session final : public RequestSink, public Listener {
   void push(std::string_view bytes) override;
   void disconnect() override;
   bool blocked() const override;
-  bool watch_broken() const override { return transaction_.watches().broken(); }
+  bool watched_key_changed() const override { return transaction_.watches().broken(); }
   bool unblock(bool with_error) override;
 
  private:

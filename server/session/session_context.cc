@@ -11,7 +11,7 @@ namespace raftkv::server {
 namespace {
 
 // CLIENT CACHING counts for the next command that is not a CLIENT, or for the next transaction.
-bool keeps_caching(const CommandSpec* spec) {
+bool keeps_client_caching_flag(const CommandSpec* spec) {
   return spec != nullptr && (spec->flags & kKeepsClientCaching);
 }
 
@@ -31,10 +31,10 @@ void SessionContext::begin_command(const CommandSpec* spec) {
       break;
   }
   replies.set_silent(client.reply_mode != ReplyMode::kOn);
-  tracked = tracks_next();
+  tracked = tracks_next_command();
   if (client.caching_requested) [[unlikely]]
-    client.caching_requested = multi.active() || keeps_caching(spec);
-  shown = false;
+    client.caching_requested = multi.active() || keeps_client_caching_flag(spec);
+  shown_to_monitors = false;
   ++client.commands;
   ++replica.stats().commands_processed;
   client.last_command_us = replica.monotonic_us();
@@ -46,7 +46,7 @@ void SessionContext::begin_session_command(const CommandSpec& spec) {
   ++replica.counter().of(spec).calls;
 }
 
-bool SessionContext::tracks_next() const {
+bool SessionContext::tracks_next_command() const {
   if (client.tracker == nullptr) [[likely]]
     return false;
   const TrackingOptions& options = client.tracker->options;
@@ -55,7 +55,7 @@ bool SessionContext::tracks_next() const {
 }
 
 Execution SessionContext::refuse(std::string_view error, const CommandSpec* spec) {
-  if (client.standalone && is_redirect(error)) return leave();
+  if (client.standalone && is_redirect(error)) return close_unanswered();
   begin_command(spec);
   if (spec != nullptr) ++replica.counter().of(*spec).rejected;
   if (multi.active()) multi.set_failed();
@@ -74,7 +74,7 @@ Execution SessionContext::answer_ok() {
   return Execution::kDone;
 }
 
-Execution SessionContext::leave() {
+Execution SessionContext::close_unanswered() {
   client.close_after_reply = true;
   return Execution::kDone;
 }
@@ -113,7 +113,7 @@ void SessionContext::show_to_monitors(const CommandSpec& spec, Args args) {
   replica.monitors().show(spec, args, database, client.address);
 }
 
-void SessionContext::stop_messages() {
+void SessionContext::stop_push_messages() {
   replica.pub_sub().subscriptions().remove_all(*client.listener);
   replica.observers().tracking().on_disconnect(client.id);
   client.tracker = nullptr;

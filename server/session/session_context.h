@@ -36,7 +36,7 @@ struct SessionContext {
   // Like begin_command(), and counts the call. Other commands are counted where their handlers run.
   void begin_session_command(const CommandSpec& spec);
   // CLIENT TRACKING: true if the client may cache what the next command reads.
-  bool tracks_next() const;
+  bool tracks_next_command() const;
 
   // These return Execution::kDone. An error has neither '-' nor CRLF.
   // Begins and answers a command that may not run. An open transaction will fail.
@@ -45,7 +45,7 @@ struct SessionContext {
   Execution fail(const CommandSpec& spec, std::string_view error);
   Execution answer_ok();
   // Closes the connection after the earlier replies, and leaves the command unanswered.
-  Execution leave();
+  Execution close_unanswered();
 
   // Runs the handler of a command that needs no data, with its statistics and its audit record.
   void run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out);
@@ -53,7 +53,7 @@ struct SessionContext {
   void record_duration(const CommandSpec& spec, Args args, uint64_t ns);
   void show_to_monitors(const CommandSpec& spec, Args args);
   // Ends the client's subscriptions, its tracking and MONITOR.
-  void stop_messages();
+  void stop_push_messages();
 
   Replica& replica;
   ClientState& client;
@@ -64,8 +64,8 @@ struct SessionContext {
   MultiState multi;
 
   // Flags of the current command.
-  bool tracked = false;  // the client may cache what it reads
-  bool shown = false;    // it has been shown to MONITOR clients
+  bool tracked = false;            // the client may cache what it reads
+  bool shown_to_monitors = false;  // it has been shown to MONITOR clients
 };
 
 }  // namespace raftkv::server

@@ -17,27 +17,27 @@ namespace raftkv::server {
 namespace {
 
 // The arguments of WAIT. WAITAOF has one more, in front of them.
-struct WaitCall {
-  std::optional<bool> here;  // WAITAOF: whether to wait for this node's own sync
+struct WaitCommandArgs {
+  std::optional<bool> local_fsync;  // WAITAOF: whether to wait for this node's own sync
   int64_t replicas = 0;
   int64_t timeout_ms = 0;
 };
-std::expected<WaitCall, std::string> read_wait(Args args) {
-  std::optional<bool> here;
+std::expected<WaitCommandArgs, std::string> parse_wait_args(Args args) {
+  std::optional<bool> local_fsync;
   if (args.size() == 4) {
     const std::optional<int64_t> local = parse_integer(args[1]);
     if (!local) return std::unexpected(kNotAnInteger);
     if (*local != 0 && *local != 1) return std::unexpected(out_of_range(0, 1));
-    here = *local == 1;
+    local_fsync = *local == 1;
     args = args.subspan(1);
   }
   const std::optional<int64_t> replicas = parse_integer(args[1]);
   if (!replicas) return std::unexpected(kNotAnInteger);
-  if (here && *replicas < 0) return std::unexpected(kNotPositive);
+  if (local_fsync && *replicas < 0) return std::unexpected(kNotPositive);
   const std::optional<int64_t> timeout_ms = parse_integer(args[2]);
   if (!timeout_ms) return std::unexpected("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return std::unexpected("ERR timeout is negative");
-  return WaitCall{here, *replicas, *timeout_ms};
+  return WaitCommandArgs{local_fsync, *replicas, *timeout_ms};
 }
 
 // True if this node has synced the entry at `index`.
@@ -45,9 +45,9 @@ bool is_durable(const Replica& replica, raft::Index index) {
   return replica.node().status().durable >= index;
 }
 
-void reply_wait(resp::ReplyWriter& reply, const WaitCall& call, bool durable_here,
+void reply_wait(resp::ReplyWriter& reply, const WaitCommandArgs& call, bool durable_here,
                 size_t replicas) {
-  if (call.here) {
+  if (call.local_fsync) {
     reply.array(2);
     reply.integer(durable_here ? 1 : 0);
   }
@@ -104,28 +104,28 @@ void SessionHandlers::unwatch_in_exec(Args, resp::ReplyWriter& reply) {
 // --- changes of the cluster, SAVE ----------------------------------------------------------------
 
 Execution SessionHandlers::add_member(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_add);
+  return run_admin_command(spec, args, begin_add);
 }
 Execution SessionHandlers::remove_member(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_remove);
+  return run_admin_command(spec, args, begin_remove);
 }
 Execution SessionHandlers::promote_member(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_promote);
+  return run_admin_command(spec, args, begin_promote);
 }
 Execution SessionHandlers::update_member(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_update);
+  return run_admin_command(spec, args, begin_update);
 }
 Execution SessionHandlers::transfer_leadership(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_transfer);
+  return run_admin_command(spec, args, begin_transfer);
 }
 Execution SessionHandlers::reset_clock(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_clock_reset);
+  return run_admin_command(spec, args, begin_clock_reset);
 }
 Execution SessionHandlers::finish_upgrade(const CommandSpec& spec, Args args) {
-  return administer(spec, args, begin_upgrade);
+  return run_admin_command(spec, args, begin_upgrade);
 }
 
-Execution SessionHandlers::administer(const CommandSpec& spec, Args args, BeginAdmin begin) {
+Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr) {
     auto change = begin(context_.replica, args);
@@ -152,10 +152,10 @@ Execution SessionHandlers::save(const CommandSpec& spec, Args) {
 // The first call of the command has begun the operation. When that is over, the command is executed
 // again and answered.
 Execution SessionHandlers::await_operation(const CommandSpec& spec, WaitReason reason) {
-  begun_ = &spec;
+  waiting_command_ = &spec;
   if (!operation_->over(context_.replica)) return context_.wait.begin(reason, *operation_);
   context_.wait.end();
-  begun_ = nullptr;
+  waiting_command_ = nullptr;
   const std::unique_ptr<PendingOperation> over = std::move(operation_);
   if (!over->outcome().empty()) return context_.refuse(over->outcome(), &spec);
   context_.begin_session_command(spec);
@@ -168,7 +168,8 @@ Execution SessionHandlers::await_operation(const CommandSpec& spec, WaitReason r
 // afterwards.
 Execution SessionHandlers::sync(const CommandSpec& spec, Args args) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (!context_.replica.executor().is_current()) return context_.wait.begin(WaitReason::kWritable);
+  if (!context_.replica.executor().is_ready_leader())
+    return context_.wait.begin(WaitReason::kWritable);
   const auto link = context_.replica.feed().attach(
       {context_.client, context_.requester.host, context_.replies.output(),
        [this] { context_.replies.owner().output_ready(); }},
@@ -176,7 +177,7 @@ Execution SessionHandlers::sync(const CommandSpec& spec, Args args) {
   if (!link) return context_.refuse(link.error(), &spec);
   context_.begin_session_command(spec);
   context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
-  context_.stop_messages();
+  context_.stop_push_messages();
   link_ = *link;
   context_.client.is_replica = true;
   return Execution::kDone;
@@ -193,13 +194,13 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
     context_.begin_session_command(spec);
     migration_ =
         std::make_unique<Migration>(context_.replica, context_.requester, context_.replies, *call);
-    begun_ = &spec;
+    waiting_command_ = &spec;
   }
   if (const std::optional<WaitReason> reason = migration_->advance()) {
     return context_.wait.begin(*reason);
   }
   context_.wait.end();
-  begun_ = nullptr;
+  waiting_command_ = nullptr;
   const std::unique_ptr<Migration> over = std::move(migration_);
   if (!over->error().empty()) return context_.fail(spec, over->error());
   context_.replies.add_text(over->found_keys() ? "+OK\r\n" : "+NOKEY\r\n");
@@ -212,13 +213,13 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
 // connection's last write, and waits for more of them if the client wants that.
 Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
-  const auto call = read_wait(args);
+  const auto call = parse_wait_args(args);
   if (!call) return context_.refuse(call.error(), &spec);
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   // Leadership may have been lost since the command was admitted.
   if (!replica.is_leader()) {
     replica_wait_ = {};
-    begun_ = nullptr;
+    waiting_command_ = nullptr;
     return context_.refuse(replica.leadership().redirect(0), &spec);
   }
   const size_t wanted = call->replicas > 0 ? static_cast<size_t>(call->replicas) : 0;
@@ -229,14 +230,14 @@ Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
     replica_wait_.deadline_us = timeout_us == 0 ? UINT64_MAX : replica.monotonic_us() + timeout_us;
   }
   const bool durable_here = is_durable(replica, context_.replies.last_write_index());
-  const bool wants_sync = call->here.value_or(false) && !durable_here;
+  const bool wants_sync = call->local_fsync.value_or(false) && !durable_here;
   if ((wants_sync || reached < wanted) && replica.monotonic_us() < replica_wait_.deadline_us) {
-    begun_ = &spec;
+    waiting_command_ = &spec;
     if (wants_sync) return context_.wait.begin(WaitReason::kSynced, 0, replica_wait_.deadline_us);
     return context_.wait.begin(WaitReason::kReplicated, wanted, replica_wait_.deadline_us);
   }
   const bool unblocked = std::exchange(replica_wait_, {}).unblocked_with_error;
-  begun_ = nullptr;
+  waiting_command_ = nullptr;
   context_.begin_session_command(spec);
   if (unblocked) return context_.fail(spec, kUnblockedError);
   resp::ReplyBuffer out;
@@ -248,7 +249,7 @@ Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
 
 // Within a transaction WAIT does not wait. It replies with the current number.
 void SessionHandlers::wait_in_exec(Args args, resp::ReplyWriter& reply) {
-  const auto call = read_wait(args);
+  const auto call = parse_wait_args(args);
   if (!call) return reply.error(call.error());
   reply_wait(reply, *call, is_durable(context_.replica, context_.replies.last_write_index()),
              context_.replica.consensus().replicas_with(context_.replies.last_write_index()));
@@ -287,8 +288,8 @@ Execution SessionHandlers::debug(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   // DEBUG may ask about the effects of earlier commands, so these are answered first.
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (begun_ != nullptr) {
-    begun_ = nullptr;
+  if (waiting_command_ != nullptr) {
+    waiting_command_ = nullptr;
     context_.begin_session_command(spec);
     context_.record_duration(spec, args, (replica.monotonic_us() - slept_since_us_) * 1000);
     return context_.answer_ok();
@@ -302,7 +303,7 @@ Execution SessionHandlers::debug(const CommandSpec& spec, Args args) {
     if (const auto sleep_us = debug_sleep_us(args)) {
       slept_since_us_ = replica.monotonic_us();
       replica.pause().hold_all(slept_since_us_ + *sleep_us);
-      begun_ = &spec;
+      waiting_command_ = &spec;
       return *sleep_us == 0 ? debug(spec, args) : context_.wait.begin(WaitReason::kPause);
     }
     server::debug(context);

@@ -26,7 +26,7 @@ class SessionHandlers final : private SessionCommands {
   Execution run(const CommandSpec& spec, Args args);
   // The command that waits for something that it has begun itself, or null. It must be run again
   // without admission.
-  const CommandSpec* begun() const { return begun_; }
+  const CommandSpec* waiting_command() const { return waiting_command_; }
   // CLIENT UNBLOCK: ends WAIT or WAITAOF like a timeout, or with an error. False if neither waits.
   bool unblock(bool with_error);
   // The connection is closed: abandons a migration, and detaches an external replica.
@@ -65,12 +65,12 @@ class SessionHandlers final : private SessionCommands {
   void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
   void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
 
-  Execution administer(const CommandSpec& spec, Args args, BeginAdmin begin);
+  Execution run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin);
   Execution await_operation(const CommandSpec& spec, WaitReason reason);
 
   SessionContext& context_;
   Transaction& transaction_;
-  const CommandSpec* begun_ = nullptr;
+  const CommandSpec* waiting_command_ = nullptr;
   ReplicaLink* link_ = nullptr;
   std::unique_ptr<PendingOperation> operation_;  // SAVE, or a change of the cluster
   std::unique_ptr<Migration> migration_;

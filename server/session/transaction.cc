@@ -75,13 +75,13 @@ void Transaction::end() {
 
 // --- EXEC ----------------------------------------------------------------------------------------
 
-void Transaction::show_exec(const CommandSpec& spec, Args args) {
+void Transaction::show_exec_to_monitors(const CommandSpec& spec, Args args) {
   Monitors& monitors = context_.replica.monitors();
   if (monitors.any()) monitors.show(spec, args, context_.client.database, context_.client.address);
 }
 
 Execution Transaction::refuse_exec(std::string_view error, const CommandSpec& spec, Args args) {
-  show_exec(spec, args);
+  show_exec_to_monitors(spec, args);
   context_.refuse(exec_abort(error), &spec);
   end();
   return Execution::kDone;
@@ -89,7 +89,7 @@ Execution Transaction::refuse_exec(std::string_view error, const CommandSpec& sp
 
 Execution Transaction::fail_exec(std::string_view error, const CommandSpec& spec, Args args) {
   context_.begin_session_command(spec);
-  show_exec(spec, args);
+  show_exec_to_monitors(spec, args);
   end();
   return context_.fail(spec, error);
 }
@@ -131,7 +131,8 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
 
   context_.begin_session_command(spec);
   queued.set_exec_name(args[0]);
-  if (queued.any(changes_connection)) before_exec_ = std::make_unique<ClientState>(context_.client);
+  if (queued.any(changes_connection))
+    client_before_exec_ = std::make_unique<ClientState>(context_.client);
   const auto run = [this](Item& item) { run_queued(item); };
   const auto answer = [this, &spec](Item& item, const Outcome& outcome) {
     answer_exec(item, outcome, spec);
@@ -144,9 +145,9 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
 void Transaction::run_queued(Item& item) {
   MultiState& queued = context_.multi;
   resp::ReplyWriter reply(item.reply(), context_.client.protocol);
-  const bool aborts = watches_.broken() || watches_.any_gone([&item](const DatabaseKeyView& key) {
-    return item.exists(key);
-  });
+  const bool aborts =
+      watches_.broken() ||
+      watches_.any_key_gone([&item](const DatabaseKeyView& key) { return item.exists(key); });
   if (!watches_.empty()) item.depend_on(0);
   clear_watches();
   if (aborts) {
@@ -177,9 +178,9 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
   if (replica.monitors().any()) context_.show_to_monitors(spec, args);
   if (spec.is_data()) {
     if (!unwrap(spec, args).spec->runs_script()) {
-      return data_commands_.run_in_item(item, spec, args, context_.tracks_next());
+      return data_commands_.run_in_item(item, spec, args, context_.tracks_next_command());
     }
-    return replica.executor().scripts().run(spec, args, context_.tracks_next(), reply);
+    return replica.executor().scripts().run(spec, args, context_.tracks_next_command(), reply);
   }
   if (is_publish(spec)) {
     ++replica.counter().of(spec).calls;
@@ -196,8 +197,8 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
 // A transaction that does not take effect must not have changed the connection either.
 void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec) {
   const std::string_view args[] = {context_.multi.exec_name()};
-  show_exec(spec, args);
-  const std::shared_ptr<ClientState> before = std::move(before_exec_);
+  show_exec_to_monitors(spec, args);
+  const std::shared_ptr<ClientState> before = std::move(client_before_exec_);
   const auto restore = [this, before,
                         subscribes = before && context_.multi.any(changes_subscriptions)] {
     restore_connection(context_.client, *before);
@@ -230,7 +231,7 @@ Execution Transaction::watch(const CommandSpec& spec, Args args) {
   }
   Executor& executor = context_.replica.executor();
   const Args keys = args.subspan(1);
-  if (executor.idle() && executor.is_current()) {
+  if (executor.idle() && executor.is_ready_leader()) {
     context_.begin_session_command(spec);
     executor.execute(
         context_.requester, {View::Kind::kExecuted},

@@ -35,12 +35,13 @@ class Transaction {
   // The protocol that the client expects now. It learns of a HELLO in a transaction only by the
   // reply to EXEC.
   resp::Protocol client_protocol() const {
-    return before_exec_ != nullptr ? before_exec_->protocol : context_.client.protocol;
+    return client_before_exec_ != nullptr ? client_before_exec_->protocol
+                                          : context_.client.protocol;
   }
 
  private:
   Execution fail_exec(std::string_view error, const CommandSpec& spec, Args args);
-  void show_exec(const CommandSpec& spec, Args args);
+  void show_exec_to_monitors(const CommandSpec& spec, Args args);
   void run_queued(Item& item);
   void run_step(Item& item, const CommandSpec& spec, Args args);
   void answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec);
@@ -49,7 +50,7 @@ class Transaction {
   DataCommands& data_commands_;
   Watches watches_;
   // The client's state before EXEC, while a transaction runs that may change it.
-  std::unique_ptr<ClientState> before_exec_;
+  std::unique_ptr<ClientState> client_before_exec_;
 };
 
 }  // namespace raftkv::server

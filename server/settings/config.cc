@@ -126,8 +126,9 @@ std::expected<void, std::string> set_http(Config& config) {
 }
 
 // Parses `text`, the value of `flag`; returns `default_value` if it is empty.
-std::expected<Endpoint, std::string> endpoint_or(std::string_view flag, const std::string& text,
-                                                 const Endpoint& default_value) {
+std::expected<Endpoint, std::string> parse_endpoint_or_default(std::string_view flag,
+                                                               const std::string& text,
+                                                               const Endpoint& default_value) {
   const auto given = text.empty() ? default_value : parse_endpoint(text);
   if (!given) return wrong(fmt::format("{}: {}", flag, given.error()));
   return given;
@@ -144,12 +145,14 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   if (options.name.empty() || !std::ranges::all_of(options.name, is_plain)) {
     return wrong("--sentinel_name must be one word without commas, such as mymaster");
   }
-  const auto listen = endpoint_or("--sentinel_listen", texts.sentinel_listen, {});
+  const auto listen = parse_endpoint_or_default("--sentinel_listen", texts.sentinel_listen, {});
   if (!listen) return wrong(listen.error());
-  const auto sentinel = endpoint_or("--sentinel_announce", texts.sentinel_announce, *listen);
+  const auto sentinel =
+      parse_endpoint_or_default("--sentinel_announce", texts.sentinel_announce, *listen);
   if (!sentinel) return wrong(sentinel.error());
-  const auto standalone = endpoint_or("--standalone_announce", texts.standalone_announce,
-                                      {config.standalone_host, config.standalone_port});
+  const auto standalone =
+      parse_endpoint_or_default("--standalone_announce", texts.standalone_announce,
+                                {config.standalone_host, config.standalone_port});
   if (!standalone) return wrong(standalone.error());
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;
@@ -182,7 +185,7 @@ std::expected<void, std::string> set_addresses(Config& config) {
 }
 
 // Parses the settings one by one, and sets the fields that depend on one setting only.
-std::expected<void, std::string> set_values(Config& config) {
+std::expected<void, std::string> parse_independent_settings(Config& config) {
   for (const SettingSpec& spec : setting_table()) {
     const std::string text = config.given.text(spec);
     const auto value = parse_setting(spec, text);
@@ -226,7 +229,7 @@ void derive_options(Config& config) {
   if (replica.script_memory_bytes == 0) replica.script_memory_bytes = default_script_memory();
   replica.snapshots.job.backlog_bytes_max /= small_machine_divisor(usable_memory());
   SnapshotLimits& snapshots = replica.snapshots.limits;
-  snapshots.first_log_bytes = staggered(config.node_id, snapshots.log_bytes);
+  snapshots.first_log_bytes = per_node_offset(config.node_id, snapshots.log_bytes);
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;
   replica.backlog_bytes_max = config.clients.output_limits.replica->hard_bytes;
   config.clients.request_bytes_min = replica.command_bytes_max + replica.command_bytes_max / 2;
@@ -289,7 +292,7 @@ std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view t
 std::expected<Config, std::string> make_config(GivenSettings given) {
   Config config;
   config.given = std::move(given);
-  if (auto set = set_values(config); !set) return wrong(set.error());
+  if (auto set = parse_independent_settings(config); !set) return wrong(set.error());
   if (auto conflict = find_conflict(config)) return wrong(*conflict);
   if (config.data_dir.empty()) return wrong("--data_dir is empty; give a directory");
   if (auto set = set_addresses(config); !set) return wrong(set.error());

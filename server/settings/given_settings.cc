@@ -25,16 +25,16 @@ using Flag = gflags::CommandLineFlagInfo;
 
 // Which flags of gflags are accepted: those that concern a single start, and those of glog. Other
 // libraries that the process is linked with define flags as well.
-bool comes_from(const Flag& flag, std::string_view file) {
+bool is_flag_defined_in(const Flag& flag, std::string_view file) {
   return flag.filename.ends_with(file);
 }
-bool is_ours(const Flag& flag) {
-  return comes_from(flag, "server/settings/given_settings.cc") ||
-         comes_from(flag, "server/main.cc");
+bool is_raftkv_flag(const Flag& flag) {
+  return is_flag_defined_in(flag, "server/settings/given_settings.cc") ||
+         is_flag_defined_in(flag, "server/main.cc");
 }
 bool is_flag(const Flag& flag) {
-  return is_ours(flag) || comes_from(flag, "src/logging.cc") ||
-         comes_from(flag, "src/vlog_is_on.cc");
+  return is_raftkv_flag(flag) || is_flag_defined_in(flag, "src/logging.cc") ||
+         is_flag_defined_in(flag, "src/vlog_is_on.cc");
 }
 
 std::optional<Flag> find_flag(const std::string& name) {
@@ -55,7 +55,7 @@ std::string did_you_mean(std::string_view name, bool also_flags) {
   }
   std::string dashed(name);
   std::ranges::replace(dashed, '_', '-');
-  if (std::ranges::count(SharedValues::names(), dashed) != 0) {
+  if (std::ranges::count(SharedSettingValues::names(), dashed) != 0) {
     return fmt::format("; it belongs to the whole cluster: send CONFIG SET {} once", dashed);
   }
   std::vector<std::string> names;
@@ -83,7 +83,7 @@ struct Option {
   bool exists() const { return setting != nullptr || flag; }
 };
 
-Option named(std::string name) {
+Option find_option_by_name(std::string name) {
   std::ranges::replace(name, '-', '_');
   Option option;
   option.setting = find_setting(name);
@@ -99,11 +99,11 @@ std::expected<Option, std::string> parse_option(const std::string& argument) {
   }
   const size_t begin = argument.starts_with("--") ? 2 : 1;
   const size_t equals = std::min(argument.find('='), argument.size());
-  Option option = named(argument.substr(begin, equals - begin));
+  Option option = find_option_by_name(argument.substr(begin, equals - begin));
   if (equals != argument.size()) option.value = argument.substr(equals + 1);
   if (option.exists()) return option;
   if (option.name.starts_with("no") && !option.value) {
-    Option negated = named(option.name.substr(2));
+    Option negated = find_option_by_name(option.name.substr(2));
     negated.value = "false";
     if (negated.is_switch()) return negated;
   }
@@ -262,7 +262,7 @@ std::string GivenSettings::help() {
   std::vector<Flag> flags;
   gflags::GetAllFlags(&flags);
   for (const Flag& flag : flags) {
-    if (!is_ours(flag)) continue;
+    if (!is_raftkv_flag(flag)) continue;
     text += help_entry(flag.name + (flag.type == "bool" ? "" : "="), flag.description);
   }
   for (const SettingSpec& spec : setting_table()) {

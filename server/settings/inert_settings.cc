@@ -11,65 +11,72 @@
 namespace raftkv::server {
 namespace {
 
-enum class Unit : uint8_t { kNone, kBytes, kSwitch };
+enum class InertValueKind : uint8_t { kNone, kBytes, kSwitch };
 
-struct Limit {
+struct InertSettingSpec {
   std::string_view name;
   std::string_view former_name;  // empty: none
-  Unit unit;
+  InertValueKind unit;
   int64_t min;
   int64_t max;
   int64_t default_value;
   std::string_view why_inert = "All nodes use the default, because replicas must agree.";
 };
 
-constexpr int64_t kAny = std::numeric_limits<int64_t>::max();
+constexpr int64_t kNoUpperLimit = std::numeric_limits<int64_t>::max();
 constexpr int64_t kLowest = std::numeric_limits<int32_t>::min();
 constexpr int64_t kHighest = std::numeric_limits<int32_t>::max();
 
 constexpr std::string_view kNoLazyFree =
     "Large values are always freed in slices between commands.";
 
-constexpr Limit kLimits[] = {
-    {"hash-max-listpack-entries", "hash-max-ziplist-entries", Unit::kNone, 0, kAny, 512},
-    {"hash-max-listpack-value", "hash-max-ziplist-value", Unit::kBytes, 0, kAny, 64},
-    {"hll-sparse-max-bytes", "", Unit::kBytes, 0, kAny, 3000},
-    {"list-compress-depth", "", Unit::kNone, 0, kHighest, 0},
-    {"list-max-listpack-size", "list-max-ziplist-size", Unit::kNone, kLowest, kHighest, -2},
-    {"set-max-intset-entries", "", Unit::kNone, 0, kAny, 512},
-    {"set-max-listpack-entries", "", Unit::kNone, 0, kAny, 128},
-    {"set-max-listpack-value", "", Unit::kBytes, 0, kAny, 64},
-    {"stream-node-max-bytes", "", Unit::kBytes, 0, kAny, 4096},
-    {"stream-node-max-entries", "", Unit::kNone, 0, kAny, 100},
-    {"zset-max-listpack-entries", "zset-max-ziplist-entries", Unit::kNone, 0, kAny, 128},
-    {"zset-max-listpack-value", "zset-max-ziplist-value", Unit::kBytes, 0, kAny, 64},
-    {"hz", "", Unit::kNone, 0, kHighest, 10, "Keys expire and timeouts end when they are due."},
-    {"lazyfree-lazy-eviction", "", Unit::kSwitch, 0, 1, 0, kNoLazyFree},
-    {"lazyfree-lazy-expire", "", Unit::kSwitch, 0, 1, 0, kNoLazyFree},
-    {"lazyfree-lazy-server-del", "", Unit::kSwitch, 0, 1, 0, kNoLazyFree},
-    {"lazyfree-lazy-user-del", "", Unit::kSwitch, 0, 1, 0, kNoLazyFree},
-    {"lazyfree-lazy-user-flush", "", Unit::kSwitch, 0, 1, 0, kNoLazyFree},
-    {"stop-writes-on-bgsave-error", "", Unit::kSwitch, 0, 1, 1,
+constexpr InertSettingSpec kInertSettingSpecs[] = {
+    {"hash-max-listpack-entries", "hash-max-ziplist-entries", InertValueKind::kNone, 0,
+     kNoUpperLimit, 512},
+    {"hash-max-listpack-value", "hash-max-ziplist-value", InertValueKind::kBytes, 0, kNoUpperLimit,
+     64},
+    {"hll-sparse-max-bytes", "", InertValueKind::kBytes, 0, kNoUpperLimit, 3000},
+    {"list-compress-depth", "", InertValueKind::kNone, 0, kHighest, 0},
+    {"list-max-listpack-size", "list-max-ziplist-size", InertValueKind::kNone, kLowest, kHighest,
+     -2},
+    {"set-max-intset-entries", "", InertValueKind::kNone, 0, kNoUpperLimit, 512},
+    {"set-max-listpack-entries", "", InertValueKind::kNone, 0, kNoUpperLimit, 128},
+    {"set-max-listpack-value", "", InertValueKind::kBytes, 0, kNoUpperLimit, 64},
+    {"stream-node-max-bytes", "", InertValueKind::kBytes, 0, kNoUpperLimit, 4096},
+    {"stream-node-max-entries", "", InertValueKind::kNone, 0, kNoUpperLimit, 100},
+    {"zset-max-listpack-entries", "zset-max-ziplist-entries", InertValueKind::kNone, 0,
+     kNoUpperLimit, 128},
+    {"zset-max-listpack-value", "zset-max-ziplist-value", InertValueKind::kBytes, 0, kNoUpperLimit,
+     64},
+    {"hz", "", InertValueKind::kNone, 0, kHighest, 10,
+     "Keys expire and timeouts end when they are due."},
+    {"lazyfree-lazy-eviction", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
+    {"lazyfree-lazy-expire", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
+    {"lazyfree-lazy-server-del", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
+    {"lazyfree-lazy-user-del", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
+    {"lazyfree-lazy-user-flush", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
+    {"stop-writes-on-bgsave-error", "", InertValueKind::kSwitch, 0, 1, 1,
      "Writes are durable in the log, also while snapshots fail."},
 };
 
-const Limit* find(std::string_view name) {
-  const auto* const found = std::ranges::find_if(kLimits, [name](const Limit& limit) {
-    return name == limit.name || (!name.empty() && name == limit.former_name);
-  });
-  return found == std::end(kLimits) ? nullptr : found;
+const InertSettingSpec* find(std::string_view name) {
+  const auto* const found =
+      std::ranges::find_if(kInertSettingSpecs, [name](const InertSettingSpec& limit) {
+        return name == limit.name || (!name.empty() && name == limit.former_name);
+      });
+  return found == std::end(kInertSettingSpecs) ? nullptr : found;
 }
 
 // Parses a value for CONFIG SET, and checks its range. The errors are worded as in Redis.
-std::expected<int64_t, std::string> parse(const Limit& limit, std::string_view text) {
-  if (limit.unit == Unit::kSwitch) {
+std::expected<int64_t, std::string> parse(const InertSettingSpec& limit, std::string_view text) {
+  if (limit.unit == InertValueKind::kSwitch) {
     if (same_word(text, "yes") || same_word(text, "no")) return same_word(text, "yes") ? 1 : 0;
     return std::unexpected("argument must be 'yes' or 'no'");
   }
   std::optional<int64_t> value;
-  if (limit.unit == Unit::kBytes) {
+  if (limit.unit == InertValueKind::kBytes) {
     const std::optional<uint64_t> bytes = parse_bytes(text);
-    if (!bytes || *bytes > kAny) return std::unexpected("argument must be a memory value");
+    if (!bytes || *bytes > kNoUpperLimit) return std::unexpected("argument must be a memory value");
     value = static_cast<int64_t>(*bytes);
   } else {
     value = parse_integer(text);
@@ -85,15 +92,16 @@ std::expected<int64_t, std::string> parse(const Limit& limit, std::string_view t
 }  // namespace
 
 InertSettings::InertSettings() {
-  for (const Limit& limit : kLimits) values_[limit.name] = limit.default_value;
+  for (const InertSettingSpec& limit : kInertSettingSpecs)
+    values_[limit.name] = limit.default_value;
 }
 
 void InertSettings::add_to(std::vector<Setting>& settings) const {
-  for (const Limit& limit : kLimits) {
+  for (const InertSettingSpec& limit : kInertSettingSpecs) {
     const int64_t number = values_.at(limit.name);
-    const std::string value = limit.unit != Unit::kSwitch ? std::to_string(number)
-                              : number != 0               ? "yes"
-                                                          : "no";
+    const std::string value = limit.unit != InertValueKind::kSwitch ? std::to_string(number)
+                              : number != 0                         ? "yes"
+                                                                    : "no";
     settings.push_back({std::string(limit.name), value, true});
     if (limit.former_name.empty()) continue;
     settings.push_back({std::string(limit.former_name), value, true});
@@ -110,7 +118,7 @@ bool InertSettings::has(std::string_view name) {
 
 std::expected<void, std::string> InertSettings::change(std::string_view name,
                                                        std::string_view value) {
-  const Limit& limit = *find(name);
+  const InertSettingSpec& limit = *find(name);
   const auto parsed = parse(limit, value);
   if (!parsed) return std::unexpected(parsed.error());
   values_[limit.name] = *parsed;

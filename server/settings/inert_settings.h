@@ -24,7 +24,7 @@ class InertSettings {
   std::expected<void, std::string> change(std::string_view name, std::string_view value);
 
  private:
-  std::map<std::string_view, int64_t> values_;  // by Limit::name, not by the former one
+  std::map<std::string_view, int64_t> values_;  // by InertSettingSpec::name, not by the former one
 };
 
 }  // namespace raftkv::server

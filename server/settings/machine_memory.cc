@@ -13,7 +13,7 @@ namespace raftkv::server {
 namespace {
 
 // A file with one number; UINT64_MAX if it is not there, or says "max".
-uint64_t limit_in(const std::string& path) {
+uint64_t read_cgroup_limit_file(const std::string& path) {
   std::ifstream file(path);
   std::string text;
   file >> text;
@@ -25,9 +25,9 @@ uint64_t limit_in(const std::string& path) {
 // be that of the host, and some of its folders don't exist: these are skipped. The folder `root`
 // always exists.
 uint64_t smallest_limit_up_to_root(const std::string& root, std::string group, const char* file) {
-  uint64_t smallest = limit_in(root + "/" + file);
+  uint64_t smallest = read_cgroup_limit_file(root + "/" + file);
   while (group.size() > 1) {
-    smallest = std::min(smallest, limit_in(root + group + "/" + file));
+    smallest = std::min(smallest, read_cgroup_limit_file(root + group + "/" + file));
     group.resize(group.rfind('/'));
   }
   return smallest;

@@ -47,7 +47,7 @@ std::optional<uint64_t> parse_memory(std::string_view text) {
   return usable_memory() / 100 * *percent;
 }
 
-std::vector<std::string_view> words_of(std::string_view choices) {
+std::vector<std::string_view> split_choices(std::string_view choices) {
   std::vector<std::string_view> words;
   while (!choices.empty()) {
     const size_t end = std::min(choices.find(' '), choices.size());
@@ -58,7 +58,7 @@ std::vector<std::string_view> words_of(std::string_view choices) {
 }
 
 std::optional<uint64_t> parse_choice(std::string_view choices, std::string_view text) {
-  const std::vector<std::string_view> words = words_of(choices);
+  const std::vector<std::string_view> words = split_choices(choices);
   for (size_t place = 0; place < words.size(); ++place) {
     if (same_word(words[place], text)) return place;
   }
@@ -164,7 +164,7 @@ std::string limits_text(const SettingSpec& spec) {
 }
 
 std::string choices_text(const SettingSpec& spec) {
-  return fmt::format("{}", fmt::join(words_of(spec.choices), ", "));
+  return fmt::format("{}", fmt::join(split_choices(spec.choices), ", "));
 }
 
 SettingValue current_value(const SettingSpec& spec, const Config& config) {
@@ -185,7 +185,7 @@ std::string setting_text(const SettingSpec& spec, const SettingValue& value) {
   if (spec.or_minus_one && number == UINT64_MAX) return "-1";
   if (spec.kind == Kind::kOctal) return with_unit(spec, number);
   if (spec.kind == Kind::kSwitch) return number != 0 ? "yes" : "no";
-  if (spec.kind == Kind::kChoice) return std::string(words_of(spec.choices)[number]);
+  if (spec.kind == Kind::kChoice) return std::string(split_choices(spec.choices)[number]);
   return std::to_string(number);
 }
 

@@ -75,11 +75,11 @@ std::string settings_markdown() {
                     when_it_changes(spec), spec.meaning);
   }
   text += kSharedPreface;
-  for (const std::string_view name : SharedValues::names()) {
-    const std::string default_value = SharedValues().text(name);
+  for (const std::string_view name : SharedSettingValues::names()) {
+    const std::string default_value = SharedSettingValues().text(name);
     text +=
         fmt::format("| `{}` | {} | {} |\n", name, default_value.empty() ? "empty" : default_value,
-                    SharedValues::meaning(name));
+                    SharedSettingValues::meaning(name));
   }
   text += kInertPreface;
   std::vector<Setting> inert;

@@ -22,17 +22,17 @@ namespace fs = std::filesystem;
 constexpr size_t kIndexDigits = 20;
 constexpr size_t kClusterIdDigits = 40;
 
-std::expected<std::vector<std::string>, Error> names_in(const std::string& path) {
+std::expected<std::vector<std::string>, Error> list_file_names(const std::string& path) {
   std::vector<std::string> names;
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     names.push_back(it->path().filename());
   }
-  if (error) return cannot("list", path, error.value());
+  if (error) return file_operation_error("list", path, error.value());
   return names;
 }
 
-std::optional<Segment> segment_named(const std::string& directory, std::string_view name) {
+std::optional<Segment> parse_segment_name(const std::string& directory, std::string_view name) {
   constexpr size_t kFirstAt = std::string_view("log-").size();
   constexpr size_t kLastAt = kFirstAt + kIndexDigits + 1;
   Segment segment{.path = fmt::format("{}/{}", directory, name)};
@@ -49,7 +49,7 @@ std::optional<Segment> segment_named(const std::string& directory, std::string_v
 std::expected<std::string, Error> cluster_of_archive(const std::string& directory) {
   const std::string path = fmt::format("{}/{}", directory, kArchiveFile);
   std::ifstream file(path);
-  if (!file) return cannot("read", path);
+  if (!file) return file_operation_error("read", path);
   std::string line(kArchiveTitle.size() + kClusterIdDigits + 1, '\0');
   file.read(line.data(), static_cast<std::streamsize>(line.size()));
   if (!line.starts_with(kArchiveTitle) || !line.ends_with('\n')) {
@@ -58,7 +58,7 @@ std::expected<std::string, Error> cluster_of_archive(const std::string& director
   return line.substr(kArchiveTitle.size(), kClusterIdDigits);
 }
 
-std::unexpected<Error> unusable(const std::string& path, const Error& error) {
+std::unexpected<Error> unusable_file_error(const std::string& path, const Error& error) {
   return make_error(error.code, fmt::format("{} can't be used: {}", path, error.text));
 }
 
@@ -75,7 +75,7 @@ bool is_archive(const std::string& path) {
 }
 
 std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(const std::string& path) {
-  const auto names = names_in(path);
+  const auto names = list_file_names(path);
   if (!names) return std::unexpected(names.error());
   std::vector<ArchivedSnapshot> snapshots;
   for (const std::string& name : *names) {
@@ -90,16 +90,16 @@ std::expected<Archive, Error> list_archive(const std::string& path) {
   if (!cluster_id) return std::unexpected(cluster_id.error());
   auto snapshots = list_snapshots(path);
   if (!snapshots) return std::unexpected(snapshots.error());
-  const auto names = names_in(path);
+  const auto names = list_file_names(path);
   if (!names) return std::unexpected(names.error());
   Archive archive{path, *std::move(cluster_id), *std::move(snapshots), {}};
   for (const std::string& name : *names) {
-    auto segment = segment_named(path, name);
+    auto segment = parse_segment_name(path, name);
     if (!segment) continue;
     if (segment->open) {
       raft::Index last = segment->first - 1;
-      segment->last = kAllWritten;
-      const auto read = read_archived(archive, *segment, [&last](const raft::Entry& entry) {
+      segment->last = kReadToEndOfFile;
+      const auto read = read_archived_segment(archive, *segment, [&last](const raft::Entry& entry) {
         last = entry.index;
         return true;
       });
@@ -112,14 +112,14 @@ std::expected<Archive, Error> list_archive(const std::string& path) {
   return archive;
 }
 
-std::expected<void, Error> read_archived(const Archive& archive, const Segment& segment,
-                                         const VisitEntry& visit) {
+std::expected<void, Error> read_archived_segment(const Archive& archive, const Segment& segment,
+                                                 const VisitEntry& visit) {
   std::string path = segment.path;
   if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
-    const auto names = names_in(archive.path);
+    const auto names = list_file_names(archive.path);
     if (!names) return std::unexpected(names.error());
     for (const std::string& name : *names) {
-      const auto closed = segment_named(archive.path, name);
+      const auto closed = parse_segment_name(archive.path, name);
       if (closed && closed->first == segment.first) path = closed->path;
     }
   }
@@ -128,19 +128,19 @@ std::expected<void, Error> read_archived(const Archive& archive, const Segment& 
 
 std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path) {
   auto file = RdbFile::open(path);
-  if (!file) return unusable(path, file.error());
+  if (!file) return unusable_file_error(path, file.error());
   RdbReader reader(*file, {.own = true});
   SnapshotHeaderReader fields;
   // The header comes before the parts and the keys.
   while (fields.take_parts().empty()) {
     const auto item = reader.next();
-    if (!item) return unusable(path, item.error());
+    if (!item) return unusable_file_error(path, item.error());
     if (*item != RdbReader::Item::kAux) break;
     const auto taken = fields.take(reader.name(), reader.value());
-    if (!taken) return unusable(path, taken.error());
+    if (!taken) return unusable_file_error(path, taken.error());
   }
   auto header = fields.finish();
-  if (!header) return unusable(path, header.error());
+  if (!header) return unusable_file_error(path, header.error());
   return header;
 }
 
@@ -149,7 +149,7 @@ std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& sna
   const auto file = open_snapshot_file(snapshot.path);
   if (!file) return std::unexpected(file.error());
   auto header = verify_snapshot(**file, snapshot.id, cluster_id);
-  if (!header) return unusable(snapshot.path, header.error());
+  if (!header) return unusable_file_error(snapshot.path, header.error());
   return header;
 }
 

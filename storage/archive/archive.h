@@ -48,9 +48,9 @@ bool is_archive(const std::string& path);
     const std::string& path);
 
 // read_segment() for a segment of `archive`, which may have been closed since it was listed.
-[[nodiscard]] std::expected<void, Error> read_archived(const Archive& archive,
-                                                       const Segment& segment,
-                                                       const VisitEntry& visit);
+[[nodiscard]] std::expected<void, Error> read_archived_segment(const Archive& archive,
+                                                               const Segment& segment,
+                                                               const VisitEntry& visit);
 
 // Reads only the beginning of the file, so it does not notice all damage.
 [[nodiscard]] std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path);

@@ -40,7 +40,7 @@ std::expected<Descriptor, Error> lock_archive(const std::string& path) {
   if (::mkdir(path.c_str(), S_IRWXU) == 0) {
     if (auto synced = sync_directory(path + "/.."); !synced) return std::unexpected(synced.error());
   } else if (errno != EEXIST) {
-    return cannot("create", path);
+    return file_operation_error("create", path);
   }
   if (!is_archive(path) && has_other_files(path)) {
     return make_error(ErrorCode::kRefused,
@@ -48,9 +48,9 @@ std::expected<Descriptor, Error> lock_archive(const std::string& path) {
   }
   const std::string name = path + "/.lock";
   Descriptor lock(::open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kOwnerOnly));
-  if (!lock.valid()) return cannot("create", name);
+  if (!lock.valid()) return file_operation_error("create", name);
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) == 0) return lock;
-  if (errno != EWOULDBLOCK) return cannot("lock", name);
+  if (errno != EWOULDBLOCK) return file_operation_error("lock", name);
   return make_error(ErrorCode::kRefused, fmt::format("another backup is writing to {}", path));
 }
 
@@ -95,14 +95,15 @@ ArchiveWriter::Done ArchiveWriter::close_abandoned_segments() {
   for (Segment& segment : archive_.segments) {
     if (!segment.open) continue;
     const Descriptor file(::open(segment.path.c_str(), O_RDWR | O_CLOEXEC));
-    if (!file.valid() || ::fdatasync(file.get()) != 0) return cannot("sync", segment.path);
+    if (!file.valid() || ::fdatasync(file.get()) != 0)
+      return file_operation_error("sync", segment.path);
     if (segment.last >= segment.first) {
-      if (auto closed = name_closed(segment); !closed) return closed;
+      if (auto closed = rename_to_closed(segment); !closed) return closed;
     } else if (!segment.damage.empty()) {
       if (!rename_new(segment.path, segment.path + ".damaged"))
-        return cannot("rename", segment.path);
+        return file_operation_error("rename", segment.path);
     } else if (::unlink(segment.path.c_str()) != 0) {
-      return cannot("remove", segment.path);
+      return file_operation_error("remove", segment.path);
     }
   }
   std::erase_if(archive_.segments, [](const Segment& segment) { return segment.open; });
@@ -125,7 +126,7 @@ ArchiveWriter::Done ArchiveWriter::append(std::string_view records, raft::Index 
 ArchiveWriter::Done ArchiveWriter::begin_segment(raft::Index first) {
   const std::string path = archive_.path + "/" + segment_name(first, 0);
   file_ = Descriptor(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kOwnerOnly));
-  if (!file_.valid()) return cannot("create", path);
+  if (!file_.valid()) return file_operation_error("create", path);
   archive_.segments.push_back({.first = first, .last = first - 1, .open = true, .path = path});
   file_bytes_ = 0;
   if (auto written = write(segment_header(archive_.cluster_id)); !written) return written;
@@ -138,7 +139,7 @@ ArchiveWriter::Done ArchiveWriter::write(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::write(file_.get(), bytes.data(), bytes.size());
     if (count < 0 && errno == EINTR) continue;
-    if (count < 0) return cannot("write", archive_.segments.back().path);
+    if (count < 0) return file_operation_error("write", archive_.segments.back().path);
     bytes.remove_prefix(static_cast<size_t>(count));
   }
   return {};
@@ -146,7 +147,7 @@ ArchiveWriter::Done ArchiveWriter::write(std::string_view bytes) {
 
 ArchiveWriter::Done ArchiveWriter::sync() {
   if (std::exchange(unsynced_, false) && ::fdatasync(file_.get()) != 0) {
-    return cannot("sync", archive_.segments.back().path);
+    return file_operation_error("sync", archive_.segments.back().path);
   }
   return {};
 }
@@ -155,12 +156,13 @@ ArchiveWriter::Done ArchiveWriter::close_segment() {
   if (!file_.valid()) return {};
   if (auto synced = sync(); !synced) return synced;
   file_.close();
-  return name_closed(archive_.segments.back());
+  return rename_to_closed(archive_.segments.back());
 }
 
-ArchiveWriter::Done ArchiveWriter::name_closed(Segment& segment) const {
+ArchiveWriter::Done ArchiveWriter::rename_to_closed(Segment& segment) const {
   const std::string path = archive_.path + "/" + segment_name(segment.first, segment.last);
-  if (::rename(segment.path.c_str(), path.c_str()) != 0) return cannot("rename", segment.path);
+  if (::rename(segment.path.c_str(), path.c_str()) != 0)
+    return file_operation_error("rename", segment.path);
   segment.path = path;
   segment.open = false;
   return sync_directory(archive_.path);
@@ -174,10 +176,11 @@ std::expected<SnapshotHeader, Error> ArchiveWriter::add_snapshot() {
   const std::string path = archive_.path + "/" + snapshot_name(id);
   auto& snapshots = archive_.snapshots;
   if (std::ranges::count(snapshots, id, &ArchivedSnapshot::id) != 0) {
-    if (::unlink(incoming.c_str()) != 0) return cannot("remove", incoming);
+    if (::unlink(incoming.c_str()) != 0) return file_operation_error("remove", incoming);
     return verify_archived({id, path}, archive_.cluster_id);
   }
-  if (::rename(incoming.c_str(), path.c_str()) != 0) return cannot("rename", incoming);
+  if (::rename(incoming.c_str(), path.c_str()) != 0)
+    return file_operation_error("rename", incoming);
   if (auto synced = sync_directory(archive_.path); !synced) return std::unexpected(synced.error());
   snapshots.push_back({id, path});
   std::ranges::sort(snapshots, {}, [](const ArchivedSnapshot& one) { return one.id.index; });
@@ -204,7 +207,7 @@ std::expected<size_t, Error> ArchiveWriter::remove_before(uint64_t time_us) {
   const raft::Index end = segments.empty() ? 0 : std::min(index + 1, segments.back().last);
   std::erase_if(segments, [&](const Segment& one) { return drop(one.last < end, one.path); });
   for (const std::string& path : paths) {
-    if (::unlink(path.c_str()) != 0 && errno != ENOENT) return cannot("remove", path);
+    if (::unlink(path.c_str()) != 0 && errno != ENOENT) return file_operation_error("remove", path);
   }
   return paths.size();
 }

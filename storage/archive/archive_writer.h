@@ -54,7 +54,7 @@ class ArchiveWriter {
 
   Done close_abandoned_segments();
   Done begin_segment(raft::Index first);
-  Done name_closed(Segment& segment) const;
+  Done rename_to_closed(Segment& segment) const;
   Done write(std::string_view bytes);
 
   Archive archive_;

@@ -41,7 +41,7 @@ bool has_whole_record(std::string_view bytes) {
   return bytes.size() - sizeof header >= header.payload_bytes;
 }
 
-std::expected<std::string, Error> content_of(const std::string& path) {
+std::expected<std::string, Error> read_segment_file(const std::string& path) {
   auto file = RdbFile::open(path);
   if (!file) return std::unexpected(file.error());
   if (file->remaining() > kSegmentFileBytesMax) {
@@ -72,7 +72,8 @@ void append_archive_record(const raft::Entry& entry, std::string& out) {
   store_fixed(out.data() + begin, checksum);
 }
 
-std::expected<raft::Entry, Error> take_archive_record(std::string_view& bytes, raft::Index index) {
+std::expected<raft::Entry, Error> consume_archive_record(std::string_view& bytes,
+                                                         raft::Index index) {
   const auto wrong = [index](std::string_view what, ErrorCode code = ErrorCode::kCorruption) {
     return make_error(code, fmt::format("entry {} {}", index, what));
   };
@@ -104,14 +105,14 @@ std::string segment_header(std::string_view cluster_id) {
 std::expected<void, Error> read_segment(const std::string& path, std::string_view cluster_id,
                                         raft::Index first, raft::Index last,
                                         const VisitEntry& visit) {
-  const auto content = content_of(path);
+  const auto content = read_segment_file(path);
   if (!content) {
     return make_error(content.error().code,
                       fmt::format("{} can't be read: {}", path, content.error().text));
   }
   std::string_view bytes = *content;
   const std::string header = segment_header(cluster_id);
-  if (last == kAllWritten && header.starts_with(bytes)) return {};
+  if (last == kReadToEndOfFile && header.starts_with(bytes)) return {};
   if (!bytes.starts_with(header)) {
     const bool foreign = bytes.starts_with(kSegmentTitle) && bytes.size() >= header.size();
     if (foreign) {
@@ -123,8 +124,8 @@ std::expected<void, Error> read_segment(const std::string& path, std::string_vie
   }
   bytes.remove_prefix(header.size());
   for (raft::Index index = first; index <= last; ++index) {
-    if (last == kAllWritten && !has_whole_record(bytes)) break;
-    const auto entry = take_archive_record(bytes, index);
+    if (last == kReadToEndOfFile && !has_whole_record(bytes)) break;
+    const auto entry = consume_archive_record(bytes, index);
     if (!entry) {
       return make_error(entry.error().code,
                         fmt::format("{} is damaged: {}", path, entry.error().text));

@@ -17,8 +17,8 @@ namespace raftkv::storage {
 void append_archive_record(const raft::Entry& entry, std::string& out);
 // Decodes the record of the entry `index`, and removes it from the front of `bytes`. The error
 // says what is wrong with it.
-[[nodiscard]] std::expected<raft::Entry, Error> take_archive_record(std::string_view& bytes,
-                                                                    raft::Index index);
+[[nodiscard]] std::expected<raft::Entry, Error> consume_archive_record(std::string_view& bytes,
+                                                                       raft::Index index);
 
 // The bytes before the first record of a segment.
 std::string segment_header(std::string_view cluster_id);
@@ -27,7 +27,7 @@ std::string segment_header(std::string_view cluster_id);
 using VisitEntry = std::function<bool(const raft::Entry&)>;
 
 // As `last` of read_segment(): read to the end of the file, and ignore a torn last record.
-inline constexpr raft::Index kAllWritten = UINT64_MAX;
+inline constexpr raft::Index kReadToEndOfFile = UINT64_MAX;
 
 // Visits the entries `first` to `last` of a segment that begins with `first`. The whole file is in
 // memory meanwhile. The error names the file, and the entry if one is damaged; the entries before

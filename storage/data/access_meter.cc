@@ -13,62 +13,62 @@ constexpr uint32_t kUnknown = 0;
 
 // Under LFU, the low 8 of an entry's 24 access bits are the counter. The upper 16 are the minute of
 // its last update.
-constexpr unsigned kCountBits = 8;
-constexpr uint32_t kCountMax = (1u << kCountBits) - 1;
+constexpr unsigned kLfuCountBits = 8;
+constexpr uint32_t kLfuCountMax = (1u << kLfuCountBits) - 1;
 constexpr uint32_t kMinuteMask = 0xffff;
 // The count of a new key. It is not 0, or a new key would be evicted before anybody could access it
 // again.
-constexpr uint32_t kFirstCount = 5;
+constexpr uint32_t kLfuInitialCount = 5;
 // The last access may seem to be in the future, if the clock was ahead at that time.
-constexpr uint32_t kAheadSecondsMax = 3600;
+constexpr uint32_t kClockSkewSecondsMax = 3600;
 
 uint32_t minutes(TimeMs now) {
   return static_cast<uint32_t>(static_cast<uint64_t>(now) / 60'000) & kMinuteMask;
 }
 
 // The time from `then` to `now` on a clock that wraps around after `mask`.
-uint32_t passed(uint32_t then, uint32_t now, uint32_t mask, uint32_t ahead_max) {
+uint32_t elapsed_with_wraparound(uint32_t then, uint32_t now, uint32_t mask, uint32_t ahead_max) {
   const uint32_t difference = (now - then) & mask;
   return difference > mask - ahead_max ? 0 : difference;
 }
 
 }  // namespace
 
-uint32_t AccessMeter::of_new(TimeMs now) const {
-  return rules_.frequency ? of_frequency(kFirstCount, now) : seconds(now);
+uint32_t AccessMeter::bits_for_new_key(TimeMs now) const {
+  return rules_.frequency ? bits_for_frequency(kLfuInitialCount, now) : seconds(now);
 }
 
-uint32_t AccessMeter::of_frequency(uint32_t frequency, TimeMs now) const {
-  return minutes(now) << kCountBits | std::min(frequency, kCountMax);
+uint32_t AccessMeter::bits_for_frequency(uint32_t frequency, TimeMs now) const {
+  return minutes(now) << kLfuCountBits | std::min(frequency, kLfuCountMax);
 }
 
-uint32_t AccessMeter::of_idle(int64_t idle_seconds, TimeMs now) const {
-  const auto idle = std::min<int64_t>(idle_seconds, kMask - kAheadSecondsMax);
+uint32_t AccessMeter::bits_for_idle_time(int64_t idle_seconds, TimeMs now) const {
+  const auto idle = std::min<int64_t>(idle_seconds, kMask - kClockSkewSecondsMax);
   return (seconds(now) - static_cast<uint32_t>(idle)) & kMask;
 }
 
 int64_t AccessMeter::idle_seconds(uint32_t access, TimeMs now) const {
   const uint32_t used = access == kUnknown ? seconds(start_ms_) : access;
-  return passed(used, seconds(now), kMask, kAheadSecondsMax);
+  return elapsed_with_wraparound(used, seconds(now), kMask, kClockSkewSecondsMax);
 }
 
 uint32_t AccessMeter::frequency(uint32_t access, TimeMs now) const {
-  if (access == kUnknown) access = of_frequency(kFirstCount, start_ms_);
-  const uint32_t count = access & kCountMax;
+  if (access == kUnknown) access = bits_for_frequency(kLfuInitialCount, start_ms_);
+  const uint32_t count = access & kLfuCountMax;
   if (rules_.decay_minutes == 0) return count;
-  const uint32_t since =
-      passed(access >> kCountBits, minutes(now), kMinuteMask, kAheadSecondsMax / 60);
+  const uint32_t since = elapsed_with_wraparound(access >> kLfuCountBits, minutes(now), kMinuteMask,
+                                                 kClockSkewSecondsMax / 60);
   return count - std::min(count, since / rules_.decay_minutes);
 }
 
 // Returns the LFU bits after one more access. The higher the counter, the less likely it grows.
-uint32_t AccessMeter::counted(uint32_t access, TimeMs now) {
+uint32_t AccessMeter::increment_lfu_count(uint32_t access, TimeMs now) {
   const uint32_t count = frequency(access, now);
-  const double above = count > kFirstCount ? count - kFirstCount : 0;
+  const double above = count > kLfuInitialCount ? count - kLfuInitialCount : 0;
   random_ = random_ * 6364136223846793005 + 1442695040888963407;
   const double drawn = static_cast<double>(random_ >> 32) / std::numeric_limits<uint32_t>::max();
   const bool grows = drawn < 1 / (above * rules_.log_factor + 1);
-  return of_frequency(count + (grows ? 1 : 0), now);
+  return bits_for_frequency(count + (grows ? 1 : 0), now);
 }
 
 uint32_t access_of(const Entry& entry) {

@@ -23,18 +23,18 @@ struct AccessMeterRules {
 
 class AccessMeter {
  public:
-  void follow(const AccessMeterRules& rules) { rules_ = rules; }
+  void set_rules(const AccessMeterRules& rules) { rules_ = rules; }
   const AccessMeterRules& rules() const { return rules_; }
   // Keys that were loaded from a snapshot count as last accessed at this time.
   void set_start(TimeMs now) { start_ms_ = now; }
 
   // Return the LRU/LFU bits for a key that is created, or accessed, at `now`. `access`: the key's
   // current bits.
-  uint32_t of_new(TimeMs now) const;
-  uint32_t of_used(uint32_t access, TimeMs now) {
+  uint32_t bits_for_new_key(TimeMs now) const;
+  uint32_t bits_after_access(uint32_t access, TimeMs now) {
     if (!rules_.frequency) [[likely]]
       return seconds(now);
-    return counted(access, now);
+    return increment_lfu_count(access, now);
   }
 
   // Returns the seconds since the last access, given a key's LRU bits (OBJECT IDLETIME).
@@ -44,8 +44,8 @@ class AccessMeter {
 
   // The bits for a key whose idle time or frequency a client gives (RESTORE). An idle time of more
   // than half a year counts as half a year.
-  uint32_t of_idle(int64_t idle_seconds, TimeMs now) const;
-  uint32_t of_frequency(uint32_t frequency, TimeMs now) const;
+  uint32_t bits_for_idle_time(int64_t idle_seconds, TimeMs now) const;
+  uint32_t bits_for_frequency(uint32_t frequency, TimeMs now) const;
 
  private:
   static constexpr uint32_t kMask = (1u << 24) - 1;
@@ -53,7 +53,7 @@ class AccessMeter {
   static uint32_t seconds(TimeMs now) {
     return static_cast<uint32_t>(static_cast<uint64_t>(now) / 1000) & kMask;
   }
-  uint32_t counted(uint32_t access, TimeMs now);
+  uint32_t increment_lfu_count(uint32_t access, TimeMs now);
 
   AccessMeterRules rules_;
   TimeMs start_ms_ = 0;

@@ -37,7 +37,8 @@ template <typename T>
 class Edit {
  public:
   Edit(Keyspace& keyspace, std::string_view key)
-      : edited_(keyspace, key, T::kType), editor_(edited_.trees(), edited_.lazy_free()) {}
+      : edit_scope_(keyspace, key, T::kType),
+        editor_(edit_scope_.trees(), edit_scope_.lazy_free()) {}
   Edit(const Edit&) = delete;
   Edit& operator=(const Edit&) = delete;
 
@@ -45,7 +46,7 @@ class Edit {
   typename T::Editor& operator*() { return editor_; }
 
  private:
-  Keyspace::Edited edited_;
+  Keyspace::EditScope edit_scope_;
   typename T::Editor editor_;
 };
 

@@ -16,18 +16,18 @@ class EditWatcher {
   // The watcher of this thread. Usually there is none.
   static constinit inline thread_local EditWatcher* current = nullptr;
 
-  // An edit of `key` begins. The calls up to the next edit_begins() concern that key.
-  virtual void edit_begins(std::string_view key) = 0;
+  // An edit of `key` begins. The calls up to the next on_edit_begin() concern that key.
+  virtual void on_edit_begin(std::string_view key) = 0;
   // A hash field, or a member of a set or sorted set, is about to be added, changed or removed.
-  virtual void element_changes(std::string_view name) = 0;
+  virtual void on_element_change(std::string_view name) = 0;
   virtual void entry_added(StreamId id) = 0;
   // A stream entry is about to be deleted. Not called for trimming (erase_oldest()).
   virtual void entry_erased(StreamId id) = 0;
   // The last delivered ID or entries-read count of consumer group number `group` is about to be
   // set.
-  virtual void group_moves(uint64_t group) = 0;
+  virtual void on_group_position_change(uint64_t group) = 0;
   virtual void consumer_added(uint64_t group, std::string_view name) = 0;
-  virtual void pending_changes(uint64_t group, StreamId id) = 0;
+  virtual void on_pending_entry_change(uint64_t group, StreamId id) = 0;
 
  protected:
   ~EditWatcher() = default;

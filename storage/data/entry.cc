@@ -49,7 +49,7 @@ std::optional<int64_t> canonical_integer(std::string_view text) {
 EntryHeader::EntryHeader(std::string_view key, size_t room, bool with_expiry)
     : type_(0),
       store_(0),
-      grown_(0),
+      grown_in_place_(0),
       has_expiry_slot_(with_expiry ? 1 : 0),
       long_key_(is_long(key.size()) ? 1 : 0),
       key_length_(key.size() & ((1 << kShortKeyBits) - 1)),
@@ -105,14 +105,14 @@ Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool wi
       break;
     }
   }
-  entry->grown_ = old.grown_;
+  entry->grown_in_place_ = old.grown_in_place_;
   entry->set_access(old.access());
   return entry;
 }
 
 Entry* Entry::create_copy(const Entry& old, std::string_view key) {
   const bool with_expiry = old.expiry() != kNoExpiry;
-  Entry* entry = create(key, old.room_needed_under(key.size()), with_expiry);
+  Entry* entry = create(key, old.room_needed_with_key_length(key.size()), with_expiry);
   entry->set_expiry(old.expiry());
   if (const auto integer = old.integer()) {
     entry->set_integer(*integer);
@@ -124,7 +124,7 @@ Entry* Entry::create_copy(const Entry& old, std::string_view key) {
     IntBuffer unused;
     entry->set_string(old.string(unused));
   }
-  entry->grown_ = old.grown_;
+  entry->grown_in_place_ = old.grown_in_place_;
   entry->set_access(old.access());
   return entry;
 }
@@ -166,7 +166,7 @@ size_t Entry::room_for_container(size_t key_length, Type type, std::span<const B
   return padding_after(key_length) + slots * sizeof(BTree);
 }
 
-size_t Entry::room_needed_under(size_t key_length) const {
+size_t Entry::room_needed_with_key_length(size_t key_length) const {
   if (store() == Store::kPages) return room_for_container(key_length, type(), trees());
   return store() == Store::kInteger ? kIntegerRoom : room_for_string(key_length, string_length());
 }
@@ -196,7 +196,7 @@ const char* Entry::encoding() const {
     return small ? traits_of(type()).small_encoding : traits_of(type()).encoding;
   }
   if (store() == Store::kInteger) return "int";
-  return grown_ || string_length() > kEmbstrMax ? "raw" : "embstr";
+  return grown_in_place_ || string_length() > kEmbstrMax ? "raw" : "embstr";
 }
 
 ValueRef Entry::share() const {
@@ -218,7 +218,7 @@ void Entry::set_container(Type type, Trees trees) {
   release_value();
   type_ = static_cast<uint64_t>(type) & 15;
   set_store(Store::kPages);
-  grown_ = 0;
+  grown_in_place_ = 0;
   const std::span<BTree> own = this->trees();
   std::uninitialized_move_n(trees.begin(), own.size(), own.begin());
 }
@@ -275,12 +275,12 @@ void Entry::set_integer(int64_t value) {
   RAFTKV_CHECK(room_ >= kIntegerRoom, "an integer has room");
   release_value();
   set_store(Store::kInteger);
-  grown_ = 0;
+  grown_in_place_ = 0;
   std::memcpy(at(value_offset()), &value, sizeof(value));
 }
 
 void Entry::set_string(std::string_view bytes) {
-  grown_ = 0;
+  grown_in_place_ = 0;
   if (bytes.size() <= kEmbeddedMax) {
     RAFTKV_CHECK(bytes.size() <= room_, "an embedded string has room");
     release_value();
@@ -336,7 +336,7 @@ void Entry::write_range(size_t offset, std::string_view bytes) {
   }
   if (offset > old_length) std::memset(data + old_length, 0, offset - old_length);
   copy_bytes(data + offset, bytes);
-  grown_ = 1;
+  grown_in_place_ = 1;
 }
 
 void Entry::restore_range(size_t offset, std::string_view bytes, size_t length) {

@@ -50,7 +50,7 @@ class EntryHeader {
   size_t room() const { return room_; }
   bool has_expiry_slot() const { return has_expiry_slot_ != 0; }
   // True if a value that needs `room` can be set here without wasting much more than it needs.
-  bool suits(size_t room) const { return room <= room_ && room_ <= 2 * room + 32; }
+  bool room_is_suitable(size_t room) const { return room <= room_ && room_ <= 2 * room + 32; }
   size_t own_memory() const { return value_offset() + room_; }  // without buffer and pages
 
   EntryHeader(const EntryHeader&) = delete;
@@ -81,10 +81,10 @@ class EntryHeader {
   static constexpr unsigned kShortKeyBits = 10;
   static constexpr unsigned kAccessBits = 24;
 
-  // One word. type_, store_, grown_ and embedded_length_ are for Entry.
+  // One word. type_, store_, grown_in_place_ and embedded_length_ are for Entry.
   uint64_t type_ : 4;
   uint64_t store_ : 2;
-  uint64_t grown_ : 1;            // by APPEND or SETRANGE: "raw", however short it is
+  uint64_t grown_in_place_ : 1;   // by APPEND or SETRANGE: "raw", however short it is
   uint64_t has_expiry_slot_ : 1;  // there is a slot for an expiry; it may be kNoExpiry
   uint64_t long_key_ : 1;         // its length is stored before the key, and not here
   uint64_t key_length_ : kShortKeyBits;
@@ -122,8 +122,10 @@ class Entry : public EntryHeader {
   static constexpr size_t kIntegerRoom = sizeof(int64_t);
   static size_t room_for_string(size_t key_length, size_t length);
   static size_t room_for_container(size_t key_length, Type type, std::span<const BTree> trees);
-  size_t room_needed() const { return room_needed_under(key_length()); }  // by the current value
-  size_t room_needed_under(size_t key_length) const;                      // with another key
+  size_t room_needed() const {
+    return room_needed_with_key_length(key_length());
+  }                                                             // by the current value
+  size_t room_needed_with_key_length(size_t key_length) const;  // with another key
 
   // --- properties ------------------------------------------------------------------------------
   Type type() const { return static_cast<Type>(type_); }

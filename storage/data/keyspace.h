@@ -263,12 +263,12 @@ class Keyspace {
 
   // A container while it is edited. Its trees are here and not in the entry, where a new tree may
   // have no room yet.
-  class Edited {
+  class EditScope {
    public:
-    Edited(Keyspace& keyspace, std::string_view key, Type type);
-    ~Edited();
-    Edited(const Edited&) = delete;
-    Edited& operator=(const Edited&) = delete;
+    EditScope(Keyspace& keyspace, std::string_view key, Type type);
+    ~EditScope();
+    EditScope(const EditScope&) = delete;
+    EditScope& operator=(const EditScope&) = delete;
 
     Trees& trees() { return trees_; }
     LazyFreeQueue& lazy_free();

@@ -44,7 +44,7 @@ void SnapshotScan::forget_table() {
 }
 
 void SnapshotScan::before_change(Entry& entry, uint64_t hash) {
-  if (!awaits(entry, hash)) return;
+  if (!has_yet_to_visit(entry, hash)) return;
   on_entry_(entry);
   entry.set_marks(entry.marks() | mark_);
 }

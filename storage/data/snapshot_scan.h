@@ -27,8 +27,8 @@ class SnapshotScan {
   SnapshotScan& operator=(const SnapshotScan&) = delete;
 
   bool idle() const { return table_ == nullptr; }
-  bool runs() const { return !idle() && !cleaning_; }
-  bool cleans() const { return !idle() && cleaning_; }
+  bool is_running() const { return !idle() && !cleaning_; }
+  bool is_clearing_marks() const { return !idle() && cleaning_; }
   // True if the scan must be notified of changes of this table.
   bool watches(const Table& table) const { return table_ == &table && !cleaning_; }
   // True if the table must not be freed yet.
@@ -44,7 +44,7 @@ class SnapshotScan {
   void forget_table();
 
   // True if the walk still needs the current state of `entry`, which is in the table.
-  bool awaits(const Entry& entry, uint64_t hash) const {
+  bool has_yet_to_visit(const Entry& entry, uint64_t hash) const {
     return !passed(hash) && (entry.marks() & mark_) == 0;
   }
 

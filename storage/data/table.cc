@@ -160,7 +160,7 @@ void Table::split_one() {
 
 void Table::merge_one() {
   if (bucket_count() == kBucketsMin) return;
-  step_back();
+  decrement_bucket_count();
   Bucket& low = bucket(split_);
   const Bucket& high = bucket(bucket_count());
   Bucket::visit_chain(high, [&](Entry* entry, uint8_t tag) { add(low, entry, tag); });
@@ -168,7 +168,7 @@ void Table::merge_one() {
   drop_last_bucket();
 }
 
-void Table::step_back() {
+void Table::decrement_bucket_count() {
   if (split_ == 0) {
     --level_;
     split_ = size_t{1} << level_;
@@ -246,7 +246,7 @@ size_t Table::drain(size_t buckets, LazyFreeQueue& lazy_free) {
       directory_.pop_back();
       memory_ -= bytes;
     }
-    if (last != 0) step_back();
+    if (last != 0) decrement_bucket_count();
   }
   return freed;
 }
@@ -261,7 +261,7 @@ uint64_t Table::scan(uint64_t cursor, size_t count,
   size_t visited = 0;
   do {
     const uint64_t next = advance(cursor);
-    fetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
+    prefetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
     visit_buckets(reverse_bits(cursor), [&](const Bucket& b) {
       Bucket::visit_chain(b, [&](Entry* entry, uint8_t) {
         visit(*entry);

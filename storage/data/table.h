@@ -126,7 +126,7 @@ class Table {
 
   // Neighbours in a walk are far apart in memory. So while the entries of a bucket are visited, the
   // entries of the next bucket and the bucket after it are fetched.
-  void fetch_ahead(uint64_t next, uint64_t after_next) const {
+  void prefetch_ahead(uint64_t next, uint64_t after_next) const {
     visit_buckets(after_next, [](const Bucket& b) { prefetch(&b); });
     visit_buckets(next, [](const Bucket& b) {
       Bucket::visit_chain(b, [](Entry* entry, uint8_t) {
@@ -145,7 +145,7 @@ class Table {
 
   void split_one();
   void merge_one();
-  void step_back();  // to the state with one bucket less
+  void decrement_bucket_count();  // to the state with one bucket less
   void append_bucket();
   void drop_last_bucket();
   void resize_first_segment(size_t buckets);
@@ -179,7 +179,7 @@ template <typename Visit>
 uint64_t Table::walk(uint64_t position, Visit visit) {
   const uint64_t rest = within_bucket_mask();
   const uint64_t next = (position | rest) + 1;
-  fetch_ahead(next, (next | rest) + 1);
+  prefetch_ahead(next, (next | rest) + 1);
   // After the table has shrunk, the first bucket may have entries that the walk has already passed.
   const bool all = (position & rest) == 0;
   visit_buckets(position, [&](const Bucket& b) {

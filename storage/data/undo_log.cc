@@ -25,7 +25,7 @@ class CallbackRecord final : public UndoLog::Record {
 void UndoLog::set_recording(bool on) {
   recording_ = on;
   if (on && changed_at_.empty()) [[unlikely]] {
-    const MemoryCeiling::NoStop whole;
+    const MemoryCeiling::UninterruptibleScope whole;
     changed_at_.resize(kKeySlots);
   }
 }
@@ -38,7 +38,7 @@ void UndoLog::append(std::unique_ptr<Record> record, size_t bytes) {
 }
 
 void UndoLog::add(std::move_only_function<void()> undo, size_t bytes) {
-  const MemoryCeiling::NoStop whole;
+  const MemoryCeiling::UninterruptibleScope whole;
   append(std::make_unique<CallbackRecord>(std::move(undo)), bytes);
 }
 
@@ -57,8 +57,8 @@ const UndoLog::Record* UndoLog::find_saved_key(uint64_t hash) const {
 
 void UndoLog::saved_key_changed(uint64_t hash) {
   const Position saved_at = before(changed_at_[hash % kKeySlots]).saved_at;
-  records_.push_back({nullptr, sizeof(Counted), saved_at});
-  bytes_ += sizeof(Counted);
+  records_.push_back({nullptr, sizeof(SizedRecord), saved_at});
+  bytes_ += sizeof(SizedRecord);
   ++position_;
   key_changed(hash);
 }
@@ -67,7 +67,7 @@ void UndoLog::roll_back(Position savepoint) {
   if (savepoint == position_) return;
   RAFTKV_CHECK(savepoint >= committed_, "what is committed can't be rolled back");
   RAFTKV_CHECK(savepoint <= savepoint_, "that is no savepoint, or it was rolled back already");
-  const MemoryCeiling::NoStop whole;
+  const MemoryCeiling::UninterruptibleScope whole;
   for (; position_ > savepoint; --position_) {
     if (records_.back().record) records_.back().record->undo();
     bytes_ -= records_.back().bytes;
@@ -80,7 +80,7 @@ void UndoLog::roll_back(Position savepoint) {
 void UndoLog::commit(Position savepoint) {
   RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back");
   savepoint_ = std::max(savepoint_, savepoint);
-  const MemoryCeiling::NoStop whole;
+  const MemoryCeiling::UninterruptibleScope whole;
   for (; committed_ < savepoint; ++committed_) {
     if (records_.front().record) records_.front().record->commit();
     bytes_ -= records_.front().bytes;

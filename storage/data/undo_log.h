@@ -100,18 +100,18 @@ class UndoLog {
   }
 
  private:
-  struct Counted {
+  struct SizedRecord {
     std::unique_ptr<Record> record;  // null if an earlier record undoes this change, too
     size_t bytes = 0;
     Position saved_at = 0;  // the position after the record that restores the whole key, if any
   };
-  const Counted& before(Position position) const { return records_[position - committed_ - 1]; }
+  const SizedRecord& before(Position position) const { return records_[position - committed_ - 1]; }
   const Record* find_saved_key(uint64_t hash) const;
 
   static constexpr size_t kKeySlots = 65'536;
 
   bool recording_ = false;
-  std::deque<Counted> records_;
+  std::deque<SizedRecord> records_;
   Position committed_ = 0;
   Position position_ = 0;
   Position savepoint_ = 0;  // the newest one

@@ -12,7 +12,8 @@
 namespace raftkv::storage {
 
 // The error of a system call, such as "cannot open PATH: Permission denied" for the verb "open".
-inline std::unexpected<Error> cannot(const char* verb, const std::string& path, int error = errno) {
+inline std::unexpected<Error> file_operation_error(const char* verb, const std::string& path,
+                                                   int error = errno) {
   return make_error(code_of_errno(error), fmt::format("cannot {} {}: {}", verb, path,
                                                       std::generic_category().message(error)));
 }

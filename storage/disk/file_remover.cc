@@ -24,7 +24,7 @@ constexpr int kPausePerStep = 3;
 // True if the file can't be seen from anywhere else: it has no name, and no other descriptor refers
 // to it. The kernel grants a lease for writing only then. Without leases the answer is no. The
 // lease is given back at once, because without a name nobody can open the file any more.
-bool is_ours_alone(int fd, off_t& bytes) {
+bool is_open_only_here(int fd, off_t& bytes) {
   struct stat file_stat = {};
   if (::fstat(fd, &file_stat) != 0 || file_stat.st_nlink != 0) return false;
   bytes = file_stat.st_size;
@@ -40,22 +40,22 @@ FileRemover::~FileRemover() {
   }
   wake_.notify_one();
   if (thread_.joinable()) thread_.join();
-  for (const Unnamed& file : files_) ::close(file.fd);
+  for (const UnlinkedFile& file : files_) ::close(file.fd);
 }
 
 std::expected<void, Error> FileRemover::remove(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
   if (fd < 0 && errno == ENOENT) return {};
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-    auto error = cannot("remove", path);
+    auto error = file_operation_error("remove", path);
     if (fd >= 0) ::close(fd);
     return error;
   }
-  take_unnamed(fd, std::filesystem::path(path).parent_path().string());
+  remove_unlinked(fd, std::filesystem::path(path).parent_path().string());
   return {};
 }
 
-void FileRemover::take_unnamed(int fd, std::string directory) {
+void FileRemover::remove_unlinked(int fd, std::string directory) {
   const std::lock_guard lock(mutex_);
   files_.push_back({.fd = fd, .directory = std::move(directory)});
   if (thread_.joinable()) {
@@ -71,7 +71,7 @@ void FileRemover::run() {
   while (true) {
     wake_.wait(lock, [this] { return stopping_ || !files_.empty(); });
     if (stopping_) return;
-    const Unnamed file = std::move(files_.front());
+    const UnlinkedFile file = std::move(files_.front());
     files_.pop_front();
     lock.unlock();
     // Ignore a failed sync: at worst the unneeded file reappears after a crash.
@@ -86,7 +86,7 @@ void FileRemover::run() {
 
 void FileRemover::shorten(int fd) {
   off_t bytes = 0;
-  if (!is_ours_alone(fd, bytes)) return;
+  if (!is_open_only_here(fd, bytes)) return;
   constexpr auto kStep = static_cast<off_t>(kStepBytes);
   while (bytes > kStep) {
     const auto begun = Clock::now();

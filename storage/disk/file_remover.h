@@ -37,10 +37,10 @@ class FileRemover {
 
   // Like remove(), for a file that the caller has just unlinked from `directory`. `fd` is open for
   // writing; this object closes it. Any thread.
-  void take_unnamed(int fd, std::string directory);
+  void remove_unlinked(int fd, std::string directory);
 
  private:
-  struct Unnamed {
+  struct UnlinkedFile {
     int fd = -1;
     std::string directory;
   };
@@ -51,7 +51,7 @@ class FileRemover {
 
   std::mutex mutex_;
   std::condition_variable wake_;
-  std::deque<Unnamed> files_;
+  std::deque<UnlinkedFile> files_;
   bool stopping_ = false;
   std::thread thread_;  // begun with the first file
 };

@@ -9,9 +9,9 @@ namespace raftkv::storage {
 
 std::expected<void, Error> sync_directory(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return cannot("open", path);
+  if (fd < 0) return file_operation_error("open", path);
   std::expected<void, Error> synced;
-  if (::fsync(fd) != 0) synced = cannot("sync", path);
+  if (::fsync(fd) != 0) synced = file_operation_error("sync", path);
   ::close(fd);
   return synced;
 }

@@ -29,14 +29,14 @@ namespace fs = std::filesystem;
 
 constexpr char kLockFile[] = "LOCK";
 constexpr char kIdentityFile[] = "IDENTITY";
-constexpr char kDraftFile[] = "IDENTITY.tmp";
-constexpr char kAsidePrefix[] = "removed-";
-constexpr char kAsideDraft[] = "removed-partial";
+constexpr char kIdentityTempFile[] = "IDENTITY.tmp";
+constexpr char kSetAsideDirectoryPrefix[] = "removed-";
+constexpr char kSetAsidePartialDirectory[] = "removed-partial";
 constexpr std::string_view kTitle = "raftkv data directory 2";
 // The first line of a pre-release IDENTITY file. Such a directory is refused: its log has no
 // cluster version, and some commands had another effect then.
 constexpr std::string_view kUnreleasedTitle = "raftkv data directory 1\n";
-constexpr std::string_view kLogMade = "log made\n";
+constexpr std::string_view kLogCreatedLine = "log made\n";
 constexpr std::string_view kImportPending = "import pending\n";
 constexpr std::string_view kNoCluster = "none";
 // The file holds the record twice, in different sectors. If one copy is damaged, the node can still
@@ -85,13 +85,13 @@ std::string encode(const Record& record) {
   }
   if (!identity.import_digest.empty()) text += "import_digest " + identity.import_digest + "\n";
   if (identity.import_pending) text += kImportPending;
-  if (record.log_made) text += kLogMade;
+  if (record.log_made) text += kLogCreatedLine;
   text += fmt::format("checksum {:016x}\n", XXH3_64bits(text.data(), text.size()));
   return text;
 }
 
 // Takes a line "key value" from the front of `text`, and returns the value.
-std::optional<std::string_view> take_line(std::string_view& text, std::string_view key) {
+std::optional<std::string_view> consume_keyed_line(std::string_view& text, std::string_view key) {
   const size_t end = text.find('\n');
   if (end == std::string_view::npos) return std::nullopt;
   std::string_view line = text.substr(0, end);
@@ -102,19 +102,19 @@ std::optional<std::string_view> take_line(std::string_view& text, std::string_vi
   return line.substr(key.size() + 1);
 }
 
-std::optional<uint64_t> take_number(std::string_view& text, std::string_view key) {
-  const auto digits = take_line(text, key);
+std::optional<uint64_t> consume_number_line(std::string_view& text, std::string_view key) {
+  const auto digits = consume_keyed_line(text, key);
   if (!digits) return std::nullopt;
   uint64_t number = 0;
   if (!parse_number(*digits, number)) return std::nullopt;
   return number;
 }
 
-std::optional<Founder> take_founder(std::string_view& text) {
-  const auto id = take_number(text, "founder");
+std::optional<Founder> parse_founder_line(std::string_view& text) {
+  const auto id = consume_number_line(text, "founder");
   if (!id) return std::nullopt;
-  const auto incarnation = take_number(text, "incarnation");
-  const auto context = take_line(text, "context");
+  const auto incarnation = consume_number_line(text, "incarnation");
+  const auto context = consume_keyed_line(text, "context");
   if (!incarnation || !context) return std::nullopt;
   return Founder{.id = *id, .incarnation = *incarnation, .context = std::string(*context)};
 }
@@ -126,25 +126,26 @@ std::optional<Record> decode(std::string_view text) {
   rest.remove_prefix(kTitle.size());
   if (!rest.starts_with('\n')) return std::nullopt;
   rest.remove_prefix(1);
-  const auto cluster_id = take_line(rest, "cluster_id");
+  const auto cluster_id = consume_keyed_line(rest, "cluster_id");
   if (!cluster_id || (*cluster_id != kNoCluster && !is_cluster_id(*cluster_id)))
     return std::nullopt;
-  const auto node_id = take_number(rest, "node_id");
+  const auto node_id = consume_number_line(rest, "node_id");
   if (!node_id) return std::nullopt;
-  const auto incarnation = take_number(rest, "incarnation");
+  const auto incarnation = consume_number_line(rest, "incarnation");
   if (!incarnation) return std::nullopt;
   Record record{.identity = {.node_id = *node_id, .incarnation = *incarnation}};
   if (*cluster_id != kNoCluster) record.identity.cluster_id = *cluster_id;
-  while (auto founder = take_founder(rest)) record.identity.founders.push_back(*std::move(founder));
-  record.identity.import_digest = take_line(rest, "import_digest").value_or("");
+  while (auto founder = parse_founder_line(rest))
+    record.identity.founders.push_back(*std::move(founder));
+  record.identity.import_digest = consume_keyed_line(rest, "import_digest").value_or("");
   record.identity.import_pending = rest.starts_with(kImportPending);
   if (record.identity.import_pending) rest.remove_prefix(kImportPending.size());
-  record.log_made = rest.starts_with(kLogMade);
+  record.log_made = rest.starts_with(kLogCreatedLine);
   if (!text.starts_with(encode(record))) return std::nullopt;
   return record;
 }
 
-std::string encode_twice(const Record& record) {
+std::string encode_two_copies(const Record& record) {
   const std::string text = encode(record);
   std::string file = text;
   file.resize((text.size() / kSectorBytes + 1) * kSectorBytes, '\n');
@@ -152,10 +153,10 @@ std::string encode_twice(const Record& record) {
 }
 
 // Nothing if neither copy is intact. A file of an earlier release has only the first one.
-std::optional<Record> decode_either(std::string_view file) {
+std::optional<Record> decode_either_copy(std::string_view file) {
   for (size_t at = 0; at < file.size(); at += kSectorBytes) {
     if (auto record = decode(file.substr(at))) {
-      record->needs_repair = file != encode_twice(*record);
+      record->needs_repair = file != encode_two_copies(*record);
       return record;
     }
   }
@@ -192,8 +193,8 @@ std::expected<std::optional<std::string>, Error> find_foreign_file(const std::st
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
-    if (name.starts_with('.') || name.starts_with(kAsidePrefix)) continue;
-    if (name != kLockFile && name != kDraftFile && name != "lost+found") return name;
+    if (name.starts_with('.') || name.starts_with(kSetAsideDirectoryPrefix)) continue;
+    if (name != kLockFile && name != kIdentityTempFile && name != "lost+found") return name;
   }
   if (error) {
     return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be read: {}; give "
@@ -219,7 +220,7 @@ std::expected<void, Error> check_ours_or_empty(const std::string& path) {
   return {};
 }
 
-std::string holder_of(int lock_fd) {
+std::string describe_lock_holder(int lock_fd) {
   std::array<char, 32> text = {};
   const ssize_t size = ::pread(lock_fd, text.data(), text.size() - 1, 0);
   std::string_view digits(text.data(), size > 0 ? static_cast<size_t>(size) : 0);
@@ -228,7 +229,7 @@ std::string holder_of(int lock_fd) {
   return digits.empty() ? "another process" : fmt::format("process {}", digits);
 }
 
-std::expected<Descriptor, Error> take_lock(const std::string& path) {
+std::expected<Descriptor, Error> acquire_directory_lock(const std::string& path) {
   const std::string file = path + "/" + kLockFile;
   Descriptor lock(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   if (!lock.valid()) {
@@ -244,7 +245,7 @@ std::expected<Descriptor, Error> take_lock(const std::string& path) {
       return make_error(ErrorCode::kRefused,
                         fmt::format("the data directory {} is in use by {}: stop that one first, "
                                     "or give another directory with --data_dir",
-                                    path, holder_of(lock.get())));
+                                    path, describe_lock_holder(lock.get())));
     }
     return make_error(
         ErrorCode::kIo,
@@ -272,7 +273,8 @@ bool fsync_directory(const std::string& path) {
 // Writes the IDENTITY file atomically and durably: a crash never leaves a partial one.
 std::expected<void, Error> write_record(const std::string& path, const Record& record) {
   const std::string parent = fs::absolute(path).lexically_normal().parent_path();
-  if (auto written = replace_file(path + "/" + kIdentityFile, encode_twice(record)); !written) {
+  if (auto written = replace_file(path + "/" + kIdentityFile, encode_two_copies(record));
+      !written) {
     return make_error(written.error().code,
                       written.error().text +
                           "; make room on its disk, or give another directory with --data_dir");
@@ -309,7 +311,7 @@ std::expected<std::optional<Record>, Error> read_record(const std::string& path)
                                   "new cluster in an empty directory with --import_rdb",
                                   path));
   }
-  auto record = decode_either(text);
+  auto record = decode_either_copy(text);
   if (!record) {
     return make_error(
         ErrorCode::kCorruption,
@@ -320,8 +322,8 @@ std::expected<std::optional<Record>, Error> read_record(const std::string& path)
   return record;
 }
 
-std::expected<void, Error> check_belongs(const std::string& path, const Identity& found,
-                                         const Identity& wanted) {
+std::expected<void, Error> check_belongs_to_node(const std::string& path, const Identity& found,
+                                                 const Identity& wanted) {
   if (found.node_id != wanted.node_id) {
     return make_error(ErrorCode::kRefused,
                       fmt::format("the data directory {} belongs to node {}, not to node {}: check "
@@ -346,14 +348,14 @@ std::expected<OpenedDirectory, Error> open_data_directory(const std::string& pat
   // Checked before locking, because the lock creates a file: a directory of another program must
   // stay unchanged.
   if (auto ours = check_ours_or_empty(path); !ours) return std::unexpected(ours.error());
-  auto lock = take_lock(path);
+  auto lock = acquire_directory_lock(path);
   if (!lock) return std::unexpected(lock.error());
 
   OpenedDirectory opened;
   auto found = read_record(path);
   if (!found) return std::unexpected(found.error());
   if (*found) {
-    if (auto belongs = check_belongs(path, (*found)->identity, wanted); !belongs) {
+    if (auto belongs = check_belongs_to_node(path, (*found)->identity, wanted); !belongs) {
       return std::unexpected(belongs.error());
     }
     opened.identity = (*found)->identity;
@@ -424,7 +426,7 @@ std::expected<void, Error> mark_log_created(const std::string& path) {
 }
 
 std::expected<void, Error> begin_setting_aside(const std::string& path) {
-  const std::string draft = path + "/" + kAsideDraft;
+  const std::string draft = path + "/" + kSetAsidePartialDirectory;
   if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
   const int error = errno;
   return make_error(code_of_errno(error),
@@ -432,9 +434,9 @@ std::expected<void, Error> begin_setting_aside(const std::string& path) {
 }
 
 std::expected<std::string, Error> finish_setting_aside(const std::string& path) {
-  const std::string draft = path + "/" + kAsideDraft;
+  const std::string draft = path + "/" + kSetAsidePartialDirectory;
   if (::access(draft.c_str(), F_OK) != 0) return "";
-  const auto lock = take_lock(path);
+  const auto lock = acquire_directory_lock(path);
   if (!lock) return std::unexpected(lock.error());
   const auto failed = [&draft](const std::string& what) {
     return make_error(ErrorCode::kIo,
@@ -450,7 +452,7 @@ std::expected<std::string, Error> finish_setting_aside(const std::string& path) 
   }
   std::string folder;
   for (uint64_t n = 1; folder.empty() || ::access(folder.c_str(), F_OK) == 0; ++n) {
-    folder = fmt::format("{}/{}{}", path, kAsidePrefix, n);
+    folder = fmt::format("{}/{}{}", path, kSetAsideDirectoryPrefix, n);
   }
   // Syncs the moves before renaming "removed-partial": that name makes the next start finish them
   // after a crash.

@@ -51,7 +51,7 @@ void LogState::apply(const raft::DiskWrite& persist) {
   clear_loss_if_repaired(extent_);
 }
 
-LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base) {
+LogExtent extent_after_discard(const LogExtent& lost, const raft::SnapshotMeta& base) {
   const raft::LogEnd end = std::max(lost.end(), lost.lost());
   LogExtent extent = {.first_index = base.index + 1,
                       .base_term = base.term,

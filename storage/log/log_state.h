@@ -50,7 +50,7 @@ class LogState {
 
 // The extent of an empty log that begins after the newest snapshot `base` (index 0: there is none).
 // It remembers where the log `lost` ended.
-LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base);
+LogExtent extent_after_discard(const LogExtent& lost, const raft::SnapshotMeta& base);
 
 // True if `persist` has entries, a compaction, or another term or vote than `stored`. A new commit
 // index alone is only a hint, and needs no sync.

@@ -69,7 +69,7 @@ class LogWriter::Impl {
       const std::lock_guard lock(mutex_);
       queue_.push_back(std::move(persist));
       asleep = asleep_;
-      work_waits_.store(true, std::memory_order_relaxed);
+      has_queued_work_.store(true, std::memory_order_relaxed);
     }
     // A writer that is awake looks at the queue by itself, which saves a system call.
     if (asleep) wake_.notify_one();
@@ -117,13 +117,13 @@ class LogWriter::Impl {
     wake_.wait(lock, [this] { return !queue_.empty() || stopping_; });
     asleep_ = false;
     work.swap(queue_);
-    work_waits_.store(false, std::memory_order_relaxed);
+    has_queued_work_.store(false, std::memory_order_relaxed);
     return !work.empty();
   }
 
   void spin() const {
     const auto end = Clock::now() + std::chrono::microseconds(options_.spin_us);
-    while (!work_waits_.load(std::memory_order_relaxed) && Clock::now() < end) {
+    while (!has_queued_work_.load(std::memory_order_relaxed) && Clock::now() < end) {
       std::this_thread::yield();
     }
   }
@@ -201,7 +201,7 @@ class LogWriter::Impl {
   uint64_t longest_sync_us_ = 0;
 
   std::atomic<bool> waits_for_room_ = false;      // the disk is full
-  std::atomic<bool> work_waits_ = false;          // queue_ is not empty; for the spin only
+  std::atomic<bool> has_queued_work_ = false;     // queue_ is not empty; for the spin only
   std::vector<const raft::DiskWrite*> pointers_;  // the writer's own: the group being written
 
   std::thread thread_;

@@ -47,8 +47,8 @@ std::expected<void, Error> MemoryLogStore::discard_log(Discard what) {
   if (!may_discard_) die("discard_log() belongs between recover() and the first write");
   std::vector<raft::SnapshotMeta> snapshots;
   if (what == Discard::kEntries) snapshots = synced_.snapshots();
-  const LogExtent extent =
-      emptied(synced_.extent(), snapshots.empty() ? raft::SnapshotMeta{} : snapshots.front());
+  const LogExtent extent = extent_after_discard(
+      synced_.extent(), snapshots.empty() ? raft::SnapshotMeta{} : snapshots.front());
   synced_ = LogState(extent, {}, std::move(snapshots));
   hard_state_.commit = std::min(hard_state_.commit, extent.last_index);
   entries_.clear();

@@ -34,7 +34,7 @@ class DiskFile : public SnapshotFile {
     while (done < size) {
       const ssize_t count = ::pread(fd_, to + done, size - done, static_cast<off_t>(offset + done));
       if (count < 0 && errno == EINTR) continue;
-      if (count < 0) return cannot("read", path_);
+      if (count < 0) return file_operation_error("read", path_);
       if (count == 0) break;
       done += static_cast<size_t>(count);
     }
@@ -54,7 +54,7 @@ std::expected<void, Error> for_each_entry(const std::string& path, Visit visit) 
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     visit(it->path().filename().string(), *it);
   }
-  if (error) return cannot("list", path, error.value());
+  if (error) return file_operation_error("list", path, error.value());
   return {};
 }
 
@@ -71,7 +71,7 @@ std::expected<std::unique_ptr<SnapshotDirectory>, Error> SnapshotDirectory::open
     const std::string& path) {
   std::error_code error;
   fs::create_directories(path, error);
-  if (error) return cannot("create", path, error.value());
+  if (error) return file_operation_error("create", path, error.value());
   if (auto synced = sync_directory(
           fs::path(path).parent_path().empty() ? "." : fs::path(path).parent_path().string());
       !synced) {
@@ -82,7 +82,7 @@ std::expected<std::unique_ptr<SnapshotDirectory>, Error> SnapshotDirectory::open
     if (!is_leftover(name)) return;
     std::error_code failure;
     fs::remove(entry.path(), failure);
-    if (failure) visited = cannot("remove", entry.path().string(), failure.value());
+    if (failure) visited = file_operation_error("remove", entry.path().string(), failure.value());
   });
   if (!listed) return std::unexpected(listed.error());
   if (!visited) return std::unexpected(visited.error());
@@ -97,10 +97,10 @@ std::unique_ptr<SnapshotWriter> SnapshotDirectory::write(SnapshotId id,
 
 std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::open(
     SnapshotId id) const {
-  return open_other(snapshot_name(id));
+  return open_by_path(snapshot_name(id));
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::open_other(
+std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::open_by_path(
     const std::string& name) const {
   return open_snapshot_file(path_ + "/" + name);
 }
@@ -108,12 +108,12 @@ std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::ope
 std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
     const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return cannot("open", path);
+  if (fd < 0) return file_operation_error("open", path);
   struct stat file_stat = {};
   if (::fstat(fd, &file_stat) != 0) {
     const int error = errno;
     ::close(fd);
-    return cannot("look at", path, error);
+    return file_operation_error("look at", path, error);
   }
   ::posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
   return std::make_shared<const DiskFile>(fd, static_cast<uint64_t>(file_stat.st_size), path);
@@ -127,7 +127,7 @@ std::expected<std::vector<SnapshotInfo>, Error> SnapshotDirectory::list() const 
     if (!parse_snapshot_name(name, info.id)) return;
     std::error_code error;
     info.bytes = entry.file_size(error);
-    if (error) visited = cannot("look at", entry.path().string(), error.value());
+    if (error) visited = file_operation_error("look at", entry.path().string(), error.value());
     found.push_back(info);
   });
   if (!listed) return std::unexpected(listed.error());

@@ -28,7 +28,7 @@ class SnapshotDirectory : public SnapshotStore {
   std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) override;
   std::expected<std::shared_ptr<const SnapshotFile>, Error> open(SnapshotId id) const override;
   // Opens a file that does not have the name of a snapshot yet.
-  std::expected<std::shared_ptr<const SnapshotFile>, Error> open_other(
+  std::expected<std::shared_ptr<const SnapshotFile>, Error> open_by_path(
       const std::string& name) const;
   std::expected<std::vector<SnapshotInfo>, Error> list() const override;
   std::expected<void, Error> remove(SnapshotId id) override;

@@ -17,7 +17,7 @@ constexpr uint64_t kFormat = 2;
 // For other readers: the release of Redis whose format the file has.
 constexpr std::string_view kRedisVersion = "7.0.15";
 
-constexpr std::string_view kOurs = "raftkv-";
+constexpr std::string_view kOwnAuxFieldPrefix = "raftkv-";
 constexpr std::string_view kFormatField = "raftkv-format";
 constexpr std::string_view kVersionField = "raftkv-cluster-version";
 constexpr std::string_view kClusterField = "raftkv-cluster-id";
@@ -42,7 +42,7 @@ std::string hex(std::string_view bytes) {
 }
 
 // Above 15 if `c` is not a digit as hex() writes them.
-unsigned digit(char c) {
+unsigned hex_digit_value(char c) {
   if (c >= '0' && c <= '9') return static_cast<unsigned>(c - '0');
   return c >= 'a' && c <= 'f' ? static_cast<unsigned>(c - 'a') + 10 : 16;
 }
@@ -51,23 +51,24 @@ unsigned digit(char c) {
 bool append_unhexed(std::string_view text, std::string& out) {
   if (text.size() % 2 != 0) return false;
   for (size_t i = 0; i < text.size(); i += 2) {
-    const unsigned high = digit(text[i]);
-    const unsigned low = digit(text[i + 1]);
+    const unsigned high = hex_digit_value(text[i]);
+    const unsigned low = hex_digit_value(text[i + 1]);
     if (high > 15 || low > 15) return false;
     out += static_cast<char>(high << 4 | low);
   }
   return true;
 }
 
-std::expected<uint64_t, Error> number(std::string_view name, std::string_view text) {
+std::expected<uint64_t, Error> parse_aux_number(std::string_view name, std::string_view text) {
   uint64_t value = 0;
   if (parse_number(text, value)) return value;
   return make_error(ErrorCode::kCorruption,
                     fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 
-std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotHeader& header) {
-  const auto version = number(kVersionField, text);
+std::expected<void, Error> parse_aux_cluster_version(std::string_view text,
+                                                     SnapshotHeader& header) {
+  const auto version = parse_aux_number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
   if (*version == 0 || *version > data::kNewestClusterVersion) {
     return make_error(
@@ -119,9 +120,9 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
 
 std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
                                                       std::string_view value) {
-  if (!name.starts_with(kOurs)) return {};
+  if (!name.starts_with(kOwnAuxFieldPrefix)) return {};
   const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, Error> {
-    const auto parsed = number(name, value);
+    const auto parsed = parse_aux_number(name, value);
     if (!parsed) return std::unexpected(parsed.error());
     fact = *parsed;
     has = true;
@@ -131,7 +132,7 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
     bool has = false;
     return set(format_.emplace(), has);
   }
-  if (name == kVersionField) return take_cluster_version(value, header_);
+  if (name == kVersionField) return parse_aux_cluster_version(value, header_);
   if (name == kIndexField) return set(header_.meta.index, has_index_);
   if (name == kTermField) return set(header_.meta.term, has_term_);
   if (name == kTimeField) return set(header_.meta.time_us, has_time_);
@@ -143,7 +144,7 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
   }
 
   if (name == kDatabasesField) {
-    const auto count = number(name, value);
+    const auto count = parse_aux_number(name, value);
     if (!count) return std::unexpected(count.error());
     if (*count == 0 || *count > data::Databases::kMax) {
       return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",

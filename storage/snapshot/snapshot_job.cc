@@ -81,7 +81,7 @@ void SnapshotJob::end_piece(PartScan& scan) {
 }
 
 void SnapshotJob::submit_block() {
-  bytes_made_ += block_.size();
+  bytes_submitted_ += block_.size();
   const size_t capacity = std::min(block_.bytes.capacity(), 2 * options_.block_bytes);
   const data::TimeMs unix_epoch = block_.unix_epoch;
   writer_->submit(std::exchange(block_, {}));
@@ -98,7 +98,7 @@ bool SnapshotJob::advance(size_t entries) {
 
 void SnapshotJob::walk(size_t entries) {
   constexpr size_t kStep = 32;  // between two checks of the limits
-  const uint64_t begun_at = bytes_made_ + block_.size();
+  const uint64_t begun_at = bytes_submitted_ + block_.size();
   while (entries > 0 && writer_->has_room()) {
     const size_t step = std::min(entries, kStep);
     if (!walk_libraries() && !walk_parts(step) &&
@@ -106,7 +106,7 @@ void SnapshotJob::walk(size_t entries) {
       return end_scan();
     }
     entries -= step;
-    if (bytes_made_ + block_.size() - begun_at >= options_.slice_bytes) return;
+    if (bytes_submitted_ + block_.size() - begun_at >= options_.slice_bytes) return;
   }
 }
 

@@ -105,7 +105,7 @@ class SnapshotJob {
   const SnapshotId id_;
   const uint64_t keys_total_;
   uint64_t keys_done_ = 0;
-  uint64_t bytes_made_ = 0;
+  uint64_t bytes_submitted_ = 0;
   State state_ = State::kScanning;
   std::string error_;
   RdbBlock block_;

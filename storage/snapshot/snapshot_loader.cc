@@ -15,8 +15,8 @@
 namespace raftkv::storage {
 namespace {
 
-std::string what_is_wrong(const SnapshotHeader& header, SnapshotId id,
-                          std::string_view cluster_id) {
+std::string describe_header_mismatch(const SnapshotHeader& header, SnapshotId id,
+                                     std::string_view cluster_id) {
   if (header.meta.index != id.index || header.meta.term != id.term) {
     return fmt::format("it says that it is the snapshot of index {} and term {}", header.meta.index,
                        header.meta.term);
@@ -68,7 +68,7 @@ std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, Sna
   }
   auto header = header_reader.finish();
   if (!header) return std::unexpected(header.error());
-  if (std::string wrong = what_is_wrong(*header, id, cluster_id); !wrong.empty())
+  if (std::string wrong = describe_header_mismatch(*header, id, cluster_id); !wrong.empty())
     return make_error(ErrorCode::kRefused, std::move(wrong));
   if (keys != announced) {
     return make_error(ErrorCode::kCorruption,
@@ -78,7 +78,7 @@ std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, Sna
   return header;
 }
 
-std::unexpected<Error> named(SnapshotId id, const Error& error) {
+std::unexpected<Error> error_with_snapshot_name(SnapshotId id, const Error& error) {
   return make_error(error.code, fmt::format("{}: {}", snapshot_name(id), error.text));
 }
 
@@ -120,10 +120,10 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
   };
   NonKeyState non_key;
   auto header = read_snapshot(file, id, cluster_id, non_key, make_room, add);
-  if (!header) return named(id, header.error());
+  if (!header) return error_with_snapshot_name(id, header.error());
   if (databases.size() == 0) databases.set_hash_seed(header->hash_seed);
   if (databases.hash_seed() != header->hash_seed) {
-    return named(id, {ErrorCode::kCorruption, "its keys come before its facts"});
+    return error_with_snapshot_name(id, {ErrorCode::kCorruption, "its keys come before its facts"});
   }
   databases.set_count(header->databases);
   databases.set_unix_epoch(header->unix_epoch);
@@ -140,7 +140,7 @@ std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file, S
   auto header = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return std::expected<void, Error>(); });
-  if (!header) return named(id, header.error());
+  if (!header) return error_with_snapshot_name(id, header.error());
   return header;
 }
 
@@ -173,7 +173,7 @@ class SnapshotLoader::Impl {
       result.emplace(load_snapshot(*file, id, cluster_id, &progress));
       if (use && *result) {
         if (auto used = use(**result); !used) {
-          *result = named(id, {ErrorCode::kCorruption, used.error()});
+          *result = error_with_snapshot_name(id, {ErrorCode::kCorruption, used.error()});
         }
       }
       done = true;

@@ -47,7 +47,7 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
   uint64_t bytes_written() const override { return bytes_.size(); }
 
   void submit(RdbBlock block) override {
-    if (state_ != State::kWriting || fail_if_told()) return;
+    if (state_ != State::kWriting || fail_if_error_injected()) return;
     packer_.pack(block, bytes_, [](size_t) {});
     if (!waits()) return;
     backlog_ += block.bytes.size();
@@ -56,17 +56,17 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
   }
   void finish() override {
     finishing_ = true;
-    if (!waits()) disk_has_come_so_far();
+    if (!waits()) complete_pending_writes();
   }
   void abandon() override {
     if (state_ == State::kWriting) end(State::kAbandoned);
   }
 
-  void disk_has_come_so_far() {
+  void complete_pending_writes() {
     if (state_ != State::kWriting) return;
     const bool was_full = !has_room();
     drop_backlog();
-    if (finishing_ && !fail_if_told()) {
+    if (finishing_ && !fail_if_error_injected()) {
       if (options_.append_checksum) append_checksum();
       disk_->files[id_] = std::make_shared<const std::string>(bytes_);
       end(State::kDone);
@@ -87,7 +87,7 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
     const uint64_t checksum = crc64(0, bytes_);
     put_fixed(bytes_, checksum);
   }
-  bool fail_if_told() {
+  bool fail_if_error_injected() {
     if (disk_->next_error.empty()) return false;
     error_ = std::exchange(disk_->next_error, {});
     end(State::kFailed);
@@ -175,7 +175,7 @@ void SnapshotMemory::finish_writers() {
   for (SnapshotMemoryWriter* writer : writers) {
     if (std::erase(disk_->writers, writer) == 0) continue;
     disk_->writers.push_back(writer);
-    writer->disk_has_come_so_far();
+    writer->complete_pending_writes();
   }
 }
 

@@ -46,7 +46,7 @@ void SnapshotOutput::close() {
 // log would wait for all of them. Besides, they will not be read soon.
 std::expected<void, Error> SnapshotOutput::open() {
   fd_ = ::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-  if (fd_ < 0) return cannot("create", temporary_);
+  if (fd_ < 0) return file_operation_error("create", temporary_);
   direct_ = ::fcntl(fd_, F_SETFL, O_DIRECT) == 0;
   buffer_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, step_bytes_)));
   if (buffer_ == nullptr) {
@@ -85,7 +85,7 @@ std::expected<void, Error> SnapshotOutput::write_all(std::string_view bytes) {
     // Retry without O_DIRECT: some file systems accept the flag but refuse the writes, and the
     // file's last write is not a whole page.
     if (count < 0 && errno == EINVAL && stop_direct()) continue;
-    if (count < 0) return cannot("write", temporary_);
+    if (count < 0) return file_operation_error("write", temporary_);
     bytes.remove_prefix(static_cast<size_t>(count));
     written_ += static_cast<uint64_t>(count);
   }
@@ -108,15 +108,16 @@ std::expected<void, Error> SnapshotOutput::write_back() {
   if (result == 0 && start >= step) result = ::sync_file_range(fd_, start - step, step, wait);
   // Ignore the errors that say that the file system does not support sync_file_range().
   if (result != 0 && errno != ENOSYS && errno != EOPNOTSUPP && errno != EINVAL) {
-    return cannot("write back", temporary_);
+    return file_operation_error("write back", temporary_);
   }
   return {};
 }
 
 std::expected<void, Error> SnapshotOutput::commit() {
   if (auto written = write_step(); !written) return written;
-  if (::fdatasync(fd_) != 0) return cannot("sync", temporary_);
-  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return cannot("rename", temporary_);
+  if (::fdatasync(fd_) != 0) return file_operation_error("sync", temporary_);
+  if (::rename(temporary_.c_str(), path_.c_str()) != 0)
+    return file_operation_error("rename", temporary_);
   close();
   return sync_directory(directory_);
 }

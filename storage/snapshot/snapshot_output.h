@@ -33,7 +33,7 @@ class SnapshotOutput {
   uint64_t bytes() const { return appended_; }
 
  private:
-  struct Free {
+  struct BufferDeleter {
     void operator()(char* memory) const { std::free(memory); }
   };
 
@@ -49,8 +49,8 @@ class SnapshotOutput {
   const std::string temporary_;
   const size_t step_bytes_;
   int fd_ = -1;
-  bool direct_ = false;                 // writes bypass the page cache
-  std::unique_ptr<char, Free> buffer_;  // a step, aligned for direct writes
+  bool direct_ = false;                          // writes bypass the page cache
+  std::unique_ptr<char, BufferDeleter> buffer_;  // a step, aligned for direct writes
   size_t buffered_ = 0;
   uint64_t appended_ = 0;
   uint64_t written_ = 0;

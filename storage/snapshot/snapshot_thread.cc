@@ -84,7 +84,7 @@ class SnapshotThread final : public SnapshotWriter {
   }
 
  private:
-  enum class Next : uint8_t { kBlock, kCommit, kStop };
+  enum class NextAction : uint8_t { kBlock, kCommit, kStop };
 
   void run() {
     lower_priority();
@@ -109,38 +109,38 @@ class SnapshotThread final : public SnapshotWriter {
     RdbBlock block;
     while (true) {
       switch (next(block)) {
-        case Next::kBlock:
+        case NextAction::kBlock:
           if (Outcome written = write_block(block); !written) return written;
           continue;
-        case Next::kCommit:
+        case NextAction::kCommit:
           if (Outcome committed = commit(); !committed) return committed;
           committed_ = true;
           return {};
-        case Next::kStop:
+        case NextAction::kStop:
           return {};
       }
     }
   }
 
-  Next next(RdbBlock& block) {
+  NextAction next(RdbBlock& block) {
     std::unique_lock lock(mutex_);
     wake_.wait(lock, [this] { return abandoned_ || finishing_ || !queue_.empty(); });
-    if (abandoned_) return Next::kStop;
-    if (queue_.empty()) return Next::kCommit;
+    if (abandoned_) return NextAction::kStop;
+    if (queue_.empty()) return NextAction::kCommit;
     block = std::move(queue_.front());
     queue_.pop_front();
-    return Next::kBlock;
+    return NextAction::kBlock;
   }
 
   Outcome write_block(RdbBlock& block) {
     Outcome outcome;
     packer_.pack(block, packed_, [&](size_t bytes) {
-      taken_ += bytes;
+      unpacked_bytes_ += bytes;
       if (outcome) outcome = write_packed();
       packed_.clear();
-      keep_to_rate();
+      throttle_to_rate_limit();
     });
-    taken_ += block.bytes.size();
+    unpacked_bytes_ += block.bytes.size();
     if (outcome) outcome = write_packed();
     if (!outcome) return outcome;
     // Free a buffer that a huge value has enlarged, instead of keeping it for the rest of the file.
@@ -152,7 +152,7 @@ class SnapshotThread final : public SnapshotWriter {
     const size_t before = backlog_.fetch_sub(size);
     const bool full_before = before >= options_.queue_bytes;
     if (urgent_ || (full_before && before - size < options_.queue_bytes)) wake_owner();
-    keep_to_rate();
+    throttle_to_rate_limit();
     return {};
   }
 
@@ -175,10 +175,10 @@ class SnapshotThread final : public SnapshotWriter {
 
   // Sleeps until the rate allows more bytes, or until abandon(). Bytes count before compression,
   // because walking and packing them costs the same.
-  void keep_to_rate() {
+  void throttle_to_rate_limit() {
     if (options_.bytes_per_second_max == 0) return;
     const double seconds =
-        static_cast<double>(taken_) / static_cast<double>(options_.bytes_per_second_max);
+        static_cast<double>(unpacked_bytes_) / static_cast<double>(options_.bytes_per_second_max);
     const auto until = begun_ + std::chrono::duration_cast<Clock::duration>(
                                     std::chrono::duration<double>(seconds));
     std::unique_lock lock(mutex_);
@@ -196,7 +196,7 @@ class SnapshotThread final : public SnapshotWriter {
   const Clock::time_point begun_ = Clock::now();
   RdbPacker packer_{options_.compress};
   std::string packed_;
-  uint64_t taken_ = 0;  // bytes, before they were packed
+  uint64_t unpacked_bytes_ = 0;  // bytes, before they were packed
   uint64_t checksum_ = 0;
   bool committed_ = false;
 

@@ -100,7 +100,7 @@ class Salvage : public testing::Test {
     fs::remove_all(dir_ / "new");
     const auto lost = salvage_log(parts, base, dir_ / "new");
     EXPECT_TRUE(lost) << lost.error();
-    open_end_ = lost ? lost->open_end : 0;
+    open_end_ = lost ? lost->uncertain_last_index : 0;
     return lost ? lost->lost : std::vector<LostEntries>{};
   }
   std::vector<LostEntries> salvage() { return salvage({{.path = dir_ / "log"}}); }

@@ -403,7 +403,7 @@ void Safety::check_executed(SimNode& node) {
   const server::StateMachine& state = node.replica().state();
   // The entry of an upgrade changes the leader's state only at its commit.
   const bool may_upgrade = state.cluster_version() < node.replica().options().cluster_version_max;
-  if (may_upgrade && !node.replica().executor().is_past_barriers()) return;
+  if (may_upgrade && !node.replica().executor().has_applied_barriers()) return;
   const data::Keyspace::Digest digest = digest_at(state, core.last_time_us());
   const auto [it, fresh] = executed_.emplace(std::pair(core.last_index(), core.term()), digest);
   if (it->second != digest) {
@@ -442,7 +442,7 @@ void Safety::check_queues(SimNode& node, const Seen& seen) {
   const raft::Index settled = std::max(core.commit_index(), seen.led_from);
   if (core.last_index() > settled &&
       core.last_index() - settled >
-          replica.options().entries_inflight_max * server::WriteBatches::kPacedFactor +
+          replica.options().entries_inflight_max * server::WriteBatches::kSlowCommitInflightFactor +
               kOtherEntriesInFlight) {
     fail_(
         fmt::format("leader {} has {} entries in flight", node.id(), core.last_index() - settled));

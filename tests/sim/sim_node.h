@@ -126,10 +126,10 @@ class SimNode final : public server::ReplicaPorts {
   // As stored in the node's data directory.
   const storage::Identity& identity() const { return identity_; }
   void store_joining(const server::Founders& founders) {
-    identity_ = server::as_joined(identity_, founders);
+    identity_ = server::joined_identity(identity_, founders);
   }
   void store_founding(const server::Founders& founders) {
-    identity_ = server::as_founder(identity_, flags_, founders);
+    identity_ = server::founder_identity(identity_, flags_, founders);
   }
   // For a node with a name, before its first start.
   void enroll(storage::Identity identity) {

@@ -22,7 +22,7 @@ std::expected<server::LoadedState, std::string> load_file(const storage::Snapsho
   if (!file) return std::unexpected(file.error().text);
   auto loaded = storage::load_snapshot(**file, id, cluster_id);
   if (!loaded) return std::unexpected(loaded.error().text);
-  return server::state_from(std::move(*loaded));
+  return server::decode_loaded_state(std::move(*loaded));
 }
 
 }  // namespace

@@ -10,7 +10,7 @@ namespace raftkv::sim {
 
 namespace {
 
-// As PeerOptions::leave_ms.
+// As PeerOptions::removed_peer_linger_ms.
 constexpr uint64_t kLeaveUs = 5'000'000;
 
 }  // namespace
@@ -26,7 +26,7 @@ void SimPeers::started(SimNode& node) {
        .self = node.as_member(),
        .members = {},
        .known = file,
-       .on_known = keep,
+       .on_known_peer_changed = keep,
        .run = node.life(),
        .listed = node.flags().listed,
        .on_founded = [&node](const server::Founders& founders,
@@ -48,7 +48,7 @@ void SimPeers::ends(uint64_t id) {
 void SimPeers::close(Ends ends) {
   if (connections_.erase(ends) == 0) return;
   trace_.say("the connection from node {} to node {} ends", ends.first, ends.second);
-  processes_.at(ends.second).registry.left(ends.first);
+  processes_.at(ends.second).registry.on_disconnected(ends.first);
 }
 
 // An id may belong to another node now, so the book judges the open connections again.
@@ -128,7 +128,7 @@ void SimPeers::dial(uint64_t from, uint64_t to) {
   connections_[{from, to}] = {hello, welcome};
   const bool knows_more = hello.claim && welcome.claim && hello.claim->index > welcome.claim->index;
   const server::PeerRegistry::Peer& peer = listener.peers().at(from);
-  if (knows_more && !peer.trying && peer.where.peer_port != hello.peer_port) {
+  if (knows_more && !peer.trial_address && peer.where.peer_port != hello.peer_port) {
     throw std::runtime_error(fmt::format("node {} answers node {} at an old address", to, from));
   }
 }

@@ -107,7 +107,7 @@ class FakeHost : public server::ClusterState,
 
   server::acl::Access& access() override { return *access_field; }
   void require_password(std::string_view password) {
-    access().set_passwords({.of_default = {server::acl::hash_password(password)}});
+    access().set_passwords({.default_user_hashes = {server::acl::hash_password(password)}});
   }
   std::expected<std::string, std::string> read_acl_file() const override {
     return acl_file_field.empty() ? Settings::read_acl_file() : acl_file_field;

@@ -78,7 +78,7 @@ class OneNode final : public server::ReplicaPorts {
   std::expected<server::LoadedState, std::string> read_snapshot(storage::SnapshotId id) {
     auto loaded = storage::load_snapshot(**snapshots_.open(id), id, "");
     if (!loaded) return std::unexpected(loaded.error().text);
-    return server::state_from(std::move(*loaded));
+    return server::decode_loaded_state(std::move(*loaded));
   }
   storage::MemoryLogStore& log_store() { return disk_; }
   storage::SnapshotMemory& snapshot_files() { return snapshots_; }

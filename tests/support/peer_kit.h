@@ -135,7 +135,7 @@ class PeerTransportTest : public testing::Test {
     // A busy machine may stop this process for a second, which must not count as silence. Tests of
     // silence set shorter times.
     options.silence_max_ms = kPatienceMs;
-    options.leave_ms = 200;
+    options.removed_peer_linger_ms = 200;
     options.drain_ms = 5000;
     options.snapshots.retry_ms = 20;
     return options;

@@ -21,7 +21,7 @@ constexpr uint64_t kLogPartBytes = uint64_t{1} << 20;
 constexpr auto kPollPause = 100ms;
 constexpr auto kSyncEvery = 1s;
 // How often the archive's open log segment is closed. Other programs can then copy it safely.
-constexpr auto kCloseEvery = 60s;
+constexpr auto kSegmentCloseInterval = 60s;
 constexpr auto kReportEvery = 10s;
 // The backoff after a failed snapshot download. It doubles, because each attempt makes the node
 // write a snapshot.
@@ -30,7 +30,7 @@ constexpr std::chrono::seconds kSnapshotRetryMax = 600s;
 
 using Step = std::expected<void, SourceError>;
 
-std::unexpected<SourceError> final_error(std::string text) {
+std::unexpected<SourceError> fatal_source_error(std::string text) {
   return std::unexpected(SourceError{std::move(text), true});
 }
 
@@ -84,7 +84,7 @@ class Archiver {
 
  private:
   // The leader's commit index at `time`. Once the archive reaches it, it is current as of `time`.
-  struct Goal {
+  struct CatchUpGoal {
     raft::Index index = 0;
     Clock::time_point time;
     Address leader;
@@ -97,7 +97,7 @@ class Archiver {
     if (Step polled = poll_snapshot(); !polled) return polled;
     const auto bytes = fetch();
     if (!bytes) return std::unexpected(bytes.error());
-    if (auto stored = make_durable(); !stored) return final_error(stored.error().text);
+    if (auto stored = make_durable(); !stored) return fatal_source_error(stored.error().text);
     if (Step polled = poll_goal(*bytes != 0); !polled) return polled;
     // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
     if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
@@ -112,7 +112,7 @@ class Archiver {
       const auto any = LogSource::choose(status, 0, false);
       if (!any) return std::unexpected(any.error());
       if (auto opened = open_archive(any->extent().cluster_id); !opened)
-        return final_error(opened.error());
+        return fatal_source_error(opened.error());
     }
     auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
     if (!source) {
@@ -126,7 +126,7 @@ class Archiver {
     node_ = source_->address();
     const LogPart& extent = source_->extent();
     if (extent.cluster_id != writer_->archive().cluster_id) {
-      return final_error(fmt::format(
+      return fatal_source_error(fmt::format(
           "{} is of another cluster than the archive: name a new directory", node_.to_string()));
     }
     if (next_ >= extent.first) return check_continuation();
@@ -137,7 +137,7 @@ class Archiver {
       plan_.notify(fmt::format(
           "gap: no node has entry {} any more; going on at {} with a new snapshot", next_, first));
     }
-    next_ = run_first_ = first;
+    next_ = contiguous_from_ = first;
     return {};
   }
 
@@ -152,11 +152,11 @@ class Archiver {
     }
     if (archive.segments.empty()) return {};
     for (const storage::Segment& segment : archive.segments) {
-      if (segment.first != next_) run_first_ = segment.first;
+      if (segment.first != next_) contiguous_from_ = segment.first;
       next_ = segment.last + 1;
     }
     const auto read =
-        storage::read_archived(archive, archive.segments.back(), [this](const auto& entry) {
+        storage::read_archived_segment(archive, archive.segments.back(), [this](const auto& entry) {
           last_ = identity_of(entry);
           return true;
         });
@@ -172,10 +172,10 @@ class Archiver {
     const auto part = source_->read(last_.index, 1);
     if (!part) return std::unexpected(part.error());
     std::string_view records = part->records;
-    const auto entry = storage::take_archive_record(records, last_.index);
+    const auto entry = storage::consume_archive_record(records, last_.index);
     if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
     if (identity_of(*entry) == last_) return {};
-    return final_error(fmt::format(
+    return fatal_source_error(fmt::format(
         "{} has another entry {} than the archive, so this is another cluster with the same id: "
         "name a new directory",
         node_.to_string(), last_.index));
@@ -194,13 +194,13 @@ class Archiver {
     raft::Entry last;
     raft::Index index = next_;
     for (std::string_view rest = part->records; !rest.empty(); ++index) {
-      const auto entry = storage::take_archive_record(rest, index);
+      const auto entry = storage::consume_archive_record(rest, index);
       if (!entry)
         return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
       last = *entry;
     }
     if (auto added = writer_->append(part->records, next_, last.index); !added) {
-      return final_error(added.error().text);
+      return fatal_source_error(added.error().text);
     }
     last_ = identity_of(last);
     next_ = index;
@@ -211,18 +211,20 @@ class Archiver {
     const auto now = Clock::now();
     if (now < sync_at_) return {};
     sync_at_ = now + kSyncEvery;
-    if (now < close_at_) return writer_->sync();
-    close_at_ = now + kCloseEvery;
+    if (now < close_segment_at_) return writer_->sync();
+    close_segment_at_ = now + kSegmentCloseInterval;
     return writer_->close_segment();
   }
 
   // --- snapshots ---
 
   // True if the archive has a base snapshot: one that all later entries follow without a gap.
-  bool has_base() const { return snapshot_.index != 0 && snapshot_.index + 1 >= run_first_; }
+  bool has_base_snapshot() const {
+    return snapshot_.index != 0 && snapshot_.index + 1 >= contiguous_from_;
+  }
 
   bool needs_snapshot() const {
-    if (!has_base()) return true;
+    if (!has_base_snapshot()) return true;
     if (!plan_.follow) return outcome_.snapshot_index == 0;
     const auto every = std::chrono::microseconds(plan_.snapshot_every).count();
     return last_.time_us >= snapshot_.time_us + static_cast<uint64_t>(every);
@@ -249,7 +251,7 @@ class Archiver {
   Step add_snapshot() {
     const auto exported = export_.get();
     if (!exported) {
-      if (!plan_.follow) return final_error(exported.error());
+      if (!plan_.follow) return fatal_source_error(exported.error());
       plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s",
                                exported.error(), snapshot_retry_.count()));
       snapshot_at_ = Clock::now() + snapshot_retry_;
@@ -258,14 +260,14 @@ class Archiver {
     }
     snapshot_retry_ = kSnapshotRetryMin;
     const auto header = writer_->add_snapshot();
-    if (!header) return final_error(header.error().text);
+    if (!header) return fatal_source_error(header.error().text);
     const raft::SnapshotMeta& meta = header->meta;
     snapshot_ = meta;
     outcome_ = {.snapshot_index = meta.index, .keys = exported->keys};
     if (plan_.keep) {
       const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
       const auto removed = writer_->remove_before(meta.time_us - std::min(meta.time_us, keep_us));
-      if (!removed) return final_error(removed.error().text);
+      if (!removed) return fatal_source_error(removed.error().text);
       outcome_.removed_files = *removed;
     }
     if (plan_.follow) {
@@ -280,9 +282,9 @@ class Archiver {
   Step poll_goal(bool progressed) {
     const auto now = Clock::now();
     if (progressed) progressed_at_ = now;
-    if (!has_base() || (!plan_.follow && outcome_.snapshot_index == 0)) return {};
-    if (!goal_) return now >= goal_at_ ? set_goal() : Step();
-    if (next_ > goal_->index) return reach_goal();
+    if (!has_base_snapshot() || (!plan_.follow && outcome_.snapshot_index == 0)) return {};
+    if (!goal_) return now >= next_goal_at_ ? set_goal() : Step();
+    if (next_ > goal_->index) return finish_goal();
     if (now < std::max(progressed_at_, goal_->time) + 2 * kNodeTimeout) return {};
     goal_.reset();
     source_stalled_ = true;
@@ -296,29 +298,30 @@ class Archiver {
     if (leader != nullptr) {
       goal_ = {std::max(leader->commit_index, snapshot_.index), now, leader->address};
     } else if (!plan_.follow) {
-      return final_error("the snapshot is in the archive, but it may be old: no leader is known");
+      return fatal_source_error(
+          "the snapshot is in the archive, but it may be old: no leader is known");
     } else {
-      goal_at_ = now + kSyncEvery;
+      next_goal_at_ = now + kSyncEvery;
     }
     return {};
   }
 
-  Step reach_goal() {
+  Step finish_goal() {
     const auto stored = plan_.follow ? writer_->sync() : writer_->close_segment();
-    if (!stored) return final_error(stored.error().text);
-    const Goal goal = *std::exchange(goal_, std::nullopt);
+    if (!stored) return fatal_source_error(stored.error().text);
+    const CatchUpGoal goal = *std::exchange(goal_, std::nullopt);
     const std::string error = report(goal);
     if (std::exchange(report_error_, error) != error && !error.empty()) {
       plan_.notify("the backup is good, but the cluster can't record its time: " + error);
     }
-    goal_at_ = Clock::now() + kReportEvery;
+    next_goal_at_ = Clock::now() + kReportEvery;
     outcome_.index = next_ - 1;
     done_ = !plan_.follow;
     return {};
   }
 
   // Tells the leader how recent the backup is (RAFT.BACKUP DONE). Returns the error, or "".
-  static std::string report(const Goal& goal) {
+  static std::string report(const CatchUpGoal& goal) {
     const Deadline deadline = Clock::now() + 3 * kNodeTimeout;
     auto leader = Connection::connect(goal.leader, deadline);
     if (!leader) return leader.error();
@@ -337,19 +340,19 @@ class Archiver {
   raft::Index source_last_ = 0;  // the last index in that node's latest RAFT.BACKUP LOG reply
   bool source_stalled_ = false;
 
-  raft::Index next_ = 0;         // the entry to read; 0: the archive has none, and any will do
-  raft::Index run_first_ = 0;    // the archive has all entries from this one to next_
-  EntryIdentity last_;           // the newest entry in the archive
-  raft::SnapshotMeta snapshot_;  // the newest snapshot in the archive
+  raft::Index next_ = 0;             // the entry to read; 0: the archive has none, and any will do
+  raft::Index contiguous_from_ = 0;  // the archive has all entries from this one to next_
+  EntryIdentity last_;               // the newest entry in the archive
+  raft::SnapshotMeta snapshot_;      // the newest snapshot in the archive
   std::future<std::expected<ExportOutcome, std::string>> export_;
-  std::optional<Goal> goal_;
+  std::optional<CatchUpGoal> goal_;
   std::string report_error_;
 
   Clock::time_point sync_at_;
-  Clock::time_point close_at_ = Clock::now() + kCloseEvery;
+  Clock::time_point close_segment_at_ = Clock::now() + kSegmentCloseInterval;
   Clock::time_point snapshot_at_;
   std::chrono::seconds snapshot_retry_ = kSnapshotRetryMin;
-  Clock::time_point goal_at_;
+  Clock::time_point next_goal_at_;
   Clock::time_point progressed_at_;
   BackupOutcome outcome_;
   bool done_ = false;

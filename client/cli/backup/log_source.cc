@@ -82,8 +82,8 @@ std::expected<LogPart, SourceError> LogSource::read(uint64_t index, uint64_t byt
   connection_.append(std::array<std::string, 4>{"RAFT.BACKUP", "LOG", std::to_string(index),
                                                 std::to_string(bytes)});
   IoLoop loop;
-  auto reply =
-      loop.run(connection_.receive(loop, Clock::now() + Connection::kAnySilence, kLogSilenceMax));
+  auto reply = loop.run(
+      connection_.receive(loop, Clock::now() + Connection::kNoIdleTimeout, kLogSilenceMax));
   if (!reply) return source_error(address_, reply.error());
   if (reply->is_error()) return source_error(address_, reply->text);
   std::vector<Reply>& parts = reply->elements;

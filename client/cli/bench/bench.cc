@@ -19,13 +19,15 @@ namespace {
 class SharedLoad {
  public:
   explicit SharedLoad(const BenchPlan& plan)
-      : limited_(plan.operations > 0), left_(plan.operations), running_(plan.clients) {}
+      : has_operation_limit_(plan.operations > 0),
+        operations_left_(plan.operations),
+        running_workers_(plan.clients) {}
 
   // How many of `wanted` operations the worker may do now; 0: it must end.
-  int64_t take(int64_t wanted) {
+  int64_t claim_operations(int64_t wanted) {
     if (stop_) return 0;
-    if (!limited_) return wanted;
-    const int64_t before = left_.fetch_sub(wanted);
+    if (!has_operation_limit_) return wanted;
+    const int64_t before = operations_left_.fetch_sub(wanted);
     return std::clamp<int64_t>(before, 0, wanted);
   }
 
@@ -34,27 +36,27 @@ class SharedLoad {
   void stop() { stop_ = true; }
   bool stopped() const { return stop_; }
 
-  void worker_ends() {
+  void on_worker_exit() {
     const std::lock_guard lock(mutex_);
-    if (--running_ == 0) ended_.notify_all();
+    if (--running_workers_ == 0) ended_.notify_all();
   }
   // True once all workers have ended; false at `until`.
   bool wait_for_end(Clock::time_point until) {
     std::unique_lock lock(mutex_);
-    return ended_.wait_until(lock, until, [this] { return running_ == 0; });
+    return ended_.wait_until(lock, until, [this] { return running_workers_ == 0; });
   }
 
  private:
-  const bool limited_;
-  std::atomic<int64_t> left_;
+  const bool has_operation_limit_;
+  std::atomic<int64_t> operations_left_;
   std::atomic<bool> stop_ = false;
   std::atomic<uint64_t> succeeded_ = 0;
   std::mutex mutex_;
   std::condition_variable ended_;
-  int64_t running_;
+  int64_t running_workers_;
 };
 
-constexpr size_t kVerifiedAtOnce = 500;
+constexpr size_t kVerifyBatchSize = 500;
 // A connection that waits for its next batch checks this often whether the load was stopped.
 constexpr std::chrono::milliseconds kStopPollInterval{100};
 
@@ -74,27 +76,27 @@ class Worker {
       : plan_(plan),
         load_(load),
         index_(index),
-        first_batch_(load.take(plan.pipeline)),
+        first_batch_(load.claim_operations(plan.pipeline)),
         client_(plan.nodes, plan.client),
         random_(std::random_device{}()),
-        own_keys_(fmt::format("bench:{:016x}:", random_())) {}
+        verify_key_prefix_(fmt::format("bench:{:016x}:", random_())) {}
 
   Task<void> run(IoLoop& loop) {
     last_success_ = Clock::now();
-    warm_at_ = last_success_ + plan_.warmup;
+    warmup_ends_at_ = last_success_ + plan_.warmup;
     // The first batches of the connections are spread evenly over the time between two batches of
     // one connection.
     const auto interval = batch_interval(plan_);
     auto due = last_success_ + interval * index_;
     co_await wait_until(loop, due);
     for (int64_t size = load_.stopped() ? 0 : first_batch_; size > 0;
-         size = load_.take(plan_.pipeline)) {
+         size = load_.claim_operations(plan_.pipeline)) {
       co_await do_batch(loop, size, due);
       due += interval * plan_.clients;
       co_await wait_until(loop, due);
     }
     record_gap();
-    load_.worker_ends();
+    load_.on_worker_exit();
   }
 
   // Reads the acknowledged writes back. To be called after run(), with --verify.
@@ -108,21 +110,22 @@ class Worker {
         if (!results[i] && outcome_.first_error.empty()) {
           outcome_.first_error = results[i].error().text;
         }
-        const bool there = results[i] && shows_write(*results[i], own_operands(serials[i]));
+        const bool there =
+            results[i] && reply_shows_write(*results[i], verifiable_operands(serials[i]));
         ++(there ? outcome_.verified : outcome_.lost);
       }
       reads.clear();
       serials.clear();
     };
-    for (uint64_t serial = 0; serial < serial_; ++serial) {
+    for (uint64_t serial = 0; serial < next_write_serial_; ++serial) {
       if (failed < not_acknowledged_.size() && not_acknowledged_[failed] == serial) {
         ++failed;
         continue;
       }
       reads.push_back({.args = {}, .retry = Retry::kRead});
-      fill_in(plan_.type->read, own_operands(serial), reads.back().args);
+      expand_pattern(plan_.type->read, verifiable_operands(serial), reads.back().args);
       serials.push_back(serial);
-      if (reads.size() == kVerifiedAtOnce) check();
+      if (reads.size() == kVerifyBatchSize) check();
     }
     if (!reads.empty()) check();
   }
@@ -139,7 +142,7 @@ class Worker {
 
   // `due`: the planned start of the batch.
   Task<void> do_batch(IoLoop& loop, int64_t size, Clock::time_point due) {
-    const uint64_t first_serial = serial_;
+    const uint64_t first_serial = next_write_serial_;
     batch_.resize(static_cast<size_t>(size));
     for (Command& command : batch_) draw_command(command);
     const auto start = plan_.rate > 0 ? due : Clock::now();
@@ -161,7 +164,7 @@ class Worker {
     if (succeeded == 0) co_return;
     record_gap();
     last_success_ = Clock::now();
-    if (start >= warm_at_) {
+    if (start >= warmup_ends_at_) {
       const int64_t latency_ns = std::chrono::nanoseconds(latency).count();
       outcome_.latency_ns.add(static_cast<uint64_t>(std::max<int64_t>(latency_ns, 0)), succeeded);
     }
@@ -175,20 +178,21 @@ class Worker {
     const bool read = std::bernoulli_distribution(plan_.read_share)(random_);
     command.retry = read ? Retry::kRead : Retry::kUnsafe;
     command.once = !read && plan_.once;
-    if (read) return fill_in(type.read, drawn_operands(), command.args);
-    if (plan_.verify) return fill_in(type.write, own_operands(serial_++), command.args);
+    if (read) return expand_pattern(type.read, random_operands(), command.args);
+    if (plan_.verify)
+      return expand_pattern(type.write, verifiable_operands(next_write_serial_++), command.args);
     const bool removes = !type.removal.empty() && random_() % 2 == 0;
-    fill_in(removes ? type.removal : type.write, drawn_operands(), command.args);
+    expand_pattern(removes ? type.removal : type.write, random_operands(), command.args);
   }
 
   // Returns a random key, value and element. The views are valid until the next operands are made.
-  BenchOperands drawn_operands() {
+  BenchOperands random_operands() {
     key_ = plan_.type->key_prefix;
     std::uniform_int_distribution<int64_t> key(0, plan_.keyspace - 1);
     fmt::format_to(std::back_inserter(key_), "{:012d}", key(random_));
     const auto elements = static_cast<uint64_t>(plan_.elements);
     return {.key = key_,
-            .value = text_at(random_()),
+            .value = filler_value_at(random_()),
             .element = random_() % elements,
             .elements = elements,
             .position = random_()};
@@ -196,12 +200,12 @@ class Worker {
 
   // Returns the key and value of this worker's write number `serial`, for --verify. Both are
   // unique.
-  BenchOperands own_operands(uint64_t serial) {
-    key_ = fmt::format("{}{}", own_keys_, serial);
-    own_value_ = fmt::format("{}:{}", serial, text_at(serial));
+  BenchOperands verifiable_operands(uint64_t serial) {
+    key_ = fmt::format("{}{}", verify_key_prefix_, serial);
+    verify_value_ = fmt::format("{}:{}", serial, filler_value_at(serial));
     const auto elements = static_cast<uint64_t>(plan_.elements);
     return {.key = key_,
-            .value = own_value_,
+            .value = verify_value_,
             .element = serial % elements,
             .elements = elements,
             .position = serial};
@@ -213,7 +217,7 @@ class Worker {
   }
 
   // A piece of random text. It differs from call to call and is cheap to make.
-  std::string_view text_at(uint64_t index) {
+  std::string_view filler_value_at(uint64_t index) {
     const auto size = static_cast<size_t>(plan_.value_size);
     if (text_.empty()) {
       text_.resize(size + 1024);
@@ -239,18 +243,19 @@ class Worker {
   std::mt19937_64 random_;
   std::string text_;
   std::string key_;
-  std::string own_value_;
+  std::string verify_value_;
   std::vector<Command> batch_;
   Clock::time_point last_success_;
-  Clock::time_point warm_at_;
-  std::string own_keys_;  // the prefix of this worker's keys, with --verify
-  uint64_t serial_ = 0;   // of the next write
+  Clock::time_point warmup_ends_at_;
+  std::string verify_key_prefix_;   // the prefix of this worker's keys, with --verify
+  uint64_t next_write_serial_ = 0;  // of the next write
   std::vector<uint64_t> not_acknowledged_;
   BenchOutcome outcome_;
 };
 
 // Runs one thread's share of the workers: number `first`, `first + step`, and so on.
-void run_every(const std::vector<std::unique_ptr<Worker>>& workers, size_t first, size_t step) {
+void run_worker_share(const std::vector<std::unique_ptr<Worker>>& workers, size_t first,
+                      size_t step) {
   IoLoop loop;
   std::vector<Task<void>> tasks;
   for (size_t i = first; i < workers.size(); i += step) tasks.push_back(workers[i]->run(loop));
@@ -260,7 +265,8 @@ void run_every(const std::vector<std::unique_ptr<Worker>>& workers, size_t first
 
 // Waits for the workers, reports progress, and stops them when the plan says so. True if nothing
 // succeeded for `stall_timeout`.
-bool watch(const BenchPlan& plan, SharedLoad& load, const std::function<void(uint64_t)>& progress) {
+bool monitor_for_stall(const BenchPlan& plan, SharedLoad& load,
+                       const std::function<void(uint64_t)>& progress) {
   const auto start = Clock::now();
   const bool timed = plan.duration.count() > 0;
   const auto stall_timeout = plan.stall_timeout + batch_interval(plan);
@@ -316,9 +322,10 @@ BenchOutcome run_bench(const BenchPlan& plan, const std::function<void(uint64_t)
     std::vector<std::jthread> threads;
     threads.reserve(thread_count);
     for (size_t i = 0; i < thread_count; ++i) {
-      threads.emplace_back([&workers, i, thread_count] { run_every(workers, i, thread_count); });
+      threads.emplace_back(
+          [&workers, i, thread_count] { run_worker_share(workers, i, thread_count); });
     }
-    outcome.gave_up = watch(plan, load, progress);
+    outcome.gave_up = monitor_for_stall(plan, load, progress);
     outcome.elapsed = Clock::now() - start;
   }
   if (plan.verify) {

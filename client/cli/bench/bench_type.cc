@@ -11,7 +11,7 @@ std::string bench_member(const BenchOperands& operands) {
   return fmt::format("e{:09d}", operands.element);
 }
 
-void fill_in_word(std::string_view word, const BenchOperands& operands, std::string& arg) {
+void expand_pattern_word(std::string_view word, const BenchOperands& operands, std::string& arg) {
   if (word == "$key") {
     arg = operands.key;
   } else if (word == "$value") {
@@ -65,13 +65,13 @@ const BenchType& bench_counter() {
   return kCounter;
 }
 
-void fill_in(const BenchPattern& pattern, const BenchOperands& operands,
-             std::vector<std::string>& args) {
+void expand_pattern(const BenchPattern& pattern, const BenchOperands& operands,
+                    std::vector<std::string>& args) {
   args.resize(pattern.size());
-  for (size_t i = 0; i < pattern.size(); ++i) fill_in_word(pattern[i], operands, args[i]);
+  for (size_t i = 0; i < pattern.size(); ++i) expand_pattern_word(pattern[i], operands, args[i]);
 }
 
-bool shows_write(const Reply& reply, const BenchOperands& written) {
+bool reply_shows_write(const Reply& reply, const BenchOperands& written) {
   switch (reply.type) {
     case Reply::Type::kInteger:
       return reply.integer == 1;
@@ -80,7 +80,7 @@ bool shows_write(const Reply& reply, const BenchOperands& written) {
     default:
       // A second element would mean that the write was done twice.
       return std::ranges::count_if(reply.elements, [&](const Reply& element) {
-               return shows_write(element, written);
+               return reply_shows_write(element, written);
              }) == 1;
   }
 }

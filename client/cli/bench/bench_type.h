@@ -36,10 +36,10 @@ std::span<const BenchType> bench_types();
 const BenchType& bench_counter();
 
 // Builds a command in `args`, reusing its memory: `pattern` with its '$' words replaced.
-void fill_in(const BenchPattern& pattern, const BenchOperands& operands,
-             std::vector<std::string>& args);
+void expand_pattern(const BenchPattern& pattern, const BenchOperands& operands,
+                    std::vector<std::string>& args);
 
 // True if `reply` to the type's read reflects `written`, the only write to its key.
-bool shows_write(const Reply& reply, const BenchOperands& written);
+bool reply_shows_write(const Reply& reply, const BenchOperands& written);
 
 }  // namespace raftkv::client

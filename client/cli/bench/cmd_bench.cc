@@ -43,7 +43,7 @@ double per_second(const BenchOutcome& outcome) {
   return seconds > 0 ? static_cast<double>(outcome.succeeded()) / seconds : 0.0;
 }
 
-std::string line_of(const BenchOutcome& outcome) {
+std::string bench_summary_line(const BenchOutcome& outcome) {
   std::string line =
       fmt::format("writes={} throughput={:.0f}ops/sec p50={:.2f}ms p99={:.2f}ms", outcome.writes,
                   per_second(outcome), latency_ms(outcome, 0.50), latency_ms(outcome, 0.99));
@@ -82,25 +82,27 @@ std::string json_of(const BenchOutcome& outcome) {
 class StopOnSignal {
  public:
   StopOnSignal() {
-    asked_ = false;
+    was_signalled_ = false;
     struct sigaction ask = {};
-    ask.sa_handler = [](int) { asked_ = true; };
+    ask.sa_handler = [](int) { was_signalled_ = true; };
     ask.sa_flags = static_cast<int>(SA_RESETHAND);
-    for (size_t i = 0; i < std::size(kSignals); ++i) sigaction(kSignals[i], &ask, &before_[i]);
+    for (size_t i = 0; i < std::size(kSignals); ++i)
+      sigaction(kSignals[i], &ask, &previous_actions_[i]);
   }
   ~StopOnSignal() {
-    for (size_t i = 0; i < std::size(kSignals); ++i) sigaction(kSignals[i], &before_[i], nullptr);
+    for (size_t i = 0; i < std::size(kSignals); ++i)
+      sigaction(kSignals[i], &previous_actions_[i], nullptr);
   }
   StopOnSignal(const StopOnSignal&) = delete;
   StopOnSignal& operator=(const StopOnSignal&) = delete;
 
-  static bool asked() { return asked_; }
+  static bool was_signalled() { return was_signalled_; }
 
  private:
   static constexpr int kSignals[] = {SIGINT, SIGTERM};
-  static inline std::atomic<bool> asked_ = false;
+  static inline std::atomic<bool> was_signalled_ = false;
   static_assert(std::atomic<bool>::is_always_lock_free, "a signal's handler may not wait");
-  struct sigaction before_[std::size(kSignals)] = {};
+  struct sigaction previous_actions_[std::size(kSignals)] = {};
 };
 
 class BenchCommand : public CliCommand {
@@ -136,7 +138,7 @@ class BenchCommand : public CliCommand {
                  "send writes in sessions and repeat them until they are answered: each is done\n"
                  "      once, even if the leader changes");
     flags.toggle("incr", &incr_, "write by INCR, so that the keys count their writes");
-    flags.number("patience_s", &patience_s_, 1, 3600,
+    flags.number("patience_s", &stall_timeout_s_, 1, 3600,
                  "stop when nothing has succeeded for this many seconds");
   }
 
@@ -152,7 +154,7 @@ class BenchCommand : public CliCommand {
                       .operations = operations_,
                       .duration = std::chrono::seconds(duration_s_),
                       .warmup = std::chrono::seconds(warmup_s_),
-                      .stall_timeout = std::chrono::seconds(patience_s_),
+                      .stall_timeout = std::chrono::seconds(stall_timeout_s_),
                       .clients = clients_,
                       .threads = threads_ == 0 ? threads_by_default() : threads_,
                       .pipeline = pipeline_,
@@ -162,9 +164,9 @@ class BenchCommand : public CliCommand {
                       .keyspace = keyspace_,
                       .verify = verify_,
                       .once = once_,
-                      .type = incr_ ? &bench_counter() : named_type(),
+                      .type = incr_ ? &bench_counter() : selected_bench_type(),
                       .elements = elements_,
-                      .should_stop = &StopOnSignal::asked};
+                      .should_stop = &StopOnSignal::was_signalled};
     const StopOnSignal stop_on_signal;
     std::function<void(uint64_t)> progress;
     if (console.err_is_terminal) {
@@ -172,20 +174,20 @@ class BenchCommand : public CliCommand {
     }
     const BenchOutcome outcome = run_bench(plan, progress);
     if (console.err_is_terminal) console.err("\r                              \r");
-    console.out(common.json ? json_of(outcome) : line_of(outcome));
-    return conclude(console, outcome);
+    console.out(common.json ? json_of(outcome) : bench_summary_line(outcome));
+    return report_exit_code(console, outcome);
   }
 
  private:
   // Returns the workload that --type names; null if there is none.
-  const BenchType* named_type() const {
+  const BenchType* selected_bench_type() const {
     const auto found = std::ranges::find(bench_types(), std::string_view(type_), &BenchType::name);
     return found == bench_types().end() ? nullptr : &*found;
   }
 
   // Returns the error for an invalid combination of flags, or "".
   std::string validate_flags() const {
-    if (named_type() == nullptr) {
+    if (selected_bench_type() == nullptr) {
       return fmt::format("--type takes one of {}, not '{}'", bench_type_names(), type_);
     }
     if (incr_ && type_ != bench_counter().name)
@@ -205,7 +207,7 @@ class BenchCommand : public CliCommand {
 
   // Some failed operations are no reason to fail: a change of the leader costs a few. The command
   // fails if no operation succeeded, if it gave up early, or if a write was lost.
-  int conclude(const Console& console, const BenchOutcome& outcome) const {
+  int report_exit_code(const Console& console, const BenchOutcome& outcome) const {
     if (!outcome.first_error.empty()) {
       console.err(fmt::format("raftkv-cli bench: the first of {} failures: {}\n", outcome.failed(),
                               outcome.first_error));
@@ -214,7 +216,7 @@ class BenchCommand : public CliCommand {
       console.err(fmt::format(
           "raftkv-cli bench: stopped early, nothing had succeeded for {} s (--patience_s). Is a "
           "majority of the nodes up? See: raftkv-cli status\n",
-          patience_s_));
+          stall_timeout_s_));
     }
     if (outcome.lost > 0) {
       console.err(fmt::format("raftkv-cli bench: {} acknowledged writes could not be read back\n",
@@ -235,7 +237,7 @@ class BenchCommand : public CliCommand {
   int64_t duration_s_ = 0;
   int64_t warmup_s_ = 0;
   int64_t keyspace_ = 100'000;
-  int64_t patience_s_ = 15;
+  int64_t stall_timeout_s_ = 15;
   int64_t rate_ = 0;
   bool verify_ = false;
   bool once_ = false;

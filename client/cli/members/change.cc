@@ -18,13 +18,13 @@ using Kind = ClientError::Kind;
 // The polling interval: no message tells a client that a change is done.
 constexpr std::chrono::milliseconds kPause{100};
 // Enough for several elections: a cluster without a leader for this long has no quorum.
-constexpr std::chrono::seconds kLeaderless{10};
+constexpr std::chrono::seconds kLeaderWaitMax{10};
 
 std::unexpected<ChangeFailure> failure(Kind kind, std::string text) {
   return std::unexpected(ChangeFailure{kind, std::move(text)});
 }
 
-std::string unfinished(const std::string& last_message) {
+std::string unfinished_change_text(const std::string& last_message) {
   return "it was asked for, but is not finished in time" +
          (last_message.empty() ? std::string() : " (" + last_message + ")");
 }
@@ -64,11 +64,11 @@ class NewNodeProbe {
   Deadline ask_again_;
 };
 
-std::string unchanged(const MembersView&) {
+std::string no_progress_message(const MembersView&) {
   return "";
 }
 
-std::string names_of(const MembersView& view) {
+std::string members_text(const MembersView& view) {
   std::vector<std::string> names;
   names.reserve(view.members.size());
   for (const MemberView& member : view.members) names.push_back(fmt::format("{}", member.id));
@@ -89,7 +89,7 @@ ClusterChange::ClusterChange(std::vector<Address> nodes, Deadline deadline,
     : nodes_(std::move(nodes)), deadline_(deadline), notify_(std::move(notify)) {}
 
 std::expected<MembersView, ChangeFailure> ClusterChange::view() {
-  const Deadline wait_until = std::min(deadline_, Clock::now() + kLeaderless);
+  const Deadline wait_until = std::min(deadline_, Clock::now() + kLeaderWaitMax);
   auto view = query_members(nodes_, wait_until, [this](const std::string& errors) {
     notify_(fmt::format("waiting for a leader ({})", errors));
   });
@@ -118,14 +118,15 @@ ClusterChange::Outcome ClusterChange::execute(
       if (!asked) return std::unexpected(now.error());
       // If the query failed only because the deadline has passed, report the last progress.
       const bool late = Clock::now() >= deadline_ && !last_message.empty();
-      if (unknown_error.empty()) unknown_error = late ? unfinished(last_message) : now.error().text;
+      if (unknown_error.empty())
+        unknown_error = late ? unfinished_change_text(last_message) : now.error().text;
       return failure(Kind::kOutcomeUnknown, unknown_error);
     }
     if (now->stable() && (done ? done(*now) : asked && unknown_error.empty())) return *now;
     if (!asked || (!unknown_error.empty() && now->stable())) {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
       ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
-                                        left, kPause, kLeaderless)});
+                                        left, kPause, kLeaderWaitMax)});
       const Result result = client.command(args, Retry::kUnsafe);
       if (!result && result.error().kind != Kind::kOutcomeUnknown) {
         return failure(result.error().kind, result.error().text);
@@ -144,7 +145,7 @@ ClusterChange::Outcome ClusterChange::execute(
     }
     // There is no time to ask again. The error reports the last progress, not a missing answer.
     if (Clock::now() + kPause >= deadline_) {
-      return failure(Kind::kOutcomeUnknown, unfinished(last_message));
+      return failure(Kind::kOutcomeUnknown, unfinished_change_text(last_message));
     }
     std::this_thread::sleep_for(kPause);
   }
@@ -169,7 +170,8 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
     std::vector<std::string> args = {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer};
     if (!promote) args.emplace_back("NOPROMOTE");
     auto added = execute(
-        args, [id](const MembersView& view) { return view.find(id) != nullptr; }, unchanged);
+        args, [id](const MembersView& view) { return view.find(id) != nullptr; },
+        no_progress_message);
     if (!added || !promote) return added;
   }
   const auto progress = [id, new_node = NewNodeProbe(id, client)](const MembersView& view) mutable {
@@ -193,23 +195,24 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
   const auto now = view();
   if (!now) return std::unexpected(now.error());
   if (now->find(id) == nullptr) {
-    return failure(Kind::kServer,
-                   fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
+    return failure(Kind::kServer, fmt::format("node {} is not a member; the members are {}", id,
+                                              members_text(*now)));
   }
   notify_(
       fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
   return execute(
-      args, [id](const MembersView& view) { return view.find(id) == nullptr; }, unchanged);
+      args, [id](const MembersView& view) { return view.find(id) == nullptr; },
+      no_progress_message);
 }
 
 ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
   const auto now = view();
   if (!now) return std::unexpected(now.error());
   if (now->find(id) == nullptr) {
-    return failure(Kind::kServer,
-                   fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
+    return failure(Kind::kServer, fmt::format("node {} is not a member; the members are {}", id,
+                                              members_text(*now)));
   }
   std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
@@ -219,7 +222,7 @@ ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
         const MemberView* member = view.find(id);
         return member != nullptr && member->voter();
       },
-      unchanged);
+      no_progress_message);
 }
 
 ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& client,
@@ -228,7 +231,7 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
   if (force) args.emplace_back("FORCE");
   // The list shows where a member is reached, which may not be in the log yet. So only the reply
   // says that the change is done.
-  return execute(args, nullptr, unchanged);
+  return execute(args, nullptr, no_progress_message);
 }
 
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
@@ -243,7 +246,7 @@ ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
       [before, target](const MembersView& view) {
         return target == 0 ? view.leader != before : view.leader == target;
       },
-      unchanged);
+      no_progress_message);
 }
 
 }  // namespace raftkv::client

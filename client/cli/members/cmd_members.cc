@@ -33,7 +33,7 @@ Json json_of(const MembersView& view) {
       {"index", view.index},           {"phase", view.phase},   {"members", std::move(members)}};
 }
 
-std::string table_of(const MembersView& view) {
+std::string members_table(const MembersView& view) {
   std::vector<std::vector<std::string>> rows = {
       {"node", "role", "clients", "peers", "lag", "state"}};
   const bool named =
@@ -58,7 +58,7 @@ class ChangeCommand : public CliCommand {
   explicit ChangeCommand(int64_t deadline_s = 60) : deadline_s_(deadline_s) {}
 
   void declare(Flags& flags) override {
-    declare_own(flags);
+    declare_own_flags(flags);
     flags.number("deadline", &deadline_s_, 1, 86'400,
                  "seconds to wait for the end; a change that has begun by then still goes on");
   }
@@ -83,17 +83,17 @@ class ChangeCommand : public CliCommand {
       object["seconds"] = took;
       console.out(dump(object, 2));
     } else {
-      console.out(conclusion(*outcome, took));
+      console.out(success_message(*outcome, took));
     }
     return kExitOk;
   }
 
  protected:
-  virtual void declare_own(Flags& flags) = 0;
+  virtual void declare_own_flags(Flags& flags) = 0;
   virtual std::string name() const = 0;
   virtual ClusterChange::Outcome execute(ClusterChange& change) = 0;
   // The human-readable result. It may say what to do next.
-  virtual std::string conclusion(const MembersView& view, double seconds) const = 0;
+  virtual std::string success_message(const MembersView& view, double seconds) const = 0;
 
   static void id_flag(Flags& flags, std::string_view name, int64_t* id, std::string_view help) {
     flags.required_node_id(name, id, help);
@@ -103,7 +103,7 @@ class ChangeCommand : public CliCommand {
   int64_t deadline_s_;
 };
 
-ClusterChange::Outcome bad_address(std::string_view flag, const std::string& why) {
+ClusterChange::Outcome bad_address_failure(std::string_view flag, const std::string& why) {
   return std::unexpected(
       ClusterChange::Failure{ClientError::Kind::kServer, fmt::format("--{}: {}", flag, why)});
 }
@@ -115,13 +115,13 @@ class AddressFlags {
     flags.required_text("peer", &peer_, "host:port at which the other nodes reach it");
   }
   // Calls `then` with both addresses. If one is invalid, the error names its flag.
-  ClusterChange::Outcome with(
+  ClusterChange::Outcome with_addresses(
       const std::function<ClusterChange::Outcome(const std::string&, const std::string&)>& then)
       const {
     const auto client = parse_address(client_);
-    if (!client) return bad_address("client", client.error());
+    if (!client) return bad_address_failure("client", client.error());
     const auto peer = parse_address(peer_);
-    if (!peer) return bad_address("peer", peer.error());
+    if (!peer) return bad_address_failure("peer", peer.error());
     return then(client->to_string(), peer->to_string());
   }
 
@@ -135,15 +135,17 @@ class ListCommand : public ChangeCommand {
   ListCommand() : ChangeCommand(5) {}
 
  protected:
-  void declare_own(Flags&) override {}
+  void declare_own_flags(Flags&) override {}
   std::string name() const override { return "members list"; }
   ClusterChange::Outcome execute(ClusterChange& change) override { return change.view(); }
-  std::string conclusion(const MembersView& view, double) const override { return table_of(view); }
+  std::string success_message(const MembersView& view, double) const override {
+    return members_table(view);
+  }
 };
 
 class AddCommand : public ChangeCommand {
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     id_flag(flags, "id", &id_, "the new node's id, one that was never used in this cluster");
     addresses_.declare(flags);
     flags.toggle("no_promote", &no_promote_,
@@ -151,11 +153,11 @@ class AddCommand : public ChangeCommand {
   }
   std::string name() const override { return "members add"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
-    return addresses_.with([&](const std::string& client, const std::string& peer) {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
       return change.add(static_cast<uint64_t>(id_), client, peer, !no_promote_);
     });
   }
-  std::string conclusion(const MembersView& view, double seconds) const override {
+  std::string success_message(const MembersView& view, double seconds) const override {
     std::string text = no_promote_
                            ? fmt::format(
                                  "node {} is a learner ({:.1f} s). Next, once it has caught up: "
@@ -177,7 +179,7 @@ class AddCommand : public ChangeCommand {
   bool no_promote_ = false;
 };
 
-std::string after_removal(int64_t id) {
+std::string advice_after_removal(int64_t id) {
   return fmt::format(
       "Next: stop node {} if it runs, and delete its data directory. A new node needs a new id.\n",
       id);
@@ -193,7 +195,7 @@ class RemoveCommand : public ChangeCommand {
   }
 
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     flags.node_id("id", &id_, "the node to remove");
     flags.text("name", &node_name_, "instead of --id: its --node_name");
     flags.toggle("missing-ok", &missing_ok_, "it is no error if there is no such member");
@@ -217,10 +219,10 @@ class RemoveCommand : public ChangeCommand {
         ClientError::Kind::kServer,
         fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
   }
-  std::string conclusion(const MembersView&, double seconds) const override {
+  std::string success_message(const MembersView&, double seconds) const override {
     if (id_ == 0) return "there is no such member.\n";
     return fmt::format("node {} is removed ({:.1f} s).\n{}", id_, seconds,
-                       node_name_.empty() ? after_removal(id_)
+                       node_name_.empty() ? advice_after_removal(id_)
                                           : "Next: stop it. At its next start it joins again.\n");
   }
 
@@ -233,7 +235,7 @@ class RemoveCommand : public ChangeCommand {
 
 class PromoteCommand : public ChangeCommand {
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     id_flag(flags, "id", &id_, "the learner that is to vote");
     flags.toggle("force", &force_, "also if a majority of the voters with it does not answer");
   }
@@ -241,7 +243,7 @@ class PromoteCommand : public ChangeCommand {
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.promote(static_cast<uint64_t>(id_), force_);
   }
-  std::string conclusion(const MembersView&, double seconds) const override {
+  std::string success_message(const MembersView&, double seconds) const override {
     return fmt::format("node {} votes ({:.1f} s).\n", id_, seconds);
   }
 
@@ -252,18 +254,18 @@ class PromoteCommand : public ChangeCommand {
 
 class UpdateCommand : public ChangeCommand {
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     id_flag(flags, "id", &id_, "the node that moves");
     addresses_.declare(flags);
     flags.toggle("force", &force_, "also if the other nodes are not a majority without it");
   }
   std::string name() const override { return "members update"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
-    return addresses_.with([&](const std::string& client, const std::string& peer) {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
       return change.update(static_cast<uint64_t>(id_), client, peer, force_);
     });
   }
-  std::string conclusion(const MembersView&, double seconds) const override {
+  std::string success_message(const MembersView&, double seconds) const override {
     return fmt::format(
         "node {} is known at its new addresses ({:.1f} s).\nNext: unless it runs there, stop it, "
         "change its own addresses in its settings (--cluster or --listen, --standalone_listen, "
@@ -281,7 +283,7 @@ class UpdateCommand : public ChangeCommand {
 // an address of the old node, the old node is removed first.
 class ReplaceCommand : public ChangeCommand {
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     id_flag(flags, "id", &old_id_, "the node to remove");
     id_flag(flags, "new_id", &new_id_, "the new node's id, one that was never used");
     addresses_.declare(flags);
@@ -289,13 +291,13 @@ class ReplaceCommand : public ChangeCommand {
   }
   std::string name() const override { return "members replace"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
-    return addresses_.with([&](const std::string& client, const std::string& peer) {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
       return replace(change, client, peer);
     });
   }
-  std::string conclusion(const MembersView&, double seconds) const override {
+  std::string success_message(const MembersView&, double seconds) const override {
     return fmt::format("node {} votes in place of node {} ({:.1f} s).\n{}", new_id_, old_id_,
-                       seconds, old_is_elsewhere_ ? after_removal(old_id_) : "");
+                       seconds, old_is_elsewhere_ ? advice_after_removal(old_id_) : "");
   }
 
  private:
@@ -337,7 +339,7 @@ class ReplaceCommand : public ChangeCommand {
 
 class TransferCommand : public ChangeCommand {
  protected:
-  void declare_own(Flags& flags) override {
+  void declare_own_flags(Flags& flags) override {
     flags.node_id("to", &target_,
                   "the node that is to lead; default: the one that has caught up the furthest");
   }
@@ -345,7 +347,7 @@ class TransferCommand : public ChangeCommand {
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.transfer(static_cast<uint64_t>(target_));
   }
-  std::string conclusion(const MembersView& view, double seconds) const override {
+  std::string success_message(const MembersView& view, double seconds) const override {
     return fmt::format("node {} leads ({:.2f} s).\n", view.leader, seconds);
   }
 

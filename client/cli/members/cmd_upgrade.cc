@@ -26,7 +26,7 @@ struct Versions {
 };
 
 // The value of a field in a list of names and values; nil if there is none.
-Reply value_named(const Reply& fields, std::string_view name) {
+Reply reply_field_named(const Reply& fields, std::string_view name) {
   for (size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
     if (fields.elements[i].text == name) return fields.elements[i + 1];
   }
@@ -34,10 +34,12 @@ Reply value_named(const Reply& fields, std::string_view name) {
 }
 
 Versions parse_versions(const Reply& reply) {
-  Versions versions{.cluster = value_named(reply, "cluster_version").integer, .supported = {}};
-  const Reply members = value_named(reply, "members");
+  Versions versions{.cluster = reply_field_named(reply, "cluster_version").integer,
+                    .supported = {}};
+  const Reply members = reply_field_named(reply, "members");
   for (const Reply& member : members.elements) {
-    versions.supported[value_named(member, "id").integer] = value_named(member, "supports").integer;
+    versions.supported[reply_field_named(member, "id").integer] =
+        reply_field_named(member, "supports").integer;
   }
   return versions;
 }
@@ -69,7 +71,7 @@ std::string versions_as_text(const Versions& versions) {
 
 class UpgradeCommand : public CliCommand {
  public:
-  explicit UpgradeCommand(bool finishes) : finishes_(finishes) {}
+  explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
 
   void declare(Flags&) override {}
 
@@ -77,10 +79,12 @@ class UpgradeCommand : public CliCommand {
           const CommonFlags& common) override {
     const std::chrono::milliseconds timeout(common.timeout_ms);
     ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
-    Result result = finishes_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
+    Result result =
+        is_finish_command_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
     if (result) result = client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead);
     if (!result) {
-      return report_failure(console, common.json, finishes_ ? "upgrade finish" : "upgrade status",
+      return report_failure(console, common.json,
+                            is_finish_command_ ? "upgrade finish" : "upgrade status",
                             result.error(), "repeating the command is safe");
     }
     const Versions versions = parse_versions(*result);
@@ -89,7 +93,7 @@ class UpgradeCommand : public CliCommand {
   }
 
  private:
-  const bool finishes_;
+  const bool is_finish_command_;
 };
 
 }  // namespace

@@ -51,7 +51,7 @@ class ImportCommand : public CliCommand {
     flags.toggle("skip_unsupported", &plan_.skip_unsupported,
                  "leave out keys that RaftKV can't hold, and functions that can't be loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
-    flags.number("patience_s", &patience_s_, 1, 3600,
+    flags.number("patience_s", &stall_timeout_s_, 1, 3600,
                  "stop when nothing has succeeded for this many seconds");
   }
 
@@ -59,7 +59,7 @@ class ImportCommand : public CliCommand {
           const CommonFlags& common) override {
     plan_.nodes = fastest_first(nodes, std::chrono::milliseconds(common.timeout_ms));
     plan_.client.command_timeout = std::chrono::milliseconds(common.timeout_ms);
-    plan_.stall_timeout = std::chrono::seconds(patience_s_);
+    plan_.stall_timeout = std::chrono::seconds(stall_timeout_s_);
     return from_file(console, common.json);
   }
 
@@ -79,17 +79,17 @@ class ImportCommand : public CliCommand {
     const ImportOutcome outcome = fail_on_evictions(
         plan_, [&] { return import_file(file_, plan_, progress_line(console, check->keys)); });
     clear_progress_line(console);
-    return conclude(console, json, outcome, "importing the file again is safe");
+    return report_outcome(console, json, outcome, "importing the file again is safe");
   }
 
   int refuse(const Console& console, bool json, std::string error) const {
     ImportOutcome nothing;
     nothing.error = std::move(error);
-    return conclude(console, json, nothing, "nothing was sent");
+    return report_outcome(console, json, nothing, "nothing was sent");
   }
 
-  int conclude(const Console& console, bool json, const ImportOutcome& outcome,
-               std::string_view advice) const {
+  int report_outcome(const Console& console, bool json, const ImportOutcome& outcome,
+                     std::string_view advice) const {
     for (const std::string& refused : outcome.libraries_refused) {
       console.err(fmt::format("raftkv-cli import: left out: {}\n", refused));
     }
@@ -135,7 +135,7 @@ class ImportCommand : public CliCommand {
 
   std::string file_;
   ImportPlan plan_;
-  int64_t patience_s_ = 30;
+  int64_t stall_timeout_s_ = 30;
 };
 
 }  // namespace

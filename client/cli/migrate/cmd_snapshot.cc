@@ -15,7 +15,7 @@ namespace {
 using Json = nlohmann::json;
 
 // The base of `snapshot` and `export`: the flags --node and --deadline, and error output.
-class SnapshotCommand : public CliCommand {
+class SnapshotCommandBase : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.text("node", &plan_.node, "which node, by its id or as host:port; default: the leader");
@@ -24,9 +24,9 @@ class SnapshotCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    begun_ = Clock::now();
+    started_at_ = Clock::now();
     plan_.nodes = nodes;
-    plan_.deadline = begun_ + std::chrono::seconds(deadline_s_);
+    plan_.deadline = started_at_ + std::chrono::seconds(deadline_s_);
     plan_.find_timeout = std::chrono::milliseconds(common.timeout_ms);
     return execute(console, common.json);
   }
@@ -34,7 +34,9 @@ class SnapshotCommand : public CliCommand {
  protected:
   virtual int execute(const Console& console, bool json) const = 0;
 
-  double seconds() const { return std::chrono::duration<double>(Clock::now() - begun_).count(); }
+  double seconds() const {
+    return std::chrono::duration<double>(Clock::now() - started_at_).count();
+  }
   int fail(const Console& console, bool json, std::string_view command,
            const std::string& why) const {
     if (json) {
@@ -49,7 +51,7 @@ class SnapshotCommand : public CliCommand {
 
  private:
   int64_t deadline_s_ = 3600;
-  Clock::time_point begun_;
+  Clock::time_point started_at_;
 };
 
 Json json_of(const TakenSnapshot& snapshot, double seconds) {
@@ -63,10 +65,10 @@ Json json_of(const TakenSnapshot& snapshot, double seconds) {
           {"seconds", seconds}};
 }
 
-class TakeCommand : public SnapshotCommand {
+class TakeSnapshotCommand : public SnapshotCommandBase {
  protected:
   int execute(const Console& console, bool json) const override {
-    const auto taken = take(console);
+    const auto taken = take_snapshot_with_progress(console);
     if (!taken) return fail(console, json, "snapshot", taken.error());
     if (json) {
       console.out(dump(json_of(*taken, seconds())));
@@ -79,20 +81,21 @@ class TakeCommand : public SnapshotCommand {
   }
 
  private:
-  std::expected<TakenSnapshot, std::string> take(const Console& console) const {
+  std::expected<TakenSnapshot, std::string> take_snapshot_with_progress(
+      const Console& console) const {
     ProgressLine progress(console);
     return take_snapshot(plan_, progress.of("keys saved"));
   }
 };
 
-class ExportCommand : public SnapshotCommand {
+class ExportCommand : public SnapshotCommandBase {
  public:
   void declare(Flags& flags) override {
     flags.required_text("out", &file_, "the RDB file to write");
     flags.toggle("replace", &replace_, "overwrite the file if it is there already");
     flags.text("format", &format_,
                "redis or valkey: which of them is to load the file, if fields of hashes have TTLs");
-    SnapshotCommand::declare(flags);
+    SnapshotCommandBase::declare(flags);
   }
 
  protected:
@@ -161,7 +164,7 @@ class ExportCommand : public SnapshotCommand {
 }  // namespace
 
 std::unique_ptr<CliCommand> make_snapshot_command() {
-  return std::make_unique<TakeCommand>();
+  return std::make_unique<TakeSnapshotCommand>();
 }
 std::unique_ptr<CliCommand> make_export_command() {
   return std::make_unique<ExportCommand>();

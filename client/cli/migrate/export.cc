@@ -25,11 +25,11 @@ namespace fs = std::filesystem;
 
 constexpr uint64_t kPartBytes = uint64_t{1} << 20;  // per request
 constexpr size_t kPartsInFlight = 4;                // requests in flight
-constexpr int kStartsMax = 3;
+constexpr int kExportAttemptsMax = 3;
 constexpr std::chrono::milliseconds kConnectTimeout{3000};
 // The pause before the client connects again after a lost connection.
 constexpr std::chrono::milliseconds kReconnectPause{200};
-constexpr std::string_view kGoneCode = "NOSNAPSHOT";
+constexpr std::string_view kSnapshotGoneCode = "NOSNAPSHOT";
 
 using Failure = std::unexpected<std::string>;
 
@@ -45,7 +45,7 @@ class AtomicFile {
   ~AtomicFile() {
     if (fd_ < 0) return;
     ::close(fd_);
-    if (!named_) ::unlink(temp_path_.c_str());
+    if (!renamed_) ::unlink(temp_path_.c_str());
   }
   AtomicFile(const AtomicFile&) = delete;
   AtomicFile& operator=(const AtomicFile&) = delete;
@@ -76,7 +76,7 @@ class AtomicFile {
     const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
                                  : storage::rename_new(temp_path_, path_);
     if (!renamed) return disk_failure("name", path_);
-    named_ = true;
+    renamed_ = true;
     const std::string folder = fs::path(path_).parent_path();
     const int directory = ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC);
     if (directory < 0) return disk_failure("open", folder);
@@ -91,7 +91,7 @@ class AtomicFile {
   const std::string path_;
   const std::string temp_path_;
   int fd_ = -1;
-  bool named_ = false;
+  bool renamed_ = false;
 };
 
 void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
@@ -157,13 +157,13 @@ class Download {
 
   End run() {
     auto give_up_at = Clock::now() + plan_.stall_timeout;
-    while (got_ < size()) {
-      const uint64_t before = got_;
+    while (received_bytes_ < size()) {
+      const uint64_t before = received_bytes_;
       const Step step = resume();
       if (step == Step::kDone) break;
       if (step == Step::kGone) return End::kGone;
       if (step == Step::kFinal) return End::kFailed;
-      if (got_ > before) give_up_at = Clock::now() + plan_.stall_timeout;
+      if (received_bytes_ > before) give_up_at = Clock::now() + plan_.stall_timeout;
       if (Clock::now() >= std::min(give_up_at, plan_.snapshot.deadline)) return End::kFailed;
       std::this_thread::sleep_for(kReconnectPause);
     }
@@ -184,10 +184,10 @@ class Download {
   // Downloads over one connection, to the end or until the connection breaks.
   Step resume() {
     auto connection = Connection::connect(snapshot_.node, Clock::now() + kConnectTimeout);
-    if (!connection) return broken(connection.error());
-    uint64_t asked = got_;
+    if (!connection) return on_connection_error(connection.error());
+    uint64_t asked = received_bytes_;
     size_t ahead = 0;
-    while (got_ < size()) {
+    while (received_bytes_ < size()) {
       for (; ahead < kPartsInFlight && asked < size(); ++ahead) {
         connection->append(
             std::vector<std::string>{"RAFT.SNAPSHOT", "READ", std::to_string(snapshot_.info.index),
@@ -197,36 +197,36 @@ class Download {
       }
       const auto part = connection->receive(
           std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
-      if (!part) return broken(part.error());
+      if (!part) return on_connection_error(part.error());
       --ahead;
-      if (const Step step = take(*part); step != Step::kDone) return step;
+      if (const Step step = store_part(*part); step != Step::kDone) return step;
     }
     return Step::kDone;
   }
 
-  Step take(const Reply& part) {
-    if (part.is_error() && part.text.starts_with(kGoneCode)) return Step::kGone;
+  Step store_part(const Reply& part) {
+    if (part.is_error() && part.text.starts_with(kSnapshotGoneCode)) return Step::kGone;
     if (part.is_error()) return refused(part.text);
-    if (part.text.size() != std::min(kPartBytes, size() - got_)) {
+    if (part.text.size() != std::min(kPartBytes, size() - received_bytes_)) {
       return refused(fmt::format("{} bytes came where others were due", part.text.size()));
     }
     if (const auto written = file_.append(part.text); !written) {
       error_ = written.error();
       return Step::kFinal;
     }
-    got_ += part.text.size();
-    if (progress_.loading) progress_.loading(got_, size());
+    received_bytes_ += part.text.size();
+    if (progress_.loading) progress_.loading(received_bytes_, size());
     return Step::kDone;
   }
 
-  Step broken(const std::string& why) {
+  Step on_connection_error(const std::string& why) {
     error_ = fmt::format("the download from {} broke off at byte {} of {}: {}",
-                         snapshot_.node.to_string(), got_, size(), why);
+                         snapshot_.node.to_string(), received_bytes_, size(), why);
     return Step::kBroken;
   }
   Step refused(const std::string& why) {
     error_ = fmt::format("{} does not send the snapshot at byte {} of {}: {}",
-                         snapshot_.node.to_string(), got_, size(), why);
+                         snapshot_.node.to_string(), received_bytes_, size(), why);
     return Step::kFinal;
   }
 
@@ -234,17 +234,17 @@ class Download {
   const ExportProgress& progress_;
   const TakenSnapshot& snapshot_;
   AtomicFile& file_;
-  uint64_t got_ = 0;
+  uint64_t received_bytes_ = 0;
   std::string error_;
 };
 
 }  // namespace
 
-void NamedStreams::add(std::string_view key) {
+void StreamKeyList::add(std::string_view key) {
   if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + storage::printable_key(key);
 }
 
-std::string NamedStreams::text() const {
+std::string StreamKeyList::text() const {
   return fmt::format("{} stream{} ({}{})", count, count == 1 ? "" : "s", names,
                      count > kNamesMax ? ", ..." : "");
 }
@@ -267,7 +267,7 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
     const Download::End end = download.run();
     if (end == Download::End::kWhole) break;
     if (end == Download::End::kFailed) return Failure(download.error());
-    if (start == kStartsMax) {
+    if (start == kExportAttemptsMax) {
       return Failure(fmt::format("{} takes snapshots faster than they can be downloaded",
                                  outcome.snapshot.node.to_string()));
     }

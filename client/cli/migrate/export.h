@@ -22,7 +22,7 @@ struct ExportPlan {
   std::chrono::milliseconds stall_timeout{10'000};
 };
 
-struct NamedStreams {
+struct StreamKeyList {
   static constexpr uint64_t kNamesMax = 10;
   void add(std::string_view key);
   std::string text() const;  // "2 streams ('a', 'b')"
@@ -34,11 +34,11 @@ struct NamedStreams {
 struct ExportOutcome {
   TakenSnapshot snapshot;
   uint64_t keys = 0;
-  uint64_t bytes = 0;               // of the file
-  bool needs_newer_server = false;  // Redis 7.0 can't load it
-  NamedStreams newer_streams;       // with state that only Redis 8 has
-  NamedStreams released_streams;    // see storage::has_released_entries()
-  NamedStreams unportable_streams;  // see storage::has_unportable_text()
+  uint64_t bytes = 0;                // of the file
+  bool needs_newer_server = false;   // Redis 7.0 can't load it
+  StreamKeyList newer_streams;       // with state that only Redis 8 has
+  StreamKeyList released_streams;    // see storage::has_released_entries()
+  StreamKeyList unportable_streams;  // see storage::has_unportable_text()
 };
 
 struct ExportProgress {

@@ -57,11 +57,11 @@ ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
   const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {
     if (item == Item::kLibrary) libraries.emplace_back(reader.value());
     whole = item == Item::kEnd;
-    return item != Item::kKey || writer.take(key_at(reader));
+    return item != Item::kKey || writer.import_one_key(current_rdb_key(reader));
   });
   if (!read) writer.fail(read.error(), false);
   for (const std::string& code : libraries) {
-    if (!whole || !writer.take_library(code)) break;
+    if (!whole || !writer.import_library(code)) break;
   }
   return writer.finish();
 }

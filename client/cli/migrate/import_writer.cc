@@ -37,11 +37,11 @@ Command restore_command(const ImportedKey& key, bool replace) {
 bool is_restore(const Command& command) {
   return command.args[0] == "RESTORE";
 }
-const std::string& value_in(const Command& command) {
+const std::string& command_value_arg(const Command& command) {
   return command.args[is_restore(command) ? 3 : 2];
 }
 // Returns the expire time in a SET or RESTORE, as PEXPIRETIME would: Unix ms, or -1 for none.
-int64_t expiry_in(const Command& command) {
+int64_t command_expiry_arg(const Command& command) {
   const std::vector<std::string>& args = command.args;
   if (is_restore(command)) return args[2] == "0" ? -1 : std::stoll(args[2]);
   return args.size() > 3 && args[3] == "PXAT" ? std::stoll(args[4]) : -1;
@@ -81,7 +81,7 @@ ImportWriter::Database* ImportWriter::database(uint32_t number) {
   return &databases_.try_emplace(number, plan_, options).first->second;
 }
 
-bool ImportWriter::take(const ImportedKey& key) {
+bool ImportWriter::import_one_key(const ImportedKey& key) {
   ++outcome_.keys;
   if (key.expiry_ms && *key.expiry_ms <= unix_now_ms()) {
     ++outcome_.expired;
@@ -91,14 +91,14 @@ bool ImportWriter::take(const ImportedKey& key) {
   if (to == nullptr) return false;
   to->batch.push_back(key.container == nullptr ? set_command(key, plan_.replace)
                                                : restore_command(key, plan_.replace));
-  to->batch_bytes += key.name.size() + value_in(to->batch.back()).size();
+  to->batch_bytes += key.name.size() + command_value_arg(to->batch.back()).size();
   if (std::cmp_less(to->batch.size(), plan_.pipeline) && to->batch_bytes < kBatchBytesMax) {
     return true;
   }
   return send(*to);
 }
 
-bool ImportWriter::take_library(const std::string& code) {
+bool ImportWriter::import_library(const std::string& code) {
   if (!send_all()) return false;  // a rejected library must not prevent the import of keys
   ClusterClient& client = database(0)->client;
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
@@ -208,7 +208,7 @@ bool ImportWriter::send(Database& to) {
 
 void ImportWriter::count(const Command& done) {
   ++outcome_.imported;
-  outcome_.bytes += done.args[1].size() + value_in(done).size();
+  outcome_.bytes += done.args[1].size() + command_value_arg(done).size();
 }
 
 // Compares keys that exist already with the imported ones. They count as imported if they are
@@ -229,8 +229,8 @@ bool ImportWriter::compare_existing(Database& in, const std::vector<Command>& re
     const bool other_type = !value && value.error().kind == ClientError::Kind::kServer;
     if (!other_type && !value) return fail(value.error().text, false);
     if (!expiry) return fail(expiry.error().text, false);
-    if (!other_type && !value->is_nil() && value->text == value_in(refused[i]) &&
-        expiry->integer == expiry_in(refused[i])) {
+    if (!other_type && !value->is_nil() && value->text == command_value_arg(refused[i]) &&
+        expiry->integer == command_expiry_arg(refused[i])) {
       count(refused[i]);
     } else {
       record_existing(in, refused[i].args[1]);
@@ -257,7 +257,7 @@ ImportOutcome ImportWriter::finish() {
                     too_large_, first_too_large_),
         false);
   }
-  outcome_.elapsed = Clock::now() - begun_;
+  outcome_.elapsed = Clock::now() - started_at_;
   return std::move(outcome_);
 }
 

@@ -24,8 +24,8 @@ class ImportWriter {
       : plan_(plan), progress_(progress) {}
 
   // Adds the key to a batch, which is sent when it is full.
-  bool take(const ImportedKey& key);
-  bool take_library(const std::string& code);
+  bool import_one_key(const ImportedKey& key);
+  bool import_library(const std::string& code);
   // Fails the import. `outcome_unknown`: the outcome of the last batch is unknown.
   bool fail(std::string error, bool outcome_unknown);
   // Sends the last batches, unless the import has failed.
@@ -55,7 +55,7 @@ class ImportWriter {
 
   const ImportPlan& plan_;
   const ImportProgress& progress_;
-  const Clock::time_point begun_ = Clock::now();
+  const Clock::time_point started_at_ = Clock::now();
   ImportOutcome outcome_;
   uint64_t too_large_ = 0;                  // keys that the cluster has refused for their size
   std::string first_too_large_;             // its name, with the refusal

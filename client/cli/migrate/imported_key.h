@@ -19,7 +19,7 @@ struct ImportedKey {
 };
 
 // The key that the reader has just read. Valid until it reads on.
-inline ImportedKey key_at(const storage::RdbReader& reader) {
+inline ImportedKey current_rdb_key(const storage::RdbReader& reader) {
   ImportedKey key;
   key.database = reader.database();
   key.name = reader.key();

@@ -26,9 +26,9 @@ constexpr std::chrono::milliseconds kLeaderPause{100};
 constexpr std::chrono::milliseconds kProgressPollInterval{200};
 
 // Reports the progress of the snapshot, in its own thread, until it is destroyed.
-class Watcher {
+class SaveProgressPoller {
  public:
-  Watcher(const Address& node, const SaveProgress& progress) {
+  SaveProgressPoller(const Address& node, const SaveProgress& progress) {
     if (!progress) return;
     thread_ = std::jthread([node, &progress](const std::stop_token& stop) {
       auto connection = Connection::connect(node, Clock::now() + kNodeTimeout);
@@ -126,7 +126,7 @@ class SnapshotRequest {
   }
 
   std::expected<void, std::string> save() {
-    const Watcher watcher(node_, progress_);
+    const SaveProgressPoller watcher(node_, progress_);
     const auto reply = call({"SAVE"});
     if (!reply) return Failure(reply.error());
     if (reply->is_error()) return failed("SAVE", reply->text);

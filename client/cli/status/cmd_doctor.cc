@@ -13,10 +13,10 @@ namespace {
 
 using Json = nlohmann::json;
 
-constexpr int kExitNotAsked = 2;
+constexpr int kExitNoNodeAnswered = 2;
 constexpr int64_t kDoctorTimeoutMs = 2000;
 
-std::string why_not_asked(const ClusterStatus& status) {
+std::string no_answer_reason(const ClusterStatus& status) {
   std::string text;
   std::string advice;
   for (const NodeStatus& node : status.nodes) {
@@ -38,13 +38,13 @@ std::string json_of(const Diagnosis& diagnosis) {
                         {"what", finding.what},
                         {"advice", finding.advice}});
   }
-  const Json object = {{"well", diagnosis.well()},
+  const Json object = {{"well", diagnosis.is_healthy()},
                        {"summary", diagnosis.summary},
                        {"findings", std::move(findings)}};
   return object.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
-std::string text_of(const Diagnosis& diagnosis) {
+std::string diagnosis_text(const Diagnosis& diagnosis) {
   std::string text = diagnosis.summary.empty() ? "" : diagnosis.summary + "\n";
   for (const Finding& finding : diagnosis.findings) {
     text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity, finding.what);
@@ -64,11 +64,11 @@ class DoctorCommand : public CliCommand {
     const auto diagnosis = diagnose(status);
     if (!diagnosis) {
       console.err(
-          fmt::format("raftkv-cli doctor: no node could be asked ({}\n", why_not_asked(status)));
-      return kExitNotAsked;
+          fmt::format("raftkv-cli doctor: no node could be asked ({}\n", no_answer_reason(status)));
+      return kExitNoNodeAnswered;
     }
-    console.out(common.json ? json_of(*diagnosis) : text_of(*diagnosis));
-    return diagnosis->well() ? kExitOk : kExitFailed;
+    console.out(common.json ? json_of(*diagnosis) : diagnosis_text(*diagnosis));
+    return diagnosis->is_healthy() ? kExitOk : kExitFailed;
   }
 };
 

@@ -20,7 +20,7 @@ namespace {
 using Json = nlohmann::json;
 
 // The interval of --follow. No event is missed in between, because nodes keep their last events.
-constexpr std::chrono::milliseconds kAskAgain{500};
+constexpr std::chrono::milliseconds kEventsPollInterval{500};
 
 std::string json_of(const Event& event) {
   const Json object = {{"time_us", event.time_us},
@@ -42,11 +42,11 @@ class EventsCommand : public CliCommand {
     // The probe looks for the members each time, because new ones may have joined.
     ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
     while (true) {
-      const Deadline next = Clock::now() + kAskAgain;
+      const Deadline next = Clock::now() + kEventsPollInterval;
       const ClusterStatus status = probe.ask(kNodeTimeout);
       report_unreachable(console, status);
       print_events(console, status, common.json);
-      if (!follow_) return silent_.empty() ? kExitOk : kExitFailed;
+      if (!follow_) return unreachable_nodes_.empty() ? kExitOk : kExitFailed;
       std::this_thread::sleep_until(next);
     }
   }
@@ -59,10 +59,11 @@ class EventsCommand : public CliCommand {
       if (node.up()) continue;
       const std::string address = node.address.to_string();
       silent.insert(address);
-      if (silent_.contains(address)) continue;
-      console.err(fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.error));
+      if (unreachable_nodes_.contains(address)) continue;
+      console.err(fmt::format("{} ({}) does not answer: {}\n", node_display_name(node), address,
+                              node.error));
     }
-    silent_ = std::move(silent);
+    unreachable_nodes_ = std::move(silent);
   }
 
   static void print_events(const Console& console, const ClusterStatus& status, bool json) {
@@ -73,7 +74,7 @@ class EventsCommand : public CliCommand {
     for (const Event& event : news) console.out(json ? json_of(event) : event_line(event) + "\n");
   }
 
-  std::set<std::string> silent_;  // by address
+  std::set<std::string> unreachable_nodes_;  // by address
   bool follow_ = false;
 };
 

@@ -29,7 +29,7 @@ std::string lag_text(const ClusterStatus& status, const NodeStatus& node) {
   return lag ? std::to_string(*lag) : "-";
 }
 
-std::string_view state_of(const ClusterStatus& status, const NodeStatus& node) {
+std::string_view node_state_name(const ClusterStatus& status, const NodeStatus& node) {
   if (node.refused) return "refuses";
   if (!node.up()) return "unreachable";
   const std::string_view membership = node.info.text("raft_membership");
@@ -38,7 +38,7 @@ std::string_view state_of(const ClusterStatus& status, const NodeStatus& node) {
 }
 
 std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
-  const std::string_view state = state_of(status, node);
+  const std::string_view state = node_state_name(status, node);
   return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.error);
 }
 
@@ -82,12 +82,12 @@ std::string summary(const ClusterStatus& status) {
   return text + "\n";
 }
 
-std::string table_of(const ClusterStatus& status) {
+std::string status_table(const ClusterStatus& status) {
   std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "leader",
                                                  "commit/applied/last", "lag", "snapshot_index",
                                                  "keys", "state"}};
   for (const NodeStatus& node : status.nodes) {
-    std::vector<std::string> row = {name_of(node), node.address.to_string()};
+    std::vector<std::string> row = {node_display_name(node), node.address.to_string()};
     if (node.up()) {
       row.insert(
           row.end(),
@@ -103,10 +103,10 @@ std::string table_of(const ClusterStatus& status) {
   return format_table(rows);
 }
 
-std::string long_form_of(const ClusterStatus& status) {
+std::string long_status_text(const ClusterStatus& status) {
   std::string out;
   for (const NodeStatus& node : status.nodes) {
-    out += fmt::format("node: {}\n  address: {}\n  state: {}\n", name_of(node),
+    out += fmt::format("node: {}\n  address: {}\n  state: {}\n", node_display_name(node),
                        node.address.to_string(), state_text(status, node));
     if (node.up()) {
       out += fmt::format(
@@ -128,9 +128,9 @@ std::string long_form_of(const ClusterStatus& status) {
 Json json_of(const ClusterStatus& status) {
   Json nodes = Json::array();
   for (const NodeStatus& node : status.nodes) {
-    Json one = {{"node", name_of(node)},
+    Json one = {{"node", node_display_name(node)},
                 {"address", node.address.to_string()},
-                {"state", state_of(status, node)}};
+                {"state", node_state_name(status, node)}};
     if (!node.up()) one["reason"] = node.error;
     if (const auto lag = status.lag_of(node)) one["lag"] = *lag;
     if (node.up()) {
@@ -179,7 +179,7 @@ class StatusCommand : public CliCommand {
     if (common.json) {
       console.out(json_of(status).dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
     } else {
-      console.out((long_ ? long_form_of(status) : table_of(status)) + summary(status));
+      console.out((long_ ? long_status_text(status) : status_table(status)) + summary(status));
     }
     return status.healthy() ? kExitOk : kExitFailed;
   }

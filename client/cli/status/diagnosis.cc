@@ -20,7 +20,7 @@ int severity_rank(const Finding& finding) {
 
 // The finding about a node that did not answer this client. `view`: the members as another node
 // knows them.
-std::optional<Finding> unreachable(const NodeStatus& node, const MembersView& view) {
+std::optional<Finding> unreachable_finding(const NodeStatus& node, const MembersView& view) {
   const std::string address = node.address.to_string();
   const MemberView* member = view.find(node.id);
   if (member == nullptr) {
@@ -53,7 +53,7 @@ std::optional<Finding> unreachable(const NodeStatus& node, const MembersView& vi
 }
 
 // The finding about a node that answers this client, but not the leader.
-std::optional<Finding> cut_off(const NodeStatus& node, const MembersView& view) {
+std::optional<Finding> cut_off_finding(const NodeStatus& node, const MembersView& view) {
   const MemberView* member = view.find(node.id);
   if (member == nullptr || member->active.value_or(true)) return std::nullopt;
   return Finding{"warning", "cut-off", member->id,
@@ -150,7 +150,7 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   for (const NodeStatus& node : status.nodes) {
     if (informed->membership) {
       const MembersView& view = *informed->membership;
-      if (auto seen = node.up() ? cut_off(node, view) : unreachable(node, view)) {
+      if (auto seen = node.up() ? cut_off_finding(node, view) : unreachable_finding(node, view)) {
         add(all, *std::move(seen));
       }
     }

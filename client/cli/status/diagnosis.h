@@ -13,11 +13,11 @@
 namespace raftkv::client {
 
 struct Diagnosis {
-  std::string summary;            // "All is well: ...", empty unless well()
+  std::string summary;            // "All is well: ...", empty unless is_healthy()
   std::vector<Finding> findings;  // the most severe first
 
   // True if there are no findings, or only notes.
-  bool well() const { return findings.empty() || findings.front().severity == "note"; }
+  bool is_healthy() const { return findings.empty() || findings.front().severity == "note"; }
 };
 
 // Returns the best-informed node: the leader, else a follower of the newest leader. Null if no node

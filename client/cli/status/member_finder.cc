@@ -13,7 +13,7 @@
 namespace raftkv::client {
 namespace {
 
-std::string number_of(const sockaddr* address) {
+std::string ip_of(const sockaddr* address) {
   std::array<char, INET6_ADDRSTRLEN> text{};
   const void* bytes = nullptr;
   if (address->sa_family == AF_INET) {
@@ -27,44 +27,44 @@ std::string number_of(const sockaddr* address) {
   return written == nullptr ? "" : written;
 }
 
-std::set<std::string> resolve(const std::string& host) {
+std::set<std::string> resolve_ips(const std::string& host) {
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
-  std::set<std::string> numbers;
-  if (getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0) return numbers;
+  std::set<std::string> ips;
+  if (getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0) return ips;
   const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owned(found, &freeaddrinfo);
   for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
-    numbers.insert(number_of(one->ai_addr));
+    ips.insert(ip_of(one->ai_addr));
   }
-  return numbers;
+  return ips;
 }
 
-std::set<std::string> own_numbers() {
+std::set<std::string> local_ips() {
   ifaddrs* found = nullptr;
-  std::set<std::string> numbers;
-  if (getifaddrs(&found) != 0) return numbers;
+  std::set<std::string> ips;
+  if (getifaddrs(&found) != 0) return ips;
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owned(found, &freeifaddrs);
   for (const ifaddrs* one = found; one != nullptr; one = one->ifa_next) {
-    if (one->ifa_addr != nullptr) numbers.insert(number_of(one->ifa_addr));
+    if (one->ifa_addr != nullptr) ips.insert(ip_of(one->ifa_addr));
   }
-  return numbers;
+  return ips;
 }
 
-bool intersect(const std::set<std::string>& some, const std::set<std::string>& others) {
+bool have_common_ip(const std::set<std::string>& some, const std::set<std::string>& others) {
   return std::ranges::any_of(some, [&](const std::string& one) { return others.contains(one); });
 }
 
 }  // namespace
 
-const MemberFinder::Host& MemberFinder::resolve_host(const std::string& host) {
+const MemberFinder::ResolvedHost& MemberFinder::resolve_host(const std::string& host) {
   const auto known = hosts_.find(host);
   if (known != hosts_.end()) return known->second;
-  Host resolved{.numbers = resolve(host)};
-  resolved.here = intersect(resolved.numbers, own_numbers()) ||
-                  std::ranges::any_of(resolved.numbers, [](const std::string& number) {
-                    return number == "::1" || number.starts_with("127.");
-                  });
+  ResolvedHost resolved{.ips = resolve_ips(host)};
+  resolved.is_local = have_common_ip(resolved.ips, local_ips()) ||
+                      std::ranges::any_of(resolved.ips, [](const std::string& number) {
+                        return number == "::1" || number.starts_with("127.");
+                      });
   return hosts_.emplace(host, std::move(resolved)).first->second;
 }
 
@@ -80,13 +80,12 @@ const MemberView* MemberFinder::find(const MembersView& view, const Address& add
     return found;
   };
   if (const auto* same = only([&](const Address& at) { return at == address; })) return same;
-  const Host& resolved = resolve_host(address.host);
-  const auto* meant = only([&](const Address& at) {
-    return intersect(resolved.numbers, resolve_host(at.host).numbers);
-  });
+  const ResolvedHost& resolved = resolve_host(address.host);
+  const auto* meant = only(
+      [&](const Address& at) { return have_common_ip(resolved.ips, resolve_host(at.host).ips); });
   // This machine has several addresses, and the cluster may know it by another one.
-  if (meant != nullptr || !resolved.here) return meant;
-  return only([&](const Address& at) { return resolve_host(at.host).here; });
+  if (meant != nullptr || !resolved.is_local) return meant;
+  return only([&](const Address& at) { return resolve_host(at.host).is_local; });
 }
 
 }  // namespace raftkv::client

@@ -18,13 +18,13 @@ class MemberFinder {
   const MemberView* find(const MembersView& view, const Address& address);
 
  private:
-  struct Host {
-    std::set<std::string> numbers;  // the IP addresses of the host
-    bool here = false;              // one of them belongs to this machine
+  struct ResolvedHost {
+    std::set<std::string> ips;  // the IP addresses of the host
+    bool is_local = false;      // one of them belongs to this machine
   };
-  const Host& resolve_host(const std::string& host);
+  const ResolvedHost& resolve_host(const std::string& host);
 
-  std::map<std::string, Host> hosts_;  // by host
+  std::map<std::string, ResolvedHost> hosts_;  // by host
 };
 
 }  // namespace raftkv::client

@@ -14,8 +14,8 @@
 namespace raftkv::client {
 namespace {
 
-constexpr std::chrono::milliseconds kRoundPause{50};  // between two rounds
-constexpr std::chrono::milliseconds kSilent{1000};    // after this time the user is told why
+constexpr std::chrono::milliseconds kRoundPause{50};         // between two rounds
+constexpr std::chrono::milliseconds kWaitNoticeDelay{1000};  // after this time the user is told why
 
 // Visits the fields of a map. RESP2 sends a map as a flat list of names and values.
 bool for_each_field(const Reply& reply,
@@ -27,31 +27,31 @@ bool for_each_field(const Reply& reply,
   return true;
 }
 
-uint64_t number_of(const Reply& reply) {
+uint64_t reply_as_uint(const Reply& reply) {
   return reply.integer < 0 ? 0 : static_cast<uint64_t>(reply.integer);
 }
 
-std::optional<uint64_t> known_number(const Reply& reply) {
+std::optional<uint64_t> reply_as_optional_uint(const Reply& reply) {
   if (reply.type != Reply::Type::kInteger || reply.integer < 0) return std::nullopt;
   return static_cast<uint64_t>(reply.integer);
 }
 
 bool read_member(const Reply& reply, MemberView& member) {
   return for_each_field(reply, [&member](std::string_view name, const Reply& value) {
-    if (name == "id") member.id = number_of(value);
+    if (name == "id") member.id = reply_as_uint(value);
     if (name == "role") member.role = value.text;
     if (name == "client") member.client = value.text;
     if (name == "node_name") member.name = value.text;
     if (name == "peer") member.peer = value.text;
     if (name == "leader") member.leader = value.integer == 1;
     if (name == "promote") member.promote = value.integer == 1;
-    if (name == "match") member.match = known_number(value);
-    if (name == "lag") member.lag = known_number(value);
+    if (name == "match") member.match = reply_as_optional_uint(value);
+    if (name == "lag") member.lag = reply_as_optional_uint(value);
     if (name == "active" && value.integer >= 0) member.active = value.integer == 1;
   });
 }
 
-std::expected<MembersView, std::string> ask(const Address& node, Deadline deadline) {
+std::expected<MembersView, std::string> query_node_members(const Address& node, Deadline deadline) {
   auto connection = Connection::connect(node, deadline);
   if (!connection) return std::unexpected(connection.error());
   connection->append(std::vector<std::string>{"RAFT.MEMBERS", "LIST"});
@@ -73,10 +73,10 @@ std::expected<MembersView, std::string> parse_members(const Reply& reply) {
   bool readable = true;
   const bool is_map = for_each_field(reply, [&](std::string_view name, const Reply& value) {
     if (name == "cluster_id") view.cluster_id = value.text;
-    if (name == "answered_by") view.answered_by = number_of(value);
-    if (name == "leader") view.leader = number_of(value);
-    if (name == "term") view.term = number_of(value);
-    if (name == "index") view.index = number_of(value);
+    if (name == "answered_by") view.answered_by = reply_as_uint(value);
+    if (name == "leader") view.leader = reply_as_uint(value);
+    if (name == "term") view.term = reply_as_uint(value);
+    if (name == "index") view.index = reply_as_uint(value);
     if (name == "phase") view.phase = value.text;
     if (name != "members") return;
     for (const Reply& one : value.elements) {
@@ -100,7 +100,7 @@ std::expected<MembersView, std::string> query_members(
     }
     return text;
   };
-  const Deadline notify_at = Clock::now() + kSilent;
+  const Deadline notify_at = Clock::now() + kWaitNoticeDelay;
   bool notified = !notify;
   for (;;) {
     // A leader that a node names is asked next. No node is asked twice in a round.
@@ -113,7 +113,7 @@ std::expected<MembersView, std::string> query_members(
       todo.pop_front();
       if (std::ranges::find(asked, node) != asked.end()) continue;
       asked.push_back(node);
-      auto view = ask(node, std::min(deadline, Clock::now() + kNodeTimeout));
+      auto view = query_node_members(node, std::min(deadline, Clock::now() + kNodeTimeout));
       if (view && view->from_leader()) return view;
       if (!view) {
         errors[node.to_string()] = view.error();

@@ -15,13 +15,14 @@ namespace {
 
 using Question = std::vector<std::string>;
 
-const std::vector<Question> kQuestions = {{"INFO", "server", "memory", "stats", "keyspace", "raft"},
-                                          {"RAFT.MEMBERS", "LIST"},
-                                          {"RAFT.FINDINGS"}};
+const std::vector<Question> kStatusQueries = {
+    {"INFO", "server", "memory", "stats", "keyspace", "raft"},
+    {"RAFT.MEMBERS", "LIST"},
+    {"RAFT.FINDINGS"}};
 
 // Stores the reply to `question` in `node`. The error says why the node refuses to answer.
-std::expected<void, std::string> take_answer(NodeStatus& node, const Question& question,
-                                             const Reply& reply) {
+std::expected<void, std::string> parse_status_reply(NodeStatus& node, const Question& question,
+                                                    const Reply& reply) {
   // An error to INFO, or NOPERM to any command, counts as a refusal. Other errors are ignored: an
   // older or a loading node may answer nothing but INFO.
   if (reply.is_error() && (question[0] == "INFO" || reply.text.starts_with("NOPERM "))) {
@@ -49,7 +50,7 @@ std::expected<void, std::string> ask_all(NodeStatus& node, const std::vector<Que
     if (!reply) {
       return std::unexpected(reply.error() == "timed out" ? "no answer in time" : reply.error());
     }
-    if (auto taken = take_answer(node, question, *reply); !taken) return taken;
+    if (auto taken = parse_status_reply(node, question, *reply); !taken) return taken;
   }
   return {};
 }
@@ -64,7 +65,7 @@ void for_each_peer(const NodeStatus& leader, const std::function<void(std::strin
 }
 
 // The leader's raft_peerN field about `node`; empty if there is none.
-std::string_view peer_of(const NodeStatus& leader, const NodeStatus& node) {
+std::string_view peer_info_in_leader(const NodeStatus& leader, const NodeStatus& node) {
   std::string_view found;
   for_each_peer(leader, [&](std::string_view peer) {
     if (node.id != 0 && info_part(peer, "id") == std::to_string(node.id)) found = peer;
@@ -88,7 +89,7 @@ bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
 
 }  // namespace
 
-std::string name_of(const NodeStatus& node) {
+std::string node_display_name(const NodeStatus& node) {
   return node.id == 0 ? "?" : fmt::format("n{}", node.id);
 }
 
@@ -192,13 +193,13 @@ std::optional<uint64_t> ClusterStatus::lag_of(const NodeStatus& node) const {
   const NodeStatus* lead = leader();
   if (lead == nullptr) return std::nullopt;
   if (lead == &node) return 0;
-  const std::string_view peer = peer_of(*lead, node);
+  const std::string_view peer = peer_info_in_leader(*lead, node);
   if (const auto lag = info_number(info_part(peer, "lag"))) return lag;
   if (!node.up()) return std::nullopt;
   return lead->last_index - std::min(lead->last_index, node.last_index);
 }
 
-void ClusterProbe::ask_node(NodeStatus& node, Contact& contact, Deadline deadline) const {
+void ClusterProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline deadline) const {
   if (!contact.connection || !contact.connection->usable()) {
     contact.connection.reset();
     auto made = Connection::connect(node.address, deadline);
@@ -209,7 +210,7 @@ void ClusterProbe::ask_node(NodeStatus& node, Contact& contact, Deadline deadlin
     contact.connection.emplace(*std::move(made));
     contact.seen_us = 0;  // the node may have restarted
   }
-  std::vector<Question> questions = kQuestions;
+  std::vector<Question> questions = kStatusQueries;
   if (events_ == Events::kFollow) {
     questions.push_back({"RAFT.EVENTS", "SINCE", std::to_string(contact.seen_us)});
   }
@@ -225,7 +226,7 @@ void ClusterProbe::ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadl
   std::vector<std::jthread> threads;
   for (size_t i = first; i < nodes.size(); ++i) {
     // The reference stays valid: a std::map does not move its elements.
-    Contact& contact = contacts_[nodes[i].address.to_string()];
+    ProbedNode& contact = contacts_[nodes[i].address.to_string()];
     threads.emplace_back(
         [this, &node = nodes[i], &contact, deadline] { ask_node(node, contact, deadline); });
   }

@@ -80,19 +80,19 @@ class ClusterProbe {
 
  private:
   // What the probe keeps of a node between two calls of ask().
-  struct Contact {
+  struct ProbedNode {
     std::optional<Connection> connection;
     int64_t seen_us = 0;  // the time of the last event that came over this connection
   };
 
   void ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadline deadline);
-  void ask_node(NodeStatus& node, Contact& contact, Deadline deadline) const;
+  void ask_node(NodeStatus& node, ProbedNode& contact, Deadline deadline) const;
   void find_members(ClusterStatus& status);
   void forget_known_events(ClusterStatus& status);
 
   const std::vector<Address> nodes_;
   const Events events_;
-  std::map<std::string, Contact> contacts_;  // by address
+  std::map<std::string, ProbedNode> contacts_;  // by address
   MemberFinder finder_;
   // The time of the last event of each process, by its run id. Within one process the times of
   // events only grow. After a restart they may not, because the clock may have been set back.
@@ -107,7 +107,7 @@ ClusterStatus query_status(const std::vector<Address>& nodes, std::chrono::milli
 // Sets the fields of `node` from its `info`. Sets `error` if that is not from a RaftKV node.
 void read_info(NodeStatus& node);
 // "n1", or "?" if its id is unknown.
-std::string name_of(const NodeStatus& node);
+std::string node_display_name(const NodeStatus& node);
 // Computes the other fields of `status` from its nodes.
 void summarize(ClusterStatus& status);
 

@@ -18,15 +18,15 @@ namespace {
 constexpr char kCtrlC = '\x03';
 
 // Switch to the terminal's alternate screen and hide the cursor, and back.
-constexpr std::string_view kBegin = "\x1b[?1049h\x1b[?25l";
+constexpr std::string_view kEnterAltScreen = "\x1b[?1049h\x1b[?25l";
 constexpr std::string_view kEnd = "\x1b[?25h\x1b[?1049l";
 // Synchronized output: a terminal that supports it shows no changes between these.
-constexpr std::string_view kHold = "\x1b[?2026h";
-constexpr std::string_view kShow = "\x1b[?2026l";
-constexpr std::string_view kHome = "\x1b[H";
+constexpr std::string_view kBeginSyncedUpdate = "\x1b[?2026h";
+constexpr std::string_view kEndSyncedUpdate = "\x1b[?2026l";
+constexpr std::string_view kCursorHome = "\x1b[H";
 constexpr std::string_view kClearLine = "\x1b[K";
 constexpr std::string_view kClearBelow = "\x1b[J";
-constexpr std::string_view kPlain = "\x1b[0m";
+constexpr std::string_view kResetColour = "\x1b[0m";
 
 void write_out(std::string_view text) {
   while (!text.empty()) {
@@ -59,28 +59,28 @@ sigset_t caught_signals() {
 
 Screen::Screen() : colours_(std::getenv("NO_COLOR") == nullptr) {
   const sigset_t signals = caught_signals();
-  pthread_sigmask(SIG_BLOCK, &signals, &signals_before_);
+  pthread_sigmask(SIG_BLOCK, &signals, &saved_signal_mask_);
   signals_ = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
-  keys_ = tcgetattr(STDIN_FILENO, &before_) == 0;
-  if (keys_) {
+  reads_keyboard_ = tcgetattr(STDIN_FILENO, &saved_termios_) == 0;
+  if (reads_keyboard_) {
     // Read each key at once, without an echo. Ctrl-C is read as a key, too: as a signal it would
     // also end a script that has started this process.
-    termios quiet = before_;
+    termios quiet = saved_termios_;
     quiet.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO | ISIG);
     tcsetattr(STDIN_FILENO, TCSANOW, &quiet);
   }
-  measure();
-  write_out(kBegin);
+  read_terminal_size();
+  write_out(kEnterAltScreen);
 }
 
 Screen::~Screen() {
   write_out(kEnd);
-  if (keys_) tcsetattr(STDIN_FILENO, TCSAFLUSH, &before_);
+  if (reads_keyboard_) tcsetattr(STDIN_FILENO, TCSAFLUSH, &saved_termios_);
   if (signals_ >= 0) close(signals_);
-  pthread_sigmask(SIG_SETMASK, &signals_before_, nullptr);
+  pthread_sigmask(SIG_SETMASK, &saved_signal_mask_, nullptr);
 }
 
-void Screen::measure() {
+void Screen::read_terminal_size() {
   winsize size{};
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0) return;
   columns_ = size.ws_col;
@@ -88,27 +88,27 @@ void Screen::measure() {
 }
 
 void Screen::draw(const std::vector<ScreenLine>& lines) {
-  std::string frame(kHold);
-  frame += kHome;
+  std::string frame(kBeginSyncedUpdate);
+  frame += kCursorHome;
   const size_t shown = std::min(lines.size(), rows_);
   for (size_t i = 0; i < shown; ++i) {
     const std::string_view colour = colours_ ? colour_of(lines[i].severity) : "";
     frame += colour;
     frame += clipped(lines[i].text, columns_);
-    if (!colour.empty()) frame += kPlain;
+    if (!colour.empty()) frame += kResetColour;
     frame += kClearLine;
     // A line feed in the last row would scroll the screen.
     if (i + 1 < rows_) frame += "\r\n";
   }
   if (shown < rows_) frame += kClearBelow;
-  frame += kShow;
+  frame += kEndSyncedUpdate;
   write_out(frame);
 }
 
 Screen::Event Screen::wait(Deadline deadline) {
   std::array<pollfd, 2> sources = {
       {{.fd = signals_, .events = POLLIN, .revents = 0},
-       {.fd = keys_ ? STDIN_FILENO : -1, .events = POLLIN, .revents = 0}}};
+       {.fd = reads_keyboard_ ? STDIN_FILENO : -1, .events = POLLIN, .revents = 0}}};
   for (;;) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
     const int ready =
@@ -118,7 +118,7 @@ Screen::Event Screen::wait(Deadline deadline) {
     signalfd_siginfo signal{};
     if (read(signals_, &signal, sizeof signal) == sizeof signal) {
       if (signal.ssi_signo != SIGWINCH) return Event::kEnd;
-      measure();
+      read_terminal_size();
       return Event::kResized;
     }
     if (ready <= 0 || sources[1].revents == 0) continue;

@@ -40,14 +40,14 @@ class Screen {
   Event wait(Deadline deadline);
 
  private:
-  void measure();
+  void read_terminal_size();
 
   size_t columns_ = 80;
   size_t rows_ = 24;
   bool colours_;
-  termios before_{};
-  bool keys_ = false;  // standard input is a terminal, too
-  sigset_t signals_before_{};
+  termios saved_termios_{};
+  bool reads_keyboard_ = false;  // standard input is a terminal, too
+  sigset_t saved_signal_mask_{};
   int signals_ = -1;  // a signalfd
 };
 

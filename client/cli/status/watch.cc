@@ -32,9 +32,9 @@ std::string milliseconds_text(const InfoText& info, std::string_view field) {
   return us ? fmt::format("{:.1f} ms", static_cast<double>(*us) / 1000) : "-";
 }
 
-std::vector<std::string> row_of(const ClusterStatus& status, const NodeStatus& node) {
+std::vector<std::string> watch_table_row(const ClusterStatus& status, const NodeStatus& node) {
   const auto lag = status.lag_of(node);
-  std::vector<std::string> row = {name_of(node), node.address.to_string()};
+  std::vector<std::string> row = {node_display_name(node), node.address.to_string()};
   const std::string behind = lag ? std::to_string(*lag) : "-";
   if (!node.up()) {
     row.insert(row.end(), {"-", "-", "-", behind, "-", "-", "-", node.error});
@@ -50,7 +50,7 @@ std::vector<std::string> row_of(const ClusterStatus& status, const NodeStatus& n
   return row;
 }
 
-std::vector<std::string> lines_of(std::string_view text) {
+std::vector<std::string> split_screen_lines(std::string_view text) {
   std::vector<std::string> lines;
   while (!text.empty()) {
     const size_t end = text.find('\n');
@@ -64,7 +64,7 @@ std::vector<std::string> lines_of(std::string_view text) {
 std::string nodes_table(const ClusterStatus& status, size_t columns) {
   std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "applied",
                                                  "lag", "ops/s", "memory", "last sync", "state"}};
-  for (const NodeStatus& node : status.nodes) rows.push_back(row_of(status, node));
+  for (const NodeStatus& node : status.nodes) rows.push_back(watch_table_row(status, node));
   size_t state_width = 0;
   for (const auto& row : rows) state_width = std::max(state_width, row.back().size());
   state_width = std::min(state_width, kStateWidthMax);
@@ -91,7 +91,7 @@ class ProbeThread {
           }
         }) {}
 
-  std::vector<ClusterStatus> take() {
+  std::vector<ClusterStatus> take_updates() {
     const std::lock_guard lock(mutex_);
     return std::exchange(updates_, {});
   }
@@ -111,7 +111,7 @@ int watch_on_screen(const std::vector<Address>& nodes, std::chrono::milliseconds
   for (;;) {
     const Screen::Event event = screen->wait(Clock::now() + kScreenPollInterval);
     if (event == Screen::Event::kEnd) break;
-    std::vector<ClusterStatus> updates = probe_thread.take();
+    std::vector<ClusterStatus> updates = probe_thread.take_updates();
     for (ClusterStatus& status : updates) view.update(std::move(status));
     known = known || !updates.empty();
     if (!updates.empty() || (known && event == Screen::Event::kResized)) {
@@ -137,7 +137,7 @@ void WatchView::update(ClusterStatus status) {
   status_ = std::move(status);
 }
 
-std::vector<ScreenLine> WatchView::head(size_t columns) const {
+std::vector<ScreenLine> WatchView::header_lines(size_t columns) const {
   std::vector<ScreenLine> lines;
   const auto say = [&](std::string_view text, std::string_view severity) {
     for (std::string& line : wrapped(text, columns)) lines.push_back({std::move(line), severity});
@@ -156,13 +156,13 @@ std::vector<ScreenLine> WatchView::head(size_t columns) const {
     }
   }
   lines.push_back({""});
-  for (std::string& line : lines_of(nodes_table(status_, columns)))
+  for (std::string& line : split_screen_lines(nodes_table(status_, columns)))
     lines.push_back({std::move(line)});
   return lines;
 }
 
 std::vector<ScreenLine> WatchView::render(size_t columns, size_t rows) const {
-  std::vector<ScreenLine> lines = head(columns);
+  std::vector<ScreenLine> lines = header_lines(columns);
   lines.push_back({""});
   for (auto event = events_.rbegin(); event != events_.rend() && lines.size() < rows; ++event) {
     lines.push_back({event_line(*event)});
@@ -170,9 +170,9 @@ std::vector<ScreenLine> WatchView::render(size_t columns, size_t rows) const {
   return lines;
 }
 
-std::string WatchView::block() const {
+std::string WatchView::render_plain_text() const {
   std::string text = fmt::format("{:%Y-%m-%d %H:%M:%S}\n", fmt::localtime(std::time(nullptr)));
-  for (const ScreenLine& line : head(kAnyWidth)) text += line.text + "\n";
+  for (const ScreenLine& line : header_lines(kAnyWidth)) text += line.text + "\n";
   for (size_t i = updates_.size() - std::min(updates_.size(), kBlockEventsMax); i < updates_.size();
        ++i) {
     text += event_line(updates_[i]) + "\n";
@@ -188,7 +188,7 @@ int watch_cluster(const Console& console, const std::vector<Address>& nodes,
   for (;;) {
     const Deadline next = Clock::now() + interval;
     view.update(probe.ask(kNodeTimeout));
-    console.out(view.block());
+    console.out(view.render_plain_text());
     std::this_thread::sleep_until(next);
   }
 }

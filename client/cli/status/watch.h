@@ -18,7 +18,8 @@ class WatchView {
  public:
   // How many events the view keeps: more than any screen has rows.
   static constexpr size_t kEventsMax = 200;
-  // The limit for events in one block(). The first update has all that the nodes remember.
+  // The limit for events in one render_plain_text(). The first update has all that the nodes
+  // remember.
   static constexpr size_t kBlockEventsMax = 20;
 
   // Adds the result of a new probe.
@@ -27,10 +28,10 @@ class WatchView {
   // Renders the findings, a table of the nodes, and as many events as fit, the newest first.
   std::vector<ScreenLine> render(size_t columns, size_t rows) const;
   // Like render(), but as plain text for a file, with only the last update's events, oldest first.
-  std::string block() const;
+  std::string render_plain_text() const;
 
  private:
-  std::vector<ScreenLine> head(size_t columns) const;
+  std::vector<ScreenLine> header_lines(size_t columns) const;
 
   ClusterStatus status_;
   std::deque<Event> events_;    // the oldest first

@@ -19,8 +19,8 @@ inline constexpr uint64_t kOperatorId = UINT64_MAX;
 // The SHA-256 hashes of the passwords in this node's own files.
 struct NodePasswords {
   // `requirepass`. They replace `nopass` in the rules of the user `default`.
-  std::vector<std::string> of_default{};
-  std::vector<std::string> of_operator{};
+  std::vector<std::string> default_user_hashes{};
+  std::vector<std::string> operator_hashes{};
 };
 
 class Accounts {
@@ -29,7 +29,7 @@ class Accounts {
 
   const UserSet& users() const { return users_; }
   // True if this user accepts any password (`nopass`).
-  bool takes_any_password(const User& user) const;
+  bool accepts_any_password(const User& user) const;
   // False if a new connection is logged in as `default` without AUTH.
   bool password_required() const { return password_required_; }
 

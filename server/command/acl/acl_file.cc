@@ -9,7 +9,7 @@ namespace raftkv::server::acl {
 namespace {
 
 // Parses one line of an aclfile. `words`: "user", a name, and rules.
-std::expected<User, std::string> user_of_line(Args words, uint64_t id) {
+std::expected<User, std::string> parse_user_line(Args words, uint64_t id) {
   if (has_blanks(words[1])) return std::unexpected("the username contains invalid characters");
   User user(std::string(words[1]), id);
   const auto applied = user.apply(words.subspan(2));
@@ -28,7 +28,7 @@ std::string validate_user_limits(size_t users, size_t bytes) {
                      kUsersBytesMax);
 }
 
-std::string line_of(const User& user, Args flags) {
+std::string acl_file_line(const User& user, Args flags) {
   std::string line = fmt::format("user {} {}", user.name(), fmt::join(flags, " "));
   for (const std::string& hash : user.password_hashes()) line += " #" + hash;
   return line + " " + user.permissions_text();
@@ -52,7 +52,7 @@ std::expected<UserSet, std::string> parse_acl_file(
     if (!named.insert(words[1]).second) {
       return wrong(fmt::format("Duplicate user '{}' found", words[1]));
     }
-    auto user = user_of_line(words, id_of(words[1]));
+    auto user = parse_user_line(words, id_of(words[1]));
     if (!user) return wrong(user.error());
     users.put(words[1], std::make_shared<User>(std::move(*user)));
     const std::string excess = validate_user_limits(users.all().size(), users.bytes());

@@ -19,7 +19,7 @@ std::string validate_user_limits(size_t users, size_t bytes);
 
 // Formats a user as a line of ACL LIST or the aclfile, with `flags` after its name: "user alice on
 // #5e88... ~cache:* resetchannels -@all +get".
-std::string line_of(const User& user, Args flags);
+std::string acl_file_line(const User& user, Args flags);
 
 // Parses an aclfile. Each user gets the id that `id_of` returns for its name. The error names the
 // first wrong line, and shows no password.

@@ -22,7 +22,7 @@ std::string printable(std::string_view text, size_t bytes_max = 128) {
   return text.size() > bytes_max ? shown + "..." : shown;
 }
 
-std::string change_of(const User* before, const User& after) {
+std::string user_change_text(const User* before, const User& after) {
   const bool is_new = before == nullptr || before->id() != after.id();
   const bool other_passwords =
       !is_new && !std::ranges::equal(before->password_hashes(), after.password_hashes());
@@ -51,7 +51,7 @@ std::string Audit::describe(const ClientState& client, Args words) {
   return words.size() > kAuditedWordsMax ? text + " ..." : text;
 }
 
-std::string Audit::name_of(const ClientState& client) {
+std::string Audit::client_label(const ClientState& client) {
   if (client.login.user == kDefaultUser) return client.address;
   return fmt::format("{} (user {})", client.address, printable(client.login.user));
 }
@@ -83,7 +83,7 @@ void Audit::users_changed(const UserSet& before, const UserSet& after) const {
   for (const auto& [name, user] : after.all()) {
     const UserRef old = before.find(name);
     if (old == user || (old != nullptr && old->encode() == user->encode())) continue;
-    if (++changed <= kAuditedUsersMax) sink_(Severity::kNote, change_of(old.get(), *user));
+    if (++changed <= kAuditedUsersMax) sink_(Severity::kNote, user_change_text(old.get(), *user));
   }
   for (const auto& [name, user] : before.all()) {
     if (after.find(name) != nullptr || ++changed > kAuditedUsersMax) continue;

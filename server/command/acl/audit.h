@@ -28,7 +28,7 @@ class Audit {
   // The event for a command whose `words` contain no secret.
   static std::string describe(const ClientState& client, Args words);
   // The client's address, followed by its user's name unless that is `default`.
-  static std::string name_of(const ClientState& client);
+  static std::string client_label(const ClientState& client);
   void command(const std::string& description) const { sink_(Severity::kNote, description); }
 
   void operator_logged_in(const ClientState& client) const;

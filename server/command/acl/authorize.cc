@@ -21,7 +21,7 @@ struct IndexedDenial {
 
 // Returns the KeyRight bits needed for a key with the key-spec flags `access`. Unlike in Redis,
 // PFDEBUG needs the right to write, too: it changes the encoding of a value.
-uint8_t rights_for(const CommandSpec& spec, uint32_t access) {
+uint8_t required_key_rights(const CommandSpec& spec, uint32_t access) {
   const bool writes = (access & (kKeyUpdate | kKeyInsert | kKeyDelete)) != 0 ||
                       ((access & kKeyRw) != 0 && spec.is_write());
   return ((access & kKeyAccess) != 0 ? kMayRead : 0) | (writes ? kMayWrite : 0);
@@ -38,8 +38,8 @@ size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args arg
   } call{selector, spec, args};  // one reference fits into a std::function without an allocation
   for_each_key_index(spec, args, [&call](size_t index, uint32_t access) {
     if (call.found != 0 || (access & kKeyNotKey) != 0) return;
-    const uint8_t rights =
-        rights_for(call.spec, access_by_call(call.spec, access, call.args.subspan(index)));
+    const uint8_t rights = required_key_rights(
+        call.spec, key_access_for_call(call.spec, access, call.args.subspan(index)));
     if (!call.selector.permits_key(call.args[index], rights)) call.found = index;
   });
   return call.found;
@@ -72,14 +72,14 @@ IndexedDenial check_selector(const Selector& selector, const CommandSpec& spec, 
 // SET's form in the log; else `spec` itself.
 const CommandSpec& authorized_as(const CommandSpec& spec) {
   if (spec.operation != StateOperation::kChangeSettings) return spec;
-  return *find_named(CommandTable::instance(), "config|set").spec;
+  return *find_by_full_name(CommandTable::instance(), "config|set").spec;
 }
 
-std::string_view kind_of_object(const Denial& denial) {
+std::string_view denied_object_kind(const Denial& denial) {
   return denial.reason == Reason::kChannel ? "channel" : "key";
 }
 
-bool is_about_option(const Denial& denial) {
+bool is_option_denial(const Denial& denial) {
   return denial.reason == Reason::kAllKeys && !denial.object.empty();
 }
 
@@ -87,7 +87,7 @@ std::string denial_summary(const Denial& denial, std::string_view user) {
   if (denial.reason == Reason::kCommand || denial.reason == Reason::kAllKeys) {
     return denial_details(denial, user);
   }
-  return fmt::format("No permissions to access a {}", kind_of_object(denial));
+  return fmt::format("No permissions to access a {}", denied_object_kind(denial));
 }
 
 }  // namespace
@@ -113,7 +113,7 @@ std::string denial_details(const Denial& denial, std::string_view user) {
   if (denial.reason == Reason::kCommand) {
     return fmt::format("User {} has no permissions to run the '{}' command", user, command);
   }
-  if (is_about_option(denial)) {
+  if (is_option_denial(denial)) {
     return fmt::format("{} option of SORT denied due to insufficient ACL permissions.",
                        denial.object);
   }
@@ -121,15 +121,15 @@ std::string denial_details(const Denial& denial, std::string_view user) {
     return fmt::format("User {} has no permissions to read all keys, as '{}' does", user, command);
   }
   return fmt::format("User {} has no permissions to access the '{}' {}", user, denial.object,
-                     kind_of_object(denial));
+                     denied_object_kind(denial));
 }
 
 std::string denial_error(const Denial& denial, std::string_view user) {
-  return (is_about_option(denial) ? "ERR " : "NOPERM ") + denial_summary(denial, user);
+  return (is_option_denial(denial) ? "ERR " : "NOPERM ") + denial_summary(denial, user);
 }
 
 std::string denial_error_in_script(const Denial& denial, std::string_view user) {
-  if (is_about_option(denial)) return denial_error(denial, user);
+  if (is_option_denial(denial)) return denial_error(denial, user);
   return "ERR ACL failure in script: " + denial_summary(denial, user);
 }
 

@@ -14,9 +14,9 @@ constexpr std::string_view kCategories[] = {
     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
 
-constexpr std::string_view kForeignCategories[] = {"array", "bloom",    "cms",     "cuckoo",
-                                                   "json",  "search",   "tdigest", "timeseries",
-                                                   "topk",  "vectorset"};
+constexpr std::string_view kUnsupportedCategories[] = {"array", "bloom",    "cms",     "cuckoo",
+                                                       "json",  "search",   "tdigest", "timeseries",
+                                                       "topk",  "vectorset"};
 
 }  // namespace
 
@@ -31,8 +31,9 @@ uint32_t category_bit(std::string_view name) {
   return 0;
 }
 
-bool is_foreign_category(std::string_view name) {
-  return std::ranges::any_of(kForeignCategories, [name](auto one) { return same_word(one, name); });
+bool is_unsupported_category(std::string_view name) {
+  return std::ranges::any_of(kUnsupportedCategories,
+                             [name](auto one) { return same_word(one, name); });
 }
 
 uint32_t categories_of(const CommandSpec& spec) {

@@ -15,7 +15,7 @@ std::span<const std::string_view> all_categories();
 uint32_t category_bit(std::string_view name);
 // True for a category of Redis 8 or its modules that has no command here. Rules may name it, so
 // that the users of such a server can be imported.
-bool is_foreign_category(std::string_view name);
+bool is_unsupported_category(std::string_view name);
 
 // Returns the command's ACL categories as bits. `spec` must be from the CommandTable. Any thread.
 uint32_t categories_of(const CommandSpec& spec);

@@ -18,11 +18,11 @@ using Changed = std::expected<UserSet::ByName, std::string>;
 
 // Returns the users that the next ACL change starts from: the replicated ones or, if the log has
 // had no such change yet, those of the leader's aclfile.
-const UserSet& base_of(const Users& users) {
+const UserSet& users_before_change(const Users& users) {
   return users.executed().changes == 0 ? users.initial() : users.executed();
 }
 
-uint64_t id_for(const UserSet& base, std::string_view name) {
+uint64_t existing_or_new_user_id(const UserSet& base, std::string_view name) {
   const UserRef known = base.find(name);
   return known != nullptr ? known->id() : base.changes + 1;
 }
@@ -32,15 +32,17 @@ Changed set_user(const UserSet& base, std::string_view name, Args rules) {
     return std::unexpected("ERR Usernames can't contain spaces or null characters");
   }
   const UserRef known = base.find(name);
-  User user = known != nullptr ? *known : User(std::string(name), id_for(base, name));
+  User user =
+      known != nullptr ? *known : User(std::string(name), existing_or_new_user_id(base, name));
   if (const auto applied = user.apply(rules); !applied) {
     const auto& [rule, reason] = applied.error();
     if (rule.empty()) return std::unexpected("ERR " + reason);
     return std::unexpected(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason));
   }
   const UserRef made = std::make_shared<User>(std::move(user));
-  const std::string excess = validate_user_limits(base.all().size() + (known == nullptr ? 1 : 0),
-                                                  base.bytes() - bytes_of(known) + bytes_of(made));
+  const std::string excess =
+      validate_user_limits(base.all().size() + (known == nullptr ? 1 : 0),
+                           base.bytes() - encoded_user_bytes(known) + encoded_user_bytes(made));
   if (!excess.empty()) return std::unexpected("ERR " + excess);
   return UserSet::ByName{{std::string(name), made}};
 }
@@ -57,8 +59,8 @@ Changed delete_users(const UserSet& base, Args names) {
 Changed load_users(const UserSet& base, const Settings& settings) {
   const auto text = settings.read_acl_file();
   if (!text) return std::unexpected("ERR " + text.error());
-  const auto loaded =
-      parse_acl_file(*text, [&](std::string_view name) { return id_for(base, name); });
+  const auto loaded = parse_acl_file(
+      *text, [&](std::string_view name) { return existing_or_new_user_id(base, name); });
   if (!loaded) {
     return std::unexpected(fmt::format(
         "ERR aclfile, {}. WARNING: ACL errors detected, no change to the previously active ACL "
@@ -70,19 +72,19 @@ Changed load_users(const UserSet& base, const Settings& settings) {
   return changed;
 }
 
-std::string encoded(const UserRef& user) {
+std::string encoded_user_rules(const UserRef& user) {
   return user != nullptr ? user->encode() : "";
 }
 
 }  // namespace
 
-bool is_secret_of_change(Args, size_t index) {
+bool is_secret_of_user_change(Args, size_t index) {
   return index > 1;
 }
 
 std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
                                      resp::ReplyWriter& reply) {
-  const UserSet& base = base_of(users);
+  const UserSet& base = users_before_change(users);
   const bool deletes = same_word(args[1], "deluser");
   Changed changed = deletes            ? delete_users(base, args.subspan(2))
                     : args.size() == 2 ? load_users(base, settings)
@@ -99,8 +101,8 @@ std::vector<std::string> plan_change(const Users& users, const Settings& setting
   if (first) changed->insert(base.all().begin(), base.all().end());
   std::vector<std::string> logged(args.begin(), args.begin() + 2);
   for (const auto& [name, user] : *changed) {
-    std::string rules = encoded(user);
-    if (!first && rules == encoded(base.find(name))) continue;
+    std::string rules = encoded_user_rules(user);
+    if (!first && rules == encoded_user_rules(base.find(name))) continue;
     logged.insert(logged.end(), {name, std::move(rules)});
   }
   if (logged.size() == 2) logged.clear();
@@ -119,10 +121,12 @@ void apply_change(Users& users, Args logged, data::UndoLog& undo) {
   }
 }
 
-std::optional<std::vector<std::string>> setuser_for(Args config_set, const Users& users) {
+std::optional<std::vector<std::string>> setuser_for_requirepass(Args config_set,
+                                                                const Users& users) {
   if (config_set.size() != 4 || !same_word(config_set[2], "requirepass")) return std::nullopt;
   const std::string_view password = config_set[3];
-  if (password.empty() && base_of(users).find(kDefaultUser)->nopass()) return std::nullopt;
+  if (password.empty() && users_before_change(users).find(kDefaultUser)->nopass())
+    return std::nullopt;
   return {{"ACL", "SETUSER", std::string(kDefaultUser), "resetpass",
            password.empty() ? "nopass" : "#" + hash_password(password)}};
 }

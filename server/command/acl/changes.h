@@ -16,7 +16,7 @@
 namespace raftkv::server::acl {
 
 // True if argument `index` of ACL SETUSER, DELUSER or LOAD must be redacted (CommandSpec::secret).
-bool is_secret_of_change(Args args, size_t index);
+bool is_secret_of_user_change(Args args, size_t index);
 
 // Computes the result of ACL SETUSER, DELUSER or LOAD and writes the reply. Returns the command to
 // log, which is empty after an error or if no user changes.
@@ -27,6 +27,7 @@ void apply_change(Users& users, Args logged, data::UndoLog& undo);
 
 // Translates CONFIG SET requirepass (with no other setting) into ACL SETUSER default. Returns
 // nothing for other calls, and for an empty password if `default` is `nopass` already.
-std::optional<std::vector<std::string>> setuser_for(Args config_set, const Users& users);
+std::optional<std::vector<std::string>> setuser_for_requirepass(Args config_set,
+                                                                const Users& users);
 
 }  // namespace raftkv::server::acl

@@ -11,22 +11,22 @@ namespace raftkv::server::acl {
 namespace {
 
 // As in Redis, a repeated denial is merged into an equal entry of ACL LOG only if that is among the
-// newest kGroupedEntries, and was updated within kGroupedMs.
-constexpr size_t kGroupedEntries = 10;
-constexpr uint64_t kGroupedMs = 60'000;
+// newest kMergeLookbackEntries, and was updated within kMergeWindowMs.
+constexpr size_t kMergeLookbackEntries = 10;
+constexpr uint64_t kMergeWindowMs = 60'000;
 
 }  // namespace
 
-void DenialLog::add(const Denied& denied, uint64_t now_ms) {
+void DenialLog::add(const DeniedAttempt& denied, uint64_t now_ms) {
   if (length_max_ == 0) return clear();
   const auto cut = [](std::string_view text) { return std::string(text.substr(0, kTextBytesMax)); };
   Entry entry{cut(denied.reason), cut(denied.context), cut(denied.object), cut(denied.user)};
   const auto kind = [](const Entry& of) {
     return std::tie(of.reason, of.context, of.object, of.user);
   };
-  const auto recent = std::views::take(entries_, kGroupedEntries);
+  const auto recent = std::views::take(entries_, kMergeLookbackEntries);
   const auto same = std::ranges::find_if(recent, [&](const Entry& earlier) {
-    return kind(earlier) == kind(entry) && now_ms <= earlier.updated_ms + kGroupedMs;
+    return kind(earlier) == kind(entry) && now_ms <= earlier.updated_ms + kMergeWindowMs;
   });
   if (same != recent.end()) {
     entry = std::move(*same);

@@ -16,7 +16,7 @@ class DenialLog {
   // Each text field of an entry is truncated to this length, because clients choose the texts.
   static constexpr size_t kTextBytesMax = 1024;
 
-  struct Denied {
+  struct DeniedAttempt {
     std::string_view reason;   // "auth", "command", "key", "channel"
     std::string_view context;  // "toplevel", "multi", "lua"
     std::string_view object;
@@ -28,7 +28,7 @@ class DenialLog {
   void set_length_max(size_t entries) { length_max_ = entries; }
   // Adds an entry, or increments the count of a recent one with the same reason, context, object
   // and user. `now_ms` is Unix time.
-  void add(const Denied& denied, uint64_t now_ms);
+  void add(const DeniedAttempt& denied, uint64_t now_ms);
   void clear() { entries_.clear(); }
   // Writes the reply to ACL LOG: the newest entries, up to `count`.
   void reply(resp::ReplyWriter& reply, size_t count, uint64_t now_ms) const;

@@ -14,7 +14,8 @@ namespace {
 constexpr char kBadRule[] = "Syntax error";
 constexpr char kUnknownName[] = "Unknown command or category name in ACL";
 
-std::unexpected<std::string> after_star(std::string_view things, std::string_view list) {
+std::unexpected<std::string> pattern_after_wildcard_error(std::string_view things,
+                                                          std::string_view list) {
   return std::unexpected(fmt::format(
       "Adding a pattern after the * pattern (or the 'all{0}' flag) is not valid and does not have "
       "any effect. Try 'reset{0}' to start with an empty list of {1}",
@@ -23,7 +24,7 @@ std::unexpected<std::string> after_star(std::string_view things, std::string_vie
 
 // Removes the prefix "~", "%R~", "%W~" or "%RW~" from a key rule, and returns the KeyRight bits
 // that it grants; 0 if it is malformed.
-uint8_t take_rights(std::string_view& rule) {
+uint8_t consume_key_rights(std::string_view& rule) {
   const std::string_view prefix = rule.substr(0, rule.find('~'));
   rule.remove_prefix(std::min(prefix.size() + 1, rule.size()));
   if (prefix.empty() || same_word(prefix, "%rw") || same_word(prefix, "%wr")) {
@@ -44,7 +45,7 @@ bool has_blanks(std::string_view text) {
   return text.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != std::string_view::npos;
 }
 
-RuleResult Selector::apply(std::string_view rule, UnknownNames unknown) {
+RuleResult Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
   const auto is = [rule](std::string_view word) { return same_word(rule, word); };
   if (const bool all = is("allkeys") || is("~*"); all || is("resetkeys")) {
     all_keys_ = all;
@@ -79,8 +80,8 @@ std::expected<Selector::Pattern*, std::string> Selector::find_or_add(std::vector
 }
 
 RuleResult Selector::add_key_pattern(std::string_view rule) {
-  if (all_keys_) return after_star("keys", "patterns");
-  const uint8_t rights = take_rights(rule);
+  if (all_keys_) return pattern_after_wildcard_error("keys", "patterns");
+  const uint8_t rights = consume_key_rights(rule);
   if (rights == 0) return std::unexpected(kBadRule);
   const auto pattern = find_or_add(keys_, rule);
   if (!pattern) return std::unexpected(pattern.error());
@@ -94,7 +95,7 @@ RuleResult Selector::add_key_pattern(std::string_view rule) {
 }
 
 RuleResult Selector::add_channel_pattern(std::string_view text) {
-  if (all_channels_) return after_star("channels", "channels");
+  if (all_channels_) return pattern_after_wildcard_error("channels", "channels");
   const auto pattern = find_or_add(channels_, text);
   if (!pattern) return std::unexpected(pattern.error());
   return {};
@@ -105,15 +106,15 @@ RuleResult Selector::resolve(CommandRule& rule) {
   const std::string_view name = rule.name;
   if (name.starts_with('@')) {
     rule.category = category_bit(name.substr(1));
-    if (rule.category == 0 && !is_foreign_category(name.substr(1)))
+    if (rule.category == 0 && !is_unsupported_category(name.substr(1)))
       return std::unexpected(kUnknownName);
     return {};
   }
   const CommandTable& table = CommandTable::instance();
-  rule.command = find_named(table, name).spec;
+  rule.command = find_by_full_name(table, name).spec;
   if (rule.command != nullptr) return {};
   const size_t bar = name.rfind('|');
-  const NamedCommand before = find_named(table, name.substr(0, bar));
+  const NamedCommand before = find_by_full_name(table, name.substr(0, bar));
   if (!rule.allows || before.spec == nullptr) return std::unexpected(kUnknownName);
   if (before.parent != nullptr) {
     return std::unexpected("Allowing first-arg of a subcommand is not supported");
@@ -125,9 +126,9 @@ RuleResult Selector::resolve(CommandRule& rule) {
   return {};
 }
 
-RuleResult Selector::add_command_rule(std::string_view text, UnknownNames unknown) {
+RuleResult Selector::add_command_rule(std::string_view text, UnknownNamePolicy unknown) {
   CommandRule rule{.allows = text.front() == '+', .name = lower_word(text.substr(1))};
-  if (auto resolved = resolve(rule); !resolved && unknown == UnknownNames::kRefused) {
+  if (auto resolved = resolve(rule); !resolved && unknown == UnknownNamePolicy::kRefused) {
     return resolved;
   }
   const std::string part = rule.name + '|';

@@ -18,7 +18,7 @@ using RuleResult = std::expected<void, std::string>;
 
 // What to do with an ACL rule that names an unknown command or category. A client's rule is
 // refused. A logged one may come from another release, so it is kept, and matches nothing.
-enum class UnknownNames : uint8_t { kRefused, kKept };
+enum class UnknownNamePolicy : uint8_t { kRefused, kKept };
 
 enum KeyRight : uint8_t { kMayRead = 1, kMayWrite = 2, kMayReadAndWrite = 3 };
 
@@ -28,7 +28,7 @@ bool has_blanks(std::string_view text);
 class Selector {
  public:
   // Applies one rule of ACL SETUSER, such as "~cache:*" or "+@read".
-  RuleResult apply(std::string_view rule, UnknownNames unknown);
+  RuleResult apply(std::string_view rule, UnknownNamePolicy unknown);
 
   bool permits_all() const { return all_keys_ && all_channels_ && all_commands_ && rules_.empty(); }
   bool permits_command(const CommandSpec& command, Args args) const;
@@ -68,7 +68,7 @@ class Selector {
   static RuleResult resolve(CommandRule& rule);
   RuleResult add_key_pattern(std::string_view rule);
   RuleResult add_channel_pattern(std::string_view text);
-  RuleResult add_command_rule(std::string_view text, UnknownNames unknown);
+  RuleResult add_command_rule(std::string_view text, UnknownNamePolicy unknown);
 
   bool all_keys_ = false;
   bool all_channels_ = false;

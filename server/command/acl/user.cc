@@ -79,14 +79,14 @@ std::expected<void, RuleError> User::apply(Args words) {
   const auto rules = join_selectors(words);
   if (!rules) return std::unexpected(rules.error());
   for (const std::string& rule : *rules) {
-    const RuleResult applied = apply(rule, UnknownNames::kRefused);
+    const RuleResult applied = apply(rule, UnknownNamePolicy::kRefused);
     if (!applied) return std::unexpected(RuleError{rule, applied.error()});
   }
   if (name_.size() + encode().size() > kBytesMax) return too_many_rules();
   return {};
 }
 
-RuleResult User::apply(std::string_view rule, UnknownNames unknown) {
+RuleResult User::apply(std::string_view rule, UnknownNamePolicy unknown) {
   const auto is = [rule](std::string_view word) { return same_word(rule, word); };
   if (rule.empty()) return {};
   if (is("on") || is("off")) {
@@ -127,7 +127,7 @@ RuleResult User::change_password(std::string_view rule) {
   return {};
 }
 
-RuleResult User::add_selector(std::string_view rules, UnknownNames unknown) {
+RuleResult User::add_selector(std::string_view rules, UnknownNamePolicy unknown) {
   Selector selector;
   for (const std::string_view rule : split_words(rules, " ")) {
     if (RuleResult applied = selector.apply(rule, unknown); !applied) return applied;
@@ -164,7 +164,7 @@ std::expected<User, std::string> User::decode(std::string_view name, std::string
   if (lines.empty() || !parse_number(lines.front(), id)) return std::unexpected("a user has no id");
   User user(std::string(name), id);
   for (const std::string_view rule : std::span(lines).subspan(1)) {
-    if (const RuleResult applied = user.apply(rule, UnknownNames::kKept); !applied) {
+    if (const RuleResult applied = user.apply(rule, UnknownNamePolicy::kKept); !applied) {
       return std::unexpected(fmt::format("a rule of the user {}: {}", name, applied.error()));
     }
   }

@@ -58,9 +58,9 @@ class User {
   static std::expected<User, std::string> decode(std::string_view name, std::string_view bytes);
 
  private:
-  RuleResult apply(std::string_view rule, UnknownNames unknown);
+  RuleResult apply(std::string_view rule, UnknownNamePolicy unknown);
   RuleResult change_password(std::string_view rule);
-  RuleResult add_selector(std::string_view rules, UnknownNames unknown);
+  RuleResult add_selector(std::string_view rules, UnknownNamePolicy unknown);
 
   std::string name_;
   uint64_t id_;

@@ -11,7 +11,7 @@
 namespace raftkv::server::acl {
 namespace {
 
-std::optional<std::string_view> take_field(std::string_view& bytes) {
+std::optional<std::string_view> consume_encoded_field(std::string_view& bytes) {
   const size_t end = bytes.find('\0');
   if (end == std::string_view::npos) return std::nullopt;
   return std::exchange(bytes, bytes.substr(end + 1)).substr(0, end);
@@ -19,7 +19,7 @@ std::optional<std::string_view> take_field(std::string_view& bytes) {
 
 }  // namespace
 
-size_t bytes_of(const UserRef& user) {
+size_t encoded_user_bytes(const UserRef& user) {
   return user != nullptr ? user->name().size() + user->encode().size() : 0;
 }
 
@@ -34,7 +34,7 @@ UserRef UserSet::find(std::string_view name) const {
 
 void UserSet::put(std::string_view name, UserRef user) {
   const auto it = users_.try_emplace(std::string(name)).first;
-  bytes_ = bytes_ - bytes_of(it->second) + bytes_of(user);
+  bytes_ = bytes_ - encoded_user_bytes(it->second) + encoded_user_bytes(user);
   it->second = std::move(user);
   if (it->second == nullptr) users_.erase(it);
 }
@@ -49,13 +49,13 @@ std::string UserSet::encode() const {
 std::expected<UserSet, std::string> UserSet::decode(std::string_view bytes) {
   UserSet set;
   if (bytes.empty()) return set;
-  const auto changes = take_field(bytes);
+  const auto changes = consume_encoded_field(bytes);
   if (!changes || !parse_number(*changes, set.changes)) {
     return std::unexpected("they begin in a form that this version does not know");
   }
   while (!bytes.empty()) {
-    const auto name = take_field(bytes);
-    const auto rules = take_field(bytes);
+    const auto name = consume_encoded_field(bytes);
+    const auto rules = consume_encoded_field(bytes);
     if (!rules) return std::unexpected("they are cut off");
     auto user = User::decode(*name, *rules);
     if (!user) return std::unexpected(user.error());

@@ -41,6 +41,6 @@ class UserSet {
 };
 
 // The size of the user's name and encoded rules, as UserSet::bytes() counts it; 0 for null.
-size_t bytes_of(const UserRef& user);
+size_t encoded_user_bytes(const UserRef& user);
 
 }  // namespace raftkv::server::acl

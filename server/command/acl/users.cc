@@ -46,7 +46,8 @@ const std::deque<UserRef>* Users::in_flight(std::string_view name) const {
 
 void Users::change(std::string_view name, UserRef user, data::UndoLog& undo) {
   if (undo.needs_record()) {
-    undo.append(std::make_unique<Change>(*this, name, executed_.find(name)), bytes_of(user));
+    undo.append(std::make_unique<Change>(*this, name, executed_.find(name)),
+                encoded_user_bytes(user));
     in_flight_[std::string(name)].push_back(user);
     ++revision_;
   } else {

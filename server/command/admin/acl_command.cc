@@ -25,7 +25,7 @@ const Accounts& accounts_of(const LocalContext& context) {
 // node's `requirepass` gives it a password.
 std::vector<std::string_view> shown_flags(const Accounts& accounts, const User& user) {
   std::vector<std::string_view> flags = user.flags();
-  if (!accounts.takes_any_password(user)) std::erase(flags, "nopass");
+  if (!accounts.accepts_any_password(user)) std::erase(flags, "nopass");
   return flags;
 }
 
@@ -33,17 +33,17 @@ void whoami(LocalContext& context) {
   context.reply.bulk(context.client.login.user);
 }
 
-void list_names(LocalContext& context) {
+void acl_users(LocalContext& context) {
   const UserSet::ByName& users = accounts_of(context).users().all();
   context.reply.array(users.size());
   for (const auto& [name, user] : users) context.reply.bulk(name);
 }
 
-void list_lines(LocalContext& context) {
+void acl_list(LocalContext& context) {
   const Accounts& accounts = accounts_of(context);
   context.reply.array(accounts.users().all().size());
   for (const auto& [name, user] : accounts.users().all()) {
-    context.reply.bulk(line_of(*user, shown_flags(accounts, *user)));
+    context.reply.bulk(acl_file_line(*user, shown_flags(accounts, *user)));
   }
 }
 
@@ -51,7 +51,7 @@ void save(LocalContext& context) {
   if (refuse_at_standalone_port(context, "ACL SAVE")) return;
   std::string text;
   for (const auto& [name, user] : accounts_of(context).users().all()) {
-    text += line_of(*user, user->flags()) + "\n";
+    text += acl_file_line(*user, user->flags()) + "\n";
   }
   const auto written = context.host.settings.write_acl_file(text);
   written ? context.reply.ok() : context.reply.error("ERR " + written.error());
@@ -143,7 +143,7 @@ void genpass(LocalContext& context) {
   context.reply.bulk(std::string_view(digits).substr(0, static_cast<size_t>(*bits + 3) / 4));
 }
 
-void show_log(LocalContext& context) {
+void acl_log(LocalContext& context) {
   DenialLog& denials = context.host.services.access().denials();
   if (context.args.size() == 3 && same_word(context.args[2], "reset")) {
     denials.clear();
@@ -173,17 +173,18 @@ void dryrun(LocalContext& context) {
 }
 
 constexpr ArgDoc kUsername = {.name = "username", .type = "string"};
-constexpr uint32_t kAnyNumber = ArgDoc::kOptional | ArgDoc::kMultiple;
+constexpr uint32_t kOptionalMultiple = ArgDoc::kOptional | ArgDoc::kMultiple;
 constexpr ArgDoc kCatArguments[] = {
     {.name = "category", .type = "string", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kGetuserArguments[] = {kUsername};
-constexpr ArgDoc kSetuserArguments[] = {kUsername,
-                                        {.name = "rule", .type = "string", .flags = kAnyNumber}};
+constexpr ArgDoc kSetuserArguments[] = {
+    kUsername, {.name = "rule", .type = "string", .flags = kOptionalMultiple}};
 constexpr ArgDoc kDeluserArguments[] = {
     {.name = "username", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kDryrunArguments[] = {kUsername,
-                                       {.name = "command", .type = "string"},
-                                       {.name = "arg", .type = "string", .flags = kAnyNumber}};
+constexpr ArgDoc kDryrunArguments[] = {
+    kUsername,
+    {.name = "command", .type = "string"},
+    {.name = "arg", .type = "string", .flags = kOptionalMultiple}};
 constexpr ArgDoc kGenpassArguments[] = {
     {.name = "bits", .type = "integer", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kCountOrReset[] = {{.name = "count", .type = "integer"},
@@ -191,29 +192,29 @@ constexpr ArgDoc kCountOrReset[] = {{.name = "count", .type = "integer"},
 constexpr ArgDoc kLogArguments[] = {
     {.name = "operation", .type = "oneof", .flags = ArgDoc::kOptional, .children = kCountOrReset}};
 
-constexpr CommandFlags kAnybody = kNoScript | kLoading | kStale;
-constexpr CommandFlags kChangesUsers = kAnybody | kAdmin | kStateMachine | kHiddenWrite;
-constexpr char kPerUser[] = "O(N) where N is the number of users";
-constexpr char kPerRule[] = "O(N) where N is the number of the user's rules";
+constexpr CommandFlags kAclBaseFlags = kNoScript | kLoading | kStale;
+constexpr CommandFlags kUserChangeFlags = kAclBaseFlags | kAdmin | kStateMachine | kHiddenWrite;
+constexpr char kPerUserComplexity[] = "O(N) where N is the number of users";
+constexpr char kPerRuleComplexity[] = "O(N) where N is the number of the user's rules";
 
 constexpr CommandSpec kSubcommands[] = {
     {.name = "setuser",
      .arity = -3,
-     .flags = kChangesUsers,
+     .flags = kUserChangeFlags,
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
      .summary = "Creates a user, or changes its rules.",
      .since = "6.0.0",
      .cluster_version = 2,
-     .complexity = kPerRule,
+     .complexity = kPerRuleComplexity,
      .arguments = kSetuserArguments,
      .remark = "A write: it holds for all nodes, and stays. See "
                "[security.md](../operating/security.md#users).",
-     .secret = is_secret_of_change},
+     .secret = is_secret_of_user_change},
     {.name = "deluser",
      .arity = -3,
-     .flags = kChangesUsers,
+     .flags = kUserChangeFlags,
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
@@ -223,44 +224,44 @@ constexpr CommandSpec kSubcommands[] = {
      .complexity = "O(1) for each user",
      .arguments = kDeluserArguments,
      .remark = "A write: it holds for all nodes, and stays.",
-     .secret = is_secret_of_change},
+     .secret = is_secret_of_user_change},
     {.name = "load",
      .arity = 2,
-     .flags = kChangesUsers,
+     .flags = kUserChangeFlags,
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
      .summary = "Replaces all users with those in the `aclfile`.",
      .since = "6.0.0",
      .cluster_version = 2,
-     .complexity = kPerUser,
+     .complexity = kPerUserComplexity,
      .remark = "A write: the leader reads its file, and all nodes get these users.",
-     .secret = is_secret_of_change},
+     .secret = is_secret_of_user_change},
     {.name = "save",
      .arity = 2,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
      .local = save,
      .group = "server",
      .summary = "Writes the users into the `aclfile` of this node.",
      .since = "6.0.0",
-     .complexity = kPerUser,
+     .complexity = kPerUserComplexity,
      .remark = "Not needed to keep them. Refused at `--standalone_listen`."},
     {.name = "getuser",
      .arity = 3,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
      .local = getuser,
      .group = "server",
      .summary = "Describes a user.",
      .since = "6.0.0",
-     .complexity = kPerRule,
+     .complexity = kPerRuleComplexity,
      .arguments = kGetuserArguments,
      .remark = "Like `LIST`, `USERS` and `DRYRUN`, it shows committed changes: not those of its "
                "own transaction."},
     {.name = "whoami",
      .arity = 2,
-     .flags = kAnybody,
+     .flags = kAclBaseFlags,
      .keys = {},
      .local = whoami,
      .group = "server",
@@ -269,26 +270,26 @@ constexpr CommandSpec kSubcommands[] = {
      .complexity = "O(1)"},
     {.name = "users",
      .arity = 2,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
-     .local = list_names,
+     .local = acl_users,
      .group = "server",
      .summary = "Lists the names of the users.",
      .since = "6.0.0",
-     .complexity = kPerUser},
+     .complexity = kPerUserComplexity},
     {.name = "list",
      .arity = 2,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
-     .local = list_lines,
+     .local = acl_list,
      .group = "server",
      .summary = "Lists the rules of the users.",
      .since = "6.0.0",
-     .complexity = kPerUser,
+     .complexity = kPerUserComplexity,
      .remark = "The passwords in the files of `requirepass` are not shown."},
     {.name = "cat",
      .arity = -2,
-     .flags = kAnybody,
+     .flags = kAclBaseFlags,
      .keys = {},
      .local = cat,
      .group = "server",
@@ -298,19 +299,19 @@ constexpr CommandSpec kSubcommands[] = {
      .arguments = kCatArguments},
     {.name = "dryrun",
      .arity = -4,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
      .local = dryrun,
      .group = "server",
      .summary = "Returns whether a user may make a call, without running it.",
      .since = "7.0.0",
-     .complexity = kPerRule,
+     .complexity = kPerRuleComplexity,
      .arguments = kDryrunArguments,
      .remark = "It also judges `BY` and `GET` of `SORT`.",
      .secret = is_secret_of_quoted_call<3>},
     {.name = "genpass",
      .arity = -2,
-     .flags = kAnybody,
+     .flags = kAclBaseFlags,
      .keys = {},
      .local = genpass,
      .group = "server",
@@ -320,9 +321,9 @@ constexpr CommandSpec kSubcommands[] = {
      .arguments = kGenpassArguments},
     {.name = "log",
      .arity = -2,
-     .flags = kAnybody | kAdmin,
+     .flags = kAclBaseFlags | kAdmin,
      .keys = {},
-     .local = show_log,
+     .local = acl_log,
      .group = "server",
      .summary = "Lists the latest logins and commands that this node has denied, or forgets them.",
      .since = "6.0.0",

@@ -38,7 +38,7 @@ void command_info(LocalContext& context) {
   if (names.size() > kNamesMax) return context.reply.error(kTooManyNames);
   context.reply.array(names.size());
   for (const std::string_view name : names) {
-    const NamedCommand command = find_named(table(), name);
+    const NamedCommand command = find_by_full_name(table(), name);
     if (command.spec) {
       reply_info(context.reply, command);
     } else {
@@ -52,7 +52,7 @@ void command_docs(LocalContext& context) {
   if (context.args.size() - 2 > kNamesMax) return context.reply.error(kTooManyNames);
   std::vector<NamedCommand> commands;
   for (const std::string_view name : context.args.subspan(2)) {
-    const NamedCommand command = find_named(table(), name);
+    const NamedCommand command = find_by_full_name(table(), name);
     if (command.spec) commands.push_back(command);
   }
   if (context.args.size() == 2) {
@@ -97,7 +97,7 @@ std::optional<std::vector<KeyArgument>> keys_or_reply(LocalContext& context) {
   if (!spec) return std::nullopt;
   std::vector<KeyArgument> keys;
   for_each_key_index(*spec, args, [&](size_t index, uint32_t access) {
-    keys.push_back({args[index], access_by_call(*spec, access, args.subspan(index))});
+    keys.push_back({args[index], key_access_for_call(*spec, access, args.subspan(index))});
   });
   if (keys.empty() && !(spec->flags & kNoMandatoryKeys)) {
     context.reply.error("ERR Invalid arguments specified for command");
@@ -130,8 +130,8 @@ void command_getkeysandflags(LocalContext& context) {
 
 enum class ListFilter : uint8_t { kNone, kModule, kCategory, kPattern };
 
-bool is_listed(const NamedCommand& command, ListFilter filter, std::string_view value,
-               const Glob& pattern) {
+bool passes_list_filter(const NamedCommand& command, ListFilter filter, std::string_view value,
+                        const Glob& pattern) {
   switch (filter) {
     case ListFilter::kNone:
       return true;
@@ -162,7 +162,7 @@ void command_list(LocalContext& context) {
   if (!pattern) return context.reply.error(pattern.error());
   std::vector<std::string> names;
   const auto consider = [&](const NamedCommand& command) {
-    if (is_listed(command, filter, value, *pattern)) names.push_back(command.full_name());
+    if (passes_list_filter(command, filter, value, *pattern)) names.push_back(command.full_name());
   };
   for (const CommandSpec* spec : table().all()) {
     consider({nullptr, spec});
@@ -206,29 +206,29 @@ constexpr CommandSpec subcommand(const char* name, int arity, LocalHandler handl
           .tips = tips};
 }
 
-constexpr CommandSpec quoting_a_call(CommandSpec spec) {
+constexpr CommandSpec with_quoted_call_secrets(CommandSpec spec) {
   spec.secret = is_secret_of_quoted_call<2>;
   return spec;
 }
 
-constexpr char kAnyOrder[] = "nondeterministic_output_order";
+constexpr char kUnorderedOutputTip[] = "nondeterministic_output_order";
 
 constexpr CommandSpec kCommandSubcommands[] = {
     subcommand("count", 2, command_count, "Returns the number of commands.", "2.8.13", "O(1)"),
     subcommand("docs", -2, command_docs, "Returns the documentation of some or all commands.",
-               "7.0.0", "O(N) with N commands", kNamesArgument, kAnyOrder),
-    quoting_a_call(subcommand("getkeys", -3, command_getkeys,
-                              "Returns the keys among the arguments of a call.", "2.8.13",
-                              "O(N) with N arguments", kCallArguments)),
-    quoting_a_call(
+               "7.0.0", "O(N) with N commands", kNamesArgument, kUnorderedOutputTip),
+    with_quoted_call_secrets(subcommand("getkeys", -3, command_getkeys,
+                                        "Returns the keys among the arguments of a call.", "2.8.13",
+                                        "O(N) with N arguments", kCallArguments)),
+    with_quoted_call_secrets(
         subcommand("getkeysandflags", -3, command_getkeysandflags,
                    "Returns the keys among the arguments of a call, and what it does with them.",
                    "7.0.0", "O(N) with N arguments", kCallArguments)),
     subcommand("help", 2, reply_help, "Lists the subcommands.", "5.0.0", "O(1)"),
     subcommand("info", -2, command_info, "Returns the facts of some or all commands.", "2.8.13",
-               "O(N) with N commands", kNamesArgument, kAnyOrder),
+               "O(N) with N commands", kNamesArgument, kUnorderedOutputTip),
     subcommand("list", -2, command_list, "Returns the names of some or all commands.", "7.0.0",
-               "O(N) with N commands", kCommandListArguments, kAnyOrder),
+               "O(N) with N commands", kCommandListArguments, kUnorderedOutputTip),
 };
 
 }  // namespace
@@ -245,7 +245,7 @@ std::span<const CommandSpec> command_commands() {
        .since = "2.8.13",
        .complexity = "O(N) with N commands",
        .subcommands = kCommandSubcommands,
-       .tips = kAnyOrder},
+       .tips = kUnorderedOutputTip},
   };
   return kCommands;
 }

@@ -13,7 +13,7 @@
 namespace raftkv::server {
 namespace {
 
-struct FailoverCall {
+struct FailoverOptions {
   std::string_view host{};  // empty: to the most caught-up follower
   std::string_view port{};
   bool abort = false;
@@ -21,13 +21,13 @@ struct FailoverCall {
 };
 
 // Parses the options of FAILOVER. If they are invalid, replies with an error and returns nothing.
-std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
+std::optional<FailoverOptions> failover_or_reply(LocalContext& context) {
   const Args words = context.args;
   const auto refuse = [&](const char* error) {
     context.reply.error(error);
     return std::nullopt;
   };
-  FailoverCall call;
+  FailoverOptions call;
   for (size_t i = 1; i < words.size(); ++i) {
     const size_t left = words.size() - i - 1;
     if (same_word(words[i], "abort")) {
@@ -51,7 +51,8 @@ std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
 }
 
 // Returns the id of the member with this client host and port; 0 if there is none.
-uint64_t member_at(const ClusterState& cluster, std::string_view address, std::string_view port) {
+uint64_t member_id_at_address(const ClusterState& cluster, std::string_view address,
+                              std::string_view port) {
   for (const Member& member : cluster.members()) {
     if (member.client_host == address && std::to_string(member.client_port) == port) {
       return member.id;
@@ -61,16 +62,17 @@ uint64_t member_at(const ClusterState& cluster, std::string_view address, std::s
 }
 
 void failover(LocalContext& context) {
-  const std::optional<FailoverCall> call = failover_or_reply(context);
+  const std::optional<FailoverOptions> call = failover_or_reply(context);
   if (!call) return;
   Host& host = context.host;
   if (call->abort) {
-    return context.reply.error(host.cluster.handing_over()
+    return context.reply.error(host.cluster.transferring_leadership()
                                    ? "ERR leadership is being handed over. That can't be stopped, "
                                      "and takes no longer than an election timeout"
                                    : "ERR No failover in progress.");
   }
-  if (host.cluster.handing_over()) return context.reply.error("ERR FAILOVER already in progress.");
+  if (host.cluster.transferring_leadership())
+    return context.reply.error("ERR FAILOVER already in progress.");
   if (host.cluster.raft_status().role != raft::Role::kLeader) {
     return context.reply.error("ERR FAILOVER is not valid when server is a replica.");
   }
@@ -78,7 +80,8 @@ void failover(LocalContext& context) {
     return context.reply.error(
         "ERR FAILOVER can't be forced: a node that lacks acknowledged writes can't lead");
   }
-  const uint64_t target = call->host.empty() ? 0 : member_at(host.cluster, call->host, call->port);
+  const uint64_t target =
+      call->host.empty() ? 0 : member_id_at_address(host.cluster, call->host, call->port);
   if (!call->host.empty() && (target == 0 || target == host.cluster.self_id())) {
     return context.reply.error("ERR FAILOVER target HOST and PORT is not a replica.");
   }
@@ -113,7 +116,7 @@ void lolwut(LocalContext& context) {
       "txt", fmt::format("{}\nRedis ver. {}, RaftKV {}\n", kRaft, kRedisVersion, kRaftkvVersion));
 }
 
-constexpr ArgDoc kTarget[] = {
+constexpr ArgDoc kFailoverTargetArguments[] = {
     {.name = "host", .type = "string"},
     {.name = "port", .type = "integer"},
     {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
@@ -122,7 +125,7 @@ constexpr ArgDoc kFailoverArguments[] = {
      .type = "block",
      .token = "TO",
      .flags = ArgDoc::kOptional,
-     .children = kTarget},
+     .children = kFailoverTargetArguments},
     {.name = "abort", .type = "pure-token", .token = "ABORT", .flags = ArgDoc::kOptional},
     {.name = "milliseconds", .type = "integer", .token = "TIMEOUT", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kLolwutArguments[] = {
@@ -130,7 +133,7 @@ constexpr ArgDoc kLolwutArguments[] = {
 
 }  // namespace
 
-std::span<const CommandSpec> foreign_commands() {
+std::span<const CommandSpec> compatibility_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "failover",
        .arity = -1,

@@ -14,8 +14,8 @@ namespace {
 
 // Records one REPLCONF option in `replica`, and returns the error, if any. The options reveal the
 // kind of server: only Valkey sends "version", and only Redis 8 "capa rdb-channel-repl".
-std::string take_replconf(std::string_view option, std::string_view value,
-                          ReplicaHandshake& replica) {
+std::string apply_replconf_option(std::string_view option, std::string_view value,
+                                  ReplicaHandshake& replica) {
   using Server = ReplicaHandshake::Server;
   if (same_word(option, "listening-port")) {
     if (!parse_number(value, replica.port)) return kNotAnInteger;
@@ -44,7 +44,7 @@ void replconf(LocalContext& context) {
   const Args args = context.args;
   if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
   for (size_t i = 1; i < args.size(); i += 2) {
-    const std::string error = take_replconf(args[i], args[i + 1], context.client.replica);
+    const std::string error = apply_replconf_option(args[i], args[i + 1], context.client.replica);
     if (!error.empty()) return context.reply.error(error);
   }
   context.reply.ok();

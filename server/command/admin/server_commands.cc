@@ -24,15 +24,15 @@ void time(LocalContext& context) {
 }
 
 void role_of_leader(const ClusterView& view, resp::ReplyWriter& reply) {
-  std::vector<const ViewedNode*> replicas;
-  for (const ViewedNode& node : view.nodes) {
+  std::vector<const ClusterViewNode*> replicas;
+  for (const ClusterViewNode& node : view.nodes) {
     if (!node.self && node.reachable) replicas.push_back(&node);
   }
   reply.array(3);
   reply.bulk("master");
   reply.integer(static_cast<int64_t>(view.commit));
   reply.array(replicas.size());
-  for (const ViewedNode* node : replicas) {
+  for (const ClusterViewNode* node : replicas) {
     reply.array(3);
     reply.bulk(node->host);
     reply.bulk_integer(node->port);
@@ -41,7 +41,7 @@ void role_of_leader(const ClusterView& view, resp::ReplyWriter& reply) {
 }
 
 void role_of_follower(const ClusterView& view, uint64_t applied, resp::ReplyWriter& reply) {
-  const ViewedNode* leader = view.leader();
+  const ClusterViewNode* leader = view.leader();
   reply.array(5);
   reply.bulk("slave");
   reply.bulk(leader ? leader->host : "");

@@ -24,7 +24,7 @@ bool is_space(char c) {
 
 // True if there may be an expired entry. O(1), and nearly always false: the
 // leader deletes such entries soon.
-bool something_is_due(const data::Keyspace& keyspace, const data::Clock& clock) {
+bool has_expired_entries(const data::Keyspace& keyspace, const data::Clock& clock) {
   return data::is_due(keyspace.earliest_expiry(), clock.due_until());
 }
 
@@ -117,7 +117,7 @@ const data::Entry* lookup_read(DataContext& context, std::string_view key) {
 
 const data::Entry* lookup_write(DataContext& context, std::string_view key) {
   const data::Entry* entry = context.keyspace.find(key, context.clock);
-  if (!entry && something_is_due(context.keyspace, context.clock)) {
+  if (!entry && has_expired_entries(context.keyspace, context.clock)) {
     expire(context, context.database, key);
   }
   return entry;
@@ -126,12 +126,13 @@ const data::Entry* lookup_write(DataContext& context, std::string_view key) {
 const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std::string_view key) {
   const data::Keyspace& keyspace = context.databases.at(database);
   const data::Entry* entry = keyspace.find(key, context.clock);
-  if (!entry && something_is_due(keyspace, context.clock)) expire(context, database, key);
+  if (!entry && has_expired_entries(keyspace, context.clock)) expire(context, database, key);
   return entry;
 }
 
 bool erase_live(DataContext& context, std::string_view key) {
-  if (something_is_due(context.keyspace, context.clock) && expire(context, context.database, key)) {
+  if (has_expired_entries(context.keyspace, context.clock) &&
+      expire(context, context.database, key)) {
     return false;
   }
   if (!context.keyspace.erase(key)) return false;

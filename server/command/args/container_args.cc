@@ -24,12 +24,12 @@ void store_result(DataContext& context, EventClass event_class, std::string_view
   context.reply.integer(static_cast<int64_t>(size));
 }
 
-uint64_t draw_below(DataContext& context, uint64_t limit) {
+uint64_t random_below(DataContext& context, uint64_t limit) {
   // The high half of the product is distributed evenly, and needs no division.
   return static_cast<uint64_t>((static_cast<unsigned __int128>(context.random()) * limit) >> 64);
 }
 
-std::vector<uint64_t> draw_different(DataContext& context, uint64_t limit, uint64_t count) {
+std::vector<uint64_t> distinct_random_below(DataContext& context, uint64_t limit, uint64_t count) {
   std::vector<uint64_t> drawn;
   drawn.reserve(std::min(limit, count));
   if (count >= limit) {
@@ -38,13 +38,13 @@ std::vector<uint64_t> draw_different(DataContext& context, uint64_t limit, uint6
   } else if (count > limit / 3) {
     // Takes each number with the probability (numbers still needed) / (numbers left).
     for (uint64_t number = 0; drawn.size() < count; ++number) {
-      if (draw_below(context, limit - number) < count - drawn.size()) drawn.push_back(number);
+      if (random_below(context, limit - number) < count - drawn.size()) drawn.push_back(number);
     }
   } else {
     // Floyd's algorithm: if a number was drawn already, the highest one so far replaces it.
     std::unordered_set<uint64_t> seen;
     for (uint64_t highest = limit - count; highest < limit; ++highest) {
-      const uint64_t number = draw_below(context, highest + 1);
+      const uint64_t number = random_below(context, highest + 1);
       drawn.push_back(seen.insert(number).second ? number : highest);
       seen.insert(drawn.back());
     }

@@ -44,24 +44,24 @@ void store_result(DataContext& context, EventClass event_class, std::string_view
                   std::string_view key, data::ValueRef result, uint64_t size);
 
 // Draws a random number in [0, limit) from the command's generator. `limit` must not be 0.
-uint64_t draw_below(DataContext& context, uint64_t limit);
+uint64_t random_below(DataContext& context, uint64_t limit);
 // `count` different random numbers below `limit`, ascending; all of them if `count` is too high.
-std::vector<uint64_t> draw_different(DataContext& context, uint64_t limit, uint64_t count);
+std::vector<uint64_t> distinct_random_below(DataContext& context, uint64_t limit, uint64_t count);
 
 // How often a call may name the same container, or the same entry of one, if each time costs work.
 // Without this limit, a short call could run for hours, and a write would do so on every node.
-inline constexpr size_t kRepeatsMax = 16;
+inline constexpr size_t kSameNameRepeatsMax = 16;
 template <typename T>
 bool repeats_too_often(std::vector<T> names) {
-  if (names.size() <= kRepeatsMax) return false;
+  if (names.size() <= kSameNameRepeatsMax) return false;
   std::ranges::sort(names);
-  for (size_t i = kRepeatsMax; i < names.size(); ++i) {
-    if (names[i] == names[i - kRepeatsMax]) return true;
+  for (size_t i = kSameNameRepeatsMax; i < names.size(); ++i) {
+    if (names[i] == names[i - kSameNameRepeatsMax]) return true;
   }
   return false;
 }
 
 // How many elements a call may draw with repetition. Redis has no limit but its memory.
-inline constexpr int64_t kRepeatedDrawsMax = 1'000'000;
+inline constexpr int64_t kRandomPicksWithRepeatsMax = 1'000'000;
 
 }  // namespace raftkv::server

@@ -13,11 +13,11 @@ namespace raftkv::server {
 namespace {
 
 // The rank of a byte in the order of signed bytes, from 0 to 255.
-uint8_t rank_of(char byte) {
+uint8_t signed_byte_rank(char byte) {
   return static_cast<uint8_t>(byte ^ 0x80);
 }
 
-char take_byte(std::string_view& rest) {
+char consume_pattern_byte(std::string_view& rest) {
   const char byte = rest.front();
   rest.remove_prefix(1);
   return byte;
@@ -29,8 +29,8 @@ char take_byte(std::string_view& rest) {
 class ByteSet {
  public:
   void add(char from, char to) {
-    const unsigned low = std::min(rank_of(from), rank_of(to));
-    const unsigned high = std::max(rank_of(from), rank_of(to));
+    const unsigned low = std::min(signed_byte_rank(from), signed_byte_rank(to));
+    const unsigned high = std::max(signed_byte_rank(from), signed_byte_rank(to));
     for (unsigned word = low / 64; word <= high / 64; ++word) {
       uint64_t mask = UINT64_MAX;
       if (word == low / 64) mask &= UINT64_MAX << (low % 64);
@@ -66,15 +66,15 @@ void encode_set_of(char byte, std::string& code) {
 }
 
 // Reads encoded sets, one after the other.
-class SetReader {
+class ByteSetReader {
  public:
-  explicit SetReader(const char* code) : next_(reinterpret_cast<const uint8_t*>(code)) {}
+  explicit ByteSetReader(const char* code) : next_(reinterpret_cast<const uint8_t*>(code)) {}
 
   bool next_has(char byte) {
     const bool has_first = next_[0] != 0;
     const uint8_t* edges = next_ + 2;
     next_ = edges + next_[1];
-    const auto passed = std::upper_bound(edges, next_, rank_of(byte)) - edges;
+    const auto passed = std::upper_bound(edges, next_, signed_byte_rank(byte)) - edges;
     return has_first != (passed % 2 != 0);
   }
 
@@ -96,13 +96,14 @@ std::expected<Glob, std::string> Glob::compile(std::string_view pattern, Case le
   while (!pattern.empty()) {
     const Part& part = glob.parts_.back();
     const bool after_star = glob.parts_.size() > 1;
-    const char byte = take_byte(pattern);
+    const char byte = consume_pattern_byte(pattern);
     if (byte == '?') {
       glob.add_any_byte();
     } else if (byte == '[') {
       glob.add_class(pattern);
     } else if (byte != '*') {
-      glob.add_byte(glob.fold(byte == '\\' && !pattern.empty() ? take_byte(pattern) : byte));
+      glob.add_byte(
+          glob.fold(byte == '\\' && !pattern.empty() ? consume_pattern_byte(pattern) : byte));
     } else if (after_star && part.has_sets && part.size > kSearchedSetsMax) {
       return std::unexpected(
           fmt::format("ERR between two '*', a part of a pattern that has '?' or '[' may match {} "
@@ -137,7 +138,7 @@ std::expected<std::vector<Glob>, std::string> Glob::compile_all(
 }
 
 char Glob::fold(char byte) const {
-  const bool upper = letters_ == Case::kIgnored && byte >= 'A' && byte <= 'Z';
+  const bool upper = case_sensitivity_ == Case::kIgnored && byte >= 'A' && byte <= 'Z';
   return upper ? static_cast<char>(byte - 'A' + 'a') : byte;
 }
 
@@ -159,11 +160,11 @@ void Glob::add_class(std::string_view& rest) {
   if (negated) rest.remove_prefix(1);
   ByteSet set;
   while (!rest.empty()) {
-    char from = take_byte(rest);
+    char from = consume_pattern_byte(rest);
     if (from == ']') break;
     char to = from;
     if (from == '\\' && !rest.empty()) {
-      from = to = take_byte(rest);
+      from = to = consume_pattern_byte(rest);
     } else if (rest.size() >= 2 && rest.front() == '-') {
       to = rest[1];
       rest.remove_prefix(2);
@@ -186,7 +187,7 @@ void Glob::turn_into_sets(Part& part) {
 // --- matching ----------------------------------------------------------------------------------
 
 bool Glob::matches(std::string_view text) const {
-  if (letters_ == Case::kSensitive) return matches_folded(text);
+  if (case_sensitivity_ == Case::kSensitive) return matches_folded(text);
   std::string folded(text);
   for (char& byte : folded) byte = fold(byte);
   return matches_folded(folded);
@@ -214,7 +215,7 @@ bool Glob::matches_folded(std::string_view text) const {
 bool Glob::matches(const Part& part, std::string_view text) const {
   const char* code = code_.data() + part.begin;
   if (!part.has_sets) return text == std::string_view(code, part.size);
-  SetReader sets(code);
+  ByteSetReader sets(code);
   return text.size() == part.size &&
          std::ranges::all_of(text, [&](char byte) { return sets.next_has(byte); });
 }
@@ -236,10 +237,10 @@ size_t Glob::search(const Part& part, std::string_view text) const {
   std::bitset<256> seen;
   MatchBits matched;
   for (size_t at = 0; at < text.size(); ++at) {
-    const size_t byte = rank_of(text[at]);
+    const size_t byte = signed_byte_rank(text[at]);
     if (!seen[byte]) {
       seen[byte] = true;
-      SetReader sets(code);
+      ByteSetReader sets(code);
       for (size_t i = 0; i < size; ++i) masks[byte][i] = sets.next_has(text[at]);
     }
     matched <<= 1;

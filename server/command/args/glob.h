@@ -45,7 +45,7 @@ class Glob {
     uint32_t has_sets : 1 = 0;
   };
 
-  explicit Glob(Case letters) : letters_(letters) {}
+  explicit Glob(Case letters) : case_sensitivity_(letters) {}
   char fold(char byte) const;
   // These three add a position to the last part.
   void add_byte(char byte);
@@ -58,7 +58,7 @@ class Glob {
   // Where the part's first match in `text` ends; npos if there is none.
   size_t search(const Part& part, std::string_view text) const;
 
-  Case letters_;
+  Case case_sensitivity_;
   std::string code_;
   std::vector<Part> parts_;  // with stars between them; only the first and last may be empty
 };

@@ -34,7 +34,7 @@ class PartialSort {
 
  private:
   static constexpr size_t kInsertionMax = 6;
-  static constexpr size_t kOneMedianMax = 40;
+  static constexpr size_t kMedianOfThreeSizeMax = 40;
   static constexpr int kPartitionsMax = 64;
 
   // After a partition, the items in [less, greater) are equal to the pivot. Those before and after
@@ -48,10 +48,10 @@ class PartialSort {
     while (end - begin > kInsertionMax) {
       if (++partitions > kPartitionsMax) return sort_stably(begin, end);
       const Partition found = partition(begin, end);
-      if (found.less - begin > 1 && is_wanted(begin, found.less)) {
+      if (found.less - begin > 1 && overlaps_wanted_range(begin, found.less)) {
         sort(begin, found.less, partitions);
       }
-      if (end - found.greater <= 1 || !is_wanted(found.greater, end)) return;
+      if (end - found.greater <= 1 || !overlaps_wanted_range(found.greater, end)) return;
       begin = found.greater;
     }
     for (size_t next = begin + 1; next < end; ++next) {
@@ -64,7 +64,9 @@ class PartialSort {
                              [this](const Item& a, const Item& b) { return compare_(a, b) < 0; });
   }
 
-  bool is_wanted(size_t begin, size_t end) const { return begin < end_ && end > first_; }
+  bool overlaps_wanted_range(size_t begin, size_t end) const {
+    return begin < end_ && end > first_;
+  }
 
   // Items that are equal to the pivot are collected at both ends first, and then moved to the
   // middle.
@@ -105,7 +107,7 @@ class PartialSort {
     const size_t middle = begin + size / 2;
     if (size == kInsertionMax + 1) return middle;
     const size_t last = end - 1;
-    if (size <= kOneMedianMax) return median(begin, middle, last);
+    if (size <= kMedianOfThreeSizeMax) return median(begin, middle, last);
     const size_t step = size / 8;
     return median(median(begin, begin + step, begin + 2 * step),
                   median(middle - step, middle, middle + step),

@@ -10,7 +10,7 @@ namespace {
 
 // The limit for COUNT, which is only a hint: the client continues from the cursor in any case. A
 // call that visits millions of elements would delay all other clients, and Raft's heartbeats.
-constexpr uint64_t kScannedMax = 100'000;
+constexpr uint64_t kScanCountMax = 100'000;
 
 // A sign is accepted, as in Redis, but no number below 0.
 std::optional<uint64_t> parse_cursor(std::string_view text) {
@@ -44,7 +44,7 @@ std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view t
 }
 
 std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words,
-                                                 Scanned scanned) {
+                                                 ScanTarget scanned) {
   ScanOptions options;
   for (size_t i = 0; i < words.size(); ++i) {
     const bool has_value = i + 1 < words.size();
@@ -55,13 +55,13 @@ std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args word
         context.reply.error(kSyntaxError);
         return std::nullopt;
       }
-      options.count = std::min(static_cast<uint64_t>(*count), kScannedMax);
+      options.count = std::min(static_cast<uint64_t>(*count), kScanCountMax);
     } else if (has_value && same_word(words[i], "MATCH")) {
       if (!set_pattern_or_reply(context, options, words[++i])) return std::nullopt;
-    } else if (has_value && scanned == Scanned::kKeys && same_word(words[i], "TYPE")) {
+    } else if (has_value && scanned == ScanTarget::kKeys && same_word(words[i], "TYPE")) {
       options.type = words[++i];
-    } else if ((scanned == Scanned::kHash && same_word(words[i], "NOVALUES")) ||
-               (scanned == Scanned::kSortedSet && same_word(words[i], "NOSCORES"))) {
+    } else if ((scanned == ScanTarget::kHash && same_word(words[i], "NOVALUES")) ||
+               (scanned == ScanTarget::kSortedSet && same_word(words[i], "NOSCORES"))) {
       options.only_names = true;
     } else {
       const bool misplaced = same_word(words[i], "NOVALUES");

@@ -11,7 +11,7 @@
 
 namespace raftkv::server {
 
-enum class Scanned : uint8_t { kKeys, kHash, kSet, kSortedSet };
+enum class ScanTarget : uint8_t { kKeys, kHash, kSet, kSortedSet };
 
 struct ScanOptions {
   // Unset: everything matches. It is unset for "*", too, which here matches even the empty string,
@@ -30,7 +30,8 @@ bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::strin
 // Parses a SCAN cursor. If it is invalid, replies with the error and returns nothing.
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text);
 // `words`: the arguments after the cursor.
-std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words, Scanned scanned);
+std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words,
+                                                 ScanTarget scanned);
 
 // Replies with the cursor for the next call, and with the keys or elements that were found.
 void reply_scanned(DataContext& context, uint64_t next, std::span<const std::string_view> found);

@@ -13,7 +13,7 @@ uint64_t word_at(const char* bytes) {
 }
 
 // The number of set bits in each byte of the word, stored in that byte.
-uint64_t counts_of_bytes(uint64_t word) {
+uint64_t popcount_per_byte(uint64_t word) {
   word -= word >> 1 & 0x5555555555555555;
   word = (word & 0x3333333333333333) + (word >> 2 & 0x3333333333333333);
   return (word + (word >> 4)) & 0x0F0F0F0F0F0F0F0F;
@@ -21,19 +21,20 @@ uint64_t counts_of_bytes(uint64_t word) {
 
 // count_words() counts the set bits of this many 64-bit words in a loop that the compiler
 // vectorizes, since not every processor has POPCNT. Each per-byte sum must fit into a byte.
-constexpr size_t kWordsInSum = 28;
-static_assert(kWordsInSum * 8 < 256);
+constexpr size_t kWordsPerPopcountBatch = 28;
+static_assert(kWordsPerPopcountBatch * 8 < 256);
 
 uint64_t count_words(const char* bytes) {
   uint64_t sums = 0;
-  for (size_t i = 0; i < kWordsInSum; ++i) sums += counts_of_bytes(word_at(bytes + 8 * i));
+  for (size_t i = 0; i < kWordsPerPopcountBatch; ++i)
+    sums += popcount_per_byte(word_at(bytes + 8 * i));
   constexpr uint64_t kEvenBytes = 0x00FF00FF00FF00FF;
   const uint64_t pairs = (sums & kEvenBytes) + (sums >> 8 & kEvenBytes);
   return (pairs * 0x0001000100010001) >> 48;
 }
 
-uint64_t count_all(std::string_view bytes) {
-  constexpr size_t kStep = 8 * kWordsInSum;
+uint64_t count_set_bits(std::string_view bytes) {
+  constexpr size_t kStep = 8 * kWordsPerPopcountBatch;
   uint64_t count = 0;
   for (; bytes.size() >= kStep; bytes.remove_prefix(kStep)) count += count_words(bytes.data());
   for (const char byte : bytes) count += std::popcount(static_cast<uint8_t>(byte));
@@ -48,7 +49,7 @@ uint64_t count_bits(std::string_view row, BitRange range) {
   const auto before =
       static_cast<uint8_t>(static_cast<uint8_t>(row[first]) >> (8 - range.first % 8));
   const auto behind = static_cast<uint8_t>(static_cast<uint8_t>(row[last]) << (range.last % 8 + 1));
-  return count_all(row.substr(first, last - first + 1)) - std::popcount(before) -
+  return count_set_bits(row.substr(first, last - first + 1)) - std::popcount(before) -
          std::popcount(behind);
 }
 

@@ -19,7 +19,7 @@ std::optional<uint64_t> offset_or_reply(DataContext& context) {
 }
 
 // The byte that contains the bit; 0 beyond the end of the string.
-uint8_t byte_of(const data::Entry* entry, uint64_t offset) {
+uint8_t byte_containing_bit(const data::Entry* entry, uint64_t offset) {
   if (entry == nullptr) return 0;
   data::IntBuffer buffer;
   const std::string_view bytes = data::string_of(*entry, buffer);
@@ -30,19 +30,19 @@ uint8_t mask_of(uint64_t offset) {
   return static_cast<uint8_t>(0x80 >> offset % 8);
 }
 
-enum class Unit : uint8_t { kByte, kBit };
+enum class IndexUnit : uint8_t { kByte, kBit };
 
-std::optional<Unit> unit_or_reply(DataContext& context, std::string_view word) {
-  if (same_word(word, "BIT")) return Unit::kBit;
-  if (same_word(word, "BYTE")) return Unit::kByte;
+std::optional<IndexUnit> unit_or_reply(DataContext& context, std::string_view word) {
+  if (same_word(word, "BIT")) return IndexUnit::kBit;
+  if (same_word(word, "BYTE")) return IndexUnit::kByte;
   context.reply.error(kSyntaxError);
   return std::nullopt;
 }
 
 // The bits that `start` and `end` of BITCOUNT and BITPOS select in a string of `size` bytes. An end
 // before the string counts as offset 0, as in Redis. Nothing if the range is empty.
-std::optional<BitRange> bit_range(int64_t start, int64_t end, Unit unit, size_t size) {
-  const int64_t scale = unit == Unit::kBit ? 8 : 1;
+std::optional<BitRange> bit_range(int64_t start, int64_t end, IndexUnit unit, size_t size) {
+  const int64_t scale = unit == IndexUnit::kBit ? 8 : 1;
   const int64_t positions = static_cast<int64_t>(size) * scale;
   if (start < 0) start = std::max<int64_t>(start + positions, 0);
   if (end < 0) end = std::max<int64_t>(end + positions, 0);
@@ -63,7 +63,7 @@ void setbit(DataContext& context) {
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!string_or_reply(context, entry)) return;
-  const uint8_t old = byte_of(entry, *offset);
+  const uint8_t old = byte_containing_bit(entry, *offset);
   const uint8_t mask = mask_of(*offset);
   const char changed = static_cast<char>(*bit != 0 ? old | mask : old & ~mask);
   const bool grows = entry == nullptr || data::string_length(*entry) <= *offset / 8;
@@ -80,7 +80,7 @@ void getbit(DataContext& context) {
   if (!offset) return;
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!string_or_reply(context, entry)) return;
-  context.reply.integer((byte_of(entry, *offset) & mask_of(*offset)) != 0 ? 1 : 0);
+  context.reply.integer((byte_containing_bit(entry, *offset) & mask_of(*offset)) != 0 ? 1 : 0);
 }
 
 void bitcount(DataContext& context) {
@@ -88,7 +88,7 @@ void bitcount(DataContext& context) {
   if (args.size() > 5) return context.reply.error(kSyntaxError);
   int64_t start = 0;
   int64_t end = -1;
-  Unit unit = Unit::kByte;
+  IndexUnit unit = IndexUnit::kByte;
   for (size_t i = 2; i < std::min<size_t>(args.size(), 4); ++i) {
     const auto given = integer_or_reply(context, args[i]);
     if (!given) return;
@@ -116,7 +116,7 @@ void bitpos(DataContext& context) {
   if (args.size() > 6) return context.reply.error(kSyntaxError);
   int64_t start = 0;
   int64_t end = -1;
-  Unit unit = Unit::kByte;
+  IndexUnit unit = IndexUnit::kByte;
   if (args.size() >= 4) {
     const auto given = integer_or_reply(context, args[3]);
     if (!given) return;

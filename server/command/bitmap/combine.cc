@@ -25,7 +25,7 @@ enum class Operation : uint8_t {
   kAndOr,  // set in both
 };
 
-bool sets_first_apart(Operation operation) {
+bool treats_first_source_separately(Operation operation) {
   return operation >= Operation::kDiff;
 }
 
@@ -42,7 +42,7 @@ std::optional<Operation> operation_named(std::string_view word) {
 struct Sources {
   // The source strings, longest first. Shared references, since the result may replace a source.
   std::vector<data::ValueRef> strings;
-  data::ValueRef first{""};  // if sets_first_apart(); then it is not among `strings`
+  data::ValueRef first{""};  // if treats_first_source_separately(); then it is not among `strings`
   size_t longest = 0;
 };
 
@@ -61,7 +61,7 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
     sources.longest = std::max(sources.longest, held.string().size());
     return held;
   };
-  const bool apart = sets_first_apart(operation);
+  const bool apart = treats_first_source_separately(operation);
   if (apart) sources.first = hold(keys.front());
   std::vector<std::string_view> names(keys.begin() + (apart ? 1 : 0), keys.end());
   std::ranges::sort(names);
@@ -85,7 +85,7 @@ using Part = std::span<uint64_t>;
 // Sets each word of `part` to joined(that word, the word of `bytes` at the same offset). If `bytes`
 // is shorter than `part`, the missing bytes count as zeros.
 template <typename Join>
-void join(Part part, std::string_view bytes, Join joined) {
+void apply_bit_operation(Part part, std::string_view bytes, Join joined) {
   const size_t whole = std::min(part.size(), bytes.size() / sizeof(uint64_t));
   for (size_t i = 0; i < whole; ++i) {
     uint64_t word = 0;
@@ -101,29 +101,31 @@ void join(Part part, std::string_view bytes, Join joined) {
   }
 }
 
-void join(Operation operation, Part part, std::string_view bytes) {
+void apply_bit_operation(Operation operation, Part part, std::string_view bytes) {
   switch (operation) {
     case Operation::kAnd:
     case Operation::kAndOr:
-      return join(part, bytes, [](uint64_t a, uint64_t b) { return a & b; });
+      return apply_bit_operation(part, bytes, [](uint64_t a, uint64_t b) { return a & b; });
     case Operation::kOr:
     case Operation::kOne:
-      return join(part, bytes, [](uint64_t a, uint64_t b) { return a | b; });
+      return apply_bit_operation(part, bytes, [](uint64_t a, uint64_t b) { return a | b; });
     case Operation::kXor:
-      return join(part, bytes, [](uint64_t a, uint64_t b) { return a ^ b; });
+      return apply_bit_operation(part, bytes, [](uint64_t a, uint64_t b) { return a ^ b; });
     case Operation::kNot:
-      return join(part, bytes, [](uint64_t, uint64_t b) { return ~b; });
+      return apply_bit_operation(part, bytes, [](uint64_t, uint64_t b) { return ~b; });
     case Operation::kDiff:
-      return join(part, bytes, [](uint64_t others, uint64_t first) { return first & ~others; });
+      return apply_bit_operation(part, bytes,
+                                 [](uint64_t others, uint64_t first) { return first & ~others; });
     case Operation::kDiff1:
-      return join(part, bytes, [](uint64_t others, uint64_t first) { return others & ~first; });
+      return apply_bit_operation(part, bytes,
+                                 [](uint64_t others, uint64_t first) { return others & ~first; });
   }
 }
 
 // Computes the part of the result that begins at the byte `at`.
-void compute(Operation operation, const Sources& sources, size_t at, Part part) {
+void compute_result_part(Operation operation, const Sources& sources, size_t at, Part part) {
   const bool is_and = operation == Operation::kAnd;
-  const bool apart = sets_first_apart(operation);
+  const bool apart = treats_first_source_separately(operation);
   std::ranges::fill(part, is_and ? ~uint64_t{0} : 0);
   // For ONE: the bits that are set in several sources.
   std::vector<uint64_t> several(operation == Operation::kOne ? part.size() : 0);
@@ -139,14 +141,16 @@ void compute(Operation operation, const Sources& sources, size_t at, Part part) 
     const Part changed = part.first((here.size() + sizeof(uint64_t) - 1) / sizeof(uint64_t));
     if (!several.empty()) {
       again.assign(changed.begin(), changed.end());
-      join(Operation::kAnd, again, here);
+      apply_bit_operation(Operation::kAnd, again, here);
       for (size_t i = 0; i < again.size(); ++i) several[i] |= again[i];
     }
-    join(apart ? Operation::kOr : operation, is_and ? part : changed, here);
+    apply_bit_operation(apart ? Operation::kOr : operation, is_and ? part : changed, here);
   }
   for (size_t i = 0; i < several.size(); ++i) part[i] &= ~several[i];
   const std::string_view first = sources.first.string();
-  if (apart) join(operation, part, first.substr(std::min(at, first.size()), part.size_bytes()));
+  if (apart)
+    apply_bit_operation(operation, part,
+                        first.substr(std::min(at, first.size()), part.size_bytes()));
 }
 
 void store_result(data::Keyspace& keyspace, std::string_view key, Operation operation,
@@ -157,7 +161,7 @@ void store_result(data::Keyspace& keyspace, std::string_view key, Operation oper
   for (size_t at = 0; at < size; at += kPartBytes) {
     const size_t bytes = std::min(kPartBytes, size - at);
     const Part part = Part(words).first((bytes + sizeof(uint64_t) - 1) / sizeof(uint64_t));
-    compute(operation, sources, at, part);
+    compute_result_part(operation, sources, at, part);
     keyspace.write_range(key, at, {reinterpret_cast<const char*>(part.data()), bytes});
   }
 }
@@ -169,7 +173,7 @@ void bitop(DataContext& context) {
   const std::optional<Operation> operation = operation_named(args[1]);
   if (!operation) return context.reply.error(kSyntaxError);
   if (*operation > Operation::kNot && !context.require_version(2)) return;
-  if (sets_first_apart(*operation) && args.size() == 4) {
+  if (treats_first_source_separately(*operation) && args.size() == 4) {
     return context.reply.error(
         fmt::format("ERR BITOP {} must be called with at least two source keys.",
                     kOperationNames[static_cast<size_t>(*operation)]));

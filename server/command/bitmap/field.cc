@@ -29,7 +29,7 @@ struct Field {
   Wide lowest() const { return is_signed ? -(Wide{1} << (bits - 1)) : 0; }
   Wide highest() const { return (Wide{1} << (is_signed ? bits - 1 : bits)) - 1; }
   // The number that the field has if these bits are written to it.
-  Wide number_of(uint64_t raw) const {
+  Wide value_from_bits(uint64_t raw) const {
     const Wide cut = raw & ((Wide{1} << bits) - 1);
     return cut > highest() ? cut - (Wide{1} << bits) : cut;
   }
@@ -37,14 +37,14 @@ struct Field {
 
 enum class Overflow : uint8_t { kWrap, kSaturate, kFail };
 
-struct Step {
+struct BitfieldOp {
   enum class Kind : uint8_t { kGet, kSet, kAdd } kind = Kind::kGet;
   Overflow overflow = Overflow::kWrap;
   Field field;
   int64_t number = 0;
 };
 
-using Steps = std::vector<Step>;
+using BitfieldOps = std::vector<BitfieldOp>;
 
 std::optional<Field> parse_type(std::string_view text) {
   if (!text.starts_with('i') && !text.starts_with('u')) return std::nullopt;
@@ -61,16 +61,16 @@ std::optional<Overflow> parse_overflow(std::string_view word) {
   return std::nullopt;
 }
 
-std::optional<Step::Kind> parse_kind(std::string_view word, size_t words_left) {
-  if (words_left >= 2 && same_word(word, "GET")) return Step::Kind::kGet;
-  if (words_left >= 3 && same_word(word, "SET")) return Step::Kind::kSet;
-  if (words_left >= 3 && same_word(word, "INCRBY")) return Step::Kind::kAdd;
+std::optional<BitfieldOp::Kind> parse_op_kind(std::string_view word, size_t words_left) {
+  if (words_left >= 2 && same_word(word, "GET")) return BitfieldOp::Kind::kGet;
+  if (words_left >= 3 && same_word(word, "SET")) return BitfieldOp::Kind::kSet;
+  if (words_left >= 3 && same_word(word, "INCRBY")) return BitfieldOp::Kind::kAdd;
   return std::nullopt;
 }
 
 // Parses BITFIELD's GET, SET and INCRBY operations. Returns them, or the error message.
-std::expected<Steps, const char*> parse_steps(Args words) {
-  Steps steps;
+std::expected<BitfieldOps, const char*> parse_bitfield_ops(Args words) {
+  BitfieldOps steps;
   Overflow overflow = Overflow::kWrap;
   while (!words.empty()) {
     if (words.size() > 1 && same_word(words[0], "OVERFLOW")) {
@@ -80,50 +80,50 @@ std::expected<Steps, const char*> parse_steps(Args words) {
       words = words.subspan(2);
       continue;
     }
-    const auto kind = parse_kind(words[0], words.size() - 1);
+    const auto kind = parse_op_kind(words[0], words.size() - 1);
     if (!kind) return std::unexpected(kSyntaxError);
     std::optional<Field> field = parse_type(words[1]);
     if (!field) return std::unexpected(kBadType);
     const auto offset = parse_bit_offset(words[2], field->bits);
     if (!offset) return std::unexpected(kBadBitOffset);
     field->offset = *offset;
-    Step step{.kind = *kind, .overflow = overflow, .field = *field};
-    if (step.kind != Step::Kind::kGet) {
+    BitfieldOp step{.kind = *kind, .overflow = overflow, .field = *field};
+    if (step.kind != BitfieldOp::Kind::kGet) {
       if (field->last_bit() >= kBitsMax) return std::unexpected(kBadBitOffset);
       const auto number = parse_integer(words[3]);
       if (!number) return std::unexpected(kNotAnInteger);
       step.number = *number;
     }
     steps.push_back(step);
-    words = words.subspan(step.kind == Step::Kind::kGet ? 3 : 4);
+    words = words.subspan(step.kind == BitfieldOp::Kind::kGet ? 3 : 4);
   }
   return steps;
 }
 
 // The length that the string must have for all writes. 0 if there are none.
-uint64_t bytes_needed(const Steps& steps) {
+uint64_t bytes_needed(const BitfieldOps& steps) {
   uint64_t bytes = 0;
-  for (const Step& step : steps) {
-    if (step.kind != Step::Kind::kGet) bytes = std::max(bytes, step.field.last_bit() / 8 + 1);
+  for (const BitfieldOp& step : steps) {
+    if (step.kind != BitfieldOp::Kind::kGet) bytes = std::max(bytes, step.field.last_bit() / 8 + 1);
   }
   return bytes;
 }
 
 // The bytes that contain a field, at most 9, as one number.
-class Window {
+class FieldBytes {
  public:
-  Window(std::string_view string, const Field& field)
+  FieldBytes(std::string_view string, const Field& field)
       : first_(field.offset / 8), size_(field.last_bit() / 8 - first_ + 1) {
     for (uint64_t at = first_; at < first_ + size_; ++at) {
       bits_ = bits_ << 8 | (at < string.size() ? static_cast<uint8_t>(string[at]) : 0);
     }
-    behind_ = static_cast<unsigned>(8 * size_ - field.offset % 8 - field.bits);
+    trailing_bits_ = static_cast<unsigned>(8 * size_ - field.offset % 8 - field.bits);
   }
 
-  uint64_t get() const { return static_cast<uint64_t>(bits_ >> behind_); }
+  uint64_t get() const { return static_cast<uint64_t>(bits_ >> trailing_bits_); }
   void set(const Field& field, uint64_t raw) {
-    const Bits mask = ((Bits{1} << field.bits) - 1) << behind_;
-    bits_ = (bits_ & ~mask) | (Bits{raw} << behind_ & mask);
+    const Bits mask = ((Bits{1} << field.bits) - 1) << trailing_bits_;
+    bits_ = (bits_ & ~mask) | (Bits{raw} << trailing_bits_ & mask);
   }
   void write_to(Keyspace& keyspace, std::string_view key) const {
     std::array<char, 9> bytes;
@@ -137,40 +137,41 @@ class Window {
   using Bits = unsigned __int128;
   uint64_t first_;
   uint64_t size_;
-  unsigned behind_ = 0;  // bits after the field
+  unsigned trailing_bits_ = 0;  // bits after the field
   Bits bits_ = 0;
 };
 
 // The number to write, after handling an overflow. Nothing if the field must stay unchanged.
-std::optional<Wide> fitted(const Step& step, Wide number) {
+std::optional<Wide> apply_overflow_policy(const BitfieldOp& step, Wide number) {
   const Field& field = step.field;
   if (number >= field.lowest() && number <= field.highest()) return number;
   if (step.overflow == Overflow::kFail) return std::nullopt;
-  if (step.overflow == Overflow::kWrap) return field.number_of(static_cast<uint64_t>(number));
+  if (step.overflow == Overflow::kWrap) return field.value_from_bits(static_cast<uint64_t>(number));
   // SET's value may be so negative that highest() minus the value overflows int64_t. Redis then
   // saturates to the field's maximum instead of its minimum, and so does this code.
   constexpr Wide kFarthest = std::numeric_limits<int64_t>::max();
-  const bool seems_large =
-      step.kind == Step::Kind::kSet && field.bits < 64 && field.highest() - number > kFarthest;
+  const bool seems_large = step.kind == BitfieldOp::Kind::kSet && field.bits < 64 &&
+                           field.highest() - number > kFarthest;
   return number > field.highest() || seems_large ? field.highest() : field.lowest();
 }
 
 // Executes one GET, SET or INCRBY and replies. `grows`: this BITFIELD call has lengthened the
 // string. True if the step counts as a change, for the keyspace notification.
-bool run(DataContext& context, std::string_view key, const Step& step, bool grows) {
+bool run_bitfield_op(DataContext& context, std::string_view key, const BitfieldOp& step,
+                     bool grows) {
   data::IntBuffer buffer;
   const data::Entry* entry = context.keyspace.find(key, context.clock);
   const std::string_view string = entry != nullptr ? data::string_of(*entry, buffer) : "";
-  Window window(string, step.field);
-  const Wide old = step.field.number_of(window.get());
-  if (step.kind == Step::Kind::kGet) {
+  FieldBytes window(string, step.field);
+  const Wide old = step.field.value_from_bits(window.get());
+  if (step.kind == BitfieldOp::Kind::kGet) {
     context.reply.integer(static_cast<int64_t>(old));
     return false;
   }
-  const bool adds = step.kind == Step::Kind::kAdd;
+  const bool adds = step.kind == BitfieldOp::Kind::kAdd;
   // For an unsigned field, Redis treats a negative number as too large.
   const Wide given = step.field.is_signed ? Wide{step.number} : static_cast<uint64_t>(step.number);
-  const std::optional<Wide> number = fitted(step, adds ? old + step.number : given);
+  const std::optional<Wide> number = apply_overflow_policy(step, adds ? old + step.number : given);
   if (!number) {
     context.reply.null();
     return false;
@@ -181,9 +182,9 @@ bool run(DataContext& context, std::string_view key, const Step& step, bool grow
   return grows || *number != old;
 }
 
-void run_all(DataContext& context, bool may_write) {
+void run_bitfield_command(DataContext& context, bool may_write) {
   const std::string_view key = context.args[1];
-  const auto steps = parse_steps(context.args.subspan(2));
+  const auto steps = parse_bitfield_ops(context.args.subspan(2));
   if (!steps) return context.reply.error(steps.error());
   const uint64_t bytes = bytes_needed(*steps);
   if (bytes > 0 && !may_write) {
@@ -200,17 +201,18 @@ void run_all(DataContext& context, bool may_write) {
   }
   context.reply.array(steps->size());
   bool changed = false;
-  for (const Step& step : *steps) changed = run(context, key, step, grows) || changed;
+  for (const BitfieldOp& step : *steps)
+    changed = run_bitfield_op(context, key, step, grows) || changed;
   if (changed) context.notify(EventClass::kString, "setbit", key);
 }
 
 }  // namespace
 
 void bitfield(DataContext& context) {
-  run_all(context, true);
+  run_bitfield_command(context, true);
 }
 void bitfield_ro(DataContext& context) {
-  run_all(context, false);
+  run_bitfield_command(context, false);
 }
 
 }  // namespace raftkv::server::bitmap

@@ -21,7 +21,7 @@ void cluster_leader(LocalContext& context) {
   if (!view.has_leader) {
     return context.reply.error("CLUSTERDOWN no leader is known, an election may be running");
   }
-  const ViewedNode& leader = *view.leader();
+  const ClusterViewNode& leader = *view.leader();
   context.reply.array(5);
   context.reply.bulk(leader.host);
   context.reply.integer(leader.port);
@@ -92,8 +92,8 @@ bool is_slot(int64_t number) {
 }
 
 // Walks the whole keyspace: there is no index of keys by slot, since one shard has all slots.
-void visit_slot(DataContext& context, uint16_t slot,
-                const std::function<void(std::string_view)>& visit) {
+void for_each_key_in_slot(DataContext& context, uint16_t slot,
+                          const std::function<void(std::string_view)>& visit) {
   context.keyspace.for_each([&](const data::Entry& entry) {
     const std::string_view key = data::key_of(entry);
     if (key_slot(key) == slot && is_live(entry, context.clock)) visit(key);
@@ -107,7 +107,7 @@ void cluster::countkeysinslot(DataContext& context) {
   if (!slot) return;
   if (!is_slot(*slot)) return context.reply.error("ERR Invalid slot");
   int64_t count = 0;
-  visit_slot(context, static_cast<uint16_t>(*slot), [&](std::string_view) { ++count; });
+  for_each_key_in_slot(context, static_cast<uint16_t>(*slot), [&](std::string_view) { ++count; });
   context.reply.integer(count);
 }
 
@@ -120,7 +120,7 @@ void cluster::getkeysinslot(DataContext& context) {
     return context.reply.error("ERR Invalid slot or number of keys");
   }
   std::vector<std::string_view> keys;
-  visit_slot(context, static_cast<uint16_t>(*slot), [&](std::string_view key) {
+  for_each_key_in_slot(context, static_cast<uint16_t>(*slot), [&](std::string_view key) {
     if (keys.size() < static_cast<size_t>(*limit)) keys.push_back(key);
   });
   context.reply.array(keys.size());
@@ -181,9 +181,9 @@ void cluster_failover(LocalContext& context) {
 // --- the members, one by one --------------------------------------------------------------------
 
 // Returns the node that args[2] names. If there is none, replies with an error and returns null.
-const ViewedNode* node_or_reply(LocalContext& context, const ClusterView& view) {
+const ClusterViewNode* node_or_reply(LocalContext& context, const ClusterView& view) {
   const std::string_view name = context.args[2];
-  const auto found = std::ranges::find(view.nodes, name, &ViewedNode::name);
+  const auto found = std::ranges::find(view.nodes, name, &ClusterViewNode::name);
   if (found != view.nodes.end()) return &*found;
   context.reply.error(fmt::format("ERR Unknown node {}", name));
   return nullptr;
@@ -191,11 +191,11 @@ const ViewedNode* node_or_reply(LocalContext& context, const ClusterView& view) 
 
 void cluster_replicas(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
-  const ViewedNode* node = node_or_reply(context, view);
+  const ClusterViewNode* node = node_or_reply(context, view);
   if (node == nullptr) return;
   if (!node->master) return context.reply.error("ERR The specified node is not a master");
   context.reply.array(view.nodes.size() - 1);
-  for (const ViewedNode& other : view.nodes) {
+  for (const ClusterViewNode& other : view.nodes) {
     if (!other.master) context.reply.bulk(node_text(view, other));
   }
 }
@@ -204,7 +204,7 @@ void cluster_replicas(LocalContext& context) {
 // Redis, members do not report failures to each other.
 void cluster_count_failure_reports(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
-  const ViewedNode* node = node_or_reply(context, view);
+  const ClusterViewNode* node = node_or_reply(context, view);
   if (node != nullptr) context.reply.integer(node->reachable ? 0 : 1);
 }
 
@@ -251,8 +251,8 @@ constexpr ArgDoc kResetArguments[] = {
     {.name = "hard_soft", .type = "oneof", .flags = ArgDoc::kOptional, .children = kResetChoice}};
 
 // A command that changes a Redis cluster and always fails here.
-CommandSpec refused(const char* name, int arity, LocalHandler why, const char* since,
-                    std::span<const ArgDoc> arguments = {}) {
+CommandSpec always_failing_spec(const char* name, int arity, LocalHandler why, const char* since,
+                                std::span<const ArgDoc> arguments = {}) {
   return {.name = name,
           .arity = arity,
           .flags = kAdmin | kStale | kNoAsyncLoading,
@@ -283,13 +283,13 @@ constexpr ArgDoc kSlotCountArguments[] = {{.name = "slot", .type = "integer"},
 
 // Flags of the subcommands that any node answers at any time, also while it loads: clients use them
 // to find the leader.
-constexpr CommandFlags kAlways = kStale | kLoading;
+constexpr CommandFlags kAlwaysAvailableFlags = kStale | kLoading;
 
 std::span<const CommandSpec> cluster_subcommands() {
   static const CommandSpec kSubcommands[] = {
       {.name = "leader",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_leader,
        .group = "cluster",
@@ -299,7 +299,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .remark = "RaftKV's own. `CLUSTERDOWN` if no leader is known."},
       {.name = "info",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_info,
        .group = "cluster",
@@ -310,7 +310,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "slots",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_slots,
        .group = "cluster",
@@ -321,7 +321,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "shards",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_shards,
        .group = "cluster",
@@ -332,7 +332,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "nodes",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_nodes,
        .group = "cluster",
@@ -343,7 +343,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "links",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_links,
        .group = "cluster",
@@ -353,7 +353,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "myid",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_myid,
        .group = "cluster",
@@ -362,7 +362,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .complexity = "O(1)"},
       {.name = "myshardid",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_myshardid,
        .group = "cluster",
@@ -371,7 +371,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .complexity = "O(1)"},
       {.name = "keyslot",
        .arity = 3,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_keyslot,
        .group = "cluster",
@@ -503,17 +503,17 @@ std::span<const CommandSpec> cluster_subcommands() {
        .complexity = "O(1)",
        .arguments = kResetArguments,
        .remark = "Always an error that names `RAFT.MEMBERS REMOVE`."},
-      refused("addslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
-      refused("addslotsrange", -4, cluster_slot_change, "7.0.0", kSlotRangesArguments),
-      refused("delslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
-      refused("delslotsrange", -4, cluster_slot_change, "7.0.0", kSlotRangesArguments),
-      refused("flushslots", 2, cluster_slot_change, "3.0.0"),
-      refused("setslot", -4, cluster_slot_change, "3.0.0", kSetslotArguments),
-      refused("bumpepoch", 2, cluster_epoch_change, "3.0.0"),
-      refused("set-config-epoch", 3, cluster_epoch_change, "3.0.0", kEpochArguments),
+      always_failing_spec("addslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
+      always_failing_spec("addslotsrange", -4, cluster_slot_change, "7.0.0", kSlotRangesArguments),
+      always_failing_spec("delslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
+      always_failing_spec("delslotsrange", -4, cluster_slot_change, "7.0.0", kSlotRangesArguments),
+      always_failing_spec("flushslots", 2, cluster_slot_change, "3.0.0"),
+      always_failing_spec("setslot", -4, cluster_slot_change, "3.0.0", kSetslotArguments),
+      always_failing_spec("bumpepoch", 2, cluster_epoch_change, "3.0.0"),
+      always_failing_spec("set-config-epoch", 3, cluster_epoch_change, "3.0.0", kEpochArguments),
       {.name = "help",
        .arity = 2,
-       .flags = kAlways,
+       .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = reply_help,
        .group = "cluster",

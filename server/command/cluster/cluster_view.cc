@@ -14,9 +14,9 @@ const raft::PeerStatus* find_peer(const raft::Status& status, uint64_t id) {
   return found == status.peers.end() ? nullptr : &*found;
 }
 
-ViewedNode view_member(const Member& member, const Host& host, const raft::Status& status,
-                       const ClientState& client) {
-  ViewedNode node;
+ClusterViewNode view_member(const Member& member, const Host& host, const raft::Status& status,
+                            const ClientState& client) {
+  ClusterViewNode node;
   node.id = member.id;
   node.name = cluster_node_name(host.cluster.cluster_id(), member.id);
   node.host = member.client_host;
@@ -33,7 +33,7 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
     node.reachable = peer->active;
     node.offset = peer->match;
     const uint64_t wall_us = host.node.wall_us();
-    node.heard_ms = (wall_us - std::min(wall_us, peer->silent_us)) / 1000;
+    node.last_reply_wall_ms = (wall_us - std::min(wall_us, peer->silent_us)) / 1000;
   } else if (node.leader) {
     node.offset = status.commit;
   }
@@ -48,14 +48,14 @@ Member self_as_member(const ClusterState& cluster, const ClientState& client) {
 
 // Moves the node to show as master to the front: the leader or, without one, this node, which is at
 // least up and will redirect its clients later. If this node was removed, the first member stays.
-void put_master_first(std::vector<ViewedNode>& nodes) {
-  auto master = std::ranges::find_if(nodes, &ViewedNode::leader);
-  if (master == nodes.end()) master = std::ranges::find_if(nodes, &ViewedNode::self);
+void put_master_first(std::vector<ClusterViewNode>& nodes) {
+  auto master = std::ranges::find_if(nodes, &ClusterViewNode::leader);
+  if (master == nodes.end()) master = std::ranges::find_if(nodes, &ClusterViewNode::self);
   if (master != nodes.end()) std::rotate(nodes.begin(), master, master + 1);
   nodes.front().master = true;
 }
 
-void reply_slot_owner(const ViewedNode& node, resp::ReplyWriter& reply) {
+void reply_slot_owner(const ClusterViewNode& node, resp::ReplyWriter& reply) {
   reply.array(4);
   reply.bulk(node.host);
   reply.integer(node.port);
@@ -63,7 +63,7 @@ void reply_slot_owner(const ViewedNode& node, resp::ReplyWriter& reply) {
   reply.map(0);  // CLUSTER SLOTS's map of further endpoints is empty
 }
 
-void reply_shard_node(const ViewedNode& node, resp::ReplyWriter& reply) {
+void reply_shard_node(const ClusterViewNode& node, resp::ReplyWriter& reply) {
   reply.map(7);
   reply.bulk("id");
   reply.bulk(node.name);
@@ -81,7 +81,7 @@ void reply_shard_node(const ViewedNode& node, resp::ReplyWriter& reply) {
   reply.bulk(node.reachable ? "online" : "fail");
 }
 
-std::string node_flags(const ViewedNode& node) {
+std::string node_flags(const ClusterViewNode& node) {
   std::string flags = node.self ? "myself," : "";
   flags += node.master ? "master" : "slave";
   if (!node.reachable) flags += ",fail?";
@@ -113,7 +113,7 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
   return view;
 }
 
-std::string client_address(const ViewedNode& node) {
+std::string client_address(const ClusterViewNode& node) {
   return fmt::format("{}:{}", node.host, node.port);
 }
 
@@ -122,7 +122,7 @@ void reply_slots(const ClusterView& view, resp::ReplyWriter& reply) {
   reply.array(2 + view.nodes.size());
   reply.integer(0);
   reply.integer(kClusterSlots - 1);
-  for (const ViewedNode& node : view.nodes) reply_slot_owner(node, reply);
+  for (const ClusterViewNode& node : view.nodes) reply_slot_owner(node, reply);
 }
 
 void reply_shards(const ClusterView& view, resp::ReplyWriter& reply) {
@@ -134,22 +134,22 @@ void reply_shards(const ClusterView& view, resp::ReplyWriter& reply) {
   reply.integer(kClusterSlots - 1);
   reply.bulk("nodes");
   reply.array(view.nodes.size());
-  for (const ViewedNode& node : view.nodes) reply_shard_node(node, reply);
+  for (const ClusterViewNode& node : view.nodes) reply_shard_node(node, reply);
 }
 
-std::string node_text(const ClusterView& view, const ViewedNode& node) {
+std::string node_text(const ClusterView& view, const ClusterViewNode& node) {
   const std::string_view master = view.nodes.front().name;
-  std::string text =
-      fmt::format("{} {}@{} {} {} 0 {} {} {}", node.name, client_address(node), node.peer_port,
-                  node_flags(node), node.master ? "-" : master, node.self ? 0 : node.heard_ms,
-                  view.term, node.reachable ? "connected" : "disconnected");
+  std::string text = fmt::format("{} {}@{} {} {} 0 {} {} {}", node.name, client_address(node),
+                                 node.peer_port, node_flags(node), node.master ? "-" : master,
+                                 node.self ? 0 : node.last_reply_wall_ms, view.term,
+                                 node.reachable ? "connected" : "disconnected");
   if (node.master) text += fmt::format(" 0-{}", kClusterSlots - 1);
   return text;
 }
 
 std::string nodes_text(const ClusterView& view) {
   std::string text;
-  for (const ViewedNode& node : view.nodes) text += node_text(view, node) + '\n';
+  for (const ClusterViewNode& node : view.nodes) text += node_text(view, node) + '\n';
   return text;
 }
 

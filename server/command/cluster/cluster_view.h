@@ -16,7 +16,7 @@ namespace raftkv::server {
 
 inline constexpr int kClusterSlots = 16384;
 
-struct ViewedNode {
+struct ClusterViewNode {
   uint64_t id = 0;
   std::string name;  // 40 hexadecimal characters
   std::string host;  // where clients reach it; never empty if it is known
@@ -27,16 +27,17 @@ struct ViewedNode {
   bool self = false;
   bool reachable = true;  // false: the leader has not heard from it for an election timeout
   uint64_t offset = 0;    // last log index it is known to have
-  uint64_t heard_ms = 0;  // wall clock of its last answer to the leader, 0 if that is not known
+  uint64_t last_reply_wall_ms =
+      0;  // wall clock of its last answer to the leader, 0 if that is not known
 };
 
 struct ClusterView {
   uint64_t term = 0;
   uint64_t commit = 0;
   bool has_leader = false;
-  std::vector<ViewedNode> nodes;  // never empty: the master first, then by id
+  std::vector<ClusterViewNode> nodes;  // never empty: the master first, then by id
 
-  const ViewedNode* leader() const { return has_leader ? &nodes.front() : nullptr; }
+  const ClusterViewNode* leader() const { return has_leader ? &nodes.front() : nullptr; }
 };
 
 // `client`: the client that asks. If this node listens on all addresses, it is shown under the one
@@ -47,13 +48,13 @@ ClusterView view_cluster(const Host& host, const ClientState& client);
 bool is_wildcard_host(std::string_view host);
 
 // "127.0.0.1:7001"
-std::string client_address(const ViewedNode& node);
+std::string client_address(const ClusterViewNode& node);
 
 // Bodies of CLUSTER SLOTS, SHARDS, NODES and INFO.
 void reply_slots(const ClusterView& view, resp::ReplyWriter& reply);
 void reply_shards(const ClusterView& view, resp::ReplyWriter& reply);
 std::string nodes_text(const ClusterView& view);
-std::string node_text(const ClusterView& view, const ViewedNode& node);  // one line of NODES
+std::string node_text(const ClusterView& view, const ClusterViewNode& node);  // one line of NODES
 std::string cluster_info_text(const ClusterView& view);
 
 }  // namespace raftkv::server

@@ -8,10 +8,10 @@
 namespace raftkv::server {
 namespace {
 
-constexpr std::string_view kPromote = "promote";
-constexpr std::string_view kMark = "mark=";
-constexpr std::string_view kNamePart = ";name=";
-constexpr std::string_view kIncarnationPart = ";incarnation=";
+constexpr std::string_view kPromotePart = "promote";
+constexpr std::string_view kMarkPrefix = "mark=";
+constexpr std::string_view kNamePartPrefix = ";name=";
+constexpr std::string_view kIncarnationPartPrefix = ";incarnation=";
 constexpr size_t kHostBytesMax = 255;
 
 // Only characters that names and addresses need. Characters that separate fields (in contexts,
@@ -27,14 +27,14 @@ bool is_any_address(std::string_view host) {
 
 // Parses the ";promote;mark=..." suffix of a member's context into `member`. Other parts go to
 // Member::other_parts. `parts` is empty or begins with a semicolon.
-void take_parts(std::string_view parts, Member& member) {
+void parse_context_parts(std::string_view parts, Member& member) {
   while (!parts.empty()) {
     const size_t end = std::min(parts.find(';', 1), parts.size());
     const std::string_view part = parts.substr(1, end - 1);
-    if (part == kPromote) {
+    if (part == kPromotePart) {
       member.promote = true;
-    } else if (part.starts_with(kMark)) {
-      member.mark = part.substr(kMark.size());
+    } else if (part.starts_with(kMarkPrefix)) {
+      member.mark = part.substr(kMarkPrefix.size());
     } else {
       member.other_parts += parts.substr(0, end);
     }
@@ -42,7 +42,7 @@ void take_parts(std::string_view parts, Member& member) {
   }
 }
 
-std::string_view other_part(const Member& member, std::string_view prefix) {
+std::string_view context_part_value(const Member& member, std::string_view prefix) {
   const size_t begin = member.other_parts.find(prefix);
   if (begin == std::string::npos) return {};
   const std::string_view rest = std::string_view(member.other_parts).substr(begin + prefix.size());
@@ -90,8 +90,8 @@ Endpoint peer_endpoint(const Member& member) {
 std::string encode_member_context(const Member& member) {
   std::string context =
       fmt::format("{}@{}", client_endpoint(member).to_string(), peer_endpoint(member).to_string());
-  if (member.promote) context.append(";").append(kPromote);
-  if (!member.mark.empty()) context.append(";").append(kMark).append(member.mark);
+  if (member.promote) context.append(";").append(kPromotePart);
+  if (!member.mark.empty()) context.append(";").append(kMarkPrefix).append(member.mark);
   return context + member.other_parts;
 }
 
@@ -99,7 +99,7 @@ std::expected<Member, std::string> decode_member_context(uint64_t id, std::strin
   Member member;
   member.id = id;
   const size_t parts_begin = std::min(context.find(';'), context.size());
-  take_parts(context.substr(parts_begin), member);
+  parse_context_parts(context.substr(parts_begin), member);
   context = context.substr(0, parts_begin);
   const size_t at = context.find('@');
   if (at == std::string_view::npos) {
@@ -116,21 +116,23 @@ std::expected<Member, std::string> decode_member_context(uint64_t id, std::strin
   return member;
 }
 
-std::string new_mark(raft::Term term, raft::Index last_index) {
+std::string new_member_mark(raft::Term term, raft::Index last_index) {
   return fmt::format("{}.{}", term, last_index);
 }
 
 std::string name_of(const Member& member) {
-  return std::string(other_part(member, kNamePart));
+  return std::string(context_part_value(member, kNamePartPrefix));
 }
 
 uint64_t incarnation_of(const Member& member) {
   uint64_t incarnation = 0;
-  return parse_number(other_part(member, kIncarnationPart), incarnation) ? incarnation : 0;
+  return parse_number(context_part_value(member, kIncarnationPartPrefix), incarnation) ? incarnation
+                                                                                       : 0;
 }
 
 Member with_name(Member member, std::string_view name, uint64_t incarnation) {
-  member.other_parts += fmt::format("{}{}{}{}", kNamePart, name, kIncarnationPart, incarnation);
+  member.other_parts +=
+      fmt::format("{}{}{}{}", kNamePartPrefix, name, kIncarnationPartPrefix, incarnation);
   return member;
 }
 

@@ -44,7 +44,7 @@ std::expected<Member, std::string> decode_member_context(uint64_t id, std::strin
 
 // Returns the Member::mark ("term.index") for a node that the leader adds now. It is unique,
 // because a term has one leader, whose log only grows.
-std::string new_mark(raft::Term term, raft::Index last_index);
+std::string new_member_mark(raft::Term term, raft::Index last_index);
 
 // Return the "name=" and "incarnation=" parts of the member's context, which are kept in
 // Member::other_parts; "" and 0 for a member without a name.

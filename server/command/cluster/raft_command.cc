@@ -152,7 +152,8 @@ constexpr ArgDoc kTransferArguments[] = {
 constexpr ArgDoc kResetClockArguments[] = {
     {.name = "confirm", .type = "pure-token", .token = "CONFIRM", .flags = ArgDoc::kOptional}};
 
-constexpr CommandFlags kChange = kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
+constexpr CommandFlags kClusterChangeFlags =
+    kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
 
 std::span<const CommandSpec> members_subcommands() {
   static constexpr CommandSpec kSubcommands[] = {
@@ -170,7 +171,7 @@ std::span<const CommandSpec> members_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "add",
        .arity = -5,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::add_member,
        .group = "raft",
@@ -184,7 +185,7 @@ std::span<const CommandSpec> members_subcommands() {
        .audited = true},
       {.name = "remove",
        .arity = -3,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::remove_member,
        .group = "raft",
@@ -197,7 +198,7 @@ std::span<const CommandSpec> members_subcommands() {
        .audited = true},
       {.name = "promote",
        .arity = -3,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::promote_member,
        .group = "raft",
@@ -210,7 +211,7 @@ std::span<const CommandSpec> members_subcommands() {
        .audited = true},
       {.name = "update",
        .arity = -5,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::update_member,
        .group = "raft",
@@ -249,7 +250,7 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .tips = "nondeterministic_output"},
       {.name = "finish",
        .arity = 2,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::finish_upgrade,
        .group = "raft",
@@ -351,7 +352,7 @@ std::span<const CommandSpec> raft_commands() {
        .validate = validate_eviction},
       {.name = "raft.resetclock",
        .arity = -1,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::reset_clock,
        .group = "raft",
@@ -365,7 +366,7 @@ std::span<const CommandSpec> raft_commands() {
        .audited = true},
       {.name = "raft.transfer",
        .arity = -1,
-       .flags = kChange,
+       .flags = kClusterChangeFlags,
        .keys = {},
        .session = &SessionCommands::transfer_leadership,
        .group = "raft",

@@ -129,7 +129,7 @@ constexpr ArgDoc kSetPair[] = {{.name = "parameter", .type = "string"},
 constexpr ArgDoc kConfigSetArguments[] = {
     {.name = "parameter_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kSetPair}};
 
-constexpr CommandFlags kAdministration = kAdmin | kNoScript | kLoading | kStale;
+constexpr CommandFlags kConfigAdminFlags = kAdmin | kNoScript | kLoading | kStale;
 
 }  // namespace
 
@@ -181,7 +181,7 @@ std::span<const CommandSpec> config_subcommands() {
   static const CommandSpec kSubcommands[] = {
       {.name = "get",
        .arity = -3,
-       .flags = kAdministration,
+       .flags = kConfigAdminFlags,
        .keys = {},
        .local = config_get,
        .group = "server",
@@ -191,7 +191,7 @@ std::span<const CommandSpec> config_subcommands() {
        .arguments = kGetArguments},
       {.name = "set",
        .arity = -4,
-       .flags = kAdministration | kSetsConfig,
+       .flags = kConfigAdminFlags | kSetsConfig,
        .keys = {},
        .local = config_set,
        .group = "server",
@@ -211,7 +211,7 @@ std::span<const CommandSpec> config_subcommands() {
        .audited = true},
       {.name = "resetstat",
        .arity = 2,
-       .flags = kAdministration,
+       .flags = kConfigAdminFlags,
        .keys = {},
        .local = config_resetstat,
        .group = "server",
@@ -220,7 +220,7 @@ std::span<const CommandSpec> config_subcommands() {
        .complexity = "O(1)"},
       {.name = "rewrite",
        .arity = 2,
-       .flags = kAdministration,
+       .flags = kConfigAdminFlags,
        .keys = {},
        .local = config_rewrite,
        .group = "server",

@@ -25,14 +25,14 @@ Result set_number(uint32_t& number, std::string_view text, int64_t min) {
   return {};
 }
 
-Result set_events(SharedValues& values, std::string_view text) {
+Result set_events(SharedSettingValues& values, std::string_view text) {
   const auto events = EventClasses::parse(text);
   if (!events) return std::unexpected("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
   values.events = *events;
   return {};
 }
 
-Result set_policy(SharedValues& values, std::string_view text) {
+Result set_policy(SharedSettingValues& values, std::string_view text) {
   const auto policy = find_eviction_policy(text);
   if (!policy) {
     return std::unexpected("argument(s) must be one of the following: " + eviction_policy_names());
@@ -44,38 +44,41 @@ Result set_policy(SharedValues& values, std::string_view text) {
 
 struct SharedSetting {
   std::string_view name;
-  std::string (*text)(const SharedValues&);
-  Result (*set)(SharedValues&, std::string_view text);
+  std::string (*text)(const SharedSettingValues&);
+  Result (*set)(SharedSettingValues&, std::string_view text);
   std::string_view meaning;
 };
 constexpr SharedSetting kSettings[] = {
-    {kNotifyEvents, [](const SharedValues& values) { return values.events.letters(); }, set_events,
+    {kNotifyEvents, [](const SharedSettingValues& values) { return values.events.letters(); },
+     set_events,
      "Which keyspace notifications are published, in the letters of Redis: `Ag$lshzxeKEtmdn`. "
      "Empty: none."},
     {"maxmemory-policy",
-     [](const SharedValues& values) { return std::string(name_of(values.eviction.policy)); },
+     [](const SharedSettingValues& values) { return std::string(name_of(values.eviction.policy)); },
      set_policy,
      "Which keys are deleted when the data reach `maxmemory`, by the names of Redis, such as "
      "`allkeys-lru` or `volatile-ttl`. `noeviction`: none, and writes that need memory are "
      "refused."},
     {"maxmemory-samples",
-     [](const SharedValues& values) { return std::to_string(values.eviction.samples); },
-     [](SharedValues& values, std::string_view text) {
+     [](const SharedSettingValues& values) { return std::to_string(values.eviction.samples); },
+     [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.samples, text, 1);
      },
      "How many keys are compared to choose one that is deleted. At least 1."},
     {"lfu-log-factor",
-     [](const SharedValues& values) { return std::to_string(values.eviction.access.log_factor); },
-     [](SharedValues& values, std::string_view text) {
+     [](const SharedSettingValues& values) {
+       return std::to_string(values.eviction.access.log_factor);
+     },
+     [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.access.log_factor, text, 0);
      },
      "For the LFU policies: the higher this value, the more accesses a key needs to increase its "
      "counter."},
     {"lfu-decay-time",
-     [](const SharedValues& values) {
+     [](const SharedSettingValues& values) {
        return std::to_string(values.eviction.access.decay_minutes);
      },
-     [](SharedValues& values, std::string_view text) {
+     [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.access.decay_minutes, text, 0);
      },
      "For the LFU policies: the minutes without an access after which the counter of a key "
@@ -101,11 +104,11 @@ void append_pairs(Args config_set, bool shared, std::vector<std::string_view>& w
 
 // Returns the first invalid value or repeated name in `pairs`, which must be names of cluster-wide
 // settings with their values.
-std::optional<SettingError> check_pairs(Args pairs) {
+std::optional<SettingError> validate_setting_pairs(Args pairs) {
   std::set<const SharedSetting*> named;
   for (size_t i = 0; i < pairs.size(); i += 2) {
     const SharedSetting* setting = setting_named(pairs[i]);
-    SharedValues unused;
+    SharedSettingValues unused;
     const Result result = named.insert(setting).second ? setting->set(unused, pairs[i + 1])
                                                        : std::unexpected("duplicate parameter");
     if (!result) return SettingError{std::string(setting->name), result.error()};
@@ -115,7 +118,7 @@ std::optional<SettingError> check_pairs(Args pairs) {
 
 }  // namespace
 
-std::span<const std::string_view> SharedValues::names() {
+std::span<const std::string_view> SharedSettingValues::names() {
   static const std::vector<std::string_view> kNames = [] {
     std::vector<std::string_view> names;
     for (const SharedSetting& setting : kSettings) names.push_back(setting.name);
@@ -124,15 +127,15 @@ std::span<const std::string_view> SharedValues::names() {
   return kNames;
 }
 
-std::string_view SharedValues::meaning(std::string_view name) {
+std::string_view SharedSettingValues::meaning(std::string_view name) {
   return setting_named(name)->meaning;
 }
 
-std::string SharedValues::text(std::string_view name) const {
+std::string SharedSettingValues::text(std::string_view name) const {
   return setting_named(name)->text(*this);
 }
 
-Result SharedValues::set(std::string_view name, std::string_view value) {
+Result SharedSettingValues::set(std::string_view name, std::string_view value) {
   return setting_named(name)->set(*this, value);
 }
 
@@ -140,7 +143,7 @@ std::string validate_shared_setting(Args config_set) {
   const auto setting = shared_setting_of(config_set);
   if (!setting) return {};
   if (config_set.size() % 2 != 0) return kSyntaxError;
-  const auto error = check_pairs(Args(*setting).subspan(1));
+  const auto error = validate_setting_pairs(Args(*setting).subspan(1));
   return error ? config_set_failure(error->name, error->reason) : "";
 }
 
@@ -150,7 +153,7 @@ std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set) 
   return words.size() > 1 ? std::optional(std::move(words)) : std::nullopt;
 }
 
-std::vector<std::string_view> node_settings_of(Args config_set) {
+std::vector<std::string_view> per_node_setting_pairs(Args config_set) {
   std::vector<std::string_view> pairs;
   append_pairs(config_set, /*shared=*/false, pairs);
   return pairs;
@@ -161,9 +164,9 @@ std::string validate_setting(Args args) {
   for (size_t i = 1; i < args.size(); i += 2) {
     if (setting_named(args[i]) != nullptr) continue;
     return fmt::format("ERR the nodes have no setting '{}' in common, only {}", args[i],
-                       fmt::join(SharedValues::names(), ", "));
+                       fmt::join(SharedSettingValues::names(), ", "));
   }
-  const auto error = check_pairs(args.subspan(1));
+  const auto error = validate_setting_pairs(args.subspan(1));
   return error ? "ERR " + error->reason : "";
 }
 

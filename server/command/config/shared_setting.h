@@ -16,7 +16,7 @@ namespace raftkv::server {
 
 inline constexpr std::string_view kNotifyEvents = "notify-keyspace-events";
 
-struct SharedValues {
+struct SharedSettingValues {
   EventClasses events;  // notify-keyspace-events
   EvictionSettings eviction;
 
@@ -38,7 +38,7 @@ inline bool is_config_set(const CommandSpec& spec) {
 // nothing if it has none.
 std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set);
 // Returns the name-value pairs of a CONFIG SET that are per node, not cluster-wide.
-std::vector<std::string_view> node_settings_of(Args config_set);
+std::vector<std::string_view> per_node_setting_pairs(Args config_set);
 
 // Validates RAFT.SETTING name value [name value ...]. Returns the error, or "".
 std::string validate_setting(Args args);

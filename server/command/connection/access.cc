@@ -122,7 +122,7 @@ Denial Access::check_uncached(const Login& login, const CommandSpec& spec, Args 
 
 void Access::record(NodeControl& node, const ClientState& client, const Denial& denial,
                     std::string_view context) {
-  DenialLog::Denied denied{"key", context, denial.object, client.login.user, ""};
+  DenialLog::DeniedAttempt denied{"key", context, denial.object, client.login.user, ""};
   Stats& stats = node.stats();
   if (denial.reason == Denial::Reason::kChannel) {
     denied.reason = "channel";

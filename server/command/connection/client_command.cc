@@ -61,7 +61,7 @@ void client_info(LocalContext& context) {
 }
 
 // Sets `flag` by the argument "on" or "off".
-void set_switch(LocalContext& context, bool& flag) {
+void set_flag_from_on_off(LocalContext& context, bool& flag) {
   const bool on = same_word(context.args[2], "on");
   if (!on && !same_word(context.args[2], "off")) return context.reply.error(kSyntaxError);
   flag = on;
@@ -69,10 +69,10 @@ void set_switch(LocalContext& context, bool& flag) {
 }
 
 void client_no_evict(LocalContext& context) {
-  set_switch(context, context.client.no_evict);
+  set_flag_from_on_off(context, context.client.no_evict);
 }
 void client_no_touch(LocalContext& context) {
-  set_switch(context, context.client.no_touch);
+  set_flag_from_on_off(context, context.client.no_touch);
 }
 
 // OFF and SKIP themselves get no reply, as in Redis.
@@ -91,9 +91,10 @@ void client_reply(LocalContext& context) {
   }
 }
 
-constexpr ArgDoc kSwitch[] = {{.name = "on", .type = "pure-token", .token = "ON"},
-                              {.name = "off", .type = "pure-token", .token = "OFF"}};
-constexpr ArgDoc kSwitchArguments[] = {{.name = "enabled", .type = "oneof", .children = kSwitch}};
+constexpr ArgDoc kOnOffChoice[] = {{.name = "on", .type = "pure-token", .token = "ON"},
+                                   {.name = "off", .type = "pure-token", .token = "OFF"}};
+constexpr ArgDoc kOnOffArguments[] = {
+    {.name = "enabled", .type = "oneof", .children = kOnOffChoice}};
 constexpr ArgDoc kReplyModes[] = {{.name = "on", .type = "pure-token", .token = "ON"},
                                   {.name = "off", .type = "pure-token", .token = "OFF"},
                                   {.name = "skip", .type = "pure-token", .token = "SKIP"}};
@@ -106,10 +107,11 @@ constexpr ArgDoc kSetinfoArguments[] = {
     {.name = "attr", .type = "oneof", .children = kInfoAttributes}};
 constexpr ArgDoc kCapaArguments[] = {
     {.name = "capability", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kTypes[] = {{.name = "normal", .type = "pure-token", .token = "NORMAL"},
-                             {.name = "master", .type = "pure-token", .token = "MASTER"},
-                             {.name = "replica", .type = "pure-token", .token = "REPLICA"},
-                             {.name = "pubsub", .type = "pure-token", .token = "PUBSUB"}};
+constexpr ArgDoc kClientTypeChoice[] = {
+    {.name = "normal", .type = "pure-token", .token = "NORMAL"},
+    {.name = "master", .type = "pure-token", .token = "MASTER"},
+    {.name = "replica", .type = "pure-token", .token = "REPLICA"},
+    {.name = "pubsub", .type = "pure-token", .token = "PUBSUB"}};
 constexpr ArgDoc kSkipMe[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
                               {.name = "no", .type = "pure-token", .token = "NO"}};
 constexpr ArgDoc filter_doc(const char* token, const char* name, const char* type = "string",
@@ -121,7 +123,7 @@ constexpr ArgDoc kClientFilters[] = {{.name = "client-id",
                                       .type = "integer",
                                       .token = "ID",
                                       .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-                                     filter_doc("TYPE", "client-type", "oneof", kTypes),
+                                     filter_doc("TYPE", "client-type", "oneof", kClientTypeChoice),
                                      filter_doc("USER", "username"),
                                      filter_doc("ADDR", "addr"),
                                      filter_doc("LADDR", "laddr"),
@@ -144,7 +146,7 @@ constexpr ArgDoc kKillForms[] = {
 constexpr ArgDoc kKillArguments[] = {{.name = "filter", .type = "oneof", .children = kKillForms}};
 
 constexpr ArgDoc kTrackingArguments[] = {
-    {.name = "status", .type = "oneof", .children = kSwitch},
+    {.name = "status", .type = "oneof", .children = kOnOffChoice},
     {.name = "client-id", .type = "integer", .token = "REDIRECT", .flags = ArgDoc::kOptional},
     {.name = "prefix",
      .type = "string",
@@ -170,8 +172,8 @@ constexpr ArgDoc kUnblockArguments[] = {{.name = "client-id", .type = "integer"}
                                          .flags = ArgDoc::kOptional,
                                          .children = kUnblockReasons}};
 
-constexpr CommandFlags kOwn = kNoScript | kLoading | kStale | kKeepsClientCaching;
-constexpr CommandFlags kOthers = kOwn | kAdmin;
+constexpr CommandFlags kOwnClientFlags = kNoScript | kLoading | kStale | kKeepsClientCaching;
+constexpr CommandFlags kOtherClientsFlags = kOwnClientFlags | kAdmin;
 
 }  // namespace
 
@@ -193,7 +195,7 @@ std::string client_flags(const ClientState& client) {
   if (session != nullptr && session->subscribed_to_any()) flags += 'P';
   if (client.multi_queued >= 0) flags += 'x';
   if (session != nullptr && session->blocked()) flags += 'b';
-  if (session != nullptr && session->watch_broken()) flags += 'd';
+  if (session != nullptr && session->watched_key_changed()) flags += 'd';
   if (client.close_after_reply) flags += 'c';
   if (client.tracker != nullptr) {
     flags += 't';
@@ -227,16 +229,16 @@ std::string client_line(const ClientState& client, uint64_t now_us) {
       flags, client.database, names(ChannelKind::kChannel), names(ChannelKind::kPattern),
       names(ChannelKind::kShard), client.multi_queued, client.watched, client.input_bytes,
       client.multi_bytes, client.output_bytes, client.output_bytes, memory,
-      client.output_bytes > 0 ? "rw" : "r", command, client.login.user, redirect_of(client),
-      static_cast<int>(client.protocol), client.library_name, client.library_version,
-      client.total_input_bytes, client.total_output_bytes, client.commands);
+      client.output_bytes > 0 ? "rw" : "r", command, client.login.user,
+      tracking_redirect_id(client), static_cast<int>(client.protocol), client.library_name,
+      client.library_version, client.total_input_bytes, client.total_output_bytes, client.commands);
 }
 
 CommandSpec client_command() {
   static const CommandSpec kSubcommands[] = {
       {.name = "id",
        .arity = 2,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_id,
        .group = "connection",
@@ -245,7 +247,7 @@ CommandSpec client_command() {
        .complexity = "O(1)"},
       {.name = "setname",
        .arity = 3,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_setname,
        .group = "connection",
@@ -255,7 +257,7 @@ CommandSpec client_command() {
        .arguments = kSetnameArguments},
       {.name = "getname",
        .arity = 2,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_getname,
        .group = "connection",
@@ -264,7 +266,7 @@ CommandSpec client_command() {
        .complexity = "O(1)"},
       {.name = "setinfo",
        .arity = 4,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_setinfo,
        .group = "connection",
@@ -274,7 +276,7 @@ CommandSpec client_command() {
        .arguments = kSetinfoArguments},
       {.name = "capa",
        .arity = -3,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_capa,
        .group = "connection",
@@ -285,7 +287,7 @@ CommandSpec client_command() {
        .remark = "A command of Valkey. Nothing that it can name changes a reply here."},
       {.name = "info",
        .arity = 2,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_info,
        .group = "connection",
@@ -295,7 +297,7 @@ CommandSpec client_command() {
        .tips = "nondeterministic_output"},
       {.name = "list",
        .arity = -2,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_list,
        .group = "connection",
@@ -307,7 +309,7 @@ CommandSpec client_command() {
        .tips = "nondeterministic_output"},
       {.name = "kill",
        .arity = -3,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_kill,
        .group = "connection",
@@ -318,7 +320,7 @@ CommandSpec client_command() {
        .remark = kFiltersRemark},
       {.name = "unblock",
        .arity = -3,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_unblock,
        .group = "connection",
@@ -328,7 +330,7 @@ CommandSpec client_command() {
        .arguments = kUnblockArguments},
       {.name = "pause",
        .arity = -3,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_pause,
        .group = "connection",
@@ -339,7 +341,7 @@ CommandSpec client_command() {
        .remark = "Keys go on expiring. `ALL` holds back `CLIENT UNPAUSE`, too, as in Redis."},
       {.name = "unpause",
        .arity = 2,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_unpause,
        .group = "connection",
@@ -348,28 +350,28 @@ CommandSpec client_command() {
        .complexity = "O(N) Where N is the number of paused clients"},
       {.name = "no-evict",
        .arity = 3,
-       .flags = kOthers,
+       .flags = kOtherClientsFlags,
        .keys = {},
        .local = client_no_evict,
        .group = "connection",
        .summary = "Marks the connection as one not to be evicted.",
        .since = "7.0.0",
        .complexity = "O(1)",
-       .arguments = kSwitchArguments},
+       .arguments = kOnOffArguments},
       {.name = "no-touch",
        .arity = 3,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_no_touch,
        .group = "connection",
        .summary = "Keeps reads of the connection from counting as uses of their keys.",
        .since = "7.2.0",
        .complexity = "O(1)",
-       .arguments = kSwitchArguments,
+       .arguments = kOnOffArguments,
        .remark = "Writes count."},
       {.name = "reply",
        .arity = 3,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_reply,
        .group = "connection",
@@ -379,7 +381,7 @@ CommandSpec client_command() {
        .arguments = kReplyArguments},
       {.name = "tracking",
        .arity = -3,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_tracking,
        .group = "connection",
@@ -391,7 +393,7 @@ CommandSpec client_command() {
                  "the node hears no leader, or gets a snapshot."},
       {.name = "caching",
        .arity = 3,
-       .flags = kOwn | kOvertakes,
+       .flags = kOwnClientFlags | kOvertakes,
        .keys = {},
        .local = client_caching,
        .group = "connection",
@@ -401,7 +403,7 @@ CommandSpec client_command() {
        .arguments = kCachingArguments},
       {.name = "getredir",
        .arity = 2,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_getredir,
        .group = "connection",
@@ -410,7 +412,7 @@ CommandSpec client_command() {
        .complexity = "O(1)"},
       {.name = "trackinginfo",
        .arity = 2,
-       .flags = kOwn,
+       .flags = kOwnClientFlags,
        .keys = {},
        .local = client_trackinginfo,
        .group = "connection",

@@ -37,6 +37,6 @@ void client_trackinginfo(LocalContext& context);
 void stop_tracking(Tracking& tracking, ClientState& client);
 // The client that gets this client's invalidation messages: 0 if that is itself, -1 if it
 // does not track.
-int64_t redirect_of(const ClientState& client);
+int64_t tracking_redirect_id(const ClientState& client);
 
 }  // namespace raftkv::server

@@ -14,9 +14,9 @@
 namespace raftkv::server {
 namespace {
 
-using ParsedTest = std::expected<ClientFilter::Test, std::string>;
+using ParsedPredicate = std::expected<ClientFilter::Test, std::string>;
 
-struct FilterCall {
+struct FilterArg {
   const LocalContext& context;
   std::string_view name;  // of the filter, in lower case, including any "not-"
   std::string_view value;
@@ -26,7 +26,7 @@ struct FilterCall {
 
 // The TYPE filter. "master" matches nothing, and "replica" only clients of SYNC or PSYNC: Raft
 // members use the peer port, and are not clients.
-ParsedTest by_type(const FilterCall& call) {
+ParsedPredicate by_type(const FilterArg& call) {
   const std::string type = lower_word(call.value);
   if (type == "master" || type == "primary") return [](const ClientState&) { return false; };
   if (type == "replica" || type == "slave") {
@@ -42,17 +42,17 @@ ParsedTest by_type(const FilterCall& call) {
 }
 
 template <std::string ClientState::*kField>
-ParsedTest by_text(const FilterCall& call) {
+ParsedPredicate filter_by_text_field(const FilterArg& call) {
   return [value = call.value](const ClientState& client) { return client.*kField == value; };
 }
 
-ParsedTest by_ip(const FilterCall& call) {
+ParsedPredicate by_ip(const FilterArg& call) {
   return [ip = call.value](const ClientState& client) {
     return split_address(client.address).host == ip;
   };
 }
 
-ParsedTest by_user(const FilterCall& call) {
+ParsedPredicate by_user(const FilterArg& call) {
   const acl::UserSet& users = call.context.host.services.access().users().in_force();
   if (users.find(call.value) == nullptr && call.value != acl::kOperator) {
     return std::unexpected(fmt::format("ERR No such user '{}'", call.value));
@@ -60,7 +60,7 @@ ParsedTest by_user(const FilterCall& call) {
   return [name = call.value](const ClientState& client) { return client.login.user == name; };
 }
 
-ParsedTest by_skipme(const FilterCall& call) {
+ParsedPredicate by_skipme(const FilterArg& call) {
   const bool skips = same_word(call.value, "yes");
   if (!skips && !same_word(call.value, "no")) return std::unexpected(kSyntaxError);
   return [skips, self = call.context.client.id](const ClientState& client) {
@@ -70,7 +70,7 @@ ParsedTest by_skipme(const FilterCall& call) {
 
 // Matches the clients for which at least the given seconds have passed since `kSince`.
 template <uint64_t ClientState::*kSince>
-ParsedTest by_seconds(const FilterCall& call) {
+ParsedPredicate filter_by_elapsed_seconds(const FilterArg& call) {
   const std::optional<int64_t> seconds = parse_integer(call.value);
   if (!seconds) {
     return std::unexpected(fmt::format("ERR {} is not an integer or out of range", call.name));
@@ -83,7 +83,7 @@ ParsedTest by_seconds(const FilterCall& call) {
   };
 }
 
-ParsedTest by_database(const FilterCall& call) {
+ParsedPredicate by_database(const FilterArg& call) {
   const std::optional<int64_t> number = parse_integer(call.value);
   const uint32_t count = call.context.host.dataset.database_count();
   const std::string name = upper_word(call.name);
@@ -98,8 +98,9 @@ ParsedTest by_database(const FilterCall& call) {
 
 // The FLAGS and CAPA filters: match a client if `letters_of` returns each letter of the value. A
 // letter that is not in `known` is an error, in which `what` names the filter.
-ParsedTest by_letters(const FilterCall& call, std::string_view what, std::string_view known,
-                      std::string (*letters_of)(const ClientState&)) {
+ParsedPredicate filter_by_letters(const FilterArg& call, std::string_view what,
+                                  std::string_view known,
+                                  std::string (*letters_of)(const ClientState&)) {
   if (call.value.find_first_not_of(known) != std::string_view::npos) {
     return std::unexpected(fmt::format("ERR Unknown {} found in the {} filter: {}", what,
                                        call.negated() ? upper_word(call.name) : "provided",
@@ -112,45 +113,45 @@ ParsedTest by_letters(const FilterCall& call, std::string_view what, std::string
   };
 }
 
-ParsedTest by_flags(const FilterCall& call) {
-  return by_letters(call, "flags", "OSMPxbtRBdcuAUreTIiEN", client_flags);
+ParsedPredicate by_flags(const FilterArg& call) {
+  return filter_by_letters(call, "flags", "OSMPxbtRBdcuAUreTIiEN", client_flags);
 }
 
-ParsedTest by_capabilities(const FilterCall& call) {
-  return by_letters(call, "capa", "r", [](const ClientState& client) {
+ParsedPredicate by_capabilities(const FilterArg& call) {
+  return filter_by_letters(call, "capa", "r", [](const ClientState& client) {
     return std::string(client.follows_redirects ? "r" : "");
   });
 }
 
 struct FilterKind {
   std::string_view name;
-  ParsedTest (*parse)(const FilterCall&);
+  ParsedPredicate (*parse)(const FilterArg&);
   bool has_negation = true;  // the filter also exists with the prefix NOT-
 };
 constexpr FilterKind kFilterKinds[] = {
     {"type", by_type},
-    {"addr", by_text<&ClientState::address>},
-    {"laddr", by_text<&ClientState::local_address>},
-    {"name", by_text<&ClientState::name>},
-    {"lib-name", by_text<&ClientState::library_name>},
-    {"lib-ver", by_text<&ClientState::library_version>},
+    {"addr", filter_by_text_field<&ClientState::address>},
+    {"laddr", filter_by_text_field<&ClientState::local_address>},
+    {"name", filter_by_text_field<&ClientState::name>},
+    {"lib-name", filter_by_text_field<&ClientState::library_name>},
+    {"lib-ver", filter_by_text_field<&ClientState::library_version>},
     {"ip", by_ip},
     {"user", by_user},
     {"db", by_database},
     {"flags", by_flags},
     {"capa", by_capabilities},
-    {"maxage", by_seconds<&ClientState::created_us>, false},
-    {"idle", by_seconds<&ClientState::last_command_us>, false},
+    {"maxage", filter_by_elapsed_seconds<&ClientState::created_us>, false},
+    {"idle", filter_by_elapsed_seconds<&ClientState::last_command_us>, false},
     {"skipme", by_skipme, false},
 };
 
-ParsedTest parse_test(const FilterCall& call) {
+ParsedPredicate parse_filter_predicate(const FilterArg& call) {
   const std::string_view name = call.name.substr(call.negated() ? 4 : 0);
   const auto* const kind = std::ranges::find(kFilterKinds, name, &FilterKind::name);
   if (kind == std::end(kFilterKinds) || (call.negated() && !kind->has_negation)) {
     return std::unexpected(kSyntaxError);
   }
-  ParsedTest test = kind->parse(call);
+  ParsedPredicate test = kind->parse(call);
   if (!test || !call.negated()) return test;
   return std::not_fn(std::move(*test));
 }
@@ -158,7 +159,8 @@ ParsedTest parse_test(const FilterCall& call) {
 }  // namespace
 
 // Moves the client ids at the front of `words` to `ids`. Fails if there is none.
-std::expected<void, std::string> ClientFilter::take_ids(Args& words, Purpose purpose, Ids& ids) {
+std::expected<void, std::string> ClientFilter::consume_client_ids(Args& words, Purpose purpose,
+                                                                  Ids& ids) {
   const char* const error = purpose == Purpose::kKill ? "ERR client-id should be greater than 0"
                                                       : "ERR Invalid client ID";
   if (!parse_integer(words[0])) return std::unexpected(error);
@@ -174,20 +176,21 @@ std::expected<void, std::string> ClientFilter::take_ids(Args& words, Purpose pur
 std::expected<ClientFilter, std::string> ClientFilter::parse(const LocalContext& context,
                                                              Args words, Purpose purpose) {
   ClientFilter filter;
-  if (purpose == Purpose::kKill) filter.tests_["skipme"] = *by_skipme({context, "skipme", "yes"});
+  if (purpose == Purpose::kKill)
+    filter.predicates_["skipme"] = *by_skipme({context, "skipme", "yes"});
   while (!words.empty()) {
     if (words.size() == 1) return std::unexpected(kSyntaxError);
     const std::string name = lower_word(words[0]);
     words = words.subspan(1);
     if (name == "id" || name == "not-id") {
       const auto taken =
-          take_ids(words, purpose, name == "id" ? filter.ids_ : filter.excluded_ids_);
+          consume_client_ids(words, purpose, name == "id" ? filter.ids_ : filter.excluded_ids_);
       if (!taken) return std::unexpected(taken.error());
       continue;
     }
-    ParsedTest test = parse_test({context, name, words[0]});
+    ParsedPredicate test = parse_filter_predicate({context, name, words[0]});
     if (!test) return std::unexpected(test.error());
-    filter.tests_[name] = std::move(*test);
+    filter.predicates_[name] = std::move(*test);
     words = words.subspan(1);
   }
   return filter;
@@ -197,7 +200,7 @@ std::vector<const ClientState*> ClientFilter::select(const ClientRegistry& clien
   std::vector<const ClientState*> chosen(ids_.size());
   clients.for_each([&](const ClientState& client) {
     const auto passes = [&client](const auto& test) { return test.second(client); };
-    if (excluded_ids_.contains(client.id) || !std::ranges::all_of(tests_, passes)) return;
+    if (excluded_ids_.contains(client.id) || !std::ranges::all_of(predicates_, passes)) return;
     if (ids_.empty()) return chosen.push_back(&client);
     if (const auto named = ids_.find(client.id); named != ids_.end())
       chosen[named->second] = &client;

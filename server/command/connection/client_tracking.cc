@@ -15,7 +15,7 @@
 namespace raftkv::server {
 namespace {
 
-struct TrackingCall {
+struct ClientTrackingArgs {
   TrackingOptions options;
   Listener* redirect = nullptr;
   std::vector<std::string_view> prefixes;
@@ -23,7 +23,7 @@ struct TrackingCall {
 
 // Parses the client id after REDIRECT into `call`. On failure, replies with an error and returns
 // false.
-bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& call) {
+bool parse_redirect_option(LocalContext& context, std::string_view text, ClientTrackingArgs& call) {
   if (call.options.redirect != 0) {
     context.reply.error("ERR A client can only redirect to a single other client");
     return false;
@@ -42,13 +42,13 @@ bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& c
 }
 
 // Parses the options of CLIENT TRACKING. On failure, replies with an error and returns nothing.
-std::optional<TrackingCall> call_or_reply(LocalContext& context) {
+std::optional<ClientTrackingArgs> tracking_args_or_reply(LocalContext& context) {
   const Args args = context.args;
-  TrackingCall call;
+  ClientTrackingArgs call;
   for (size_t i = 3; i < args.size(); ++i) {
     const bool more = i + 1 < args.size();
     if (same_word(args[i], "redirect") && more) {
-      if (!take_redirect(context, args[++i], call)) return std::nullopt;
+      if (!parse_redirect_option(context, args[++i], call)) return std::nullopt;
     } else if (same_word(args[i], "bcast")) {
       call.options.broadcast = true;
     } else if (same_word(args[i], "optin")) {
@@ -73,7 +73,7 @@ bool overlap(std::string_view one, std::string_view other) {
 
 // The first of the client's existing prefixes that overlaps with `prefix`, or null. Apart from the
 // empty one they do not overlap with each other, so only the neighbours of `prefix` can.
-const std::string* overlapping_present(std::string_view prefix, const Tracker* before) {
+const std::string* find_overlapping_tracked_prefix(std::string_view prefix, const Tracker* before) {
   if (before == nullptr || before->prefixes.empty()) return nullptr;
   const auto& present = before->prefixes;
   const auto next = present.lower_bound(prefix);
@@ -86,7 +86,7 @@ const std::string* overlapping_present(std::string_view prefix, const Tracker* b
 
 // Those of `prefixes` that overlap with another one. When they are sorted, a prefix is directly
 // followed by all that begin with it.
-std::set<std::string_view> overlapping_among(std::vector<std::string_view> prefixes) {
+std::set<std::string_view> mutually_overlapping_prefixes(std::vector<std::string_view> prefixes) {
   std::ranges::sort(prefixes);
   std::set<std::string_view> found;
   for (size_t shortest = 0, i = 1; i < prefixes.size(); ++i) {
@@ -104,9 +104,9 @@ std::set<std::string_view> overlapping_among(std::vector<std::string_view> prefi
 std::string validate_prefixes(const std::vector<std::string_view>& prefixes,
                               const Tracker* before) {
   constexpr char kEnd[] = "Prefixes for a single client must not overlap.";
-  const std::set<std::string_view> overlapping = overlapping_among(prefixes);
+  const std::set<std::string_view> overlapping = mutually_overlapping_prefixes(prefixes);
   for (auto at = prefixes.begin(); at != prefixes.end(); ++at) {
-    if (const std::string* other = overlapping_present(*at, before)) {
+    if (const std::string* other = find_overlapping_tracked_prefix(*at, before)) {
       return fmt::format("ERR Prefix '{}' overlaps with an existing prefix '{}'. {}", *at, *other,
                          kEnd);
     }
@@ -121,7 +121,7 @@ std::string validate_prefixes(const std::vector<std::string_view>& prefixes,
 
 // Returns an error if the options of CLIENT TRACKING contradict each other, or those that the
 // client has already (`before`, null if it does not track). Else empty.
-std::string validate_tracking(const TrackingCall& call, const Tracker* before) {
+std::string validate_tracking(const ClientTrackingArgs& call, const Tracker* before) {
   const TrackingOptions& options = call.options;
   if (!options.broadcast && !call.prefixes.empty()) {
     return "ERR PREFIX option requires BCAST mode to be enabled";
@@ -148,7 +148,7 @@ std::string validate_tracking(const TrackingCall& call, const Tracker* before) {
 
 void client_tracking(LocalContext& context) {
   ClientState& client = context.client;
-  const auto call = call_or_reply(context);
+  const auto call = tracking_args_or_reply(context);
   if (!call) return;
   if (same_word(context.args[2], "off")) {
     stop_tracking(context.host.services.tracking(), client);
@@ -190,12 +190,12 @@ void client_caching(LocalContext& context) {
   context.reply.ok();
 }
 
-int64_t redirect_of(const ClientState& client) {
+int64_t tracking_redirect_id(const ClientState& client) {
   return client.tracker == nullptr ? -1 : static_cast<int64_t>(client.tracker->options.redirect);
 }
 
 void client_getredir(LocalContext& context) {
-  context.reply.integer(redirect_of(context.client));
+  context.reply.integer(tracking_redirect_id(context.client));
 }
 
 void client_trackinginfo(LocalContext& context) {
@@ -215,7 +215,7 @@ void client_trackinginfo(LocalContext& context) {
   context.reply.set(flags.size());
   for (const std::string_view flag : flags) context.reply.bulk(flag);
   context.reply.bulk("redirect");
-  context.reply.integer(redirect_of(client));
+  context.reply.integer(tracking_redirect_id(client));
   context.reply.bulk("prefixes");
   context.reply.array(tracker.prefixes.size());
   for (const std::string& prefix : tracker.prefixes) context.reply.bulk(prefix);

@@ -54,7 +54,7 @@ void auth(LocalContext& context) {
   if (context.args.size() > 3) return context.reply.error(kSyntaxError);
   const acl::Accounts& accounts = *context.host.services.access().accounts();
   if (context.args.size() == 2 &&
-      accounts.takes_any_password(*accounts.users().find(acl::kDefaultUser))) {
+      accounts.accepts_any_password(*accounts.users().find(acl::kDefaultUser))) {
     return context.reply.error(
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
@@ -187,7 +187,8 @@ constexpr ArgDoc kHelloOptions[] = {
 constexpr ArgDoc kHelloArguments[] = {
     {.name = "arguments", .type = "block", .flags = ArgDoc::kOptional, .children = kHelloOptions}};
 
-constexpr CommandFlags kAnytime = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy;
+constexpr CommandFlags kAlwaysAllowedFlags =
+    kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy;
 
 }  // namespace
 
@@ -216,7 +217,7 @@ std::span<const CommandSpec> connection_commands() {
        .arguments = kEchoArguments},
       {.name = "hello",
        .arity = -1,
-       .flags = kAnytime,
+       .flags = kAlwaysAllowedFlags,
        .keys = {},
        .local = hello,
        .group = "connection",
@@ -228,7 +229,7 @@ std::span<const CommandSpec> connection_commands() {
        .credentials = credentials_of_hello},
       {.name = "auth",
        .arity = -2,
-       .flags = kAnytime,
+       .flags = kAlwaysAllowedFlags,
        .keys = {},
        .local = auth,
        .group = "connection",
@@ -252,7 +253,7 @@ std::span<const CommandSpec> connection_commands() {
        .remark = "Cluster clients may use it, too, as in Valkey 9."},
       {.name = "quit",
        .arity = -1,
-       .flags = kAnytime | kNotQueuedInMulti | kAllowSubscribed,
+       .flags = kAlwaysAllowedFlags | kNotQueuedInMulti | kAllowSubscribed,
        .keys = {},
        .local = quit,
        .group = "connection",
@@ -261,7 +262,7 @@ std::span<const CommandSpec> connection_commands() {
        .complexity = "O(1)"},
       {.name = "reset",
        .arity = 1,
-       .flags = kAnytime | kNotQueuedInMulti | kAllowSubscribed,
+       .flags = kAlwaysAllowedFlags | kNotQueuedInMulti | kAllowSubscribed,
        .keys = {},
        .local = reset,
        .group = "connection",

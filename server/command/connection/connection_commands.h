@@ -8,7 +8,7 @@
 namespace raftkv::server {
 
 // Returns the credentials of an AUTH or HELLO call. Nothing for other calls.
-inline std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args) {
+inline std::optional<acl::Credentials> credentials_of_call(const CommandSpec& spec, Args args) {
   return spec.credentials != nullptr ? spec.credentials(args) : std::nullopt;
 }
 

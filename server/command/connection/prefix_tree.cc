@@ -46,7 +46,7 @@ void PrefixTree::merge_with_only_child(Node& node) {
   node = std::move(*child);
 }
 
-std::vector<size_t> PrefixTree::lengths_in(std::string_view key) const {
+std::vector<size_t> PrefixTree::matching_prefix_lengths(std::string_view key) const {
   std::vector<size_t> lengths;
   size_t length = 0;
   for (const Node* node = &root_; key.substr(length).starts_with(node->label);) {

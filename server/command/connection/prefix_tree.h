@@ -16,7 +16,7 @@ class PrefixTree {
   // The set must have `prefix`.
   void remove(std::string_view prefix);
   // The lengths of the strings with which `key` begins, in ascending order.
-  std::vector<size_t> lengths_in(std::string_view key) const;
+  std::vector<size_t> matching_prefix_lengths(std::string_view key) const;
 
  private:
   // Each node but the root is the end of a string, or has several children.

@@ -14,7 +14,7 @@ namespace {
 // long key names, and keys that many clients cache, could take any amount of memory.
 constexpr size_t kBytesPerKey = 256;
 
-size_t bytes_of(std::string_view key, size_t clients) {
+size_t tracked_key_bytes(std::string_view key, size_t clients) {
   return key.size() + clients * sizeof(uint64_t);
 }
 
@@ -60,8 +60,8 @@ void Tracking::stop(uint64_t id) {
   trackers_.erase(at);
   if (!trackers_.empty()) return;
   keys_.clear();
-  order_.clear();
-  items_ = bytes_ = 0;
+  keys_oldest_first_.clear();
+  key_client_pairs_ = bytes_ = 0;
 }
 
 void Tracking::on_disconnect(uint64_t id) {
@@ -72,15 +72,15 @@ void Tracking::on_disconnect(uint64_t id) {
 void Tracking::remember(const Tracker& tracker, std::string_view key) {
   auto at = keys_.find(key);
   if (at == keys_.end()) {
-    order_.push_back({std::string(key), {}});
-    at = keys_.emplace(order_.back().key, std::prev(order_.end())).first;
-    bytes_ += bytes_of(key, 0);
+    keys_oldest_first_.push_back({std::string(key), {}});
+    at = keys_.emplace(keys_oldest_first_.back().key, std::prev(keys_oldest_first_.end())).first;
+    bytes_ += tracked_key_bytes(key, 0);
   }
   std::vector<uint64_t>& clients = at->second->clients;
   const auto position = std::ranges::lower_bound(clients, tracker.id);
   if (position != clients.end() && *position == tracker.id) return;
   clients.insert(position, tracker.id);
-  ++items_;
+  ++key_client_pairs_;
   bytes_ += sizeof(uint64_t);
   enforce_limit();
 }
@@ -92,17 +92,18 @@ void Tracking::set_keys_max(uint64_t keys) {
 
 void Tracking::enforce_limit() {
   if (keys_max_ == 0) return;
-  while (!order_.empty() && (keys_.size() > keys_max_ || bytes_ / kBytesPerKey > keys_max_)) {
-    forget(order_.begin(), 0);
+  while (!keys_oldest_first_.empty() &&
+         (keys_.size() > keys_max_ || bytes_ / kBytesPerKey > keys_max_)) {
+    forget(keys_oldest_first_.begin(), 0);
   }
 }
 
 void Tracking::forget(Keys::iterator at, uint64_t by) {
   keys_.erase(at->key);
   Keys kept;
-  kept.splice(kept.begin(), order_, at);
-  items_ -= at->clients.size();
-  bytes_ -= bytes_of(at->key, at->clients.size());
+  kept.splice(kept.begin(), keys_oldest_first_, at);
+  key_client_pairs_ -= at->clients.size();
+  bytes_ -= tracked_key_bytes(at->key, at->clients.size());
   for (const uint64_t id : at->clients) {
     const auto tracker = trackers_.find(id);
     if (tracker == trackers_.end() || tracker->second.options.broadcast) continue;
@@ -121,7 +122,7 @@ void Tracking::changed(std::string_view key, uint64_t by) {
 }
 
 void Tracking::record_for_prefixes(std::string_view key, uint64_t by) {
-  for (const size_t length : prefix_tree_.lengths_in(key)) {
+  for (const size_t length : prefix_tree_.matching_prefix_lengths(key)) {
     const auto at = prefixes_.find(key.substr(0, length));
     at->second.changed.insert_or_assign(std::string(key), by);
     changed_prefixes_.insert(at->first);
@@ -171,8 +172,8 @@ void Tracking::broadcast(const Prefix& prefix) {
 
 void Tracking::all_changed() {
   keys_.clear();
-  order_.clear();
-  items_ = bytes_ = 0;
+  keys_oldest_first_.clear();
+  key_client_pairs_ = bytes_ = 0;
   for (auto& [id, tracker] : trackers_) {
     send(tracker, [](resp::ReplyWriter& message) { message.null(); });
   }

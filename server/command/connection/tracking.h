@@ -79,7 +79,9 @@ class Tracking {
   uint64_t keys_max() const { return keys_max_; }
 
   bool active() const { return !trackers_.empty(); }
-  TrackingStats stats() const { return {trackers_.size(), keys_.size(), items_, prefixes_.size()}; }
+  TrackingStats stats() const {
+    return {trackers_.size(), keys_.size(), key_client_pairs_, prefixes_.size()};
+  }
 
  private:
   // A key and the clients that cache it, sorted by id. Some may have disconnected.
@@ -104,9 +106,9 @@ class Tracking {
 
   std::map<uint64_t, Tracker> trackers_;  // by id
   std::map<uint64_t, Listener*> redirects_;
-  Keys order_;
+  Keys keys_oldest_first_;
   std::unordered_map<std::string_view, Keys::iterator> keys_;
-  size_t items_ = 0;
+  size_t key_client_pairs_ = 0;
   size_t bytes_ = 0;
   uint64_t keys_max_ = kDefaultKeysMax;
   std::map<std::string, Prefix, std::less<>> prefixes_;

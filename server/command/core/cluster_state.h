@@ -55,7 +55,7 @@ class ClusterState {
 
   // Begins a leadership transfer. `target` 0: to the most caught-up follower. False if none begins.
   virtual bool transfer_leadership(uint64_t target) = 0;
-  virtual bool handing_over() const { return false; }
+  virtual bool transferring_leadership() const { return false; }
 };
 
 // The 40-character node id that the cluster view shows for a member. It depends only on cluster id

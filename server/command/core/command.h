@@ -54,9 +54,11 @@ struct DataContext {
 
   // Convert between Unix time, which clients use, and the log's clock. Both saturate, and a time
   // before the log's clock began becomes 0.
-  data::TimeMs from_unix(int64_t unix_ms) const { return shifted(unix_ms, databases.unix_epoch()); }
-  int64_t to_unix(data::TimeMs time) const { return shifted(time, -databases.unix_epoch()); }
-  static int64_t shifted(int64_t time, int64_t by) {
+  data::TimeMs from_unix(int64_t unix_ms) const {
+    return shift_time(unix_ms, databases.unix_epoch());
+  }
+  int64_t to_unix(data::TimeMs time) const { return shift_time(time, -databases.unix_epoch()); }
+  static int64_t shift_time(int64_t time, int64_t by) {
     if (by == 0) return time;
     return by > 0 && time > INT64_MAX - by ? INT64_MAX : std::max(time, -by) + by;
   }
@@ -349,7 +351,7 @@ void for_each_key_index(const CommandSpec& spec, Args args,
                         const std::function<void(size_t index, uint32_t access)>& visit);
 // Returns how this call accesses a key, in case that depends on the options (kKeyVariable).
 // `from_key`: the arguments from the key on.
-uint32_t access_by_call(const CommandSpec& spec, uint32_t access, Args from_key);
+uint32_t key_access_for_call(const CommandSpec& spec, uint32_t access, Args from_key);
 // Calls visit(key) for each key argument, also of a wrapped command.
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit);

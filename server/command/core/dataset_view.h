@@ -17,8 +17,8 @@ struct SessionStats {
 };
 
 struct MemoryStats {
-  uint64_t counted = 0;         // bytes of dataset and sessions, which the limit applies to
-  uint64_t smallest_limit = 0;  // the smallest `maxmemory` of all members, 0: no member has one
+  uint64_t counted = 0;             // bytes of dataset and sessions, which the limit applies to
+  uint64_t smallest_maxmemory = 0;  // the smallest `maxmemory` of all members, 0: no member has one
   uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
   uint64_t excess_reply_bytes = 0;   // see MemoryBudget
   bool replies_over_budget = false;  // see MemoryBudget

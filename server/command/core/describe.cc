@@ -42,7 +42,7 @@ constexpr NamedBit kAccessNames[] = {
     {kKeyNotKey, "not_key"},
 };
 
-std::vector<std::string_view> names_of(uint64_t bits, std::span<const NamedBit> names) {
+std::vector<std::string_view> set_bit_names(uint64_t bits, std::span<const NamedBit> names) {
   std::vector<std::string_view> result;
   for (const NamedBit& named : names) {
     if (bits & named.bit) result.push_back(named.name);
@@ -50,7 +50,7 @@ std::vector<std::string_view> names_of(uint64_t bits, std::span<const NamedBit> 
   return result;
 }
 
-std::vector<std::string_view> words_of(std::string_view text) {
+std::vector<std::string_view> split_at_spaces(std::string_view text) {
   std::vector<std::string_view> words;
   while (!text.empty()) {
     const size_t end = std::min(text.find(' '), text.size());
@@ -82,7 +82,8 @@ void reply_integers(resp::ReplyWriter& reply,
 
 // Writes a name, and the beginning of its value: a map with "type" and "spec". The value of "spec"
 // must be written next.
-void reply_kind(resp::ReplyWriter& reply, std::string_view name, std::string_view type) {
+void reply_key_spec_part_header(resp::ReplyWriter& reply, std::string_view name,
+                                std::string_view type) {
   reply.bulk(name);
   reply.map(2);
   reply.bulk("type");
@@ -90,12 +91,12 @@ void reply_kind(resp::ReplyWriter& reply, std::string_view name, std::string_vie
   reply.bulk("spec");
 }
 
-void reply_beginning(resp::ReplyWriter& reply, const KeySpec& range) {
+void reply_begin_search(resp::ReplyWriter& reply, const KeySpec& range) {
   if (range.keyword == nullptr) {
-    reply_kind(reply, "begin_search", "index");
+    reply_key_spec_part_header(reply, "begin_search", "index");
     return reply_integers(reply, {{"index", range.first}});
   }
-  reply_kind(reply, "begin_search", "keyword");
+  reply_key_spec_part_header(reply, "begin_search", "keyword");
   reply.map(2);
   reply.bulk("keyword");
   reply.bulk(range.keyword);
@@ -109,17 +110,17 @@ void reply_key_spec(resp::ReplyWriter& reply, const KeySpec& range) {
   reply_statuses(reply, key_access_names(range.access));
   if (range.first == 0) {
     for (const char* part : {"begin_search", "find_keys"}) {
-      reply_kind(reply, part, "unknown");
+      reply_key_spec_part_header(reply, part, "unknown");
       reply.map(0);
     }
     return;
   }
-  reply_beginning(reply, range);
+  reply_begin_search(reply, range);
   if (range.counted) {
-    reply_kind(reply, "find_keys", "keynum");
+    reply_key_spec_part_header(reply, "find_keys", "keynum");
     reply_integers(reply, {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", range.step}});
   } else {
-    reply_kind(reply, "find_keys", "range");
+    reply_key_spec_part_header(reply, "find_keys", "range");
     reply_integers(reply,
                    {{"lastkey", range.last}, {"keystep", range.step}, {"limit", range.limit}});
   }
@@ -133,13 +134,13 @@ class PairList {
   explicit PairList(resp::Protocol protocol) : writer_(bytes_, protocol) {}
 
   // The caller must write the value next.
-  resp::ReplyWriter& value_of(std::string_view name) {
+  resp::ReplyWriter& begin_pair(std::string_view name) {
     ++pairs_;
     writer_.bulk(name);
     return writer_;
   }
 
-  void text(std::string_view name, std::string_view value) { value_of(name).bulk(value); }
+  void text(std::string_view name, std::string_view value) { begin_pair(name).bulk(value); }
 
   void write_to(resp::ReplyWriter& reply) const {
     reply.map(pairs_);
@@ -156,7 +157,7 @@ std::vector<std::string_view> argument_flags(const ArgDoc& argument) {
   constexpr NamedBit kNames[] = {{ArgDoc::kOptional, "optional"},
                                  {ArgDoc::kMultiple, "multiple"},
                                  {ArgDoc::kMultipleToken, "multiple_token"}};
-  return names_of(argument.flags, kNames);
+  return set_bit_names(argument.flags, kNames);
 }
 
 // Writes arguments of one level. `keys_seen` counts the keys met so far: the first belongs to the
@@ -174,13 +175,13 @@ void reply_arguments(resp::ReplyWriter& reply, std::span<const ArgDoc> arguments
     if (type == "key" || names_keys) {
       const size_t range =
           std::min(names_keys ? 1 : keys_seen, std::max<size_t>(key_spec_count, 1) - 1);
-      pairs.value_of("key_spec_index").integer(static_cast<int64_t>(range));
+      pairs.begin_pair("key_spec_index").integer(static_cast<int64_t>(range));
       keys_seen = range + 1;
     }
     if (argument.token) pairs.text("token", argument.token);
-    if (argument.flags) reply_statuses(pairs.value_of("flags"), argument_flags(argument));
+    if (argument.flags) reply_statuses(pairs.begin_pair("flags"), argument_flags(argument));
     if (!argument.children.empty()) {
-      reply_arguments(pairs.value_of("arguments"), argument.children, key_spec_count, keys_seen);
+      reply_arguments(pairs.begin_pair("arguments"), argument.children, key_spec_count, keys_seen);
     }
     pairs.write_to(reply);
   }
@@ -192,7 +193,7 @@ std::string NamedCommand::full_name() const {
   return parent ? std::string(parent->name) + "|" + spec->name : std::string(spec->name);
 }
 
-NamedCommand find_named(const CommandTable& table, std::string_view full_name) {
+NamedCommand find_by_full_name(const CommandTable& table, std::string_view full_name) {
   const size_t bar = full_name.find('|');
   const CommandSpec* command = table.find(full_name.substr(0, bar));
   if (!command || bar == std::string_view::npos) return {nullptr, command};
@@ -200,29 +201,29 @@ NamedCommand find_named(const CommandTable& table, std::string_view full_name) {
 }
 
 std::vector<std::string_view> flag_names(const CommandSpec& spec) {
-  return names_of(spec.flags, kFlagNames);
+  return set_bit_names(spec.flags, kFlagNames);
 }
 
 std::vector<std::string_view> key_access_names(uint32_t access) {
-  return names_of(access, kAccessNames);
+  return set_bit_names(access, kAccessNames);
 }
 
 namespace {
 
 // The groups that have a category of their own, in the order in which Redis lists the categories.
-struct Family {
+struct GroupCategory {
   std::string_view group;
   std::string_view category;
 };
-constexpr Family kValueFamilies[] = {{"set", "@set"},
-                                     {"sorted-set", "@sortedset"},
-                                     {"list", "@list"},
-                                     {"hash", "@hash"},
-                                     {"string", "@string"},
-                                     {"bitmap", "@bitmap"},
-                                     {"hyperloglog", "@hyperloglog"},
-                                     {"geo", "@geo"},
-                                     {"stream", "@stream"}};
+constexpr GroupCategory kGroupCategories[] = {{"set", "@set"},
+                                              {"sorted-set", "@sortedset"},
+                                              {"list", "@list"},
+                                              {"hash", "@hash"},
+                                              {"string", "@string"},
+                                              {"bitmap", "@bitmap"},
+                                              {"hyperloglog", "@hyperloglog"},
+                                              {"geo", "@geo"},
+                                              {"stream", "@stream"}};
 
 }  // namespace
 
@@ -241,7 +242,7 @@ std::vector<std::string_view> category_names(const CommandSpec& spec) {
   add(has(kKeyspaceCategory) || (by_group && group == "generic" && !sorts), "@keyspace");
   add(has(kReadonly) && group != "scripting", "@read");
   add(has(kWrite), "@write");
-  for (const Family& family : kValueFamilies) {
+  for (const GroupCategory& family : kGroupCategories) {
     const bool sorted =
         family.group == "set" || family.group == "sorted-set" || family.group == "list";
     add((by_group && group == family.group) || (sorts && sorted), family.category);
@@ -267,7 +268,7 @@ void reply_info(resp::ReplyWriter& reply, const NamedCommand& command) {
   const KeyTriple triple = key_triple(spec.keys);
   for (const int number : {triple.first, triple.last, triple.step}) reply.integer(number);
   reply_statuses(reply, category_names(spec));
-  const std::vector<std::string_view> tips = words_of(spec.tips);
+  const std::vector<std::string_view> tips = split_at_spaces(spec.tips);
   reply.set(tips.size());
   for (const std::string_view tip : tips) reply.bulk(tip);
   reply.set(spec.keys.specs().size());
@@ -285,17 +286,17 @@ void reply_docs(resp::ReplyWriter& reply, const NamedCommand& command) {
   pairs.text("group", spec.group);
   pairs.text("complexity", spec.complexity);
   if (!std::string_view(spec.deprecated_since).empty()) {
-    reply_statuses(pairs.value_of("doc_flags"), {"deprecated"});
+    reply_statuses(pairs.begin_pair("doc_flags"), {"deprecated"});
     pairs.text("deprecated_since", spec.deprecated_since);
     pairs.text("replaced_by", spec.replaced_by);
   }
   if (!spec.arguments.empty()) {
     size_t keys_seen = 0;
-    reply_arguments(pairs.value_of("arguments"), spec.arguments, spec.keys.specs().size(),
+    reply_arguments(pairs.begin_pair("arguments"), spec.arguments, spec.keys.specs().size(),
                     keys_seen);
   }
   if (!spec.subcommands.empty()) {
-    resp::ReplyWriter& list = pairs.value_of("subcommands");
+    resp::ReplyWriter& list = pairs.begin_pair("subcommands");
     list.map(spec.subcommands.size());
     for (const CommandSpec& subcommand : spec.subcommands) reply_docs(list, {&spec, &subcommand});
   }

@@ -18,7 +18,7 @@ struct NamedCommand {
 };
 
 // By full name, in any case. spec is null if there is none.
-NamedCommand find_named(const CommandTable& table, std::string_view full_name);
+NamedCommand find_by_full_name(const CommandTable& table, std::string_view full_name);
 
 // Names as Redis shows them, in its order.
 std::vector<std::string_view> flag_names(const CommandSpec& spec);      // "write", "denyoom"

@@ -38,7 +38,7 @@ std::span<const CommandSpec> commands();
 }
 
 std::span<const CommandSpec> debug_commands();
-std::span<const CommandSpec> foreign_commands();      // FAILOVER LOLWUT ...
-std::span<const CommandSpec> replication_commands();  // SYNC PSYNC REPLCONF
+std::span<const CommandSpec> compatibility_commands();  // FAILOVER LOLWUT ...
+std::span<const CommandSpec> replication_commands();    // SYNC PSYNC REPLCONF
 
 }  // namespace raftkv::server

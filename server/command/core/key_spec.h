@@ -60,7 +60,7 @@ constexpr KeySpec counted_keys(int index, uint32_t access) {
 constexpr KeySpec key_after_keyword(const char* keyword, int from, uint32_t access) {
   return {.access = access, .first = from, .keyword = keyword};
 }
-constexpr KeySpec found_key(size_t (*find)(Args), uint32_t access) {
+constexpr KeySpec key_found_by(size_t (*find)(Args), uint32_t access) {
   return {.access = access, .find = find};
 }
 

@@ -46,7 +46,7 @@ uint16_t crc16(std::string_view bytes) {
 
 // The part of the key that decides its slot. Keys with the same part in braces share a slot. Only
 // the first '{' counts, and an empty part does not: "{}x" and "{}y" are hashed as a whole.
-std::string_view hashed_part(std::string_view key) {
+std::string_view hash_tag_or_key(std::string_view key) {
   const size_t open = key.find('{');
   if (open == std::string_view::npos) return key;
   const size_t close = key.find('}', open + 1);
@@ -132,7 +132,7 @@ void for_each_key_index(const CommandSpec& spec, Args args,
   }
 }
 
-uint32_t access_by_call(const CommandSpec& spec, uint32_t access, Args from_key) {
+uint32_t key_access_for_call(const CommandSpec& spec, uint32_t access, Args from_key) {
   if (!(access & kKeyVariable)) return access;
   const auto has = [&](size_t from, std::string_view wanted) {
     return std::ranges::any_of(from_key.subspan(std::min(from, from_key.size())),
@@ -161,7 +161,7 @@ void for_each_key(const CommandSpec& spec, Args args,
 }
 
 uint16_t key_slot(std::string_view key) {
-  return crc16(hashed_part(key)) % kSlots;
+  return crc16(hash_tag_or_key(key)) % kSlots;
 }
 
 uint16_t command_slot(const CommandSpec& spec, Args args) {

@@ -8,7 +8,7 @@ namespace raftkv::server {
 namespace {
 
 // True if `word` is one of the `count` arguments before `index`.
-bool follows(Args args, size_t index, std::string_view word, size_t count) {
+bool is_within_args_after(Args args, size_t index, std::string_view word, size_t count) {
   for (size_t before = 1; before <= count && before < index; ++before) {
     if (same_word(args[index - before], word)) return true;
   }
@@ -22,7 +22,7 @@ bool is_secret_of_auth(Args, size_t index) {
 }
 
 bool is_secret_of_hello(Args args, size_t index) {
-  return follows(args, index, "auth", 2);
+  return is_within_args_after(args, index, "auth", 2);
 }
 
 bool is_secret_of_config_set(Args args, size_t index) {
@@ -36,7 +36,7 @@ bool is_secret_of_config_set(Args args, size_t index) {
                                                   "tls-key-file-pass",
                                                   "tls-client-key-file-pass"};
   return std::ranges::any_of(kSecretSettings,
-                             [&](auto name) { return follows(args, index, name, 1); });
+                             [&](auto name) { return is_within_args_after(args, index, name, 1); });
 }
 
 bool may_have_secrets(std::string_view command) {

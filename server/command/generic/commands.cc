@@ -51,10 +51,10 @@ constexpr ArgDoc kRestoreArguments[] = {
     {.name = "seconds", .type = "integer", .token = "IDLETIME", .flags = ArgDoc::kOptional},
     {.name = "frequency", .type = "integer", .token = "FREQ", .flags = ArgDoc::kOptional}};
 
-constexpr uint32_t kMigrated = kKeyRw | kKeyAccess | kKeyDelete;
+constexpr uint32_t kMigratedKeyAccess = kKeyRw | kKeyAccess | kKeyDelete;
 constexpr KeySpecs kMigratedKeys = {
-    {.access = kMigrated, .first = 3, .find = generic::single_migrated_key},
-    {.access = kMigrated,
+    {.access = kMigratedKeyAccess, .first = 3, .find = generic::single_migrated_key},
+    {.access = kMigratedKeyAccess,
      .first = -2,
      .keyword = "KEYS",
      .last = -1,

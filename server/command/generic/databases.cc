@@ -12,7 +12,8 @@ constexpr char kSameObject[] = "ERR source and destination objects are the same"
 
 // An argument of SWAPDB as a number. Whether there is such a database is checked later, once both
 // are known to be numbers, as in Redis.
-std::optional<int64_t> swapped_or_reply(DataContext& context, size_t index, const char* error) {
+std::optional<int64_t> swapdb_index_or_reply(DataContext& context, size_t index,
+                                             const char* error) {
   const std::optional<int64_t> number = parse_integer(context.args[index]);
   const bool fits = number && *number >= std::numeric_limits<int32_t>::min() &&
                     *number <= std::numeric_limits<int32_t>::max();
@@ -76,9 +77,9 @@ void move(DataContext& context) {
 }
 
 void swapdb(DataContext& context) {
-  const auto one = swapped_or_reply(context, 1, "ERR invalid first DB index");
+  const auto one = swapdb_index_or_reply(context, 1, "ERR invalid first DB index");
   if (!one) return;
-  const auto other = swapped_or_reply(context, 2, "ERR invalid second DB index");
+  const auto other = swapdb_index_or_reply(context, 2, "ERR invalid second DB index");
   if (!other) return;
   const int64_t count = context.databases.count();
   if (*one < 0 || *one >= count || *other < 0 || *other >= count) {

@@ -23,8 +23,8 @@ struct RestoreOptions {
 };
 
 // The argument of IDLETIME or FREQ, within its bounds. Nothing after an error reply.
-std::optional<int64_t> usage_or_reply(DataContext& context, std::string_view text, int64_t max,
-                                      const char* error) {
+std::optional<int64_t> idletime_or_freq_or_reply(DataContext& context, std::string_view text,
+                                                 int64_t max, const char* error) {
   const std::optional<int64_t> value = integer_or_reply(context, text);
   if (!value || (*value >= 0 && *value <= max)) return value;
   context.reply.error(error);
@@ -43,12 +43,12 @@ std::optional<RestoreOptions> options_or_reply(DataContext& context) {
       options.absolute = true;
     } else if (same_word(words[i], "IDLETIME") && more && !options.frequency) {
       options.idle_seconds =
-          usage_or_reply(context, words[++i], std::numeric_limits<int64_t>::max(),
-                         "ERR Invalid IDLETIME value, must be >= 0");
+          idletime_or_freq_or_reply(context, words[++i], std::numeric_limits<int64_t>::max(),
+                                    "ERR Invalid IDLETIME value, must be >= 0");
       if (!options.idle_seconds) return std::nullopt;
     } else if (same_word(words[i], "FREQ") && more && !options.idle_seconds) {
-      options.frequency = usage_or_reply(context, words[++i], 255,
-                                         "ERR Invalid FREQ value, must be >= 0 and <= 255");
+      options.frequency = idletime_or_freq_or_reply(
+          context, words[++i], 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
       if (!options.frequency) return std::nullopt;
     } else {
       context.reply.error(kSyntaxError);
@@ -59,7 +59,8 @@ std::optional<RestoreOptions> options_or_reply(DataContext& context) {
 }
 
 // Applies IDLETIME or FREQ, whichever the current eviction policy uses.
-void take_over_access(DataContext& context, std::string_view key, const RestoreOptions& options) {
+void apply_idletime_or_freq(DataContext& context, std::string_view key,
+                            const RestoreOptions& options) {
   const data::AccessMeter* meter = data::AccessScope::current().meter;
   if (meter == nullptr) return;
   const bool counts = meter->rules().frequency;
@@ -67,11 +68,11 @@ void take_over_access(DataContext& context, std::string_view key, const RestoreO
   const data::TimeMs now = context.clock.now;
   const data::Entry* entry = given ? context.keyspace.find(key, context.clock) : nullptr;
   if (entry == nullptr) return;
-  data::set_access(*entry, counts ? meter->of_frequency(static_cast<uint32_t>(*given), now)
-                                  : meter->of_idle(*given, now));
+  data::set_access(*entry, counts ? meter->bits_for_frequency(static_cast<uint32_t>(*given), now)
+                                  : meter->bits_for_idle_time(*given, now));
 }
 
-std::string error_of(const PayloadError& error) {
+std::string payload_error_text(const PayloadError& error) {
   if (error.kind == PayloadError::Kind::kFooter)
     return "ERR DUMP payload version or checksum are wrong";
   if (error.kind == PayloadError::Kind::kFormat) return "ERR Bad data format";
@@ -104,7 +105,7 @@ void restore(DataContext& context) {
   if (!ttl) return;
   if (*ttl < 0) return context.reply.error(kInvalidTtl);
   auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
-  if (!value) return context.reply.error(error_of(value.error()));
+  if (!value) return context.reply.error(payload_error_text(value.error()));
   if (!context.require_version(storage::cluster_version_for(*value))) return;
   const TimeMs from = options->absolute ? 0 : context.clock.now;
   if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
@@ -116,7 +117,7 @@ void restore(DataContext& context) {
     erase_live(context, key);
   } else {
     context.keyspace.set_value(key, std::move(*value), expiry);
-    take_over_access(context, key, *options);
+    apply_idletime_or_freq(context, key, *options);
     // Also with REPLACE, Redis sends "new", as if the key had been absent.
     context.notify(EventClass::kNew, "new", key);
     context.notify(EventClass::kGeneric, "restore", key);

@@ -12,7 +12,7 @@ namespace {
 using data::kNoExpiry;
 using data::TimeMs;
 
-enum class Unit : uint8_t { kSeconds, kMilliseconds };
+enum class ExpiryUnit : uint8_t { kSeconds, kMilliseconds };
 
 struct Condition {
   bool nx = false;
@@ -50,7 +50,7 @@ std::optional<Condition> condition_or_reply(DataContext& context) {
 }
 
 // A key without a TTL counts as having an infinite one.
-bool holds(const Condition& condition, TimeMs old_expiry, TimeMs new_expiry) {
+bool expire_condition_holds(const Condition& condition, TimeMs old_expiry, TimeMs new_expiry) {
   const bool had = old_expiry != kNoExpiry;
   if (condition.nx && had) return false;
   if (condition.xx && !had) return false;
@@ -61,10 +61,10 @@ bool holds(const Condition& condition, TimeMs old_expiry, TimeMs new_expiry) {
 
 // `base` plus `given` units, in milliseconds; nothing if that overflows. A result in the past, also
 // a negative one, is fine.
-std::optional<TimeMs> expire_time_of(int64_t given, Unit unit, TimeMs base) {
+std::optional<TimeMs> expire_time_of(int64_t given, ExpiryUnit unit, TimeMs base) {
   constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
   constexpr TimeMs kMin = std::numeric_limits<TimeMs>::min();
-  if (unit == Unit::kSeconds) {
+  if (unit == ExpiryUnit::kSeconds) {
     if (given > kMax / 1000 || given < kMin / 1000) return std::nullopt;
     given *= 1000;
   }
@@ -73,20 +73,21 @@ std::optional<TimeMs> expire_time_of(int64_t given, Unit unit, TimeMs base) {
 }
 
 // What a time in an argument or a reply counts from.
-enum class Since : uint8_t { kNow, kUnixEpoch };
+enum class TimeOrigin : uint8_t { kNow, kUnixEpoch };
 
-void expire_with(DataContext& context, Unit unit, Since since, std::string_view command) {
+void expire_with(DataContext& context, ExpiryUnit unit, TimeOrigin since,
+                 std::string_view command) {
   const std::string_view key = context.args[1];
   const std::optional<Condition> condition = condition_or_reply(context);
   if (!condition) return;
   const std::optional<int64_t> given = integer_or_reply(context, context.args[2]);
   if (!given) return;
   std::optional<TimeMs> expire_at =
-      expire_time_of(*given, unit, since == Since::kNow ? context.clock.now : 0);
+      expire_time_of(*given, unit, since == TimeOrigin::kNow ? context.clock.now : 0);
   if (!expire_at) return context.reply.error(invalid_expire_time(command));
-  if (since == Since::kUnixEpoch) expire_at = context.from_unix(*expire_at);
+  if (since == TimeOrigin::kUnixEpoch) expire_at = context.from_unix(*expire_at);
   const data::Entry* entry = lookup_write(context, key);
-  if (!entry || !holds(*condition, data::expiry_of(*entry), *expire_at)) {
+  if (!entry || !expire_condition_holds(*condition, data::expiry_of(*entry), *expire_at)) {
     return context.reply.integer(0);
   }
   if (*expire_at <= context.clock.due_until()) {
@@ -104,45 +105,45 @@ int64_t rounded_seconds(TimeMs time) {
 }
 
 // Replies with the key's expiry; -2 without the key, -1 without a TTL.
-void reply_expiry(DataContext& context, Unit unit, Since since) {
+void reply_expiry(DataContext& context, ExpiryUnit unit, TimeOrigin since) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.integer(-2);
   const TimeMs expire_at = data::expiry_of(*entry);
   if (expire_at == kNoExpiry) return context.reply.integer(-1);
   const TimeMs time =
-      since == Since::kNow ? expire_at - context.clock.now : context.to_unix(expire_at);
-  context.reply.integer(unit == Unit::kSeconds ? rounded_seconds(time) : time);
+      since == TimeOrigin::kNow ? expire_at - context.clock.now : context.to_unix(expire_at);
+  context.reply.integer(unit == ExpiryUnit::kSeconds ? rounded_seconds(time) : time);
 }
 
 }  // namespace
 
 void expire(DataContext& context) {
-  expire_with(context, Unit::kSeconds, Since::kNow, "expire");
+  expire_with(context, ExpiryUnit::kSeconds, TimeOrigin::kNow, "expire");
 }
 
 void pexpire(DataContext& context) {
-  expire_with(context, Unit::kMilliseconds, Since::kNow, "pexpire");
+  expire_with(context, ExpiryUnit::kMilliseconds, TimeOrigin::kNow, "pexpire");
 }
 
 void expireat(DataContext& context) {
-  expire_with(context, Unit::kSeconds, Since::kUnixEpoch, "expireat");
+  expire_with(context, ExpiryUnit::kSeconds, TimeOrigin::kUnixEpoch, "expireat");
 }
 void pexpireat(DataContext& context) {
-  expire_with(context, Unit::kMilliseconds, Since::kUnixEpoch, "pexpireat");
+  expire_with(context, ExpiryUnit::kMilliseconds, TimeOrigin::kUnixEpoch, "pexpireat");
 }
 
 void ttl(DataContext& context) {
-  reply_expiry(context, Unit::kSeconds, Since::kNow);
+  reply_expiry(context, ExpiryUnit::kSeconds, TimeOrigin::kNow);
 }
 void pttl(DataContext& context) {
-  reply_expiry(context, Unit::kMilliseconds, Since::kNow);
+  reply_expiry(context, ExpiryUnit::kMilliseconds, TimeOrigin::kNow);
 }
 void expiretime(DataContext& context) {
-  reply_expiry(context, Unit::kSeconds, Since::kUnixEpoch);
+  reply_expiry(context, ExpiryUnit::kSeconds, TimeOrigin::kUnixEpoch);
 }
 void pexpiretime(DataContext& context) {
-  reply_expiry(context, Unit::kMilliseconds, Since::kUnixEpoch);
+  reply_expiry(context, ExpiryUnit::kMilliseconds, TimeOrigin::kUnixEpoch);
 }
 
 void persist(DataContext& context) {

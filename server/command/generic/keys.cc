@@ -26,7 +26,7 @@ void rename_with(DataContext& context, bool only_if_absent) {
   }
 }
 
-void count_found(DataContext& context) {
+void reply_existing_key_count(DataContext& context) {
   int64_t found = 0;
   context.keyspace.prefetch(context.args.subspan(1));
   for (const std::string_view key : context.args.subspan(1)) {
@@ -56,13 +56,13 @@ void del(DataContext& context) {
 
 void exists(DataContext& context) {
   const data::AccessScope only_asks(/*lookups=*/false);
-  count_found(context);
+  reply_existing_key_count(context);
 }
 
 // TOUCH updates the LRU/LFU data of the keys even after CLIENT NO-TOUCH.
 void touch(DataContext& context) {
   const data::AccessScope uses(/*lookups=*/true);
-  count_found(context);
+  reply_existing_key_count(context);
 }
 
 void type(DataContext& context) {

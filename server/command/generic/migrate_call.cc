@@ -11,7 +11,7 @@ constexpr size_t kMigrateOptionsIndex = 6;
 constexpr int64_t kDefaultTimeoutMs = 1000;
 
 // Returns how many credentials follow a MIGRATE option: 1 for AUTH, 2 for AUTH2, else 0.
-size_t credentials_after(std::string_view option) {
+size_t credential_arg_count(std::string_view option) {
   return same_word(option, "AUTH") ? 1 : same_word(option, "AUTH2") ? 2 : 0;
 }
 
@@ -20,7 +20,7 @@ size_t credentials_after(std::string_view option) {
 std::expected<MigrateCall, const char*> read_migrate(Args args) {
   MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyIndex, 1)};
   for (size_t i = kMigrateOptionsIndex; i < args.size(); ++i) {
-    const size_t credentials = credentials_after(args[i]);
+    const size_t credentials = credential_arg_count(args[i]);
     if (same_word(args[i], "COPY")) {
       call.copy = true;
     } else if (same_word(args[i], "REPLACE")) {
@@ -46,7 +46,7 @@ std::expected<MigrateCall, const char*> read_migrate(Args args) {
 }
 
 size_t first_migrated_key(Args args) {
-  for (size_t i = kMigrateOptionsIndex; i < args.size(); i += 1 + credentials_after(args[i])) {
+  for (size_t i = kMigrateOptionsIndex; i < args.size(); i += 1 + credential_arg_count(args[i])) {
     if (same_word(args[i], "KEYS")) return i + 1;
   }
   return 0;
@@ -60,7 +60,7 @@ size_t single_migrated_key(Args args) {
 bool is_secret_of_migrate(Args args, size_t index) {
   const auto is_credential = [&](size_t distance) {
     return index >= kMigrateOptionsIndex + distance &&
-           credentials_after(args[index - distance]) >= distance;
+           credential_arg_count(args[index - distance]) >= distance;
   };
   return is_credential(1) || is_credential(2);
 }

@@ -11,7 +11,7 @@
 namespace raftkv::server::generic {
 namespace {
 
-bool accepts(const ScanOptions& options, const data::Entry& entry, data::Clock& clock) {
+bool passes_scan_filters(const ScanOptions& options, const data::Entry& entry, data::Clock& clock) {
   if (!options.matches(data::key_of(entry))) return false;
   const char* const type = data::type_name(data::type_of(entry));
   if (options.type && !same_word(*options.type, type)) return false;
@@ -19,7 +19,7 @@ bool accepts(const ScanOptions& options, const data::Entry& entry, data::Clock& 
 }
 
 // Returns a random key's entry that has not expired, nearly uniformly; null if there is none.
-const data::Entry* draw_live(DataContext& context) {
+const data::Entry* random_unexpired_entry(DataContext& context) {
   constexpr int kDraws = 32;
   const data::Entry* entry = nullptr;
   for (int i = 0; i < kDraws; ++i) {
@@ -51,7 +51,7 @@ void keys(DataContext& context) {
   if (!set_pattern_or_reply(context, options, context.args[1])) return;
   std::vector<std::string_view> found;
   context.keyspace.for_each([&](const data::Entry& entry) {
-    if (accepts(options, entry, context.clock)) found.push_back(data::key_of(entry));
+    if (passes_scan_filters(options, entry, context.clock)) found.push_back(data::key_of(entry));
   });
   context.reply.array(found.size());
   for (const std::string_view key : found) context.reply.bulk(key);
@@ -60,18 +60,18 @@ void keys(DataContext& context) {
 void scan(DataContext& context) {
   const std::optional<uint64_t> cursor = cursor_or_reply(context, context.args[1]);
   if (!cursor) return;
-  const auto options = scan_options_or_reply(context, context.args.subspan(2), Scanned::kKeys);
+  const auto options = scan_options_or_reply(context, context.args.subspan(2), ScanTarget::kKeys);
   if (!options) return;
   const size_t count = std::min<uint64_t>(options->count, context.keyspace.size() + 1);
   std::vector<std::string_view> found;
   const uint64_t next = context.keyspace.scan(*cursor, count, [&](const data::Entry& entry) {
-    if (accepts(*options, entry, context.clock)) found.push_back(data::key_of(entry));
+    if (passes_scan_filters(*options, entry, context.clock)) found.push_back(data::key_of(entry));
   });
   reply_scanned(context, next, found);
 }
 
 void randomkey(DataContext& context) {
-  const data::Entry* entry = draw_live(context);
+  const data::Entry* entry = random_unexpired_entry(context);
   if (!entry) return context.reply.null();
   context.reply.bulk(data::key_of(*entry));
 }

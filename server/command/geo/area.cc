@@ -17,7 +17,7 @@ constexpr double kHalfOfEquator = 20037726.37;
 
 // Returns the geohash precision (halvings of each axis) at which a point's cell and its eight
 // neighbours still cover a circle with a radius of `reach` meters.
-int steps_for(double reach, double latitude) {
+int geohash_steps_for_radius(double reach, double latitude) {
   if (reach == 0) return kStepsMax;
   int steps = -1;
   for (; reach < kHalfOfEquator; reach *= 2) ++steps;
@@ -86,7 +86,7 @@ std::vector<Cell> covering_cells(const Area& area) {
           ? std::sqrt(area.width / 2 * (area.width / 2) + area.height / 2 * (area.height / 2))
           : area.radius;
   const Point center = area.center;
-  Cell cell = cell_of(center, steps_for(reach, center.latitude));
+  Cell cell = cell_of(center, geohash_steps_for_radius(reach, center.latitude));
   Bounds bounds{};
   // With one step the map has only four cells, and all are searched: bounds_of() would be wrong for
   // so large an area.

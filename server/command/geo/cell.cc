@@ -8,7 +8,7 @@ namespace raftkv::server::geo {
 namespace {
 
 // Moves bit i of the number to bit 2i.
-uint64_t spread(uint32_t number) {
+uint64_t spread_to_even_bits(uint32_t number) {
   uint64_t bits = number;
   bits = (bits | bits << 16) & 0x0000FFFF0000FFFF;
   bits = (bits | bits << 8) & 0x00FF00FF00FF00FF;
@@ -17,7 +17,7 @@ uint64_t spread(uint32_t number) {
   return (bits | bits << 1) & 0x5555555555555555;
 }
 
-uint32_t gathered(uint64_t bits) {
+uint32_t gather_even_bits(uint64_t bits) {
   bits &= 0x5555555555555555;
   bits = (bits | bits >> 1) & 0x3333333333333333;
   bits = (bits | bits >> 2) & 0x0F0F0F0F0F0F0F0F;
@@ -31,7 +31,7 @@ uint32_t cell_index_of(double value, double limit, int steps) {
   return static_cast<uint32_t>(share * static_cast<double>(uint64_t{1} << steps));
 }
 
-double edge(uint64_t index, double limit, int steps) {
+double edge_degrees(uint64_t index, double limit, int steps) {
   return -limit +
          static_cast<double>(index) / static_cast<double>(uint64_t{1} << steps) * (2 * limit);
 }
@@ -44,7 +44,7 @@ double middle(double low, double high, double limit) {
 }  // namespace
 
 uint64_t Cell::bits() const {
-  return spread(column) << 1 | spread(row);
+  return spread_to_even_bits(column) << 1 | spread_to_even_bits(row);
 }
 
 Cell Cell::moved(int columns, int rows) const {
@@ -63,16 +63,16 @@ double Cell::end_score() const {
 }
 
 double Cell::west() const {
-  return edge(column, kLongitudeMax, steps);
+  return edge_degrees(column, kLongitudeMax, steps);
 }
 double Cell::east() const {
-  return edge(uint64_t{column} + 1, kLongitudeMax, steps);
+  return edge_degrees(uint64_t{column} + 1, kLongitudeMax, steps);
 }
 double Cell::south() const {
-  return edge(row, kLatitudeMax, steps);
+  return edge_degrees(row, kLatitudeMax, steps);
 }
 double Cell::north() const {
-  return edge(uint64_t{row} + 1, kLatitudeMax, steps);
+  return edge_degrees(uint64_t{row} + 1, kLatitudeMax, steps);
 }
 
 Cell cell_of(Point point, int steps, double latitude_max) {
@@ -94,7 +94,7 @@ uint64_t bits_of(double score) {
 
 Point point_of(double score) {
   const uint64_t bits = bits_of(score);
-  const Cell cell{kStepsMax, gathered(bits >> 1), gathered(bits)};
+  const Cell cell{kStepsMax, gather_even_bits(bits >> 1), gather_even_bits(bits)};
   return {middle(cell.west(), cell.east(), kLongitudeMax),
           middle(cell.south(), cell.north(), kLatitudeMax)};
 }

@@ -13,16 +13,16 @@ namespace {
 
 using data::SortedSet;
 
-struct Found {
+struct GeoMatch {
   std::string_view member;  // valid until the set changes
   double score = 0;
   Point point;
   double distance = 0;  // in meters
 };
 
-std::vector<Found> find_all(const SortedSet& set, const Search& search) {
+std::vector<GeoMatch> find_members_in_area(const SortedSet& set, const Search& search) {
   const uint64_t limit = search.any ? search.count : set.size();
-  std::vector<Found> found;
+  std::vector<GeoMatch> found;
   for (const Cell& cell : covering_cells(search.area)) {
     const uint64_t first = set.count_before(data::rank_key(cell.first_score()), "");
     const double end = cell.end_score();
@@ -36,21 +36,21 @@ std::vector<Found> find_all(const SortedSet& set, const Search& search) {
   return found;
 }
 
-void choose(std::vector<Found>& found, const Search& search) {
+void sort_and_limit_matches(std::vector<GeoMatch>& found, const Search& search) {
   const size_t count = search.count > 0 ? std::min(search.count, found.size()) : found.size();
   if (search.order != Order::kNone || (search.count > 0 && !search.any)) {
     const bool farthest = search.order == Order::kFarthest;
-    partial_sort(found, 0, count, [farthest](const Found& a, const Found& b) {
+    partial_sort(found, 0, count, [farthest](const GeoMatch& a, const GeoMatch& b) {
       return farthest ? b.distance <=> a.distance : a.distance <=> b.distance;
     });
   }
   found.resize(count);
 }
 
-void reply_found(resp::ReplyWriter& reply, const std::vector<Found>& all, const Search& search) {
+void reply_found(resp::ReplyWriter& reply, const std::vector<GeoMatch>& all, const Search& search) {
   const int details = search.with_distance + search.with_hash + search.with_point;
   reply.array(all.size());
-  for (const Found& found : all) {
+  for (const GeoMatch& found : all) {
     if (details > 0) reply.array(1 + static_cast<size_t>(details));
     reply.bulk(found.member);
     if (search.with_distance) reply_distance(reply, found.distance / search.unit);
@@ -59,27 +59,27 @@ void reply_found(resp::ReplyWriter& reply, const std::vector<Found>& all, const 
   }
 }
 
-void store(DataContext& context, const std::vector<Found>& all, const Search& search,
+void store(DataContext& context, const std::vector<GeoMatch>& all, const Search& search,
            std::string_view event) {
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
-  for (const Found& found : all) {
+  for (const GeoMatch& found : all) {
     result.set(found.member, search.store_distance ? found.distance / search.unit : found.score);
   }
   store_result(context, EventClass::kSortedSet, event, *search.destination,
                data::ValueRef(SortedSet::kType, std::move(trees)), all.size());
 }
 
-void run(DataContext& context, Form form, bool may_store) {
+void run_geo_search(DataContext& context, Form form, bool may_store) {
   const std::string_view source = context.args[form == Form::kSearchStore ? 2 : 1];
   const auto set = container_or_reply<SortedSet>(context, source);
   if (!set) return;
   const auto search = parse_search(context.args, form, may_store, *set);
   if (!search) return context.reply.error(search.error());
-  std::vector<Found> found;
-  if (set->size() > 0) found = find_all(*set, *search);
-  choose(found, *search);
+  std::vector<GeoMatch> found;
+  if (set->size() > 0) found = find_members_in_area(*set, *search);
+  sort_and_limit_matches(found, *search);
   if (search->destination) {
     const bool search_store = form == Form::kSearchStore;
     return store(context, found, *search, search_store ? "geosearchstore" : "georadiusstore");
@@ -90,22 +90,22 @@ void run(DataContext& context, Form form, bool may_store) {
 }  // namespace
 
 void geosearch(DataContext& context) {
-  run(context, Form::kSearch, false);
+  run_geo_search(context, Form::kSearch, false);
 }
 void geosearchstore(DataContext& context) {
-  run(context, Form::kSearchStore, true);
+  run_geo_search(context, Form::kSearchStore, true);
 }
 void georadius(DataContext& context) {
-  run(context, Form::kRadius, true);
+  run_geo_search(context, Form::kRadius, true);
 }
 void georadius_ro(DataContext& context) {
-  run(context, Form::kRadius, false);
+  run_geo_search(context, Form::kRadius, false);
 }
 void georadiusbymember(DataContext& context) {
-  run(context, Form::kMember, true);
+  run_geo_search(context, Form::kMember, true);
 }
 void georadiusbymember_ro(DataContext& context) {
-  run(context, Form::kMember, false);
+  run_geo_search(context, Form::kMember, false);
 }
 
 }  // namespace raftkv::server::geo

@@ -7,9 +7,9 @@ namespace {
 
 constexpr char kNoSuchMember[] = "ERR could not decode requested zset member";
 
-class Reader {
+class SearchArgsParser {
  public:
-  Reader(Args args, Form form, bool may_store, const data::SortedSet& set)
+  SearchArgsParser(Args args, Form form, bool may_store, const data::SortedSet& set)
       : args_(args), form_(form), may_store_(may_store), set_(set), words_(args.subspan(2)) {}
 
   std::expected<Search, std::string> read() {
@@ -20,10 +20,11 @@ class Reader {
       words_ = args_.subspan(3);
     }
     while (error_.empty() && !words_.empty()) {
-      const bool known = read_shown() || read_chosen() || read_stored() || read_area();
+      const bool known =
+          read_with_option() || read_order_or_count_option() || read_store_option() || read_area();
       if (!known) error_ = kSyntaxError;
     }
-    if (error_.empty()) error_ = contradiction();
+    if (error_.empty()) error_ = option_conflict_error();
     if (!error_.empty()) return std::unexpected(error_);
     return search_;
   }
@@ -31,18 +32,18 @@ class Reader {
  private:
   bool is_search() const { return form_ == Form::kSearch || form_ == Form::kSearchStore; }
 
-  // If the next word is `name`, with `arguments` words after it, moves these to taken_ and returns
-  // true.
-  bool take(std::string_view name, size_t arguments = 0) {
+  // If the next word is `name`, with `arguments` words after it, moves these to option_args_ and
+  // returns true.
+  bool consume_option(std::string_view name, size_t arguments = 0) {
     if (words_.size() <= arguments || !same_word(words_[0], name)) return false;
-    taken_ = words_.subspan(1, arguments);
+    option_args_ = words_.subspan(1, arguments);
     words_ = words_.subspan(1 + arguments);
     return true;
   }
 
   // Stores the parsed result in `value`. If parsing failed, records the error unless one is set.
   template <typename T>
-  void keep(T& value, const std::expected<T, std::string>& parsed) {
+  void assign_or_record_error(T& value, const std::expected<T, std::string>& parsed) {
     if (parsed) {
       value = *parsed;
     } else if (error_.empty()) {
@@ -54,7 +55,7 @@ class Reader {
   void read_circle() {
     const size_t center = form_ == Form::kRadius ? 2 : 1;
     if (form_ == Form::kRadius) {
-      keep(search_.area.center, parse_point(words_[0], words_[1]));
+      assign_or_record_error(search_.area.center, parse_point(words_[0], words_[1]));
     } else {
       read_member(words_[0]);
     }
@@ -81,42 +82,42 @@ class Reader {
 
   void read_radius(Args words) {
     Area& area = search_.area;
-    keep(area.radius, parse_length(words[0], "radius"));
+    assign_or_record_error(area.radius, parse_length(words[0], "radius"));
     if (area.radius < 0 && error_.empty()) error_ = "ERR radius cannot be negative";
-    keep(search_.unit, parse_unit(words[1]));
+    assign_or_record_error(search_.unit, parse_unit(words[1]));
     area.radius *= search_.unit;
   }
 
   void read_box(Args words) {
     Area& area = search_.area;
     area.is_box = true;
-    keep(area.width, parse_length(words[0], "width"));
-    keep(area.height, parse_length(words[1], "height"));
+    assign_or_record_error(area.width, parse_length(words[0], "width"));
+    assign_or_record_error(area.height, parse_length(words[1], "height"));
     if ((area.width < 0 || area.height < 0) && error_.empty()) {
       error_ = "ERR height or width cannot be negative";
     }
-    keep(search_.unit, parse_unit(words[2]));
+    assign_or_record_error(search_.unit, parse_unit(words[2]));
     area.width *= search_.unit;
     area.height *= search_.unit;
   }
 
   // Each read_*() below consumes the next option if it is one that it knows, and then returns true.
 
-  bool read_shown() {
-    if (take("WITHDIST")) return search_.with_distance = true;
-    if (take("WITHHASH")) return search_.with_hash = true;
-    if (take("WITHCOORD")) return search_.with_point = true;
+  bool read_with_option() {
+    if (consume_option("WITHDIST")) return search_.with_distance = true;
+    if (consume_option("WITHHASH")) return search_.with_hash = true;
+    if (consume_option("WITHCOORD")) return search_.with_point = true;
     return false;
   }
 
-  bool read_chosen() {
-    if (take("ANY")) return search_.any = true;
-    if (take("ASC")) {
+  bool read_order_or_count_option() {
+    if (consume_option("ANY")) return search_.any = true;
+    if (consume_option("ASC")) {
       search_.order = Order::kNearest;
-    } else if (take("DESC")) {
+    } else if (consume_option("DESC")) {
       search_.order = Order::kFarthest;
-    } else if (take("COUNT", 1)) {
-      const auto count = parse_integer(taken_[0]);
+    } else if (consume_option("COUNT", 1)) {
+      const auto count = parse_integer(option_args_[0]);
       if (!count) {
         error_ = kNotAnInteger;
       } else if (*count <= 0) {
@@ -130,38 +131,38 @@ class Reader {
     return true;
   }
 
-  bool read_stored() {
+  bool read_store_option() {
     if (!may_store_) return false;
-    if (is_search()) return take("STOREDIST") && (search_.store_distance = true);
-    const bool store = take("STORE", 1);
-    if (!store && !take("STOREDIST", 1)) return false;
-    search_.destination = taken_[0];
+    if (is_search()) return consume_option("STOREDIST") && (search_.store_distance = true);
+    const bool store = consume_option("STORE", 1);
+    if (!store && !consume_option("STOREDIST", 1)) return false;
+    search_.destination = option_args_[0];
     search_.store_distance = !store;
     return true;
   }
 
   bool read_area() {
     if (!is_search()) return false;
-    if (!from_point_ && take("FROMMEMBER", 1)) {
-      read_member(taken_[0]);
+    if (!from_point_ && consume_option("FROMMEMBER", 1)) {
+      read_member(option_args_[0]);
       return from_member_ = true;
     }
-    if (!from_member_ && take("FROMLONLAT", 2)) {
-      keep(search_.area.center, parse_point(taken_[0], taken_[1]));
+    if (!from_member_ && consume_option("FROMLONLAT", 2)) {
+      assign_or_record_error(search_.area.center, parse_point(option_args_[0], option_args_[1]));
       return from_point_ = true;
     }
-    if (!by_box_ && take("BYRADIUS", 2)) {
-      read_radius(taken_);
+    if (!by_box_ && consume_option("BYRADIUS", 2)) {
+      read_radius(option_args_);
       return by_radius_ = true;
     }
-    if (!by_radius_ && take("BYBOX", 3)) {
-      read_box(taken_);
+    if (!by_radius_ && consume_option("BYBOX", 3)) {
+      read_box(option_args_);
       return by_box_ = true;
     }
     return false;
   }
 
-  std::string contradiction() const {
+  std::string option_conflict_error() const {
     if (search_.destination && (search_.with_distance || search_.with_hash || search_.with_point)) {
       return fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
                          is_search() ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
@@ -182,7 +183,7 @@ class Reader {
   const bool may_store_;
   const data::SortedSet& set_;
   Args words_;  // not read yet
-  Args taken_;
+  Args option_args_;
   Search search_;
   std::string error_;
   bool from_point_ = false;
@@ -195,7 +196,7 @@ class Reader {
 
 std::expected<Search, std::string> parse_search(Args args, Form form, bool may_store,
                                                 const data::SortedSet& set) {
-  return Reader(args, form, may_store, set).read();
+  return SearchArgsParser(args, form, may_store, set).read();
 }
 
 }  // namespace raftkv::server::geo

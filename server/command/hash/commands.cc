@@ -7,8 +7,8 @@
 namespace raftkv::server::hash {
 namespace {
 
-constexpr KeySpec kAskedKey = one_key(kKeyRo);
-constexpr KeySpec kCountedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
+constexpr KeySpec kMetadataReadKey = one_key(kKeyRo);
+constexpr KeySpec kIncrementedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
 
 constexpr ArgDoc kField = {.name = "field", .type = "string"};
 constexpr ArgDoc kFields = {.name = "field", .type = "string", .flags = ArgDoc::kMultiple};
@@ -21,9 +21,9 @@ constexpr ArgDoc kFieldValueArguments[] = {kKey, kField, kValue};
 constexpr ArgDoc kPair[] = {kField, kValue};
 constexpr ArgDoc kPairsArguments[] = {
     kKey, {.name = "field_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kPair}};
-constexpr ArgDoc kCountedFields[] = {{.name = "numfields", .type = "integer"}, kFields};
+constexpr ArgDoc kNumfieldsAndFields[] = {{.name = "numfields", .type = "integer"}, kFields};
 constexpr ArgDoc kFieldList = {
-    .name = "fields", .type = "block", .token = "FIELDS", .children = kCountedFields};
+    .name = "fields", .type = "block", .token = "FIELDS", .children = kNumfieldsAndFields};
 constexpr ArgDoc kFieldListArguments[] = {kKey, kFieldList};
 constexpr ArgDoc kTtlConditions[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
                                      {.name = "xx", .type = "pure-token", .token = "XX"},
@@ -53,14 +53,14 @@ constexpr ArgDoc kSetTtls[] = {
     kEx, kPx, kExat, kPxat, {.name = "keepttl", .type = "pure-token", .token = "KEEPTTL"}};
 constexpr ArgDoc kSetConditions[] = {{.name = "fnx", .type = "pure-token", .token = "FNX"},
                                      {.name = "fxx", .type = "pure-token", .token = "FXX"}};
-constexpr ArgDoc kCountedPairs[] = {
-    kCountedFields[0],
+constexpr ArgDoc kNumfieldsAndPairs[] = {
+    kNumfieldsAndFields[0],
     {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kPair}};
 constexpr ArgDoc kSetExArguments[] = {
     kKey,
     {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetConditions},
     {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtls},
-    {.name = "fields", .type = "block", .token = "FIELDS", .children = kCountedPairs}};
+    {.name = "fields", .type = "block", .token = "FIELDS", .children = kNumfieldsAndPairs}};
 constexpr ArgDoc kIncrementArguments[] = {kKey, kField, {.name = "increment", .type = "integer"}};
 constexpr ArgDoc kFloatArguments[] = {kKey, kField, {.name = "increment", .type = "double"}};
 constexpr ArgDoc kDrawOptions[] = {{.name = "count", .type = "integer"},
@@ -173,7 +173,7 @@ std::span<const CommandSpec> commands() {
       {.name = "hlen",
        .arity = 2,
        .flags = kReadonly | kFast,
-       .keys = kAskedKey,
+       .keys = kMetadataReadKey,
        .data = hash::hlen,
        .group = "hash",
        .summary = "Returns the number of fields of a hash.",
@@ -183,7 +183,7 @@ std::span<const CommandSpec> commands() {
       {.name = "hstrlen",
        .arity = 3,
        .flags = kReadonly | kFast,
-       .keys = kAskedKey,
+       .keys = kMetadataReadKey,
        .data = hash::hstrlen,
        .group = "hash",
        .summary = "Returns the length of the value of a field, in bytes.",
@@ -193,7 +193,7 @@ std::span<const CommandSpec> commands() {
       {.name = "hexists",
        .arity = 3,
        .flags = kReadonly | kFast,
-       .keys = kAskedKey,
+       .keys = kMetadataReadKey,
        .data = hash::hexists,
        .group = "hash",
        .summary = "Returns whether a field exists.",
@@ -358,7 +358,7 @@ std::span<const CommandSpec> commands() {
       {.name = "hincrby",
        .arity = 4,
        .flags = kWrite | kDenyOom | kFast,
-       .keys = kCountedKey,
+       .keys = kIncrementedKey,
        .data = hash::hincrby,
        .propagation = Propagation::kElements,
        .group = "hash",
@@ -369,7 +369,7 @@ std::span<const CommandSpec> commands() {
       {.name = "hincrbyfloat",
        .arity = 4,
        .flags = kWrite | kDenyOom | kFast,
-       .keys = kCountedKey,
+       .keys = kIncrementedKey,
        .data = hash::hincrbyfloat,
        .propagation = Propagation::kElements,
        .group = "hash",

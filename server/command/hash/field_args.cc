@@ -22,13 +22,14 @@ class TtlCallReader {
 
   std::optional<TtlCall> read_hexpire(TimeForm form) {
     read_expire_time(form);
-    while (more()) {
-      if (take("FIELDS")) {
-        if (call_.fields.empty() && left() < 2) {
+    while (has_more_args()) {
+      if (consume_keyword("FIELDS")) {
+        if (call_.fields.empty() && args_left() < 2) {
           fail("ERR FIELDS requires at least numfields and one field argument");
         }
         read_fields(1, "ERR Parameter `numFields` should be greater than 0");
-      } else if (const Condition condition = take_condition(); condition == Condition::kNone) {
+      } else if (const Condition condition = consume_ttl_condition();
+                 condition == Condition::kNone) {
         fail_unknown();
       } else if (const Condition before = std::exchange(call_.condition, condition);
                  before != Condition::kNone && before != condition) {
@@ -39,10 +40,10 @@ class TtlCallReader {
   }
 
   std::optional<TtlCall> read_hgetex() {
-    while (more()) {
-      if (take("FIELDS")) {
+    while (has_more_args()) {
+      if (consume_keyword("FIELDS")) {
         read_fields(1, kInvalidCount);
-      } else if (!take_ttl("PERSIST", Ttl::kPersist)) {
+      } else if (!consume_ttl_option("PERSIST", Ttl::kPersist)) {
         fail_unknown();
       }
     }
@@ -50,11 +51,12 @@ class TtlCallReader {
   }
 
   std::optional<TtlCall> read_hsetex() {
-    while (more()) {
-      if (take("FIELDS")) {
+    while (has_more_args()) {
+      if (consume_keyword("FIELDS")) {
         read_fields(2, kInvalidCount);
-      } else if (!take_ttl("KEEPTTL", Ttl::kKeep) && !take_either("FNX", "FXX", call_.condition) &&
-                 !take_either("NX", "XX", call_.key_condition)) {
+      } else if (!consume_ttl_option("KEEPTTL", Ttl::kKeep) &&
+                 !consume_existence_condition("FNX", "FXX", call_.condition) &&
+                 !consume_existence_condition("NX", "XX", call_.key_condition)) {
         fail_unknown();
       }
     }
@@ -64,9 +66,9 @@ class TtlCallReader {
  private:
   static constexpr char kInvalidCount[] = "ERR invalid number of fields";
 
-  size_t left() const { return context_.args.size() - next_; }
-  bool more() const { return error_.empty() && left() != 0; }
-  bool take(std::string_view word) {
+  size_t args_left() const { return context_.args.size() - next_; }
+  bool has_more_args() const { return error_.empty() && args_left() != 0; }
+  bool consume_keyword(std::string_view word) {
     const bool found = same_word(context_.args[next_], word);
     next_ += found ? 1 : 0;
     return found;
@@ -76,16 +78,16 @@ class TtlCallReader {
   }
   void fail_unknown() { fail(fmt::format("ERR unknown argument: {}", context_.args[next_])); }
 
-  Condition take_condition() {
-    if (take("NX")) return Condition::kNx;
-    if (take("XX")) return Condition::kXx;
-    if (take("GT")) return Condition::kGt;
-    return take("LT") ? Condition::kLt : Condition::kNone;
+  Condition consume_ttl_condition() {
+    if (consume_keyword("NX")) return Condition::kNx;
+    if (consume_keyword("XX")) return Condition::kXx;
+    if (consume_keyword("GT")) return Condition::kGt;
+    return consume_keyword("LT") ? Condition::kLt : Condition::kNone;
   }
 
-  bool take_either(const char* absent, const char* present, Condition& condition) {
-    const bool wants_absent = take(absent);
-    if (!wants_absent && !take(present)) return false;
+  bool consume_existence_condition(const char* absent, const char* present, Condition& condition) {
+    const bool wants_absent = consume_keyword(absent);
+    if (!wants_absent && !consume_keyword(present)) return false;
     if (condition != Condition::kNone) {
       fail(fmt::format("ERR Only one of {} or {} arguments can be specified", present, absent));
     }
@@ -95,17 +97,17 @@ class TtlCallReader {
 
   // Consumes EX, PX, EXAT or PXAT with its time, or the word `other` (PERSIST or KEEPTTL), which
   // sets the call's TTL to `meaning`. False if the next word is none of these.
-  bool take_ttl(const char* other, Ttl meaning) {
+  bool consume_ttl_option(const char* other, Ttl meaning) {
     std::optional<TimeForm> form;
-    if (take("EX")) {
+    if (consume_keyword("EX")) {
       form = {.unit_ms = 1000};
-    } else if (take("PX")) {
+    } else if (consume_keyword("PX")) {
       form = {.unit_ms = 1};
-    } else if (take("EXAT")) {
+    } else if (consume_keyword("EXAT")) {
       form = {.unit_ms = 1000, .absolute = true};
-    } else if (take("PXAT")) {
+    } else if (consume_keyword("PXAT")) {
       form = {.unit_ms = 1, .absolute = true};
-    } else if (!take(other)) {
+    } else if (!consume_keyword(other)) {
       return false;
     }
     if (std::exchange(call_.ttl, meaning) != Ttl::kUnnamed) {
@@ -117,7 +119,7 @@ class TtlCallReader {
   }
 
   void read_expire_time(TimeForm form) {
-    if (left() == 0) return fail("ERR missing expire time");
+    if (args_left() == 0) return fail("ERR missing expire time");
     const std::optional<int64_t> time = parse_integer(context_.args[next_++]);
     if (!time) return fail(kNotAnInteger);
     if (*time < 0) return fail("ERR invalid expire time, must be >= 0");
@@ -132,12 +134,12 @@ class TtlCallReader {
   void read_fields(size_t step, const char* invalid_count) {
     constexpr char kTooFew[] = "ERR wrong number of arguments";
     if (!call_.fields.empty()) return fail("ERR FIELDS keyword specified multiple times");
-    if (left() == 0) return fail(kTooFew);
+    if (args_left() == 0) return fail(kTooFew);
     const std::optional<int64_t> count = parse_integer(context_.args[next_++]);
     if (!count || *count < 1 || *count > std::numeric_limits<int32_t>::max())
       return fail(invalid_count);
     const size_t words = static_cast<size_t>(*count) * step;
-    if (words > left()) return fail(kTooFew);
+    if (words > args_left()) return fail(kTooFew);
     call_.fields = context_.args.subspan(next_, words);
     next_ += words;
   }
@@ -164,7 +166,8 @@ std::optional<data::LiveHash> hash_or_reply(DataContext& context) {
   return data::LiveHash(*hash, context.clock);
 }
 
-const data::Entry* expire_named(DataContext& context, const data::Entry* entry, Fields fields) {
+const data::Entry* delete_fields_if_expired(DataContext& context, const data::Entry* entry,
+                                            Fields fields) {
   const data::TimeMs now = context.clock.due_until();
   if (!data::is_due(data::view_of<Hash>(entry).earliest_expiry(), now)) return entry;
   const std::string_view key = context.args[1];
@@ -180,10 +183,10 @@ const data::Entry* expire_named(DataContext& context, const data::Entry* entry, 
   return context.keyspace.find(key, context.clock);
 }
 
-bool may_set_or_reply(DataContext& context, Fields fields) {
+bool prepare_field_write_or_reply(DataContext& context, Fields fields) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return false;
-  if (expire_named(context, entry, fields) == nullptr)
+  if (delete_fields_if_expired(context, entry, fields) == nullptr)
     context.notify(EventClass::kNew, "new", context.args[1]);
   return true;
 }

@@ -23,10 +23,11 @@ std::optional<data::LiveHash> hash_or_reply(DataContext& context);
 
 // Deletes those of `fields` that have expired, so that a write command need not check their TTLs.
 // `entry` is the hash of the command's key, or null. Returns the key's entry afterwards, or null.
-const data::Entry* expire_named(DataContext& context, const data::Entry* entry, Fields fields);
+const data::Entry* delete_fields_if_expired(DataContext& context, const data::Entry* entry,
+                                            Fields fields);
 // Prepares to set `fields` in the hash of the command's key: deletes the expired ones, and sends
 // the "new" event if the key is absent. False after a WRONGTYPE reply.
-bool may_set_or_reply(DataContext& context, Fields fields);
+bool prepare_field_write_or_reply(DataContext& context, Fields fields);
 
 // Parses "FIELDS numfields field..." right after the key, and returns the fields. Nothing after an
 // error reply.

@@ -57,7 +57,7 @@ void expire_fields(DataContext& context, const char* command, TimeForm form) {
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<TtlCall> call = hexpire_call_or_reply(context, command, form);
   if (!call) return;
-  expire_named(context, entry, {call->fields});
+  delete_fields_if_expired(context, entry, {call->fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   bool changed = false;
   context.reply.array(call->fields.size());
@@ -97,8 +97,8 @@ void reply_field_ttls(DataContext& context, TimeForm form) {
 
 // True if HGETEX repeats fields so often that its reply would exceed the limit of RepeatedValues.
 // That class measures the reply, so a write can't use it: a replay of the log builds no reply.
-bool repeats_too_much(const Hash& hash, Args fields) {
-  if (fields.size() <= kRepeatsMax) return false;
+bool exceeds_repeated_value_limit(const Hash& hash, Args fields) {
+  if (fields.size() <= kSameNameRepeatsMax) return false;
   if (!repeats_too_often<std::string_view>({fields.begin(), fields.end()})) return false;
   size_t bytes = 0;
   for (const std::string_view field : fields) {
@@ -154,7 +154,7 @@ void hpersist(DataContext& context) {
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<Args> fields = field_list_or_reply(context);
   if (!fields) return;
-  expire_named(context, entry, {*fields});
+  delete_fields_if_expired(context, entry, {*fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   const uint64_t before = hash->size_with_expiry();
   context.reply.array(fields->size());
@@ -171,9 +171,9 @@ void hgetex(DataContext& context) {
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<TtlCall> call = hgetex_call_or_reply(context);
   if (!call) return;
-  if (repeats_too_much(data::view_of<Hash>(entry), call->fields))
+  if (exceeds_repeated_value_limit(data::view_of<Hash>(entry), call->fields))
     return context.reply.error(RepeatedValues::kError);
-  expire_named(context, entry, {call->fields});
+  delete_fields_if_expired(context, entry, {call->fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   bool expires = false;
   bool persists = false;
@@ -200,7 +200,7 @@ void hsetex(DataContext& context) {
   if (!call) return;
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  entry = expire_named(context, entry, {call->fields, 2});
+  entry = delete_fields_if_expired(context, entry, {call->fields, 2});
   if (!may_set_all(*call, entry)) return context.reply.integer(0);
   if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   auto hash = context.keyspace.edit<Hash>(key);

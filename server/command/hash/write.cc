@@ -20,7 +20,7 @@ std::optional<int64_t> set_fields_or_reply(DataContext& context, const char* com
     context.reply.error(wrong_number_of_arguments(command));
     return std::nullopt;
   }
-  if (!may_set_or_reply(context, {args.subspan(2), 2})) return std::nullopt;
+  if (!prepare_field_write_or_reply(context, {args.subspan(2), 2})) return std::nullopt;
   auto hash = context.keyspace.edit<Hash>(args[1]);
   int64_t added = 0;
   for (size_t i = 2; i < args.size(); i += 2) {
@@ -47,7 +47,7 @@ void hmset(DataContext& context) {
 
 void hsetnx(DataContext& context) {
   const Args args = context.args;
-  if (!may_set_or_reply(context, {args.subspan(2, 1)})) return;
+  if (!prepare_field_write_or_reply(context, {args.subspan(2, 1)})) return;
   auto hash = context.keyspace.edit<Hash>(args[1]);
   const bool absent = !hash->find(args[2]);
   if (absent) {
@@ -61,7 +61,8 @@ void hdel(DataContext& context) {
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  if (!expire_named(context, entry, {context.args.subspan(2)})) return context.reply.integer(0);
+  if (!delete_fields_if_expired(context, entry, {context.args.subspan(2)}))
+    return context.reply.integer(0);
   auto hash = context.keyspace.edit<Hash>(key);
   int64_t deleted = 0;
   for (const std::string_view field : context.args.subspan(2))
@@ -76,7 +77,7 @@ void hgetdel(DataContext& context) {
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<Args> fields = field_list_or_reply(context);
   if (!fields) return;
-  expire_named(context, entry, {*fields});
+  delete_fields_if_expired(context, entry, {*fields});
   context.reply.array(fields->size());
   auto hash = context.keyspace.edit<Hash>(args[1]);
   const uint64_t before = hash->size();
@@ -93,7 +94,7 @@ void hgetdel(DataContext& context) {
 void hincrby(DataContext& context) {
   const Args args = context.args;
   const std::optional<int64_t> amount = integer_or_reply(context, args[3]);
-  if (!amount || !may_set_or_reply(context, {args.subspan(2, 1)})) return;
+  if (!amount || !prepare_field_write_or_reply(context, {args.subspan(2, 1)})) return;
   auto hash = context.keyspace.edit<Hash>(args[1]);
   const Cursor at = hash->find(args[2]);
   const std::optional<int64_t> value = at ? parse_integer(at.value()) : 0;
@@ -114,7 +115,7 @@ void hincrbyfloat(DataContext& context) {
   const std::optional<long double> amount = parse_long_double(args[3]);
   if (!amount) return context.reply.error(kNotAFloat);
   if (!std::isfinite(*amount)) return context.reply.error("ERR value is NaN or Infinity");
-  if (!may_set_or_reply(context, {args.subspan(2, 1)})) return;
+  if (!prepare_field_write_or_reply(context, {args.subspan(2, 1)})) return;
   auto hash = context.keyspace.edit<Hash>(args[1]);
   const Cursor at = hash->find(args[2]);
   const std::optional<long double> value = at ? parse_long_double(at.value()) : 0.0L;

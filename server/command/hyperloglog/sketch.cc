@@ -11,11 +11,11 @@ namespace {
 
 constexpr std::string_view kMagic = "HYLL";
 constexpr size_t kEncodingAt = 4;
-constexpr size_t kCountAt = 8;
+constexpr size_t kCachedCountOffset = 8;
 constexpr char kDense = 0;
 constexpr char kSparse = 1;
 // The highest bit of the count says that it is outdated.
-constexpr uint8_t kOutdated = 0x80;
+constexpr uint8_t kStaleCountBit = 0x80;
 
 // Redis's default for hll-sparse-max-bytes.
 constexpr size_t kSparseBytesMax = 3000;
@@ -29,7 +29,7 @@ uint8_t byte_at(std::string_view bytes, size_t at) {
 
 struct DenseOffset {
   explicit DenseOffset(size_t index) : byte(kHeaderBytes + index * 6 / 8), shift(index * 6 % 8) {}
-  bool crosses() const { return shift > 2; }  // into the next byte
+  bool spans_two_bytes() const { return shift > 2; }  // into the next byte
 
   size_t byte;
   size_t shift;
@@ -38,7 +38,8 @@ struct DenseOffset {
 uint8_t dense_register(std::string_view bytes, size_t index) {
   const DenseOffset at(index);
   unsigned bits = byte_at(bytes, at.byte) >> at.shift;
-  if (at.crosses()) bits |= static_cast<unsigned>(byte_at(bytes, at.byte + 1)) << (8 - at.shift);
+  if (at.spans_two_bytes())
+    bits |= static_cast<unsigned>(byte_at(bytes, at.byte + 1)) << (8 - at.shift);
   return bits & 0x3F;
 }
 
@@ -48,7 +49,8 @@ void set_dense_register(std::string& bytes, RegisterUpdate update) {
     bytes[byte] = static_cast<char>((byte_at(bytes, byte) & ~mask) | (value & mask));
   };
   put(at.byte, 0x3Fu << at.shift & 0xFF, static_cast<unsigned>(update.value) << at.shift);
-  if (at.crosses()) put(at.byte + 1, 0x3Fu >> (8 - at.shift), update.value >> (8 - at.shift));
+  if (at.spans_two_bytes())
+    put(at.byte + 1, 0x3Fu >> (8 - at.shift), update.value >> (8 - at.shift));
 }
 
 // --- sparse runs -----------------------------------------------------------------------------
@@ -121,7 +123,7 @@ bool is_dense(std::string_view bytes) {
 }
 
 std::optional<uint64_t> cached_count(std::string_view bytes) {
-  const uint64_t count = word_at(bytes.substr(kCountAt));
+  const uint64_t count = word_at(bytes.substr(kCachedCountOffset));
   return count >> 63 ? std::nullopt : std::optional(count);
 }
 
@@ -196,7 +198,7 @@ void Sketch::make_dense() {
 
 void Sketch::invalidate_count() {
   char& highest = bytes_[kHeaderBytes - 1];
-  highest = static_cast<char>(static_cast<uint8_t>(highest) | kOutdated);
+  highest = static_cast<char>(static_cast<uint8_t>(highest) | kStaleCountBit);
 }
 
 bool Sketch::raise(RegisterUpdate update) {

@@ -68,12 +68,12 @@ std::string human_bytes(uint64_t bytes) {
   return fmt::format("{:.2f}{}", value, units.front());
 }
 
-void InfoText::record(std::string_view name, const InfoSubject& subject,
-                      std::initializer_list<InfoPart> parts) {
+void InfoText::record(std::string_view name, const InfoRecordSubject& subject,
+                      std::initializer_list<InfoRecordField> parts) {
   const auto out = std::back_inserter(text_);
   fmt::format_to(out, "{}", name);
   char separator = ':';
-  for (const InfoPart& part : parts) {
+  for (const InfoRecordField& part : parts) {
     fmt::format_to(out, "{}{}=", std::exchange(separator, ','), part.name);
     if (const auto* text = std::get_if<std::string>(&part.value)) {
       text_ += *text;

@@ -18,19 +18,19 @@ namespace raftkv::server {
 
 // A numeric field of INFO, as it is exported to the metrics.
 struct InfoNumber {
-  std::string field;  // "used_memory", or "raft_peer.lag" for an InfoPart
-  std::string label;  // InfoSubject::label, such as "2"; empty for other numbers
+  std::string field;  // "used_memory", or "raft_peer.lag" for an InfoRecordField
+  std::string label;  // InfoRecordSubject::label, such as "2"; empty for other numbers
   double value = 0;
 };
 
 // What a line with several values describes, such as peer 2.
-struct InfoSubject {
+struct InfoRecordSubject {
   std::string_view kind;
   std::string_view label;
 };
 
-// One value in the line of an InfoSubject: "lag=0".
-struct InfoPart {
+// One value in the line of an InfoRecordSubject: "lag=0".
+struct InfoRecordField {
   std::string_view name;
   std::variant<uint64_t, double, std::string> value;
 };
@@ -59,8 +59,8 @@ class InfoText {
     add_number(name, {}, value);
   }
   // Writes a line with several values, such as "raft_peer0:id=2,lag=0".
-  void record(std::string_view name, const InfoSubject& subject,
-              std::initializer_list<InfoPart> parts);
+  void record(std::string_view name, const InfoRecordSubject& subject,
+              std::initializer_list<InfoRecordField> parts);
   // A number of bytes, and a second, human-readable line ("1.50M").
   void bytes(std::string_view name, uint64_t value);
 

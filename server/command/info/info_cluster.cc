@@ -23,8 +23,8 @@ const char* role_text(raft::Role role) {
   return "unknown";
 }
 
-const ViewedNode* find_node(const ClusterView& view, uint64_t id) {
-  const auto found = std::ranges::find(view.nodes, id, &ViewedNode::id);
+const ClusterViewNode* find_node(const ClusterView& view, uint64_t id) {
+  const auto found = std::ranges::find(view.nodes, id, &ClusterViewNode::id);
   return found == view.nodes.end() ? nullptr : &*found;
 }
 
@@ -34,7 +34,7 @@ void write_replicas(const ClusterView& view, const raft::Status& status, InfoTex
   text.field("connected_slaves", std::ranges::count_if(status.peers, active));
   int number = 0;
   for (const raft::PeerStatus& peer : status.peers) {
-    const ViewedNode* node = find_node(view, peer.id);
+    const ClusterViewNode* node = find_node(view, peer.id);
     if (!peer.active || !node) continue;
     text.field(fmt::format("slave{}", number++),
                fmt::format("ip={},port={},state=online,offset={},lag={}", node->host, node->port,
@@ -56,7 +56,7 @@ void write_external_replicas(const CommandServices& services, InfoText& text) {
 }
 
 void write_master(const ClusterView& view, const Host& host, InfoText& text) {
-  if (const ViewedNode* leader = view.leader()) {
+  if (const ClusterViewNode* leader = view.leader()) {
     text.field("master_host", leader->host);
     text.field("master_port", leader->port);
     text.field("master_link_status", "up");
@@ -160,7 +160,7 @@ void write_raft_digests(const Persistence& persistence, InfoText& text) {
 void write_raft_peers(const ClusterView& view, const raft::Status& status, InfoText& text) {
   int number = 0;
   for (const raft::PeerStatus& peer : status.peers) {
-    const ViewedNode* node = find_node(view, peer.id);
+    const ClusterViewNode* node = find_node(view, peer.id);
     text.record(fmt::format("raft_peer{}", number++), {"raft_peer", std::to_string(peer.id)},
                 {{"id", peer.id},
                  {"addr", node ? client_address(*node) : ""},

@@ -98,7 +98,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.bytes("maxmemory", number_setting(host, "maxmemory"));
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
   const MemoryStats memory_stats = host.dataset.memory();
-  text.bytes("maxmemory_of_members", memory_stats.smallest_limit);
+  text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);
   text.ratio("mem_fragmentation_ratio",
              used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));
   text.field("mem_fragmentation_bytes",

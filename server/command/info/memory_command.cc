@@ -33,7 +33,7 @@ double ratio(uint64_t part, uint64_t whole) {
   return whole == 0 ? 0 : static_cast<double>(part) / static_cast<double>(whole);
 }
 
-int64_t difference(uint64_t more, uint64_t less) {
+int64_t signed_byte_difference(uint64_t more, uint64_t less) {
   return static_cast<int64_t>(more) - static_cast<int64_t>(less);
 }
 
@@ -79,7 +79,7 @@ void stats(LocalContext& context) {
   reply.bytes("total.allocated", memory.allocated);
   reply.bytes("startup.allocated", memory.at_start);
   reply.bytes("clients.normal", client_bytes(host.clients));
-  reply.bytes("overhead.total", difference(memory.allocated, dataset));
+  reply.bytes("overhead.total", signed_byte_difference(memory.allocated, dataset));
   reply.bytes("keys.count", keys);
   reply.bytes("keys.bytes-per-key", keys == 0 ? 0 : beyond_start / keys);
   reply.bytes("dataset.bytes", dataset);
@@ -89,13 +89,14 @@ void stats(LocalContext& context) {
   reply.bytes("allocator.active", memory.active);
   reply.bytes("allocator.resident", memory.mapped);
   reply.ratio("allocator-fragmentation.ratio", ratio(memory.active, memory.allocated));
-  reply.bytes("allocator-fragmentation.bytes", difference(memory.active, memory.allocated));
+  reply.bytes("allocator-fragmentation.bytes",
+              signed_byte_difference(memory.active, memory.allocated));
   reply.ratio("allocator-rss.ratio", ratio(memory.mapped, memory.active));
-  reply.bytes("allocator-rss.bytes", difference(memory.mapped, memory.active));
+  reply.bytes("allocator-rss.bytes", signed_byte_difference(memory.mapped, memory.active));
   reply.ratio("rss-overhead.ratio", ratio(memory.resident, memory.mapped));
-  reply.bytes("rss-overhead.bytes", difference(memory.resident, memory.mapped));
+  reply.bytes("rss-overhead.bytes", signed_byte_difference(memory.resident, memory.mapped));
   reply.ratio("fragmentation", ratio(memory.resident, memory.allocated));
-  reply.bytes("fragmentation.bytes", difference(memory.resident, memory.allocated));
+  reply.bytes("fragmentation.bytes", signed_byte_difference(memory.resident, memory.allocated));
 }
 
 // Replies with one line for each problem that an operator should know.
@@ -107,11 +108,11 @@ void memory_doctor(LocalContext& context) {
   const uint64_t clients = client_bytes(host.clients);
   const MemoryStats sizes = host.dataset.memory();
   std::string report;
-  if (sizes.smallest_limit != 0 && sizes.counted > sizes.smallest_limit / 10 * 9) {
+  if (sizes.smallest_maxmemory != 0 && sizes.counted > sizes.smallest_maxmemory / 10 * 9) {
     report += fmt::format(
         "- The data take {} of {}, the lowest maxmemory of all nodes. Beyond it, writes that need "
         "memory are refused.\n",
-        human_bytes(sizes.counted), human_bytes(sizes.smallest_limit));
+        human_bytes(sizes.counted), human_bytes(sizes.smallest_maxmemory));
   }
   if (memory.resident > kLittle && ratio(memory.mapped, memory.active) > kMuch) {
     report += fmt::format(

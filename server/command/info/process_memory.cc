@@ -32,13 +32,13 @@ uint64_t resident_bytes_peak() {
   return 0;
 }
 
-uint64_t jemalloc_figure(const char* name) {
+uint64_t jemalloc_stat(const char* name) {
   size_t figure = 0;
   size_t size = sizeof figure;
   return mallctl(name, &figure, &size, nullptr, 0) == 0 ? figure : 0;
 }
 
-void ask_allocator(ProcessMemory& memory) {
+void read_allocator_stats(ProcessMemory& memory) {
   if (!mallctl) {
     const struct mallinfo2 usage = mallinfo2();
     memory.allocated = usage.uordblks + usage.hblkhd;
@@ -48,14 +48,14 @@ void ask_allocator(ProcessMemory& memory) {
   uint64_t epoch = 1;  // writing "epoch" refreshes jemalloc's figures
   size_t size = sizeof epoch;
   mallctl("epoch", &epoch, &size, &epoch, size);
-  memory.allocated = jemalloc_figure("stats.allocated");
-  memory.active = jemalloc_figure("stats.active");
-  memory.mapped = jemalloc_figure("stats.resident");
+  memory.allocated = jemalloc_stat("stats.allocated");
+  memory.active = jemalloc_stat("stats.active");
+  memory.mapped = jemalloc_stat("stats.resident");
 }
 
 uint64_t allocated_now() {
   ProcessMemory memory;
-  ask_allocator(memory);
+  read_allocator_stats(memory);
   return memory.allocated;
 }
 
@@ -65,7 +65,7 @@ const uint64_t allocated_at_start = allocated_now();
 
 ProcessMemory process_memory() {
   ProcessMemory memory{.at_start = allocated_at_start};
-  ask_allocator(memory);
+  read_allocator_stats(memory);
   memory.resident = resident_bytes();
   memory.resident_peak = std::max(memory.resident, resident_bytes_peak());
   return memory;

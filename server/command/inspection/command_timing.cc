@@ -9,7 +9,7 @@ uint64_t wall_s() {
   return static_cast<uint64_t>(std::time(nullptr));
 }
 
-uint64_t in_ns(uint64_t value, uint64_t ns_each) {
+uint64_t threshold_to_ns(uint64_t value, uint64_t ns_each) {
   return value > UINT64_MAX / ns_each ? UINT64_MAX : value * ns_each;
 }
 
@@ -21,10 +21,11 @@ void CommandTiming::configure(const CommandTimingOptions& options) {
   latency_.set_threshold_ms(options.latency_threshold_ms);
   threshold_ns_ = UINT64_MAX;
   if (options.slower_than_us >= 0) {
-    threshold_ns_ = in_ns(static_cast<uint64_t>(options.slower_than_us), 1000);
+    threshold_ns_ = threshold_to_ns(static_cast<uint64_t>(options.slower_than_us), 1000);
   }
   if (options.latency_threshold_ms != 0) {
-    threshold_ns_ = std::min(threshold_ns_, in_ns(options.latency_threshold_ms, 1'000'000));
+    threshold_ns_ =
+        std::min(threshold_ns_, threshold_to_ns(options.latency_threshold_ms, 1'000'000));
   }
 }
 

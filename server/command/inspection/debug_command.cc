@@ -37,7 +37,7 @@ struct ProtocolReply {
   std::string_view type;
   void (*write)(resp::ReplyWriter&);
 };
-void three_numbers(resp::ReplyWriter& reply) {
+void reply_three_integers(resp::ReplyWriter& reply) {
   for (int i = 0; i < 3; ++i) reply.integer(i);
 }
 constexpr ProtocolReply kProtocolReplies[] = {
@@ -50,12 +50,12 @@ constexpr ProtocolReply kProtocolReplies[] = {
     {"array",
      [](resp::ReplyWriter& reply) {
        reply.array(3);
-       three_numbers(reply);
+       reply_three_integers(reply);
      }},
     {"set",
      [](resp::ReplyWriter& reply) {
        reply.set(3);
-       three_numbers(reply);
+       reply_three_integers(reply);
      }},
     {"map",
      [](resp::ReplyWriter& reply) {
@@ -102,7 +102,7 @@ void show_protocol(LocalContext& context) {
       "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false");
 }
 
-void repeat_error(LocalContext& context) {
+void debug_error(LocalContext& context) {
   context.reply.error(context.args[2]);
 }
 
@@ -117,19 +117,19 @@ uint64_t seconds_as_us(std::string_view text) {
   return static_cast<uint64_t>(std::clamp(seconds, 0.0L, kLongestS) * 1e6L);
 }
 
-std::chrono::steady_clock::time_point after_seconds(std::string_view seconds) {
+std::chrono::steady_clock::time_point deadline_after_seconds(std::string_view seconds) {
   return std::chrono::steady_clock::now() + std::chrono::microseconds(seconds_as_us(seconds));
 }
 
 void spin(LocalContext& context) {
-  const auto end = after_seconds(context.args[2]);
+  const auto end = deadline_after_seconds(context.args[2]);
   while (std::chrono::steady_clock::now() < end) {
   }
   context.reply.ok();
 }
 
 void block(LocalContext& context) {
-  std::this_thread::sleep_until(after_seconds(context.args[2]));
+  std::this_thread::sleep_until(deadline_after_seconds(context.args[2]));
   context.reply.ok();
 }
 
@@ -144,7 +144,7 @@ struct DebugCommand {
 constexpr std::string_view kSleep = "SLEEP";
 constexpr DebugCommand kDebugCommands[] = {
     {"BLOCK", "<seconds>", "Blocks the main thread, as a deadlock would.", block},
-    {"ERROR", "<string>", "Answers with this error.", repeat_error},
+    {"ERROR", "<string>", "Answers with this error.", debug_error},
     {"OBJECT", "<key>", "Tells how this node holds the value of a key.", describe_object},
     {"PROTOCOL", "<type>", "Answers with a reply of this type.", show_protocol},
     {"SET-ACTIVE-EXPIRE", "<0|1>",

@@ -5,7 +5,7 @@
 namespace raftkv::server {
 namespace {
 
-void empty_array(LocalContext& context) {
+void reply_no_modules(LocalContext& context) {
   context.reply.array(0);
 }
 
@@ -33,8 +33,8 @@ constexpr ArgDoc kLoadexArguments[] = {
      .children = kOneArgument}};
 constexpr ArgDoc kUnloadArguments[] = {{.name = "name", .type = "string"}};
 
-CommandSpec without_modules(const char* name, int arity, const char* since,
-                            std::span<const ArgDoc> arguments) {
+CommandSpec unsupported_module_spec(const char* name, int arity, const char* since,
+                                    std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = arity,
           .flags = kAdmin | kNoScript | kNoAsyncLoading,
@@ -56,16 +56,16 @@ std::span<const CommandSpec> module_subcommands() {
        .arity = 2,
        .flags = kAdmin | kNoScript,
        .keys = {},
-       .local = empty_array,
+       .local = reply_no_modules,
        .group = "server",
        .summary = "Lists the modules that are loaded.",
        .since = "4.0.0",
        .complexity = "O(1)",
        .remark = "There are none.",
        .tips = "nondeterministic_output_order"},
-      without_modules("load", -3, "4.0.0", kLoadArguments),
-      without_modules("loadex", -3, "7.0.0", kLoadexArguments),
-      without_modules("unload", 3, "4.0.0", kUnloadArguments),
+      unsupported_module_spec("load", -3, "4.0.0", kLoadArguments),
+      unsupported_module_spec("loadex", -3, "7.0.0", kLoadexArguments),
+      unsupported_module_spec("unload", 3, "4.0.0", kUnloadArguments),
       {.name = "help",
        .arity = 2,
        .flags = kLoading | kStale,

@@ -123,7 +123,7 @@ constexpr ArgDoc kCommandsArguments[] = {
     {.name = "COMMAND", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
 
 constexpr CommandFlags kLatencyFlags = kAdmin | kNoScript | kLoading | kStale;
-constexpr char kSpecialTips[] =
+constexpr char kAllNodesTips[] =
     "nondeterministic_output request_policy:all_nodes response_policy:special";
 
 }  // namespace
@@ -141,7 +141,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .complexity = "O(1)",
        .remark = "Events are `command`, `fast-command`, `aof-fsync-always` (a sync of the log) and "
                  "`event-loop` (all clients waited).",
-       .tips = kSpecialTips},
+       .tips = kAllNodesTips},
       {.name = "history",
        .arity = 3,
        .flags = kLatencyFlags,
@@ -152,7 +152,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .since = "2.8.13",
        .complexity = "O(1)",
        .arguments = kEventArguments,
-       .tips = kSpecialTips},
+       .tips = kAllNodesTips},
       {.name = "graph",
        .arity = 3,
        .flags = kLatencyFlags,
@@ -163,7 +163,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .since = "2.8.13",
        .complexity = "O(1)",
        .arguments = kEventArguments,
-       .tips = kSpecialTips},
+       .tips = kAllNodesTips},
       {.name = "doctor",
        .arity = 2,
        .flags = kLatencyFlags,
@@ -173,7 +173,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .summary = "Explains what took long, and what to do about it.",
        .since = "2.8.13",
        .complexity = "O(1)",
-       .tips = kSpecialTips},
+       .tips = kAllNodesTips},
       {.name = "histogram",
        .arity = -2,
        .flags = kLatencyFlags,
@@ -186,7 +186,7 @@ std::span<const CommandSpec> latency_subcommands() {
                      "retrieved.",
        .arguments = kCommandsArguments,
        .remark = "Of the commands themselves, without their way through the log.",
-       .tips = kSpecialTips},
+       .tips = kAllNodesTips},
       {.name = "reset",
        .arity = -2,
        .flags = kLatencyFlags,

@@ -13,10 +13,11 @@ namespace {
 
 constexpr size_t kColumns = 80;
 constexpr size_t kRows = 4;
-constexpr std::string_view kLevels = "_o#";  // the characters of a row, from low to high
+constexpr std::string_view kBarLevelCharacters =
+    "_o#";  // the characters of a row, from low to high
 
 struct Bar {
-  size_t height = 0;  // in steps of kLevels, three per row
+  size_t height = 0;  // in steps of kBarLevelCharacters, three per row
   std::string label;  // the sample's age, written vertically below the bar
 };
 
@@ -30,24 +31,24 @@ std::string age_text(uint64_t seconds) {
   return fmt::format("{}d", seconds / kDay);
 }
 
-uint64_t age(uint64_t time_s, uint64_t now_s) {
+uint64_t sample_age_s(uint64_t time_s, uint64_t now_s) {
   return now_s - std::min(now_s, time_s);
 }
 
-char level_at(const Bar& bar, size_t row_above_ground) {
-  const size_t below = row_above_ground * kLevels.size();
+char bar_character_at(const Bar& bar, size_t row_above_ground) {
+  const size_t below = row_above_ground * kBarLevelCharacters.size();
   if (bar.height < below) return ' ';
   const size_t level = bar.height - below;
-  return level < kLevels.size() ? kLevels[level] : '|';
+  return level < kBarLevelCharacters.size() ? kBarLevelCharacters[level] : '|';
 }
 
-void draw(std::span<const Bar> bars, std::string& out) {
+void draw_graph_bars(std::span<const Bar> bars, std::string& out) {
   const auto line = [&](auto character_of) {
     for (const Bar& bar : bars) out += character_of(bar);
     out += '\n';
   };
   for (size_t row = kRows; row > 0; --row) {
-    line([row](const Bar& bar) { return level_at(bar, row - 1); });
+    line([row](const Bar& bar) { return bar_character_at(bar, row - 1); });
   }
   line([](const Bar&) { return ' '; });
   size_t longest = 0;
@@ -57,24 +58,25 @@ void draw(std::span<const Bar> bars, std::string& out) {
   }
 }
 
-struct Summary {
+struct LatencyEventSummary {
   uint64_t average_ms = 0;
   uint64_t deviation_ms = 0;  // the mean of the differences from the average
   double interval_s = 0;      // average time between two samples
 };
 
-Summary summary_of(const LatencyMonitor::Event& event, uint64_t now_s) {
+LatencyEventSummary summary_of(const LatencyMonitor::Event& event, uint64_t now_s) {
   const uint64_t count = event.samples.size();
   uint64_t sum = 0;
   for (const auto& sample : event.samples) sum += sample.ms;
-  Summary summary{.average_ms = sum / count};
+  LatencyEventSummary summary{.average_ms = sum / count};
   uint64_t differences = 0;
   for (const auto& sample : event.samples) {
     differences +=
         std::max(sample.ms, summary.average_ms) - std::min(sample.ms, summary.average_ms);
   }
   summary.deviation_ms = differences / count;
-  const uint64_t period_s = std::max<uint64_t>(age(event.samples.front().time_s, now_s), 1);
+  const uint64_t period_s =
+      std::max<uint64_t>(sample_age_s(event.samples.front().time_s, now_s), 1);
   summary.interval_s = static_cast<double>(period_s) / static_cast<double>(count);
   return summary;
 }
@@ -119,16 +121,17 @@ std::string latency_graph(std::string_view kind, const LatencyMonitor::Event& ev
   const auto [low, high] = std::ranges::minmax(event.samples, {}, &LatencyMonitor::Sample::ms);
   std::string out = fmt::format("{} - high {} ms, low {} ms (all time high {} ms)\n{:-<{}}\n", kind,
                                 high.ms, low.ms, event.worst_ms, "", kColumns);
-  constexpr size_t kHighest = kRows * kLevels.size() - 1;
+  constexpr size_t kHighest = kRows * kBarLevelCharacters.size() - 1;
   const uint64_t range = std::max<uint64_t>(high.ms - low.ms, 1);
   std::vector<Bar> bars;
   for (const auto& sample : event.samples) {
     const uint64_t height = (sample.ms - low.ms) * (kHighest + 1) / range;
-    bars.push_back({std::min<size_t>(height, kHighest), age_text(age(sample.time_s, now_s))});
+    bars.push_back(
+        {std::min<size_t>(height, kHighest), age_text(sample_age_s(sample.time_s, now_s))});
   }
   for (size_t first = 0; first < bars.size(); first += kColumns) {
     if (first != 0) out += '\n';
-    draw(std::span(bars).subspan(first, std::min(kColumns, bars.size() - first)), out);
+    draw_graph_bars(std::span(bars).subspan(first, std::min(kColumns, bars.size() - first)), out);
   }
   return out;
 }
@@ -146,7 +149,7 @@ std::string latency_report(const CommandTiming& timing, uint64_t now_s) {
   std::string out;
   std::string advice;
   for (const auto& [kind, event] : events) {
-    const Summary summary = summary_of(event, now_s);
+    const LatencyEventSummary summary = summary_of(event, now_s);
     out += fmt::format(
         "{}: {} times (average {} ms, mean deviation {} ms, one every {:.2f} s). The worst ever "
         "took "

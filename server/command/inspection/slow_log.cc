@@ -14,7 +14,7 @@
 namespace raftkv::server {
 namespace {
 
-std::string shortened(std::string_view word) {
+std::string truncate_logged_argument(std::string_view word) {
   if (word.size() <= SlowLog::kWordBytesMax) return std::string(word);
   return fmt::format("{}... ({} more bytes)", word.substr(0, SlowLog::kWordBytesMax),
                      word.size() - SlowLog::kWordBytesMax);
@@ -60,7 +60,7 @@ constexpr ArgDoc kCountArguments[] = {
     {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
 
 constexpr CommandFlags kSlowlogFlags = kAdmin | kLoading | kStale;
-constexpr char kRemark[] =
+constexpr char kSlowlogRemark[] =
     "Of this node. The time is that of the command itself, without the way through the log.";
 
 }  // namespace
@@ -71,7 +71,8 @@ void SlowLog::add(const CommandSpec& spec, Args args, uint64_t took_us, const Cl
       commands_.emplace_front(SlowCommand{.id = next_id_++, .time_s = time_s, .took_us = took_us});
   const size_t shown = args.size() > kWordsMax ? kWordsMax - 1 : args.size();
   for (size_t i = 0; i < shown; ++i) {
-    command.words.push_back(shortened(is_secret(spec, args, i) ? kRedacted : args[i]));
+    command.words.push_back(
+        truncate_logged_argument(is_secret(spec, args, i) ? kRedacted : args[i]));
   }
   if (shown < args.size()) {
     command.words.push_back(fmt::format("... ({} more arguments)", args.size() - shown));
@@ -93,7 +94,7 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .since = "2.2.12",
        .complexity = "O(N) where N is the number of entries returned",
        .arguments = kCountArguments,
-       .remark = kRemark,
+       .remark = kSlowlogRemark,
        .tips = "request_policy:all_nodes nondeterministic_output"},
       {.name = "len",
        .arity = 2,

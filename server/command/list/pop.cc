@@ -17,7 +17,7 @@ using data::List;
 using data::ListEnd;
 
 // LEFT or RIGHT. Empty after an error reply.
-std::optional<ListEnd> end_or_reply(DataContext& context, std::string_view word) {
+std::optional<ListEnd> list_end_or_reply(DataContext& context, std::string_view word) {
   if (same_word(word, "LEFT")) return ListEnd::kHead;
   if (same_word(word, "RIGHT")) return ListEnd::kTail;
   context.reply.error(kSyntaxError);
@@ -105,9 +105,9 @@ void rpop(DataContext& context) {
 }
 
 void lmove(DataContext& context) {
-  const auto from = end_or_reply(context, context.args[3]);
+  const auto from = list_end_or_reply(context, context.args[3]);
   if (!from) return;
-  const auto to = end_or_reply(context, context.args[4]);
+  const auto to = list_end_or_reply(context, context.args[4]);
   if (to) move(context, *from, *to);
 }
 
@@ -133,7 +133,7 @@ void multi_pop(DataContext& context, Args words) {
 }
 
 // Pops an element from the first key that has one.
-void pop_any(DataContext& context, ListEnd end) {
+void pop_from_first_nonempty(DataContext& context, ListEnd end) {
   const Args args = context.args;
   if (!timeout_or_reply(context, args.back())) return;
   for (const std::string_view key : args.subspan(1, args.size() - 2)) {
@@ -156,10 +156,10 @@ void lmpop(DataContext& context) {
 // --- blocking commands: these handlers do not wait -----------------------------------------------
 
 void blpop(DataContext& context) {
-  pop_any(context, ListEnd::kHead);
+  pop_from_first_nonempty(context, ListEnd::kHead);
 }
 void brpop(DataContext& context) {
-  pop_any(context, ListEnd::kTail);
+  pop_from_first_nonempty(context, ListEnd::kTail);
 }
 
 void blmpop(DataContext& context) {
@@ -167,9 +167,9 @@ void blmpop(DataContext& context) {
 }
 
 void blmove(DataContext& context) {
-  const auto from = end_or_reply(context, context.args[3]);
+  const auto from = list_end_or_reply(context, context.args[3]);
   if (!from) return;
-  const auto to = end_or_reply(context, context.args[4]);
+  const auto to = list_end_or_reply(context, context.args[4]);
   if (to && timeout_or_reply(context, context.args[5])) move(context, *from, *to);
 }
 

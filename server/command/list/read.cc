@@ -18,15 +18,15 @@ using data::List;
 using data::ListEnd;
 
 // The options of LPOS.
-struct Search {
+struct LposOptions {
   ListEnd from = ListEnd::kHead;
   uint64_t rank = 1;              // the first match to return; earlier ones are skipped
   std::optional<uint64_t> count;  // matches to return, 0: all; nothing: one, without an array
-  uint64_t look_at_max = 0;       // elements to compare, 0: all
+  uint64_t max_compared = 0;      // elements to compare, 0: all
 };
 
-std::optional<Search> search_or_reply(DataContext& context) {
-  Search search;
+std::optional<LposOptions> lpos_options_or_reply(DataContext& context) {
+  LposOptions search;
   const Args words = context.args.subspan(3);
   for (size_t i = 0; i < words.size(); i += 2) {
     if (i + 1 == words.size()) {
@@ -58,7 +58,7 @@ std::optional<Search> search_or_reply(DataContext& context) {
     } else if (same_word(words[i], "MAXLEN")) {
       const auto length = number_or_reply(context, value, 0, "ERR MAXLEN can't be negative");
       if (!length) return std::nullopt;
-      search.look_at_max = static_cast<uint64_t>(*length);
+      search.max_compared = static_cast<uint64_t>(*length);
     } else {
       context.reply.error(kSyntaxError);
       return std::nullopt;
@@ -67,11 +67,12 @@ std::optional<Search> search_or_reply(DataContext& context) {
   return search;
 }
 
-std::vector<uint64_t> indexes_of(const List& list, std::string_view element, const Search& search) {
+std::vector<uint64_t> find_lpos_matches(const List& list, std::string_view element,
+                                        const LposOptions& search) {
   std::vector<uint64_t> indexes;
   const uint64_t wanted = search.count.value_or(1);
   const uint64_t size = list.size();
-  const uint64_t end = search.look_at_max == 0 ? size : std::min(size, search.look_at_max);
+  const uint64_t end = search.max_compared == 0 ? size : std::min(size, search.max_compared);
   uint64_t matches = 0;
   Cursor at = list.at(list.rank_of(search.from));
   for (uint64_t seen = 0; seen < end; ++seen) {
@@ -121,11 +122,11 @@ void lrange(DataContext& context) {
 }
 
 void lpos(DataContext& context) {
-  const auto search = search_or_reply(context);
+  const auto search = lpos_options_or_reply(context);
   if (!search) return;
   const auto list = container_or_reply<List>(context, context.args[1]);
   if (!list) return;
-  const std::vector<uint64_t> indexes = indexes_of(*list, context.args[2], *search);
+  const std::vector<uint64_t> indexes = find_lpos_matches(*list, context.args[2], *search);
   if (search->count) {
     context.reply.array(indexes.size());
     for (const uint64_t position : indexes) context.reply.integer(static_cast<int64_t>(position));

@@ -24,20 +24,20 @@ constexpr ArgDoc kShardChannels[] = {
     {.name = "shardchannel", .type = "string", .flags = ArgDoc::kMultiple}};
 constexpr ArgDoc kOptionalShardChannels[] = {
     {.name = "shardchannel", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kMessage[] = {{.name = "channel", .type = "string"},
-                               {.name = "message", .type = "string"}};
-constexpr ArgDoc kShardMessage[] = {{.name = "shardchannel", .type = "string"},
-                                    {.name = "message", .type = "string"}};
+constexpr ArgDoc kPublishArguments[] = {{.name = "channel", .type = "string"},
+                                        {.name = "message", .type = "string"}};
+constexpr ArgDoc kSpublishArguments[] = {{.name = "shardchannel", .type = "string"},
+                                         {.name = "message", .type = "string"}};
 
-constexpr CommandFlags kAnytime = kPubsub | kLoading | kStale;
-constexpr CommandFlags kListening = kAnytime | kNoScript | kAllowSubscribed;
+constexpr CommandFlags kPubsubBaseFlags = kPubsub | kLoading | kStale;
+constexpr CommandFlags kSubscriptionFlags = kPubsubBaseFlags | kNoScript | kAllowSubscribed;
 
-constexpr CommandSpec listening(const char* name, int arity, CommandFlags flags, KeySpecs keys,
-                                LocalHandler handler, const char* summary, const char* since,
-                                std::span<const ArgDoc> arguments) {
+constexpr CommandSpec subscription_spec(const char* name, int arity, CommandFlags flags,
+                                        KeySpecs keys, LocalHandler handler, const char* summary,
+                                        const char* since, std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = arity,
-          .flags = kListening | flags,
+          .flags = kSubscriptionFlags | flags,
           .keys = keys,
           .local = handler,
           .group = "pubsub",
@@ -48,11 +48,11 @@ constexpr CommandSpec listening(const char* name, int arity, CommandFlags flags,
           .remark = "In a transaction that is undone, it closes the connection."};
 }
 
-constexpr CommandSpec publishing(const char* name, KeySpecs keys, const char* summary,
-                                 const char* since, std::span<const ArgDoc> arguments) {
+constexpr CommandSpec publish_spec(const char* name, KeySpecs keys, const char* summary,
+                                   const char* since, std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = 3,
-          .flags = kAnytime | kFast,
+          .flags = kPubsubBaseFlags | kFast,
           .keys = keys,
           .session = &SessionCommands::publish,
           .group = "pubsub",
@@ -63,12 +63,13 @@ constexpr CommandSpec publishing(const char* name, KeySpecs keys, const char* su
           .remark = "Reaches the subscribers of all nodes, and counts those of this one."};
 }
 
-constexpr CommandSpec looking(const char* name, int arity, LocalHandler handler,
-                              const char* summary, const char* since, const char* complexity,
-                              std::span<const ArgDoc> arguments = {}) {
+constexpr CommandSpec pubsub_subcommand_spec(const char* name, int arity, LocalHandler handler,
+                                             const char* summary, const char* since,
+                                             const char* complexity,
+                                             std::span<const ArgDoc> arguments = {}) {
   return {.name = name,
           .arity = arity,
-          .flags = kAnytime,
+          .flags = kPubsubBaseFlags,
           .keys = {},
           .local = handler,
           .group = "pubsub",
@@ -79,10 +80,11 @@ constexpr CommandSpec looking(const char* name, int arity, LocalHandler handler,
           .remark = "Covers this node only."};
 }
 
-constexpr char kOfChannels[] = "O(N) with N channels";
+constexpr char kPerChannelComplexity[] = "O(N) with N channels";
 constexpr CommandSpec kSubcommands[] = {
-    looking("channels", -2, pubsub::channels, "Lists the channels that have subscribers.", "2.8.0",
-            kOfChannels, kOptionalPattern),
+    pubsub_subcommand_spec("channels", -2, pubsub::channels,
+                           "Lists the channels that have subscribers.", "2.8.0",
+                           kPerChannelComplexity, kOptionalPattern),
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -92,38 +94,40 @@ constexpr CommandSpec kSubcommands[] = {
      .summary = "Lists the subcommands.",
      .since = "6.2.0",
      .complexity = "O(1)"},
-    looking("numpat", 2, pubsub::patterns, "Returns how many patterns have subscribers.", "2.8.0",
-            "O(1)"),
-    looking("numsub", -2, pubsub::numbers, "Returns how many subscribers channels have.", "2.8.0",
-            kOfChannels, kOptionalChannels),
-    looking("shardchannels", -2, pubsub::shard_channels,
-            "Lists the shard channels that have subscribers.", "7.0.0", kOfChannels,
-            kOptionalPattern),
-    looking("shardnumsub", -2, pubsub::shard_numbers,
-            "Returns how many subscribers shard channels have.", "7.0.0", kOfChannels,
-            kOptionalShardChannels),
+    pubsub_subcommand_spec("numpat", 2, pubsub::numpat,
+                           "Returns how many patterns have subscribers.", "2.8.0", "O(1)"),
+    pubsub_subcommand_spec("numsub", -2, pubsub::numsub,
+                           "Returns how many subscribers channels have.", "2.8.0",
+                           kPerChannelComplexity, kOptionalChannels),
+    pubsub_subcommand_spec("shardchannels", -2, pubsub::shard_channels,
+                           "Lists the shard channels that have subscribers.", "7.0.0",
+                           kPerChannelComplexity, kOptionalPattern),
+    pubsub_subcommand_spec("shardnumsub", -2, pubsub::shardnumsub,
+                           "Returns how many subscribers shard channels have.", "7.0.0",
+                           kPerChannelComplexity, kOptionalShardChannels),
 };
 
 }  // namespace
 
 std::span<const CommandSpec> commands() {
   static constexpr CommandSpec kCommands[] = {
-      listening("subscribe", -2, kSubscribesToChannels, {}, pubsub::subscribe,
-                "Listens to channels.", "2.0.0", kChannels),
-      listening("unsubscribe", -1, 0, {}, pubsub::unsubscribe, "Listens to channels no more.",
-                "2.0.0", kOptionalChannels),
-      listening("psubscribe", -2, kSubscribesToPatterns, {}, pubsub::psubscribe,
-                "Listens to all channels whose names match a pattern.", "2.0.0", kPatterns),
-      listening("punsubscribe", -1, 0, {}, pubsub::punsubscribe, "Listens to patterns no more.",
-                "2.0.0", kOptionalPatterns),
-      listening("ssubscribe", -2, kSubscribesToChannels, keys_from(1, kKeyNotKey),
-                pubsub::ssubscribe, "Listens to shard channels.", "7.0.0", kShardChannels),
-      listening("sunsubscribe", -1, 0, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
-                "Listens to shard channels no more.", "7.0.0", kOptionalShardChannels),
-      publishing("publish", {}, "Sends a message to all who listen to a channel.", "2.0.0",
-                 kMessage),
-      publishing("spublish", one_key(kKeyNotKey),
-                 "Sends a message to all who listen to a shard channel.", "7.0.0", kShardMessage),
+      subscription_spec("subscribe", -2, kSubscribesToChannels, {}, pubsub::subscribe,
+                        "Listens to channels.", "2.0.0", kChannels),
+      subscription_spec("unsubscribe", -1, 0, {}, pubsub::unsubscribe,
+                        "Listens to channels no more.", "2.0.0", kOptionalChannels),
+      subscription_spec("psubscribe", -2, kSubscribesToPatterns, {}, pubsub::psubscribe,
+                        "Listens to all channels whose names match a pattern.", "2.0.0", kPatterns),
+      subscription_spec("punsubscribe", -1, 0, {}, pubsub::punsubscribe,
+                        "Listens to patterns no more.", "2.0.0", kOptionalPatterns),
+      subscription_spec("ssubscribe", -2, kSubscribesToChannels, keys_from(1, kKeyNotKey),
+                        pubsub::ssubscribe, "Listens to shard channels.", "7.0.0", kShardChannels),
+      subscription_spec("sunsubscribe", -1, 0, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
+                        "Listens to shard channels no more.", "7.0.0", kOptionalShardChannels),
+      publish_spec("publish", {}, "Sends a message to all who listen to a channel.", "2.0.0",
+                   kPublishArguments),
+      publish_spec("spublish", one_key(kKeyNotKey),
+                   "Sends a message to all who listen to a shard channel.", "7.0.0",
+                   kSpublishArguments),
       {.name = "pubsub",
        .arity = -2,
        .flags = 0,

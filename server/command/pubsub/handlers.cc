@@ -14,11 +14,11 @@
 namespace raftkv::server::pubsub {
 namespace {
 
-constexpr const char* kWord[] = {"subscribe", "psubscribe", "ssubscribe"};
-constexpr const char* kEndWord[] = {"unsubscribe", "punsubscribe", "sunsubscribe"};
+constexpr const char* kSubscribeReplyWords[] = {"subscribe", "psubscribe", "ssubscribe"};
+constexpr const char* kUnsubscribeReplyWords[] = {"unsubscribe", "punsubscribe", "sunsubscribe"};
 
-void confirm(LocalContext& context, const char* word, ChannelKind kind,
-             std::optional<std::string_view> name) {
+void reply_subscription_change(LocalContext& context, const char* word, ChannelKind kind,
+                               std::optional<std::string_view> name) {
   context.reply.push(3);
   context.reply.bulk(word);
   if (name) {
@@ -41,7 +41,7 @@ void reply_names(LocalContext& context, ChannelKind kind) {
   for (const std::string_view name : names) context.reply.bulk(name);
 }
 
-void reply_numbers(LocalContext& context, ChannelKind kind) {
+void reply_subscriber_counts(LocalContext& context, ChannelKind kind) {
   const Args names = context.args.subspan(2);
   context.reply.array(2 * names.size());  // not a map, in RESP3 either
   for (const std::string_view name : names) {
@@ -53,7 +53,7 @@ void reply_numbers(LocalContext& context, ChannelKind kind) {
 
 }  // namespace
 
-void subscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
+void subscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
   const Args names = context.args.subspan(1);
   auto globs = Glob::compile_all(kind == ChannelKind::kPattern ? names : Args());
   if (!globs) return context.reply.error(globs.error());
@@ -61,41 +61,42 @@ void subscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKi
     std::optional<Glob> pattern;
     if (!globs->empty()) pattern = std::move((*globs)[i]);
     subscriptions.add(*context.client.listener, kind, names[i], std::move(pattern));
-    confirm(context, kWord[static_cast<size_t>(kind)], kind, names[i]);
+    reply_subscription_change(context, kSubscribeReplyWords[static_cast<size_t>(kind)], kind,
+                              names[i]);
   }
 }
 
-void unsubscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
+void unsubscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
   Listener& listener = *context.client.listener;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   if (names.empty()) {
     for (const auto& [name, position] : listener.names(kind)) names.push_back(name);
   }
-  const char* word = kEndWord[static_cast<size_t>(kind)];
+  const char* word = kUnsubscribeReplyWords[static_cast<size_t>(kind)];
   for (const std::string& name : names) {
     subscriptions.remove(listener, kind, name);
-    confirm(context, word, kind, name);
+    reply_subscription_change(context, word, kind, name);
   }
-  if (names.empty()) confirm(context, word, kind, std::nullopt);
+  if (names.empty()) reply_subscription_change(context, word, kind, std::nullopt);
 }
 
 void subscribe(LocalContext& context) {
-  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kChannel);
+  subscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kChannel);
 }
 void psubscribe(LocalContext& context) {
-  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kPattern);
+  subscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kPattern);
 }
 void ssubscribe(LocalContext& context) {
-  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kShard);
+  subscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kShard);
 }
 void unsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kChannel);
+  unsubscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kChannel);
 }
 void punsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kPattern);
+  unsubscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kPattern);
 }
 void sunsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kShard);
+  unsubscribe_by_kind(context.host.services.subscriptions(), context, ChannelKind::kShard);
 }
 
 void channels(LocalContext& context) {
@@ -104,15 +105,15 @@ void channels(LocalContext& context) {
 void shard_channels(LocalContext& context) {
   reply_names(context, ChannelKind::kShard);
 }
-void numbers(LocalContext& context) {
-  reply_numbers(context, ChannelKind::kChannel);
+void numsub(LocalContext& context) {
+  reply_subscriber_counts(context, ChannelKind::kChannel);
 }
-void shard_numbers(LocalContext& context) {
-  reply_numbers(context, ChannelKind::kShard);
+void shardnumsub(LocalContext& context) {
+  reply_subscriber_counts(context, ChannelKind::kShard);
 }
-void patterns(LocalContext& context) {
-  const size_t patterns = context.host.services.subscriptions().names(ChannelKind::kPattern);
-  context.reply.integer(static_cast<int64_t>(patterns));
+void numpat(LocalContext& context) {
+  const size_t numpat = context.host.services.subscriptions().names(ChannelKind::kPattern);
+  context.reply.integer(static_cast<int64_t>(numpat));
 }
 
 }  // namespace raftkv::server::pubsub

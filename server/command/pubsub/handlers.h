@@ -22,8 +22,8 @@ namespace raftkv::server::pubsub {
 
 // Implement SUBSCRIBE, UNSUBSCRIBE and their P and S variants on the given `subscriptions`.
 // Unsubscribing without names ends all of the client's subscriptions of `kind`.
-void subscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
-void unsubscribe_in(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
+void subscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
+void unsubscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind);
 
 void subscribe(LocalContext& context);
 void psubscribe(LocalContext& context);
@@ -35,8 +35,8 @@ void sunsubscribe(LocalContext& context);
 // PUBSUB
 void channels(LocalContext& context);
 void shard_channels(LocalContext& context);
-void numbers(LocalContext& context);
-void shard_numbers(LocalContext& context);
-void patterns(LocalContext& context);
+void numsub(LocalContext& context);
+void shardnumsub(LocalContext& context);
+void numpat(LocalContext& context);
 
 }  // namespace raftkv::server::pubsub

@@ -44,7 +44,7 @@ void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view n
                         std::optional<Glob> compiled) {
   Listener::Names& names = listener.names_[static_cast<size_t>(kind)];
   if (names.contains(name)) return;
-  Audience& audience = table(kind)[std::string(name)];
+  SubscriberGroup& audience = table(kind)[std::string(name)];
   if (kind == ChannelKind::kPattern && !audience.pattern) {
     audience.pattern = compiled ? *std::move(compiled) : Glob::compile(name).value();
   }

@@ -49,7 +49,7 @@ class Listener {
   // True if the client is in a blocking command, or paused by CLIENT PAUSE.
   virtual bool blocked() const { return false; }
   // True if a key that the client watches was changed.
-  virtual bool watch_broken() const { return false; }
+  virtual bool watched_key_changed() const { return false; }
   // CLIENT UNBLOCK: ends a blocking command as if it had timed out, or with an
   // error. False if the client is not in such a command.
   virtual bool unblock(bool with_error) {
@@ -94,11 +94,11 @@ class Subscriptions {
   bool empty() const;
 
  private:
-  struct Audience {
+  struct SubscriberGroup {
     std::list<Listener*> listeners;
     std::optional<Glob> pattern;  // the compiled name; only for ChannelKind::kPattern
   };
-  using Table = std::map<std::string, Audience, std::less<>>;
+  using Table = std::map<std::string, SubscriberGroup, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }
   const Table& table(ChannelKind kind) const { return tables_[static_cast<size_t>(kind)]; }
   // Calls visit(listeners, heading) for the channel and for each pattern that matches. `heading`

@@ -33,18 +33,18 @@ constexpr ArgDoc kDebuggerModes[] = {{.name = "yes", .type = "pure-token", .toke
 constexpr ArgDoc kDebuggerArguments[] = {
     {.name = "mode", .type = "oneof", .children = kDebuggerModes}};
 
-constexpr CommandFlags kRun = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys | kMovableKeys |
-                              kStateMachine | kRunsScript;
-constexpr char kOnLeader[] =
+constexpr CommandFlags kScriptCallFlags = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys |
+                                          kMovableKeys | kStateMachine | kRunsScript;
+constexpr char kRunsOnLeaderRemark[] =
     "The leader runs the script, and what it writes is logged. One that needs more than "
     "`--script_memory`, or is killed, has changed nothing.";
 
-constexpr CommandSpec evaluating(const char* name, Scripting scripting, CommandFlags flags,
-                                 uint32_t access, const char* summary, const char* since,
-                                 std::span<const ArgDoc> arguments) {
+constexpr CommandSpec script_call_spec(const char* name, Scripting scripting, CommandFlags flags,
+                                       uint32_t access, const char* summary, const char* since,
+                                       std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = -3,
-          .flags = kRun | flags,
+          .flags = kScriptCallFlags | flags,
           .keys = counted_keys(2, access),
           .scripting = scripting,
           .group = "scripting",
@@ -52,7 +52,7 @@ constexpr CommandSpec evaluating(const char* name, Scripting scripting, CommandF
           .since = since,
           .complexity = "Depends on the script.",
           .arguments = arguments,
-          .remark = kOnLeader};
+          .remark = kRunsOnLeaderRemark};
 }
 constexpr uint32_t kAnyAccess = kKeyRw | kKeyAccess | kKeyUpdate;
 constexpr uint32_t kReadAccess = kKeyRo | kKeyAccess;
@@ -65,7 +65,7 @@ std::string validate_flush_mode(Args args) {
   return "ERR SCRIPT FLUSH only support SYNC|ASYNC option";
 }
 
-void choose_debugger(LocalContext& context) {
+void script_debug(LocalContext& context) {
   const std::string_view mode = context.args[2];
   if (same_word(mode, "no")) return context.reply.ok();
   if (!same_word(mode, "yes") && !same_word(mode, "sync")) {
@@ -79,7 +79,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .arity = 3,
      .flags = kNoScript,
      .keys = {},
-     .local = choose_debugger,
+     .local = script_debug,
      .group = "scripting",
      .summary = "Turns the debugger for scripts off.",
      .since = "3.2.0",
@@ -168,19 +168,19 @@ void kill_script(LocalContext& context, bool function) {
 
 std::span<const CommandSpec> scripting_commands() {
   static const CommandSpec kCommands[] = {
-      evaluating("eval", Scripting::kRunSource, 0, kAnyAccess, "Runs a Lua script.", "2.6.0",
-                 kEvalArguments),
-      evaluating("evalsha", Scripting::kRunBySha, 0, kAnyAccess,
-                 "Runs a Lua script that the server knows.", "2.6.0", kEvalShaArguments),
-      evaluating("eval_ro", Scripting::kRunSource, kReadonly, kReadAccess,
-                 "Runs a Lua script that may not write.", "7.0.0", kEvalArguments),
-      evaluating("evalsha_ro", Scripting::kRunBySha, kReadonly, kReadAccess,
-                 "Runs a Lua script that the server knows and that may not write.", "7.0.0",
-                 kEvalShaArguments),
-      evaluating("fcall", Scripting::kCallFunction, 0, kAnyAccess, "Calls a function.", "7.0.0",
-                 kFcallArguments),
-      evaluating("fcall_ro", Scripting::kCallFunction, kReadonly, kReadAccess,
-                 "Calls a function that may not write.", "7.0.0", kFcallArguments),
+      script_call_spec("eval", Scripting::kRunSource, 0, kAnyAccess, "Runs a Lua script.", "2.6.0",
+                       kEvalArguments),
+      script_call_spec("evalsha", Scripting::kRunBySha, 0, kAnyAccess,
+                       "Runs a Lua script that the server knows.", "2.6.0", kEvalShaArguments),
+      script_call_spec("eval_ro", Scripting::kRunSource, kReadonly, kReadAccess,
+                       "Runs a Lua script that may not write.", "7.0.0", kEvalArguments),
+      script_call_spec("evalsha_ro", Scripting::kRunBySha, kReadonly, kReadAccess,
+                       "Runs a Lua script that the server knows and that may not write.", "7.0.0",
+                       kEvalShaArguments),
+      script_call_spec("fcall", Scripting::kCallFunction, 0, kAnyAccess, "Calls a function.",
+                       "7.0.0", kFcallArguments),
+      script_call_spec("fcall_ro", Scripting::kCallFunction, kReadonly, kReadAccess,
+                       "Calls a function that may not write.", "7.0.0", kFcallArguments),
       {.name = "function",
        .arity = -2,
        .flags = 0,

@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-std::expected<EvalCall, std::string> read_eval(const CommandSpec& spec, Args args) {
+std::expected<EvalCall, std::string> parse_eval_call(const CommandSpec& spec, Args args) {
   const std::optional<int64_t> count = parse_integer(args[2]);
   if (!count) {
     return std::unexpected(

@@ -16,7 +16,7 @@ namespace {
 using data::Cursor;
 using data::Set;
 
-constexpr uint64_t kAll = std::numeric_limits<uint64_t>::max();
+constexpr uint64_t kNoMemberLimit = std::numeric_limits<uint64_t>::max();
 
 // A new set that does not belong to a key yet.
 class NewSet {
@@ -61,7 +61,7 @@ std::vector<std::string_view> common_members(const std::vector<Set>& sets, uint6
 }
 
 // Members of the first set that no other one has.
-std::vector<std::string_view> left_members(const std::vector<Set>& sets) {
+std::vector<std::string_view> difference_members(const std::vector<Set>& sets) {
   std::vector<std::string_view> left;
   const Set& first = sets.front();
   const std::span<const Set> others = std::span(sets).subspan(1);
@@ -113,20 +113,20 @@ void store_members(DataContext& context, std::string_view event,
 
 void sinter(DataContext& context) {
   const auto sets = sets_or_reply(context, context.args.subspan(1));
-  if (sets) reply_members(context, common_members(*sets, kAll));
+  if (sets) reply_members(context, common_members(*sets, kNoMemberLimit));
 }
 void sinterstore(DataContext& context) {
   const auto sets = sets_or_reply(context, context.args.subspan(2));
-  if (sets) store_members(context, "sinterstore", common_members(*sets, kAll));
+  if (sets) store_members(context, "sinterstore", common_members(*sets, kNoMemberLimit));
 }
 
 void sdiff(DataContext& context) {
   const auto sets = sets_or_reply(context, context.args.subspan(1));
-  if (sets) reply_members(context, left_members(*sets));
+  if (sets) reply_members(context, difference_members(*sets));
 }
 void sdiffstore(DataContext& context) {
   const auto sets = sets_or_reply(context, context.args.subspan(2));
-  if (sets) store_members(context, "sdiffstore", left_members(*sets));
+  if (sets) store_members(context, "sdiffstore", difference_members(*sets));
 }
 
 void sunion(DataContext& context) {
@@ -165,7 +165,7 @@ void sintercard(DataContext& context) {
   }
   const auto sets = sets_or_reply(context, names);
   if (!sets) return;
-  const size_t common = common_members(*sets, limit == 0 ? kAll : limit).size();
+  const size_t common = common_members(*sets, limit == 0 ? kNoMemberLimit : limit).size();
   context.reply.integer(static_cast<int64_t>(common));
 }
 

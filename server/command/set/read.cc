@@ -47,14 +47,14 @@ void srandmember(DataContext& context) {
     const auto set = container_or_reply<Set>(context, args[1]);
     if (!set) return;
     if (set->size() == 0) return context.reply.null();
-    return context.reply.bulk(set->at(draw_below(context, set->size())).key());
+    return context.reply.bulk(set->at(random_below(context, set->size())).key());
   }
   // A positive count asks for distinct members; a negative one for -count members, with repetition.
   const auto count = integer_or_reply(context, args[2]);
   if (!count) return;
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   if (*count < -kMax) return context.reply.error(out_of_range(-kMax, kMax));
-  if (*count < -kRepeatedDrawsMax) return context.reply.error(kOutOfRange);
+  if (*count < -kRandomPicksWithRepeatsMax) return context.reply.error(kOutOfRange);
   const auto set = container_or_reply<Set>(context, args[1]);
   if (!set) return;
   const uint64_t size = set->size();
@@ -62,12 +62,12 @@ void srandmember(DataContext& context) {
     RepeatedValues draws(context);
     context.reply.array(static_cast<uint64_t>(-*count));
     for (int64_t i = *count; i < 0 && draws.within_limit(); ++i) {
-      context.reply.bulk(set->at(draw_below(context, size)).key());
+      context.reply.bulk(set->at(random_below(context, size)).key());
     }
     return;
   }
   const auto wanted = static_cast<uint64_t>(std::max<int64_t>(*count, 0));
-  const std::vector<uint64_t> ranks = draw_different(context, size, wanted);
+  const std::vector<uint64_t> ranks = distinct_random_below(context, size, wanted);
   context.reply.array(ranks.size());
   for (const uint64_t rank : ranks) context.reply.bulk(set->at(rank).key());
 }
@@ -79,7 +79,7 @@ void sscan(DataContext& context) {
   if (!set) return;
   // If the key does not exist, the options are not validated, as in Redis.
   const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
-  const auto options = scan_options_or_reply(context, words, Scanned::kSet);
+  const auto options = scan_options_or_reply(context, words, ScanTarget::kSet);
   if (!options) return;
   std::vector<std::string_view> found;
   const uint64_t next = set->scan(*cursor, options->count, [&](const data::Record& member) {

@@ -16,7 +16,7 @@ using data::Set;
 
 void pop_some(DataContext& context, uint64_t count) {
   auto set = context.keyspace.edit<Set>(context.args[1]);
-  const std::vector<uint64_t> ranks = draw_different(context, set->size(), count);
+  const std::vector<uint64_t> ranks = distinct_random_below(context, set->size(), count);
   context.reply.set(ranks.size());
   // From the last rank to the first: removing a member moves only those after it.
   for (auto rank = ranks.rbegin(); rank != ranks.rend(); ++rank) {
@@ -86,7 +86,7 @@ void spop(DataContext& context) {
   if (entry == nullptr) return count ? context.reply.set(0) : context.reply.null();
   if (count) return pop_some(context, static_cast<uint64_t>(*count));
   auto set = context.keyspace.edit<Set>(args[1]);
-  const data::Cursor at = set->at(draw_below(context, set->size()));
+  const data::Cursor at = set->at(random_below(context, set->size()));
   context.reply.bulk(at.key());
   set->erase(at);
   notify_removal(context, EventClass::kSet, "spop", args[1], set->size());

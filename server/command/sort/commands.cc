@@ -37,7 +37,7 @@ constexpr ArgDoc kSortRoArguments[] = {kKey, kBy, kLimit, kGet, kOrder, kAlpha};
 
 constexpr KeySpec kSource = key_at(1, kKeyRo | kKeyAccess);
 // The keys of BY and GET, whose names are made from the elements.
-constexpr KeySpec kNamed = found_key(sort::unknown_key_index, kKeyRo | kKeyAccess);
+constexpr KeySpec kPatternKeys = key_found_by(sort::unknown_key_index, kKeyRo | kKeyAccess);
 
 constexpr char kComplexity[] =
     "O(N*log(N)) with N elements, and a lookup for each value that BY and GET name";
@@ -53,7 +53,7 @@ std::span<const CommandSpec> commands() {
       {.name = "sort",
        .arity = -2,
        .flags = kWrite | kDenyOom | kMovableKeys | kSortCategories | kDangerousCategory,
-       .keys = {kSource, kNamed, found_key(sort::stored_key_index, kKeyOw | kKeyUpdate)},
+       .keys = {kSource, kPatternKeys, key_found_by(sort::stored_key_index, kKeyOw | kKeyUpdate)},
        .data = sort::sort,
        .only_reads = sort_only_reads,
        .group = "generic",
@@ -67,7 +67,7 @@ std::span<const CommandSpec> commands() {
       {.name = "sort_ro",
        .arity = -2,
        .flags = kReadonly | kMovableKeys | kSortCategories | kDangerousCategory,
-       .keys = {kSource, kNamed},
+       .keys = {kSource, kPatternKeys},
        .data = sort::sort_ro,
        .group = "generic",
        .summary = "Sorts the elements of a list, set or sorted set, and returns them.",

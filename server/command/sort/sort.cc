@@ -31,7 +31,7 @@ using data::Type;
 // could run for hours. A single GET is not limited: it yields one value per element.
 constexpr uint64_t kValuesMax = 16 << 20;
 constexpr char kTooManyValues[] = "ERR SORT would return too many values";
-constexpr char kTooLong[] = "ERR SORT would store more than 512 MiB";
+constexpr char kStoredResultTooLong[] = "ERR SORT would store more than 512 MiB";
 // The bytes that GET may copy into a reply. While the reply grows, it takes up to three times as
 // much memory.
 constexpr uint64_t kCopiedBytesMax = uint64_t{128} << 20;
@@ -39,7 +39,7 @@ constexpr char kTooLongReply[] = "ERR SORT would return more than 128 MiB of cop
 // The limit on the total bytes of the key names that BY or GET patterns make from the elements.
 // Without it, a 1 MB pattern and a million elements would keep all replicas busy for minutes.
 constexpr uint64_t kNameBytesMax = uint64_t{2} << 30;
-constexpr char kLongNames[] = "ERR SORT would look for too many long names";
+constexpr char kPatternNamesTooLong[] = "ERR SORT would look for too many long names";
 constexpr char kNotNumbers[] = "ERR One or more scores can't be converted into double";
 
 using Elements = std::vector<std::string_view>;
@@ -79,7 +79,7 @@ std::optional<double> weight_of(std::string_view text) {
 }
 
 // An element, and the number that it is sorted by.
-struct Item {
+struct WeightedElement {
   std::string_view element;
   double weight = 0;
 };
@@ -100,8 +100,9 @@ class Sorter {
     }
     const uint64_t start = std::min<uint64_t>(options_.start, elements.size());
     const uint64_t count = std::min<uint64_t>(options_.count, elements.size() - start);
-    if (options_.ordered && options_.by && !names_are_short({&*options_.by, 1}, elements)) {
-      return std::unexpected(kLongNames);
+    if (options_.ordered && options_.by &&
+        !pattern_names_within_limit({&*options_.by, 1}, elements)) {
+      return std::unexpected(kPatternNamesTooLong);
     }
     if (options_.ordered) {
       const bool done = options_.alpha ? order_texts(elements, start, count)
@@ -115,7 +116,8 @@ class Sorter {
     }
     const auto first = elements.begin() + static_cast<ptrdiff_t>(start);
     Elements chosen(first, first + static_cast<ptrdiff_t>(count));
-    if (!names_are_short(options_.get, chosen)) return std::unexpected(kLongNames);
+    if (!pattern_names_within_limit(options_.get, chosen))
+      return std::unexpected(kPatternNamesTooLong);
     return chosen;
   }
 
@@ -129,8 +131,8 @@ class Sorter {
   }
 
  private:
-  static bool names_are_short(std::span<const std::string_view> patterns,
-                              const Elements& elements) {
+  static bool pattern_names_within_limit(std::span<const std::string_view> patterns,
+                                         const Elements& elements) {
     uint64_t in_elements = 0;
     for (const std::string_view element : elements) in_elements += element.size();
     uint64_t bytes = 0;
@@ -142,7 +144,7 @@ class Sorter {
   }
 
   bool order_numbers(Elements& elements, uint64_t start, uint64_t count) {
-    std::vector<Item> items;
+    std::vector<WeightedElement> items;
     items.reserve(elements.size());
     for (const std::string_view element : elements) {
       Value value{.text = element, .exists = true};
@@ -151,11 +153,11 @@ class Sorter {
       if (!weight) return false;
       items.push_back({element, *weight});
     }
-    order(items, start, count, [](const Item& a, const Item& b) {
+    order(items, start, count, [](const WeightedElement& a, const WeightedElement& b) {
       const std::partial_ordering by_weight = a.weight <=> b.weight;
       return by_weight != 0 ? by_weight : std::partial_ordering(a.element <=> b.element);
     });
-    std::ranges::transform(items, elements.begin(), &Item::element);
+    std::ranges::transform(items, elements.begin(), &WeightedElement::element);
     return true;
   }
 
@@ -171,17 +173,18 @@ class Sorter {
       texts.push_back(value.exists ? std::optional(value.text) : std::nullopt);
     }
     const std::vector<double> ranks = ranks_of(texts);
-    std::vector<Item> items;
+    std::vector<WeightedElement> items;
     items.reserve(elements.size());
     for (size_t i = 0; i < elements.size(); ++i) items.push_back({elements[i], ranks[i]});
-    order(items, start, count, [](const Item& a, const Item& b) { return a.weight <=> b.weight; });
-    std::ranges::transform(items, elements.begin(), &Item::element);
+    order(items, start, count,
+          [](const WeightedElement& a, const WeightedElement& b) { return a.weight <=> b.weight; });
+    std::ranges::transform(items, elements.begin(), &WeightedElement::element);
     return true;
   }
 
   template <typename Compare>
-  void order(std::vector<Item>& items, uint64_t start, uint64_t count, Compare compare) {
-    partial_sort(items, start, count, [&](const Item& a, const Item& b) {
+  void order(std::vector<WeightedElement>& items, uint64_t start, uint64_t count, Compare compare) {
+    partial_sort(items, start, count, [&](const WeightedElement& a, const WeightedElement& b) {
       return options_.descending ? compare(b, a) : compare(a, b);
     });
   }
@@ -212,7 +215,7 @@ class Sorter {
     return ranks;
   }
 
-  Values values_;
+  PatternLookup values_;
   const Options& options_;
 };
 
@@ -243,7 +246,7 @@ uint64_t bytes_of(Sorter& sorter, const Elements& elements) {
 
 void store(DataContext& context, Sorter& sorter, const Options& options, const Elements& elements) {
   if (!options.get.empty() && bytes_of(sorter, elements) > kStringBytesMax) {
-    return context.reply.error(kTooLong);
+    return context.reply.error(kStoredResultTooLong);
   }
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
@@ -262,7 +265,7 @@ bool can_be_sorted(const data::Entry* entry) {
 }
 
 // A set has no fixed order, so a result that is stored without sorting is sorted by its members.
-Options settled(Options options, const data::Entry* entry) {
+Options effective_options(Options options, const data::Entry* entry) {
   const bool is_set = entry != nullptr && data::type_of(*entry) == Type::kSet;
   if (is_set && options.destination && !options.ordered) {
     options.ordered = true;
@@ -277,7 +280,7 @@ void run(DataContext& context, bool may_store) {
   if (!given) return context.reply.error(given.error());
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!can_be_sorted(entry)) return context.reply.error(kWrongType);
-  const Options options = settled(*given, entry);
+  const Options options = effective_options(*given, entry);
   Sorter sorter(context.keyspace, context.clock, options);
   const auto elements = sorter.sorted(entry);
   if (!elements) return context.reply.error(elements.error());

@@ -4,7 +4,7 @@
 
 namespace raftkv::server::sort {
 
-Value Values::find(std::string_view pattern, std::string_view element) {
+Value PatternLookup::find(std::string_view pattern, std::string_view element) {
   if (pattern == "#") return {.text = element, .exists = true};
   const size_t star = pattern.find('*');
   if (star == std::string_view::npos) return {};
@@ -25,7 +25,7 @@ Value Values::find(std::string_view pattern, std::string_view element) {
   if (type != data::Type::kString) return {};
   data::IntBuffer buffer;
   std::string_view text = data::string_of(*entry, buffer);
-  if (data::integer_of(*entry)) text = numbers_.emplace_back(text);
+  if (data::integer_of(*entry)) text = integer_texts_.emplace_back(text);
   return {.entry = entry, .text = text, .exists = true};
 }
 

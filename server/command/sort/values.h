@@ -16,9 +16,10 @@ struct Value {
   bool exists = false;
 };
 
-class Values {
+class PatternLookup {
  public:
-  Values(const data::Keyspace& keyspace, data::Clock& clock) : keyspace_(keyspace), clock_(clock) {}
+  PatternLookup(const data::Keyspace& keyspace, data::Clock& clock)
+      : keyspace_(keyspace), clock_(clock) {}
 
   // The result is valid until the keyspace changes, or this object is destroyed.
   Value find(std::string_view pattern, std::string_view element);
@@ -26,7 +27,7 @@ class Values {
  private:
   const data::Keyspace& keyspace_;
   data::Clock& clock_;
-  std::deque<std::string> numbers_;  // texts of values that are kept as integers
+  std::deque<std::string> integer_texts_;  // texts of values that are kept as integers
   std::string key_;
 };
 

@@ -30,8 +30,8 @@ std::optional<Bound> score_bound(std::string_view text) {
 
 // Reads "[member", "(member", which excludes the member itself, "-" or "+".
 std::optional<Bound> member_bound(std::string_view text) {
-  if (text == "-") return Bound{.beyond = -1};
-  if (text == "+") return Bound{.beyond = 1};
+  if (text == "-") return Bound{.infinity_sign = -1};
+  if (text == "+") return Bound{.infinity_sign = 1};
   if (!text.starts_with('[') && !text.starts_with('(')) return std::nullopt;
   return Bound{.member = text.substr(1), .excluded = text.front() == '('};
 }
@@ -56,8 +56,8 @@ uint64_t count_before_member(const SortedSet& set, const Bound& bound, bool behi
 
 // How many members come before the bound. `behind`: including those that are equal to it.
 uint64_t count_before(const SortedSet& set, RangeBy by, const Bound& bound, bool behind) {
-  if (set.size() == 0 || bound.beyond < 0) return 0;
-  if (bound.beyond > 0) return set.size();
+  if (set.size() == 0 || bound.infinity_sign < 0) return 0;
+  if (bound.infinity_sign > 0) return set.size();
   if (by == RangeBy::kScore) {
     return set.count_before(data::rank_key(bound.score) + (behind ? 1 : 0), "");
   }

@@ -16,9 +16,9 @@ enum class RangeBy : uint8_t { kRank, kScore, kMember };
 // Where a range begins or ends.
 struct Bound {
   double score = 0;           // kScore
-  std::string_view member{};  // kMember; empty if `beyond` is set
+  std::string_view member{};  // kMember; empty if `infinity_sign` is set
   bool excluded = false;
-  int beyond = 0;  // -1: before all members, 1: after all
+  int infinity_sign = 0;  // -1: before all members, 1: after all
 };
 
 // A range as two arguments of a command give it.

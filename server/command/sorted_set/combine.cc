@@ -36,7 +36,7 @@ class Source {
     return std::visit([](const auto& set) { return set.size(); }, set_);
   }
   // Returns the member's score times the weight; nothing if there is no such member. The product
-  // may be NaN (infinity times 0), which joined() handles.
+  // may be NaN (infinity times 0), which aggregate_scores() handles.
   std::optional<double> score(std::string_view member) const {
     if (const auto* sorted = std::get_if<SortedSet>(&set_)) {
       const auto score = sorted->score(member);
@@ -65,7 +65,7 @@ class Source {
   double weight_ = 1;
 };
 
-struct Call {
+struct CombineCall {
   Operation operation;
   std::vector<Source> sources;
   Aggregate aggregate = Aggregate::kSum;
@@ -74,9 +74,9 @@ struct Call {
 };
 
 // Whether the command returns, stores or counts its result. This decides which options it accepts.
-enum class Purpose : uint8_t { kReply, kStore, kCount };
+enum class ResultMode : uint8_t { kReply, kStore, kCount };
 
-double joined(Aggregate aggregate, double a, double b) {
+double aggregate_scores(Aggregate aggregate, double a, double b) {
   if (aggregate == Aggregate::kLowest) return std::min(a, b);
   if (aggregate == Aggregate::kHighest) return std::max(a, b);
   const double sum = a + b;
@@ -91,12 +91,12 @@ std::optional<Aggregate> aggregate_named(std::string_view word) {
 }
 
 // Reads the options after the keys. False after an error reply.
-bool read_options(DataContext& context, Args words, Purpose purpose, Call& call) {
+bool read_options(DataContext& context, Args words, ResultMode purpose, CombineCall& call) {
   const auto refuse = [&](const char* error) {
     context.reply.error(error);
     return false;
   };
-  const bool has_scores = call.operation != Operation::kDifference && purpose != Purpose::kCount;
+  const bool has_scores = call.operation != Operation::kDifference && purpose != ResultMode::kCount;
   while (!words.empty()) {
     const std::string_view word = words[0];
     size_t used = 1;
@@ -110,9 +110,9 @@ bool read_options(DataContext& context, Args words, Purpose purpose, Call& call)
       const auto aggregate = aggregate_named(words[used++]);
       if (!aggregate) return refuse(kSyntaxError);
       call.aggregate = *aggregate;
-    } else if (purpose == Purpose::kReply && same_word(word, "WITHSCORES")) {
+    } else if (purpose == ResultMode::kReply && same_word(word, "WITHSCORES")) {
       call.with_scores = true;
-    } else if (purpose == Purpose::kCount && words.size() > 1 && same_word(word, "LIMIT")) {
+    } else if (purpose == ResultMode::kCount && words.size() > 1 && same_word(word, "LIMIT")) {
       const auto limit = number_or_reply(context, words[used++], 0, "ERR LIMIT can't be negative");
       if (!limit) return false;
       if (*limit != 0) call.limit = static_cast<uint64_t>(*limit);
@@ -136,8 +136,8 @@ std::vector<Source> smallest_first(const std::vector<Source>& sources) {
 
 // Parses the keys and options of ZUNION, ZINTER, ZDIFF and their variants. `words`: the arguments
 // from numkeys on. Nothing after an error reply.
-std::optional<Call> call_or_reply(DataContext& context, Args words, Operation operation,
-                                  Purpose purpose) {
+std::optional<CombineCall> call_or_reply(DataContext& context, Args words, Operation operation,
+                                         ResultMode purpose) {
   const auto keys = integer_or_reply(context, words[0]);
   if (!keys) return std::nullopt;
   if (*keys < 1) {
@@ -149,7 +149,7 @@ std::optional<Call> call_or_reply(DataContext& context, Args words, Operation op
     context.reply.error(kSyntaxError);
     return std::nullopt;
   }
-  Call call{.operation = operation, .sources = {}};
+  CombineCall call{.operation = operation, .sources = {}};
   const Args names = words.subspan(1, static_cast<size_t>(*keys));
   if (repeats_too_often(std::vector(names.begin(), names.end()))) {
     context.reply.error("ERR a call can combine the same set 16 times at most");
@@ -168,30 +168,31 @@ std::optional<Call> call_or_reply(DataContext& context, Args words, Operation op
   return call;
 }
 
-void unite(const Call& call, SortedSet::Editor& result) {
+void unite(const CombineCall& call, SortedSet::Editor& result) {
   for (const Source& source : call.sources) {
     source.for_each([&](std::string_view member, double score) {
       const auto before = result.score(member);
-      result.set(member, before ? joined(call.aggregate, *before, score) : score);
+      result.set(member, before ? aggregate_scores(call.aggregate, *before, score) : score);
       return true;
     });
   }
 }
 
 // Calls visit(member, score) for the members that all sources have, until it returns false.
-void intersect(const Call& call, const std::function<bool(std::string_view, double)>& visit) {
+void intersect(const CombineCall& call,
+               const std::function<bool(std::string_view, double)>& visit) {
   const Source& smallest = call.sources.front();
   smallest.for_each([&](std::string_view member, double score) {
     for (const Source& source : std::span(call.sources).subspan(1)) {
       const auto other = source.score(member);
       if (!other) return true;
-      score = joined(call.aggregate, score, *other);
+      score = aggregate_scores(call.aggregate, score, *other);
     }
     return visit(member, score);
   });
 }
 
-void subtract(const Call& call, SortedSet::Editor& result) {
+void subtract(const CombineCall& call, SortedSet::Editor& result) {
   const Source& first = call.sources.front();
   const std::span<const Source> others = std::span(call.sources).subspan(1);
   uint64_t other_members = 0;
@@ -215,7 +216,7 @@ void subtract(const Call& call, SortedSet::Editor& result) {
   });
 }
 
-void combine(const Call& call, SortedSet::Editor& result) {
+void combine(const CombineCall& call, SortedSet::Editor& result) {
   if (call.operation == Operation::kUnion) return unite(call, result);
   if (call.operation == Operation::kDifference) return subtract(call, result);
   intersect(call, [&](std::string_view member, double score) {
@@ -225,20 +226,20 @@ void combine(const Call& call, SortedSet::Editor& result) {
 }
 
 void reply_result(DataContext& context, Operation operation) {
-  const auto call = call_or_reply(context, context.args.subspan(1), operation, Purpose::kReply);
+  const auto call = call_or_reply(context, context.args.subspan(1), operation, ResultMode::kReply);
   if (!call) return;
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
   combine(*call, result);
-  context.reply.array(scored_size(context.reply, result.size(), call->with_scores));
+  context.reply.array(scored_array_length(context.reply, result.size(), call->with_scores));
   for (SortedSet::Iterator at = result.at(0); at; at.next()) {
     reply_scored(context.reply, at.member(), at.score(), call->with_scores);
   }
 }
 
 void store(DataContext& context, Operation operation, std::string_view event) {
-  const auto call = call_or_reply(context, context.args.subspan(2), operation, Purpose::kStore);
+  const auto call = call_or_reply(context, context.args.subspan(2), operation, ResultMode::kStore);
   if (!call) return;
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
@@ -272,7 +273,7 @@ void zdiffstore(DataContext& context) {
 
 void zintercard(DataContext& context) {
   const auto call =
-      call_or_reply(context, context.args.subspan(1), Operation::kIntersection, Purpose::kCount);
+      call_or_reply(context, context.args.subspan(1), Operation::kIntersection, ResultMode::kCount);
   if (!call) return;
   uint64_t found = 0;
   intersect(*call, [&](std::string_view, double) { return ++found < call->limit; });

@@ -85,7 +85,7 @@ void multi_pop(DataContext& context, Args words) {
 }
 
 // Pops a member from the first key that has one, and replies with key, member and score.
-void pop_any(DataContext& context, End end) {
+void pop_from_first_nonempty(DataContext& context, End end) {
   const Args args = context.args;
   if (!timeout_or_reply(context, args.back())) return;
   for (const std::string_view key : args.subspan(1, args.size() - 2)) {
@@ -114,10 +114,10 @@ void zmpop(DataContext& context) {
 // --- blocking commands: these handlers do not wait -----------------------------------------------
 
 void bzpopmin(DataContext& context) {
-  pop_any(context, End::kLowest);
+  pop_from_first_nonempty(context, End::kLowest);
 }
 void bzpopmax(DataContext& context) {
-  pop_any(context, End::kHighest);
+  pop_from_first_nonempty(context, End::kHighest);
 }
 void bzmpop(DataContext& context) {
   if (timeout_or_reply(context, context.args[1])) multi_pop(context, context.args.subspan(2));

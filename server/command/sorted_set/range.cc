@@ -22,7 +22,7 @@ struct Query {
 
 // The ZRANGE options that a command's name implies, such as BYSCORE and REV for ZREVRANGEBYSCORE.
 // The call's arguments may choose only those that are unset here.
-struct Preset {
+struct ImpliedRangeOptions {
   std::optional<RangeBy> by = std::nullopt;
   std::optional<bool> from_highest = std::nullopt;
   bool stores = false;
@@ -32,12 +32,13 @@ struct QueryOptions {
   RangeBy by = RangeBy::kRank;
   bool from_highest = false;
   bool with_scores = false;
-  bool limited = false;
+  bool has_limit = false;
   int64_t offset = 0;
   int64_t limit = -1;
 };
 
-std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, Preset preset) {
+std::optional<QueryOptions> options_or_reply(DataContext& context, Args words,
+                                             ImpliedRangeOptions preset) {
   QueryOptions options{.by = preset.by.value_or(RangeBy::kRank),
                        .from_highest = preset.from_highest.value_or(false)};
   for (size_t i = 0; i < words.size(); ++i) {
@@ -49,7 +50,7 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
       if (!offset) return std::nullopt;
       const auto limit = integer_or_reply(context, words[i + 2]);
       if (!limit) return std::nullopt;
-      options.limited = *limit != -1;
+      options.has_limit = *limit != -1;
       options.offset = *offset;
       options.limit = *limit;
       i += 2;
@@ -67,7 +68,7 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
   // A range of ranks accepts LIMIT with a count of -1, and ignores the offset, as in Redis.
   if (options.by == RangeBy::kRank) options.offset = 0;
   const char* error = nullptr;
-  if (options.limited && options.by == RangeBy::kRank) {
+  if (options.has_limit && options.by == RangeBy::kRank) {
     error = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
   } else if (options.with_scores && options.by == RangeBy::kMember) {
     error = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
@@ -78,7 +79,8 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
 }
 
 // `args` begins with the key.
-std::optional<Query> query_or_reply(DataContext& context, Args args, const Preset& preset) {
+std::optional<Query> query_or_reply(DataContext& context, Args args,
+                                    const ImpliedRangeOptions& preset) {
   const auto options = options_or_reply(context, args.subspan(3), preset);
   if (!options) return std::nullopt;
   // In reverse order, the call names the high end of a range of scores or members first.
@@ -125,13 +127,13 @@ void for_each(const SortedSet& set, const IndexRange& range, bool from_highest, 
   }
 }
 
-void reply_range(DataContext& context, const Preset& preset) {
+void reply_range(DataContext& context, const ImpliedRangeOptions& preset) {
   const auto query = query_or_reply(context, context.args.subspan(1), preset);
   if (!query) return;
   const auto set = container_or_reply<SortedSet>(context, query->key);
   if (!set) return;
   const IndexRange range = ranks_of(*query, *set);
-  context.reply.array(scored_size(context.reply, range.count, query->with_scores));
+  context.reply.array(scored_array_length(context.reply, range.count, query->with_scores));
   for_each(*set, range, query->from_highest, [&](const SortedSet::Iterator& at) {
     if (!query->with_scores) return context.reply.bulk(at.member());
     reply_scored(context.reply, at.member(), at.score(), /*with_score=*/true);

@@ -41,12 +41,12 @@ void reply_rank(DataContext& context, bool from_highest) {
 }
 
 // The arguments after the key of ZRANDMEMBER.
-struct Draw {
+struct ZrandmemberArgs {
   int64_t count = 0;  // negative: that many members, with repetition
   bool with_scores = false;
 };
 
-std::optional<Draw> draw_or_reply(DataContext& context) {
+std::optional<ZrandmemberArgs> zrandmember_args_or_reply(DataContext& context) {
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   const Args args = context.args;
   const std::optional<int64_t> count = integer_or_reply(context, args[2]);
@@ -54,13 +54,13 @@ std::optional<Draw> draw_or_reply(DataContext& context) {
   const bool with_scores = args.size() == 4 && same_word(args[3], "WITHSCORES");
   const char* error = nullptr;
   if (args.size() > 3 && !with_scores) error = kSyntaxError;
-  if (*count < -kRepeatedDrawsMax) error = kOutOfRange;
+  if (*count < -kRandomPicksWithRepeatsMax) error = kOutOfRange;
   if (with_scores && *count > kMax / 2) error = kOutOfRange;
   if (*count < -kMax) {
     context.reply.error(out_of_range(-kMax, kMax));
     return std::nullopt;
   }
-  if (error == nullptr) return Draw{*count, with_scores};
+  if (error == nullptr) return ZrandmemberArgs{*count, with_scores};
   context.reply.error(error);
   return std::nullopt;
 }
@@ -98,21 +98,21 @@ void zrandmember(DataContext& context) {
     const auto set = container_or_reply<SortedSet>(context, args[1]);
     if (!set) return;
     if (set->size() == 0) return context.reply.null();
-    return context.reply.bulk(set->at(draw_below(context, set->size())).member());
+    return context.reply.bulk(set->at(random_below(context, set->size())).member());
   }
-  const auto draw = draw_or_reply(context);
+  const auto draw = zrandmember_args_or_reply(context);
   if (!draw) return;
   const auto set = container_or_reply<SortedSet>(context, args[1]);
   if (!set) return;
   const uint64_t size = set->size();
   std::vector<uint64_t> ranks;
   if (draw->count >= 0) {
-    ranks = draw_different(context, size, static_cast<uint64_t>(draw->count));
+    ranks = distinct_random_below(context, size, static_cast<uint64_t>(draw->count));
   } else if (size != 0) {
-    for (int64_t i = draw->count; i < 0; ++i) ranks.push_back(draw_below(context, size));
+    for (int64_t i = draw->count; i < 0; ++i) ranks.push_back(random_below(context, size));
   }
   RepeatedValues draws(context);
-  context.reply.array(scored_size(context.reply, ranks.size(), draw->with_scores));
+  context.reply.array(scored_array_length(context.reply, ranks.size(), draw->with_scores));
   for (const uint64_t drawn_rank : ranks) {
     if (draw->count < 0 && !draws.within_limit()) return;
     const SortedSet::Iterator at = set->at(drawn_rank);
@@ -127,7 +127,7 @@ void zscan(DataContext& context) {
   if (!set) return;
   // If the key does not exist, the options are not validated, as in Redis.
   const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
-  const auto options = scan_options_or_reply(context, words, Scanned::kSortedSet);
+  const auto options = scan_options_or_reply(context, words, ScanTarget::kSortedSet);
   if (!options) return;
   std::vector<std::string_view> found;
   std::deque<std::string> scores;

@@ -8,7 +8,8 @@
 namespace raftkv::server::sorted_set {
 
 // The size of an array of `members`: RESP2 has no pairs, so scores count as elements of their own.
-inline size_t scored_size(const resp::ReplyWriter& reply, size_t members, bool with_scores) {
+inline size_t scored_array_length(const resp::ReplyWriter& reply, size_t members,
+                                  bool with_scores) {
   return with_scores && reply.protocol() == resp::Protocol::kResp2 ? 2 * members : members;
 }
 

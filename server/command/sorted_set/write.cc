@@ -36,7 +36,7 @@ struct AddOptions {
 };
 
 // Takes the options from the front of `words`.
-AddOptions take_options(Args& words) {
+AddOptions consume_zadd_options(Args& words) {
   AddOptions options;
   struct Option {
     std::string_view word;
@@ -120,7 +120,7 @@ void add(DataContext& context, Args pairs, const AddOptions& options) {
 
 void zadd(DataContext& context) {
   Args pairs = context.args.subspan(2);
-  const AddOptions options = take_options(pairs);
+  const AddOptions options = consume_zadd_options(pairs);
   if (pairs.empty() || pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
   if (const char* error = options.validate(pairs.size() / 2)) return context.reply.error(error);
   add(context, pairs, options);

@@ -13,7 +13,7 @@ namespace raftkv::server::stream {
 namespace {
 
 // Which entries the consumer gets, and how their delivery is recorded.
-struct Terms {
+struct ClaimOptions {
   uint64_t min_idle_ms = 0;
   int64_t time_ms = 0;            // the recorded time of the delivery
   std::optional<uint64_t> count;  // RETRYCOUNT
@@ -22,19 +22,19 @@ struct Terms {
 };
 
 struct Claim {
-  Terms terms;
+  ClaimOptions terms;
   StreamId last_id;
   std::vector<StreamId> ids;
 };
 
-struct Outcome {
+struct ClaimResult {
   uint64_t consumer = 0;  // the number that identifies the claiming consumer
   std::vector<StreamId> claimed = {};
   std::vector<StreamId> deleted = {};  // no longer in the stream, and so no longer pending
 };
 
-std::optional<int64_t> option_or_reply(DataContext& context, std::string_view name,
-                                       std::string_view text) {
+std::optional<int64_t> integer_option_or_reply(DataContext& context, std::string_view name,
+                                               std::string_view text) {
   const auto number = parse_integer(text);
   if (!number) {
     context.reply.error(fmt::format("ERR Invalid {} option argument for XCLAIM", name));
@@ -43,7 +43,7 @@ std::optional<int64_t> option_or_reply(DataContext& context, std::string_view na
 }
 
 // Reads the option at `index`, which moves to the option's last word. False after an error reply.
-bool take_option(DataContext& context, size_t& index, Claim& claim) {
+bool parse_xclaim_option(DataContext& context, size_t& index, Claim& claim) {
   const std::string_view word = context.args[index];
   const bool more = index + 1 < context.args.size();
   const auto takes_argument = [&](const char* name) { return more && same_word(word, name); };
@@ -52,16 +52,16 @@ bool take_option(DataContext& context, size_t& index, Claim& claim) {
   } else if (same_word(word, "JUSTID")) {
     claim.terms.only_ids = true;
   } else if (takes_argument("IDLE")) {
-    const auto idle_ms = option_or_reply(context, "IDLE", context.args[++index]);
+    const auto idle_ms = integer_option_or_reply(context, "IDLE", context.args[++index]);
     if (!idle_ms) return false;
     if (__builtin_sub_overflow(context.clock.now, *idle_ms, &claim.terms.time_ms))
       claim.terms.time_ms = -1;
   } else if (takes_argument("TIME")) {
-    const auto time_ms = option_or_reply(context, "TIME", context.args[++index]);
+    const auto time_ms = integer_option_or_reply(context, "TIME", context.args[++index]);
     if (!time_ms) return false;
     claim.terms.time_ms = *time_ms < 0 ? -1 : context.from_unix(*time_ms);
   } else if (takes_argument("RETRYCOUNT")) {
-    const auto count = option_or_reply(context, "RETRYCOUNT", context.args[++index]);
+    const auto count = integer_option_or_reply(context, "RETRYCOUNT", context.args[++index]);
     if (!count) return false;
     if (*count >= 0) claim.terms.count = static_cast<uint64_t>(*count);
   } else if (takes_argument("LASTID")) {
@@ -96,7 +96,7 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
     return std::nullopt;
   }
   for (; index < args.size(); ++index) {
-    if (!take_option(context, index, claim)) return std::nullopt;
+    if (!parse_xclaim_option(context, index, claim)) return std::nullopt;
   }
   // Replace a negative or future delivery time by now: the client's clock may be ahead of the
   // log's.
@@ -104,9 +104,9 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
   return claim;
 }
 
-bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
+bool exceeds_repeated_entry_limit(const Stream& stream, std::vector<StreamId> ids) {
   std::ranges::sort(ids);
-  Repeats repeats;
+  RepeatedBytesBudget repeats;
   for (size_t i = 1; i < ids.size() && !repeats.too_many(); ++i) {
     if (ids[i] == ids[i - 1]) repeats.add_entry(stream.find(ids[i]));
   }
@@ -115,14 +115,14 @@ bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
 
 // Creates the claiming consumer (args[3]) if needed and updates its seen-time, even if it goes on
 // to claim nothing.
-Outcome begin_claim(DataContext& context, Stream::Editor& stream, uint64_t group) {
+ClaimResult begin_claim(DataContext& context, Stream::Editor& stream, uint64_t group) {
   StreamGroups::Editor groups = stream.groups();
   return {.consumer = touch_consumer(context, groups, group, context.args[1], context.args[3])};
 }
 
 // Makes the entry `id` pending for the claiming consumer, if min-idle-time and FORCE allow it.
 void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, StreamId id,
-                 const Terms& terms, Outcome& outcome) {
+                 const ClaimOptions& terms, ClaimResult& outcome) {
   StreamGroups::Editor groups = stream.groups();
   const auto delivery = groups.delivery(group, id);
   if (!stream.find(id)) {
@@ -139,7 +139,7 @@ void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, S
   outcome.claimed.push_back(id);
 }
 
-void reply_claimed(DataContext& context, const Stream& stream, const Outcome& outcome,
+void reply_claimed(DataContext& context, const Stream& stream, const ClaimResult& outcome,
                    bool only_ids) {
   context.reply.array(outcome.claimed.size());
   for (const StreamId id : outcome.claimed) {
@@ -159,8 +159,8 @@ void xclaim(DataContext& context) {
   if (!found) return;
   const auto claim = claim_or_reply(context);
   if (!claim || !consumer_name_or_reply(context, *found, args[3])) return;
-  if (!claim->terms.only_ids && repeats_too_much(found->stream, claim->ids)) {
-    return context.reply.error(Repeats::kError);
+  if (!claim->terms.only_ids && exceeds_repeated_entry_limit(found->stream, claim->ids)) {
+    return context.reply.error(RepeatedBytesBudget::kError);
   }
   StreamGroups::Group group = found->group;
   auto stream = context.keyspace.edit<Stream>(args[1]);
@@ -168,7 +168,7 @@ void xclaim(DataContext& context) {
     group.last_id = claim->last_id;
     stream->groups().set(group);
   }
-  Outcome outcome = begin_claim(context, *stream, group.number);
+  ClaimResult outcome = begin_claim(context, *stream, group.number);
   for (const StreamId id : claim->ids) {
     claim_entry(context, *stream, group.number, id, claim->terms, outcome);
   }
@@ -178,7 +178,7 @@ void xclaim(DataContext& context) {
 namespace {
 
 struct AutoClaim {
-  Terms terms;
+  ClaimOptions terms;
   StreamId from;
   uint64_t count = 100;
 };
@@ -224,7 +224,7 @@ void xautoclaim(DataContext& context) {
   if (!found || !consumer_name_or_reply(context, *found, args[3])) return;
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(args[1]);
-  Outcome outcome = begin_claim(context, *stream, group);
+  ClaimResult outcome = begin_claim(context, *stream, group);
   std::optional<StreamId> next = claim->from;
   const auto found_all = [&] {
     return outcome.claimed.size() + outcome.deleted.size() == claim->count;

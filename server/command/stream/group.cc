@@ -70,7 +70,8 @@ void xgroup_create(DataContext& context) {
   if (stream.groups().find(args[3])) {
     return context.reply.error("BUSYGROUP Consumer Group name already exists");
   }
-  if (!stream.groups().is_collision_free(args[3])) return context.reply.error(kSameNumber);
+  if (!stream.groups().is_collision_free(args[3]))
+    return context.reply.error(kConsumerNameCollision);
   auto edited = context.keyspace.edit<Stream>(args[2]);
   edited->groups().create(args[3], *id, options->entries_read);
   notify_value_set(context, EventClass::kStream, "xgroup-create", args[2], entry);

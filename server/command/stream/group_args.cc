@@ -38,7 +38,7 @@ std::string no_group_for_key(std::string_view key, std::string_view name) {
 bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
                             std::string_view consumer) {
   if (found.stream.groups().is_collision_free(found.group.number, consumer)) return true;
-  context.reply.error(kSameNumber);
+  context.reply.error(kConsumerNameCollision);
   return false;
 }
 

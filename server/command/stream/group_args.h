@@ -28,7 +28,7 @@ std::string no_group_for_key(std::string_view key, std::string_view name);
 // from the name (data::StreamGroups); if another name has that number, replies with an error.
 bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
                             std::string_view consumer);
-inline constexpr char kSameNumber[] =
+inline constexpr char kConsumerNameCollision[] =
     "ERR this name can't be told from another one here; choose a different one";
 
 // Records that the consumer has tried to get entries, and returns its number. Creates it if it does

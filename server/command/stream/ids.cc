@@ -107,12 +107,12 @@ void reply_entries(DataContext& context, const Stream& stream, uint64_t rank, ui
   for (; count != 0; --count, entry.next()) reply_entry(context, entry);
 }
 
-void begin_streams(DataContext& context, size_t streams) {
+void reply_streams_header(DataContext& context, size_t streams) {
   if (context.reply.protocol() == resp::Protocol::kResp2) return context.reply.array(streams);
   context.reply.map(streams);
 }
 
-void begin_stream(DataContext& context, std::string_view key) {
+void reply_stream_key_header(DataContext& context, std::string_view key) {
   if (context.reply.protocol() == resp::Protocol::kResp2) context.reply.array(2);
   context.reply.bulk(key);
 }

@@ -38,9 +38,9 @@ void reply_entry(DataContext& context, const Stream::Iterator& entry, int64_t id
                  uint64_t deliveries);
 // Replies with `count` entries from this rank on.
 void reply_entries(DataContext& context, const Stream& stream, uint64_t rank, uint64_t count);
-// Write the headers of an XREAD or XREADGROUP reply: begin_streams() once, then begin_stream()
-// before the entries of each stream.
-void begin_streams(DataContext& context, size_t streams);
-void begin_stream(DataContext& context, std::string_view key);
+// Write the headers of an XREAD or XREADGROUP reply: reply_streams_header() once, then
+// reply_stream_key_header() before the entries of each stream.
+void reply_streams_header(DataContext& context, size_t streams);
+void reply_stream_key_header(DataContext& context, std::string_view key);
 
 }  // namespace raftkv::server::stream

@@ -53,7 +53,7 @@ void reply_lag(DataContext& context, const Stream& stream, const StreamGroups::G
 
 void reply_producers(DataContext& context, const data::StreamProducers& producers) {
   const data::StreamProducers::State state = producers.state();
-  const LiveMessages live = count_live_messages(context, producers);
+  const LiveIdmpCounts live = count_live_messages(context, producers);
   reply_number(context, "idmp-duration", state.duration_s);
   reply_number(context, "idmp-maxsize", state.messages_max);
   reply_number(context, "pids-tracked", live.producers);
@@ -64,7 +64,7 @@ void reply_producers(DataContext& context, const data::StreamProducers& producer
 
 // Begins the map of XINFO STREAM, to which the caller adds `more` fields. The IDMP fields appear
 // only if the stream has used idempotent producers, because Valkey clients don't expect them.
-void reply_head(DataContext& context, const Stream& stream, size_t more) {
+void reply_stream_info_header(DataContext& context, const Stream& stream, size_t more) {
   // Redis keeps a stream in a radix tree. We don't, and report the size of a tree with full nodes.
   constexpr uint64_t kEntriesOfNode = 100;
   const uint64_t nodes = (stream.size() + kEntriesOfNode - 1) / kEntriesOfNode;
@@ -82,7 +82,7 @@ void reply_head(DataContext& context, const Stream& stream, size_t more) {
 }
 
 void reply_summary(DataContext& context, const Stream& stream) {
-  reply_head(context, stream, 3);
+  reply_stream_info_header(context, stream, 3);
   reply_number(context, "groups", stream.groups().size());
   for (const bool first : {true, false}) {
     context.reply.bulk(first ? "first-entry" : "last-entry");
@@ -94,7 +94,7 @@ void reply_summary(DataContext& context, const Stream& stream) {
   }
 }
 
-uint64_t at_most(uint64_t count, uint64_t all) {
+uint64_t limit_by_count_option(uint64_t count, uint64_t all) {
   return count == 0 ? all : std::min(count, all);
 }
 
@@ -111,7 +111,7 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
   context.reply.integer(was_active ? context.to_unix(consumer.active_ms) : -1);
   reply_number(context, "pel-count", pending);
   context.reply.bulk("pending");
-  uint64_t left = at_most(count, pending);
+  uint64_t left = limit_by_count_option(count, pending);
   context.reply.array(left);
   for (auto entry = groups.pending(group, consumer.number, {}); left != 0; entry.next(), --left) {
     const StreamGroups::Delivery delivery = entry.delivery();
@@ -125,7 +125,8 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
 // Replies with one group for XINFO STREAM FULL. Stops midway once repeats.too_many(); the caller
 // must then discard the partial reply.
 void reply_group_in_full(DataContext& context, const Stream& stream, std::string_view name,
-                         const StreamGroups::Group& group, uint64_t count, Repeats& repeats) {
+                         const StreamGroups::Group& group, uint64_t count,
+                         RepeatedBytesBudget& repeats) {
   const StreamGroups groups = stream.groups();
   const uint64_t pending = groups.pending_count(group.number);
   context.reply.map(7);
@@ -136,7 +137,7 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
   reply_lag(context, stream, group);
   reply_number(context, "pel-count", pending);
   context.reply.bulk("pending");
-  uint64_t left = at_most(count, pending);
+  uint64_t left = limit_by_count_option(count, pending);
   context.reply.array(left);
   for (auto entry = groups.pending(group.number, {}); left != 0; entry.next(), --left) {
     const StreamGroups::Delivery delivery = entry.delivery();
@@ -159,18 +160,18 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
 
 void reply_in_full(DataContext& context, const Stream& stream, uint64_t count) {
   const resp::ReplyBuffer::Position before = context.reply.buffer().end();
-  reply_head(context, stream, 2);
+  reply_stream_info_header(context, stream, 2);
   context.reply.bulk("entries");
-  reply_entries(context, stream, 0, at_most(count, stream.size()));
+  reply_entries(context, stream, 0, limit_by_count_option(count, stream.size()));
   const auto groups = stream.groups().all();
   context.reply.bulk("groups");
   context.reply.array(groups.size());
-  Repeats repeats;
+  RepeatedBytesBudget repeats;
   for (const auto& [name, group] : groups) {
     reply_group_in_full(context, stream, name, group, count, repeats);
     if (repeats.too_many()) {
       context.reply.buffer().truncate_to(before);
-      return context.reply.error(Repeats::kError);
+      return context.reply.error(RepeatedBytesBudget::kError);
     }
   }
 }

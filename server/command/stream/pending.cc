@@ -84,14 +84,14 @@ void reply_pending_range(DataContext& context, const StreamGroups& groups, uint6
     found.emplace_back(entry.id(), delivery);
   }
   const resp::ReplyBuffer::Position before = context.reply.buffer().end();
-  Repeats repeats;
+  RepeatedBytesBudget repeats;
   context.reply.array(found.size());
   for (const auto& [id, delivery] : found) {
     const std::string_view consumer = groups.consumer_name(group, delivery.consumer);
     repeats.add_consumer(consumer);
     if (repeats.too_many()) {
       context.reply.buffer().truncate_to(before);
-      return context.reply.error(Repeats::kError);
+      return context.reply.error(RepeatedBytesBudget::kError);
     }
     context.reply.array(4);
     reply_id(context, id);

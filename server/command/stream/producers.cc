@@ -25,7 +25,7 @@ void erase_some_expired(DataContext& context, StreamProducers::Editor& producers
   const StreamProducers::State state = producers.state();
   uint64_t size = producers.size();
   for (int i = 0; i < kSamples && size != 0; ++i) {
-    const StreamProducers::Message message = producers.at(draw_below(context, size));
+    const StreamProducers::Message message = producers.at(random_below(context, size));
     if (!has_expired(context, state, message.id)) continue;
     producers.erase(message);
     --size;
@@ -40,7 +40,7 @@ struct ProducerSetting {
 };
 
 // False after an error reply.
-bool take_setting(DataContext& context, std::string_view text, ProducerSetting& setting) {
+bool parse_producer_setting(DataContext& context, std::string_view text, ProducerSetting& setting) {
   if (setting.value) {
     context.reply.error(fmt::format("ERR {} specified multiple times", setting.name));
     return false;
@@ -56,7 +56,8 @@ bool take_setting(DataContext& context, std::string_view text, ProducerSetting& 
 
 }  // namespace
 
-bool take_message_name(DataContext& context, size_t& index, std::optional<MessageName>& message) {
+bool parse_idmp_option(DataContext& context, size_t& index,
+                       std::optional<IdempotencyKey>& message) {
   const Args args = context.args;
   const bool named = same_word(args[index], "IDMP");
   const char* error = nullptr;
@@ -77,7 +78,7 @@ bool take_message_name(DataContext& context, size_t& index, std::optional<Messag
   return true;
 }
 
-bool reply_if_duplicate(DataContext& context, const Stream& stream, const MessageName& message) {
+bool reply_if_duplicate(DataContext& context, const Stream& stream, const IdempotencyKey& message) {
   const auto id = stream.producers().find(message.producer, message.name);
   StreamProducers::State state = stream.producers().state();
   if (!id || has_expired(context, state, *id)) return false;
@@ -87,8 +88,8 @@ bool reply_if_duplicate(DataContext& context, const Stream& stream, const Messag
   return true;
 }
 
-void remember(DataContext& context, Stream::Editor& stream, const MessageName& message,
-              StreamId id) {
+void record_idempotency_key(DataContext& context, Stream::Editor& stream,
+                            const IdempotencyKey& message, StreamId id) {
   StreamProducers::Editor producers = stream.producers();
   erase_some_expired(context, producers);
   producers.add({message.producer, message.name, id});
@@ -97,9 +98,9 @@ void remember(DataContext& context, Stream::Editor& stream, const MessageName& m
   producers.set_state(state);
 }
 
-LiveMessages count_live_messages(const DataContext& context, const StreamProducers& producers) {
+LiveIdmpCounts count_live_messages(const DataContext& context, const StreamProducers& producers) {
   const StreamProducers::State state = producers.state();
-  LiveMessages live;
+  LiveIdmpCounts live;
   std::optional<std::string_view> producer;
   for (uint64_t rank = 0, size = producers.size(); rank < size; ++rank) {
     const StreamProducers::Message message = producers.at(rank);
@@ -123,7 +124,7 @@ void xcfgset(DataContext& context) {
     if (!same_word(args[i], setting.name) || i + 1 == args.size()) {
       return context.reply.error(kSyntaxError);
     }
-    if (!take_setting(context, args[i + 1], setting)) return;
+    if (!parse_producer_setting(context, args[i + 1], setting)) return;
   }
   const StreamProducers::State before = data::view_of<Stream>(entry).producers().state();
   StreamProducers::State state = before;

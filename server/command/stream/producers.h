@@ -10,26 +10,26 @@
 
 namespace raftkv::server::stream {
 
-struct MessageName {
+struct IdempotencyKey {
   std::string_view producer;
   std::string name;  // empty for IDMPAUTO, until the fields are known
 };
 
 // Reads IDMP or IDMPAUTO at `index`, which moves to its last argument. False after an error reply.
-bool take_message_name(DataContext& context, size_t& index, std::optional<MessageName>& message);
+bool parse_idmp_option(DataContext& context, size_t& index, std::optional<IdempotencyKey>& message);
 
 // If the stream args[1] remembers the message: counts the duplicate, replies with the ID of its
 // entry, and returns true.
-bool reply_if_duplicate(DataContext& context, const Stream& stream, const MessageName& message);
-void remember(DataContext& context, Stream::Editor& stream, const MessageName& message,
-              StreamId id);
+bool reply_if_duplicate(DataContext& context, const Stream& stream, const IdempotencyKey& message);
+void record_idempotency_key(DataContext& context, Stream::Editor& stream,
+                            const IdempotencyKey& message, StreamId id);
 
-struct LiveMessages {
+struct LiveIdmpCounts {
   uint64_t producers = 0;
   uint64_t messages = 0;
 };
 // Counts the unexpired IDMP messages and their producers. O(N log N) with N stored messages.
-LiveMessages count_live_messages(const DataContext& context,
-                                 const data::StreamProducers& producers);
+LiveIdmpCounts count_live_messages(const DataContext& context,
+                                   const data::StreamProducers& producers);
 
 }  // namespace raftkv::server::stream

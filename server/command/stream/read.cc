@@ -93,7 +93,7 @@ void xread(DataContext& context) {
   };
   std::vector<Found> found;
   std::set<std::string_view> keys;
-  Repeats repeats;
+  RepeatedBytesBudget repeats;
   for (size_t i = 0; i < call->keys.size(); ++i) {
     const data::Entry* entry = lookup_read(context, call->keys[i]);
     if (!type_or_reply(context, entry, Stream::kType)) return;
@@ -107,11 +107,11 @@ void xread(DataContext& context) {
     found.push_back({call->keys[i], stream, rank, count});
     if (!keys.insert(call->keys[i]).second) repeats.add_entries(stream, rank, count);
   }
-  if (repeats.too_many()) return context.reply.error(Repeats::kError);
+  if (repeats.too_many()) return context.reply.error(RepeatedBytesBudget::kError);
   if (found.empty()) return context.reply.null_array();
-  begin_streams(context, found.size());
+  reply_streams_header(context, found.size());
   for (const Found& part : found) {
-    begin_stream(context, part.key);
+    reply_stream_key_header(context, part.key);
     reply_entries(context, part.stream, part.rank, part.count);
   }
 }

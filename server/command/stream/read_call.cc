@@ -11,13 +11,14 @@
 namespace raftkv::server::stream {
 namespace {
 
-std::string only_in_groups(std::string_view option) {
+std::string xreadgroup_only_error(std::string_view option) {
   return fmt::format("ERR The {} option is only supported by XREADGROUP. You called XREAD instead.",
                      option);
 }
 
-// Each take_*() parses one option's arguments into `call`, and returns the error message or null.
-const char* take_timeout(std::string_view text, ReadCall& call) {
+// Each parse_*_option() parses one option's arguments into `call`, and returns the error message or
+// null.
+const char* parse_block_option(std::string_view text, ReadCall& call) {
   const auto timeout = parse_integer(text);
   if (!timeout) return "ERR timeout is not an integer or out of range";
   if (*timeout < 0) return "ERR timeout is negative";
@@ -25,14 +26,14 @@ const char* take_timeout(std::string_view text, ReadCall& call) {
   return nullptr;
 }
 
-const char* take_count(std::string_view text, ReadCall& call) {
+const char* parse_count_option(std::string_view text, ReadCall& call) {
   const auto count = parse_integer(text);
   if (!count) return kNotAnInteger;
   call.count = static_cast<uint64_t>(std::max<int64_t>(*count, 0));
   return nullptr;
 }
 
-const char* take_claim(std::string_view text, ReadCall& call) {
+const char* parse_claim_option(std::string_view text, ReadCall& call) {
   const auto idle_ms = parse_integer(text);
   if (!idle_ms) return "ERR min-idle-time is not an integer or out of range";
   if (*idle_ms < 0) return "ERR min-idle-time must be a positive integer";
@@ -40,7 +41,7 @@ const char* take_claim(std::string_view text, ReadCall& call) {
   return nullptr;
 }
 
-const char* take_streams(Args streams, ReadCall& call) {
+const char* parse_streams_option(Args streams, ReadCall& call) {
   if (streams.size() % 2 != 0) {
     return call.in_group ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID "
                            "or '>' must be specified."
@@ -76,21 +77,21 @@ std::expected<ReadCall, std::string> parse_read_call(Args args) {
     const size_t more = args.size() - 1 - i;
     const char* error = nullptr;
     if (more != 0 && same_word(args[i], "BLOCK")) {
-      error = take_timeout(args[++i], call);
+      error = parse_block_option(args[++i], call);
     } else if (more != 0 && same_word(args[i], "COUNT")) {
-      error = take_count(args[++i], call);
+      error = parse_count_option(args[++i], call);
     } else if (more != 0 && same_word(args[i], "STREAMS")) {
-      error = take_streams(args.subspan(i + 1), call);
+      error = parse_streams_option(args.subspan(i + 1), call);
     } else if (more >= 2 && same_word(args[i], "GROUP")) {
-      if (!in_group) return std::unexpected(only_in_groups("GROUP"));
+      if (!in_group) return std::unexpected(xreadgroup_only_error("GROUP"));
       call.group = args[++i];
       call.consumer = args[++i];
       has_group = true;
     } else if (more != 0 && same_word(args[i], "CLAIM")) {
-      if (!in_group) return std::unexpected(only_in_groups("CLAIM"));
-      error = take_claim(args[++i], call);
+      if (!in_group) return std::unexpected(xreadgroup_only_error("CLAIM"));
+      error = parse_claim_option(args[++i], call);
     } else if (same_word(args[i], "NOACK")) {
-      if (!in_group) return std::unexpected(only_in_groups("NOACK"));
+      if (!in_group) return std::unexpected(xreadgroup_only_error("NOACK"));
       call.no_ack = true;
     } else {
       error = kSyntaxError;

@@ -14,7 +14,7 @@ namespace raftkv::server::stream {
 namespace {
 
 // What an XREADGROUP call reads from one of the streams that it names.
-struct Part {
+struct StreamReadPlan {
   std::string_view key;
   std::optional<StreamId> pending_after;  // reads pending entries after this ID; nothing: new ones
   uint64_t new_entries = 0;
@@ -27,7 +27,7 @@ constexpr uint64_t kNameBytesMax = uint64_t{128} << 20;
 
 // Returns how many of `wanted` new entries fit within kNameBytesMax, at least one. Adds the size of
 // their field names to `name_bytes`.
-uint64_t take_new(const Stream& stream, uint64_t wanted, uint64_t& name_bytes) {
+uint64_t new_entries_within_budget(const Stream& stream, uint64_t wanted, uint64_t& name_bytes) {
   const uint64_t of_entry = std::max<uint64_t>(stream.names().size(), 1);
   const uint64_t fitting = (kNameBytesMax - std::min(name_bytes, kNameBytesMax)) / of_entry;
   const uint64_t count = std::clamp<uint64_t>(fitting, 1, wanted);
@@ -79,7 +79,7 @@ std::vector<StreamId> idle_ids(const DataContext& context, const ReadCall& call,
 // For a call that names a stream again to read its pending entries: adds to `repeats` the entries
 // that this may return, including the `taken` new ones that the call makes pending before.
 void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after, uint64_t taken,
-                   Repeats& repeats) {
+                   RepeatedBytesBudget& repeats) {
   const Stream& stream = found.stream;
   repeats.add_entries(stream, stream.size() - stream.count_after(found.group.last_id), taken);
   const StreamGroups groups = stream.groups();
@@ -93,15 +93,16 @@ void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after
 
 // Plans what XREADGROUP returns from each stream, without changing data. A stream read with ">" is
 // left out if it has nothing to deliver. Nothing after an error reply.
-std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const ReadCall& call) {
-  std::vector<Part> parts;
+std::optional<std::vector<StreamReadPlan>> read_plans_or_reply(DataContext& context,
+                                                               const ReadCall& call) {
+  std::vector<StreamReadPlan> parts;
   std::map<std::string_view, uint64_t> taken_of;  // per key: new entries planned so far
   uint64_t name_bytes = 0;
-  Repeats repeats;
+  RepeatedBytesBudget repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
     if (!found || !consumer_name_or_reply(context, *found, call.consumer)) return std::nullopt;
-    Part part{call.keys[i], std::nullopt};
+    StreamReadPlan part{call.keys[i], std::nullopt};
     if (call.ids[i] == "$" || call.ids[i] == "+") {
       context.reply.error(fmt::format(
           "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the "
@@ -117,7 +118,8 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
       uint64_t wanted = found->stream.count_after(found->group.last_id) - taken;
       if (call.count != 0) wanted = std::min(wanted, call.count - part.claimed.size());
       if (wanted == 0 && part.claimed.empty()) continue;
-      if (wanted != 0) part.new_entries = take_new(found->stream, wanted, name_bytes);
+      if (wanted != 0)
+        part.new_entries = new_entries_within_budget(found->stream, wanted, name_bytes);
       taken += part.new_entries;
     } else {
       part.pending_after = id_or_reply(context, call.ids[i]);
@@ -125,7 +127,7 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
       if (named_before) count_repeats(call, *found, *part.pending_after, taken, repeats);
     }
     if (repeats.too_many()) {
-      context.reply.error(Repeats::kError);
+      context.reply.error(RepeatedBytesBudget::kError);
       return std::nullopt;
     }
     parts.push_back(std::move(part));
@@ -134,7 +136,7 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
 }
 
 // Updates the group after it has read one more entry.
-void advance(const Stream::Extent& stream, StreamGroups::Group& group, StreamId id) {
+void advance_last_delivered(const Stream::Extent& stream, StreamGroups::Group& group, StreamId id) {
   // Incrementing entries_read is right only if no entry after group.last_id was trimmed or deleted.
   if (group.entries_read != -1 && group.last_id >= stream.first_id &&
       !stream.is_fragmented_from(group.last_id)) {
@@ -146,7 +148,7 @@ void advance(const Stream::Extent& stream, StreamGroups::Group& group, StreamId 
   group.last_id = id;
 }
 
-void claim_idle(DataContext& context, const ReadCall& call, const Part& part) {
+void claim_idle(DataContext& context, const ReadCall& call, const StreamReadPlan& part) {
   if (part.claimed.empty()) return;
   auto stream = context.keyspace.edit<Stream>(part.key);
   StreamGroups::Editor groups = stream->groups();
@@ -164,7 +166,7 @@ void claim_idle(DataContext& context, const ReadCall& call, const Part& part) {
   }
 }
 
-void read_new(DataContext& context, const ReadCall& call, const Part& part) {
+void read_new(DataContext& context, const ReadCall& call, const StreamReadPlan& part) {
   if (part.new_entries == 0) return;
   auto stream = context.keyspace.edit<Stream>(part.key);
   // The group is looked up again: an earlier part of the call may have read from the same stream.
@@ -178,7 +180,7 @@ void read_new(DataContext& context, const ReadCall& call, const Part& part) {
   for (uint64_t i = 0; i < count; ++i, entry.next()) {
     call.claim_idle_ms ? reply_entry(context, entry, 0, 0) : reply_entry(context, entry);
     ids.push_back(entry.id());
-    advance(extent, group, ids.back());
+    advance_last_delivered(extent, group, ids.back());
   }
   StreamGroups::Editor groups = stream->groups();
   groups.set(group);
@@ -188,7 +190,7 @@ void read_new(DataContext& context, const ReadCall& call, const Part& part) {
   for (const StreamId id : ids) groups.deliver(group.number, id, {consumer, context.clock.now, 1});
 }
 
-void read_pending(DataContext& context, const ReadCall& call, const Part& part) {
+void read_pending(DataContext& context, const ReadCall& call, const StreamReadPlan& part) {
   auto stream = context.keyspace.edit<Stream>(part.key);
   StreamGroups::Editor groups = stream->groups();
   const uint64_t group = groups.find(call.group)->number;
@@ -214,7 +216,7 @@ void xreadgroup(DataContext& context) {
   if (has_claim(context.args) && !context.require_version(2)) return;
   const auto call = parse_read_call(context.args);
   if (!call) return context.reply.error(call.error());
-  const auto parts = parts_or_reply(context, *call);
+  const auto parts = read_plans_or_reply(context, *call);
   if (!parts) return;
   // Update the consumer's seen-time even if it gets no entries: one that polls is alive.
   for (const std::string_view key : call->keys) {
@@ -223,9 +225,9 @@ void xreadgroup(DataContext& context) {
     touch_consumer(context, groups, groups.find(call->group)->number, key, call->consumer);
   }
   if (parts->empty()) return context.reply.null_array();
-  begin_streams(context, parts->size());
-  for (const Part& part : *parts) {
-    begin_stream(context, part.key);
+  reply_streams_header(context, parts->size());
+  for (const StreamReadPlan& part : *parts) {
+    reply_stream_key_header(context, part.key);
     if (part.pending_after) {
       read_pending(context, *call, part);
     } else {

@@ -54,17 +54,17 @@ std::vector<StreamId> acknowledged_by_all(const Stream& stream, uint64_t count, 
   return ids;
 }
 
-struct Deletion {
-  References references = References::kKeep;
+struct DeletionArgs {
+  ReferencePolicy references = ReferencePolicy::kKeep;
   Args ids;
 };
 
 // Empty after an error reply.
-std::optional<Deletion> deletion_or_reply(DataContext& context, Args words) {
-  std::optional<References> references;
+std::optional<DeletionArgs> deletion_or_reply(DataContext& context, Args words) {
+  std::optional<ReferencePolicy> references;
   Args ids;
   for (size_t i = 0; i < words.size(); ++i) {
-    if (!references && (references = references_named(words[i]))) continue;
+    if (!references && (references = reference_policy_named(words[i]))) continue;
     if (!same_word(words[i], "IDS") || i + 1 == words.size()) {
       context.reply.error(kSyntaxError);
       return std::nullopt;
@@ -79,78 +79,79 @@ std::optional<Deletion> deletion_or_reply(DataContext& context, Args words) {
     ids = words.subspan(i + 1, static_cast<size_t>(*count));
     i += ids.size();
   }
-  return Deletion{references.value_or(References::kKeep), ids};
+  return DeletionArgs{references.value_or(ReferencePolicy::kKeep), ids};
 }
 
 // The reply for each ID.
-enum class Deleted : int8_t { kNotFound = -1, kYes = 1, kStillReferenced = 2 };
+enum class DeleteStatus : int8_t { kNotFound = -1, kYes = 1, kStillReferenced = 2 };
 
-Deleted delete_entry(Stream::Editor& stream, std::span<const StreamGroups::Group> groups,
-                     References references, StreamId id) {
+DeleteStatus delete_entry(Stream::Editor& stream, std::span<const StreamGroups::Group> groups,
+                          ReferencePolicy references, StreamId id) {
   for (const StreamGroups::Group& group : groups) {
-    if (references == References::kDelete) {
+    if (references == ReferencePolicy::kDelete) {
       stream.groups().acknowledge(group.number, id);
     } else if (id > group.last_id || stream.groups().delivery(group.number, id)) {
-      return Deleted::kStillReferenced;
+      return DeleteStatus::kStillReferenced;
     }
   }
-  if (!stream.erase(id)) return Deleted::kNotFound;
+  if (!stream.erase(id)) return DeleteStatus::kNotFound;
   Stream::Head head = stream.head();
   head.max_deleted_id = std::max(head.max_deleted_id, id);
   stream.set_head(head);
-  return Deleted::kYes;
+  return DeleteStatus::kYes;
 }
 
 // Implements XDELEX and XACKDEL. For XACKDEL, `acknowledging` is the group's number: only entries
 // pending in that group are acknowledged and then considered for deletion.
-void delete_entries(DataContext& context, const Deletion& deletion,
+void delete_entries(DataContext& context, const DeletionArgs& deletion,
                     std::optional<uint64_t> acknowledging) {
   constexpr uint64_t kLookupsMax = 10'000'000;
   const std::vector<StreamId> ids = ids_or_reply(context, deletion.ids);
   if (ids.empty()) return;
   auto stream = context.keyspace.edit<Stream>(context.args[1]);
   std::vector<StreamGroups::Group> groups;
-  if (deletion.references != References::kKeep) groups = groups_of(*stream);
+  if (deletion.references != ReferencePolicy::kKeep) groups = groups_of(*stream);
   if (groups.size() * ids.size() > kLookupsMax) {
     return context.reply.error("ERR the number of IDs times that of the groups is above 10000000");
   }
   const uint64_t size = stream->size();
   context.reply.array(ids.size());
   for (const StreamId id : ids) {
-    Deleted deleted = Deleted::kNotFound;
+    DeleteStatus deleted = DeleteStatus::kNotFound;
     if (!acknowledging || stream->groups().acknowledge(*acknowledging, id)) {
       deleted = delete_entry(*stream, groups, deletion.references, id);
-      if (acknowledging && deleted == Deleted::kNotFound) deleted = Deleted::kYes;
+      if (acknowledging && deleted == DeleteStatus::kNotFound) deleted = DeleteStatus::kYes;
     }
     context.reply.integer(static_cast<int64_t>(deleted));
   }
   if (stream->size() != size) context.notify(EventClass::kStream, "xdel", context.args[1]);
 }
 
-void reply_none_found(DataContext& context, const Deletion& deletion) {
+void reply_none_found(DataContext& context, const DeletionArgs& deletion) {
   context.reply.array(deletion.ids.size());
   for (size_t i = 0; i < deletion.ids.size(); ++i) {
-    context.reply.integer(static_cast<int64_t>(Deleted::kNotFound));
+    context.reply.integer(static_cast<int64_t>(DeleteStatus::kNotFound));
   }
 }
 
 }  // namespace
 
-std::optional<References> references_named(std::string_view word) {
-  if (same_word(word, "KEEPREF")) return References::kKeep;
-  if (same_word(word, "DELREF")) return References::kDelete;
-  if (same_word(word, "ACKED")) return References::kAcked;
+std::optional<ReferencePolicy> reference_policy_named(std::string_view word) {
+  if (same_word(word, "KEEPREF")) return ReferencePolicy::kKeep;
+  if (same_word(word, "DELREF")) return ReferencePolicy::kDelete;
+  if (same_word(word, "ACKED")) return ReferencePolicy::kAcked;
   return std::nullopt;
 }
 
-uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end, References references) {
+uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end,
+                      ReferencePolicy references) {
   if (count == 0) return 0;
-  if (references == References::kAcked) {
+  if (references == ReferencePolicy::kAcked) {
     const std::vector<StreamId> ids = acknowledged_by_all(stream, count, end);
     for (const StreamId id : ids) stream.erase(id);
     return ids.size();
   }
-  if (references == References::kDelete) drop_references(stream, stream.at(count - 1).id());
+  if (references == ReferencePolicy::kDelete) drop_references(stream, stream.at(count - 1).id());
   stream.erase_oldest(count);
   return count;
 }

@@ -9,15 +9,16 @@
 
 namespace raftkv::server::stream {
 
-enum class References : uint8_t {
+enum class ReferencePolicy : uint8_t {
   kKeep,    // KEEPREF: it stays pending
   kDelete,  // DELREF: it is not pending any more
   kAcked,   // ACKED: it is deleted only if all groups have read and acknowledged it
 };
-std::optional<References> references_named(std::string_view word);
+std::optional<ReferencePolicy> reference_policy_named(std::string_view word);
 
 // Erases the oldest `count` entries, and returns how many it erased. With kAcked it skips entries
 // that some group has not acknowledged, and looks only at those before the rank `end`.
-uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end, References references);
+uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end,
+                      ReferencePolicy references);
 
 }  // namespace raftkv::server::stream

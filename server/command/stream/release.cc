@@ -11,9 +11,9 @@ namespace {
 
 // An event class that no subscriber gets. Redis publishes no keyspace notification for XNACK, but
 // clients blocked in XREADGROUP CLAIM must still be woken.
-constexpr EventClass kUnpublished{};
+constexpr EventClass kWakeOnlyEventClass{};
 
-struct Release {
+struct XnackArgs {
   bool silent = false;            // the last delivery does not count
   std::optional<uint64_t> count;  // the new number of deliveries
   bool force = false;             // also entries that are not pending
@@ -21,7 +21,7 @@ struct Release {
 };
 
 // Reads the option at `index`, which moves to the option's last word. Returns the error, if any.
-std::string take_release_option(Args args, size_t& index, Release& release) {
+std::string parse_xnack_option(Args args, size_t& index, XnackArgs& release) {
   const std::string_view word = args[index];
   const size_t more = args.size() - 1 - index;
   if (same_word(word, "FORCE")) {
@@ -43,8 +43,8 @@ std::string take_release_option(Args args, size_t& index, Release& release) {
   return "";
 }
 
-std::expected<Release, std::string> parse_release(Args args) {
-  Release release;
+std::expected<XnackArgs, std::string> parse_xnack_args(Args args) {
+  XnackArgs release;
   release.silent = same_word(args[3], "SILENT");
   if (same_word(args[3], "FATAL")) {
     release.count = kDeliveriesMax;
@@ -52,7 +52,7 @@ std::expected<Release, std::string> parse_release(Args args) {
     return std::unexpected("ERR mode must be SILENT, FAIL, or FATAL");
   }
   for (size_t index = 4; index < args.size(); ++index) {
-    std::string error = take_release_option(args, index, release);
+    std::string error = parse_xnack_option(args, index, release);
     if (!error.empty()) return std::unexpected(std::move(error));
   }
   if (release.ids.empty()) return std::unexpected("ERR syntax error, expected IDS keyword");
@@ -65,7 +65,7 @@ void xnack(DataContext& context) {
   const std::string_view key = context.args[1];
   const auto found = group_or_reply(context, key, context.args[2]);
   if (!found) return;
-  const auto release = parse_release(context.args);
+  const auto release = parse_xnack_args(context.args);
   if (!release) return context.reply.error(release.error());
   const std::vector<StreamId> ids = ids_or_reply(context, release->ids);
   if (ids.empty()) return;
@@ -82,7 +82,7 @@ void xnack(DataContext& context) {
                    {StreamGroups::kReleased, context.clock.now, release->count.value_or(count)});
     ++released;
   }
-  if (released != 0) context.notify(kUnpublished, "xgroup-release", key);
+  if (released != 0) context.notify(kWakeOnlyEventClass, "xgroup-release", key);
   context.reply.integer(released);
 }
 

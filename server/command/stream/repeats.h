@@ -12,7 +12,7 @@
 namespace raftkv::server::stream {
 
 // RepeatedValues has the same limit, but looks at the finished reply. That is too late for a write.
-class Repeats {
+class RepeatedBytesBudget {
  public:
   static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
 

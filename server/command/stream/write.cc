@@ -17,9 +17,9 @@ struct Trim {
   By by = By::kNothing;
   uint64_t length = 0;
   StreamId id;
-  bool about = false;  // "~": some more entries may remain
+  bool approximate = false;  // "~": some more entries may remain
   std::optional<uint64_t> limit;
-  std::optional<References> references;
+  std::optional<ReferencePolicy> references;
 };
 
 struct Options {
@@ -27,13 +27,13 @@ struct Options {
   // XADD
   bool only_existing = false;
   std::optional<StreamId> id;  // nothing: the next one
-  bool any_seq = false;        // "5-*": the next one with this time
+  bool auto_sequence = false;  // "5-*": the next one with this time
   size_t id_index = 0;
-  std::optional<MessageName> message;
+  std::optional<IdempotencyKey> message;
 };
 
 // Reads MAXLEN or MINID at `index`, which moves to its last argument. False after an error reply.
-bool take_threshold(DataContext& context, size_t& index, Trim& trim) {
+bool parse_trim_threshold(DataContext& context, size_t& index, Trim& trim) {
   const Args args = context.args;
   const bool by_length = same_word(args[index], "MAXLEN");
   if (trim.by != Trim::By::kNothing) {
@@ -42,8 +42,8 @@ bool take_threshold(DataContext& context, size_t& index, Trim& trim) {
     return false;
   }
   const std::string_view next = args[++index];
-  trim.about = next == "~" && index + 1 < args.size();
-  if (trim.about || (next == "=" && index + 1 < args.size())) ++index;
+  trim.approximate = next == "~" && index + 1 < args.size();
+  if (trim.approximate || (next == "=" && index + 1 < args.size())) ++index;
   if (!by_length) {
     const auto id = id_or_reply(context, args[index]);
     if (!id) return false;
@@ -62,7 +62,7 @@ bool take_threshold(DataContext& context, size_t& index, Trim& trim) {
   return true;
 }
 
-bool take_limit(DataContext& context, std::string_view text, Trim& trim) {
+bool parse_trim_limit(DataContext& context, std::string_view text, Trim& trim) {
   const auto limit = integer_or_reply(context, text);
   if (!limit) return false;
   if (*limit < 0) {
@@ -73,10 +73,10 @@ bool take_limit(DataContext& context, std::string_view text, Trim& trim) {
   return true;
 }
 
-bool take_id(DataContext& context, std::string_view text, Options& options) {
+bool parse_xadd_id(DataContext& context, std::string_view text, Options& options) {
   const size_t dash = text.find('-');
-  options.any_seq = dash != std::string_view::npos && text.substr(dash) == "-*";
-  options.id = id_or_reply(context, options.any_seq ? text.substr(0, dash) : text);
+  options.auto_sequence = dash != std::string_view::npos && text.substr(dash) == "-*";
+  options.id = id_or_reply(context, options.auto_sequence ? text.substr(0, dash) : text);
   // IDMP with an explicit ID is allowed only in commands imported from a Redis primary, which sends
   // its replicas the ID that it has generated.
   if (options.id && options.message && !context.clock.imported) {
@@ -88,13 +88,13 @@ bool take_id(DataContext& context, std::string_view text, Options& options) {
 
 // True if the trimming options are consistent, checked in Redis's order. False after an error
 // reply.
-bool may_trim(DataContext& context, const Trim& trim, bool add) {
+bool trim_options_valid_or_reply(DataContext& context, const Trim& trim, bool add) {
   const char* error = nullptr;
   if (trim.limit.value_or(0) != 0 && trim.by == Trim::By::kNothing) {
     error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
   } else if (!add && trim.by == Trim::By::kNothing) {
     error = "ERR syntax error, XTRIM must be called with a trimming strategy";
-  } else if (trim.limit && !trim.about) {
+  } else if (trim.limit && !trim.approximate) {
     error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
   }
   if (error != nullptr) context.reply.error(error);
@@ -110,20 +110,20 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
     const bool more = i + 1 < args.size();
     if (add && args[i] == "*") break;
     if (more && (same_word(args[i], "MAXLEN") || same_word(args[i], "MINID"))) {
-      if (!take_threshold(context, i, options.trim)) return std::nullopt;
+      if (!parse_trim_threshold(context, i, options.trim)) return std::nullopt;
     } else if (more && same_word(args[i], "LIMIT")) {
-      if (!take_limit(context, args[++i], options.trim)) return std::nullopt;
+      if (!parse_trim_limit(context, args[++i], options.trim)) return std::nullopt;
     } else if (add && same_word(args[i], "NOMKSTREAM")) {
       options.only_existing = true;
-    } else if (!options.trim.references && references_named(args[i])) {
+    } else if (!options.trim.references && reference_policy_named(args[i])) {
       if (!context.require_version(2)) return std::nullopt;
-      options.trim.references = references_named(args[i]);
+      options.trim.references = reference_policy_named(args[i]);
     } else if (add && ((more && same_word(args[i], "IDMPAUTO")) ||
                        (i + 2 < args.size() && same_word(args[i], "IDMP")))) {
       if (!context.require_version(2)) return std::nullopt;
-      if (!take_message_name(context, i, options.message)) return std::nullopt;
+      if (!parse_idmp_option(context, i, options.message)) return std::nullopt;
     } else if (add) {
-      if (!take_id(context, args[i], options)) return std::nullopt;
+      if (!parse_xadd_id(context, args[i], options)) return std::nullopt;
       break;
     } else {
       context.reply.error(kSyntaxError);
@@ -131,20 +131,21 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
     }
   }
   options.id_index = i;
-  return may_trim(context, options.trim, add) ? std::optional(options) : std::nullopt;
+  return trim_options_valid_or_reply(context, options.trim, add) ? std::optional(options)
+                                                                 : std::nullopt;
 }
 
 // Returns how many of the oldest entries MAXLEN or MINID removes. With "~", Redis removes only
 // whole radix tree nodes, whose sizes depend on earlier writes. Here "~" rounds down to a multiple
 // of 100, as if all nodes were full, unless all entries go.
-uint64_t surplus(const Stream& stream, const Trim& trim) {
+uint64_t count_entries_to_trim(const Stream& stream, const Trim& trim) {
   constexpr uint64_t kTogether = 100;
   constexpr uint64_t kLimit = 100 * kTogether;
   const uint64_t size = stream.size();
   if (trim.by == Trim::By::kNothing) return 0;
   uint64_t more =
       trim.by == Trim::By::kId ? stream.count_before(trim.id) : size - std::min(size, trim.length);
-  if (!trim.about) return more;
+  if (!trim.approximate) return more;
   const uint64_t limit = trim.limit.value_or(kLimit);
   if (limit != 0 && more > limit) more = limit;
   return more == size ? more : more / kTogether * kTogether;
@@ -153,8 +154,8 @@ uint64_t surplus(const Stream& stream, const Trim& trim) {
 // Trims the stream of the command's key, and returns how many entries were removed.
 uint64_t apply_trim(DataContext& context, Stream::Editor& stream, const Trim& trim) {
   const uint64_t end = trim.by == Trim::By::kId ? stream.count_before(trim.id) : stream.size();
-  const uint64_t removed =
-      erase_oldest(stream, surplus(stream, trim), end, trim.references.value_or(References::kKeep));
+  const uint64_t removed = erase_oldest(stream, count_entries_to_trim(stream, trim), end,
+                                        trim.references.value_or(ReferencePolicy::kKeep));
   if (removed != 0) context.notify(EventClass::kStream, "xtrim", context.args[1]);
   return removed;
 }
@@ -166,14 +167,14 @@ std::optional<StreamId> next_id(const Options& options, StreamId last, data::Tim
     return present.ms > last.ms ? present : data::id_after(last);
   }
   StreamId id = *options.id;
-  if (options.any_seq && id.ms == last.ms) {
+  if (options.auto_sequence && id.ms == last.ms) {
     if (last.seq == data::kStreamIdMax.seq) return std::nullopt;
     id.seq = last.seq + 1;
   }
   return id > last ? std::optional(id) : std::nullopt;
 }
 
-constexpr char kLowId[] =
+constexpr char kIdTooSmallError[] =
     "ERR The ID specified in XADD is equal or smaller than the target stream top item";
 
 // The error if these fields can't be added with this ID, else null.
@@ -181,7 +182,7 @@ const char* validate_add(StreamId last, std::optional<StreamId> id, Args fields)
   if (last == data::kStreamIdMax) {
     return "ERR The stream has exhausted the last possible ID, unable to add more items";
   }
-  if (!id) return kLowId;
+  if (!id) return kIdTooSmallError;
   size_t bytes = 0;
   for (const std::string_view field : fields) bytes += field.size() + Stream::kFieldBytes;
   return bytes > Stream::kEntryBytesMax ? "ERR Elements are too large to be stored" : nullptr;
@@ -207,14 +208,15 @@ void xadd(DataContext& context) {
   if (fields.empty() || fields.size() % 2 != 0) {
     return context.reply.error(wrong_number_of_arguments("xadd"));
   }
-  if (options->id == StreamId{} && !options->any_seq) {
+  if (options->id == StreamId{} && !options->auto_sequence) {
     return context.reply.error("ERR The ID specified in XADD must be greater than 0-0");
   }
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr && options->only_existing) return context.reply.null();
   if (auto& message = options->message) {
-    if (message->name.empty()) message->name = data::StreamProducers::name_by_content(fields);
+    if (message->name.empty())
+      message->name = data::StreamProducers::idempotent_id_from_content(fields);
     if (!options->id && reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
   }
   const StreamId last = data::view_of<Stream>(entry).head().last_id;
@@ -223,7 +225,7 @@ void xadd(DataContext& context) {
   notify_value_set(context, EventClass::kStream, "xadd", args[1], entry);
   auto stream = context.keyspace.edit<Stream>(args[1]);
   add(*stream, *id, fields);
-  if (options->message) remember(context, *stream, *options->message, *id);
+  if (options->message) record_idempotency_key(context, *stream, *options->message, *id);
   apply_trim(context, *stream, options->trim);
   reply_id(context, *id);
 }
@@ -263,16 +265,16 @@ void xdel(DataContext& context) {
 
 namespace {
 
-struct HeadOptions {
+struct XsetidOptions {
   std::optional<int64_t> entries_added;
   StreamId max_deleted_id;  // 0-0: no change
 };
 
 // Empty after an error reply.
-std::optional<HeadOptions> head_options_or_reply(DataContext& context, StreamId last_id) {
+std::optional<XsetidOptions> xsetid_options_or_reply(DataContext& context, StreamId last_id) {
   const Args args = context.args;
-  HeadOptions options;
-  const auto refuse = [&](const char* error) -> std::optional<HeadOptions> {
+  XsetidOptions options;
+  const auto refuse = [&](const char* error) -> std::optional<XsetidOptions> {
     context.reply.error(error);
     return std::nullopt;
   };
@@ -303,7 +305,7 @@ void xsetid(DataContext& context) {
   const std::string_view key = context.args[1];
   const auto id = id_or_reply(context, context.args[2]);
   if (!id) return;
-  const auto options = head_options_or_reply(context, *id);
+  const auto options = xsetid_options_or_reply(context, *id);
   if (!options) return;
   const data::Entry* entry = lookup_write(context, key);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);

@@ -12,7 +12,7 @@ namespace {
 
 // True if a string of `length` bytes at `offset` stays within the limit. Else replies with the
 // error.
-bool room_or_reply(DataContext& context, int64_t offset, size_t length) {
+bool within_max_length_or_reply(DataContext& context, int64_t offset, size_t length) {
   // Neither side can overflow: an argument is no longer than the limit itself.
   if (static_cast<int64_t>(length) <= kStringBytesMax &&
       offset <= kStringBytesMax - static_cast<int64_t>(length)) {
@@ -112,7 +112,7 @@ void setrange(DataContext& context) {
     // Nothing is written, so nothing is created or padded either.
     return context.reply.integer(entry ? static_cast<int64_t>(data::string_length(*entry)) : 0);
   }
-  if (!room_or_reply(context, *offset, bytes.size())) return;
+  if (!within_max_length_or_reply(context, *offset, bytes.size())) return;
   notify_value_set(context, EventClass::kString, "setrange", key, entry);
   const size_t length = context.keyspace.write_range(key, static_cast<size_t>(*offset), bytes);
   context.reply.integer(static_cast<int64_t>(length));
@@ -129,7 +129,7 @@ void append(DataContext& context) {
     return context.reply.integer(static_cast<int64_t>(bytes.size()));
   }
   const size_t old_length = data::string_length(*entry);
-  if (!room_or_reply(context, static_cast<int64_t>(old_length), bytes.size())) return;
+  if (!within_max_length_or_reply(context, static_cast<int64_t>(old_length), bytes.size())) return;
   notify_value_set(context, EventClass::kString, "append", key, entry);
   const size_t length = context.keyspace.write_range(key, old_length, bytes);
   context.reply.integer(static_cast<int64_t>(length));

@@ -73,13 +73,16 @@ constexpr ArgDoc kMsetexArguments[] = {
      .type = "oneof",
      .flags = ArgDoc::kOptional,
      .children = kSetTtlOptions}};
-constexpr ArgDoc kMatches[] = {{.name = "ifeq-value", .type = "string", .token = "IFEQ"},
-                               {.name = "ifne-value", .type = "string", .token = "IFNE"},
-                               {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},
-                               {.name = "ifdne-digest", .type = "string", .token = "IFDNE"}};
-constexpr ArgDoc kDelexArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kMatches}};
+constexpr ArgDoc kValueConditionArguments[] = {
+    {.name = "ifeq-value", .type = "string", .token = "IFEQ"},
+    {.name = "ifne-value", .type = "string", .token = "IFNE"},
+    {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},
+    {.name = "ifdne-digest", .type = "string", .token = "IFDNE"}};
+constexpr ArgDoc kDelexArguments[] = {{.name = "key", .type = "key"},
+                                      {.name = "condition",
+                                       .type = "oneof",
+                                       .flags = ArgDoc::kOptional,
+                                       .children = kValueConditionArguments}};
 constexpr ArgDoc kRangeArguments[] = {{.name = "key", .type = "key"},
                                       {.name = "start", .type = "integer"},
                                       {.name = "end", .type = "integer"}};

@@ -20,7 +20,7 @@ struct IncrexCall {
   bool saturate = false;
   TtlOption ttl_option = TtlOption::kNone;
   std::string_view time;
-  bool only_first_ttl = false;  // ENX
+  bool ttl_only_if_absent = false;  // ENX
 };
 
 // Empty if the words are not options, or if one comes twice.
@@ -39,8 +39,8 @@ std::optional<IncrexCall> parse_increx(Args words) {
       call.upper = words[++i];
     } else if (!call.saturate && same_word(word, "SATURATE")) {
       call.saturate = true;
-    } else if (!call.only_first_ttl && same_word(word, "ENX")) {
-      call.only_first_ttl = true;
+    } else if (!call.ttl_only_if_absent && same_word(word, "ENX")) {
+      call.ttl_only_if_absent = true;
     } else if (call.ttl_option == TtlOption::kNone &&
                (kind == TtlOption::kPersist || (more && takes_time(kind)))) {
       call.ttl_option = kind;
@@ -49,13 +49,13 @@ std::optional<IncrexCall> parse_increx(Args words) {
       return std::nullopt;
     }
   }
-  if (call.only_first_ttl && call.ttl_option == TtlOption::kPersist) return std::nullopt;
+  if (call.ttl_only_if_absent && call.ttl_option == TtlOption::kPersist) return std::nullopt;
   return call;
 }
 
-// ByInteger and ByFloat are the arithmetic of INCREX BYINT and BYFLOAT. In `Sum`, adding two
-// Numbers is exact (128 bits) or overflows to infinity, so an overflow can be detected.
-struct ByInteger {
+// IntegerArithmetic and FloatArithmetic are the arithmetic of INCREX BYINT and BYFLOAT. In `Sum`,
+// adding two Numbers is exact (128 bits) or overflows to infinity, so an overflow can be detected.
+struct IntegerArithmetic {
   using Number = int64_t;
   __extension__ using Sum = __int128;
   static constexpr char kEvent[] = "incrby";
@@ -67,7 +67,7 @@ struct ByInteger {
   static void reply(resp::ReplyWriter& reply, Number number) { reply.integer(number); }
 };
 
-struct ByFloat {
+struct FloatArithmetic {
   using Number = long double;
   using Sum = long double;
   static constexpr char kEvent[] = "incrbyfloat";
@@ -130,7 +130,7 @@ class Increx {
   bool read_expiry() {
     if (call_.ttl_option == TtlOption::kPersist) expiry_ = data::kNoExpiry;
     if (!takes_time(call_.ttl_option)) {
-      return !call_.only_first_ttl || refuse("ERR ENX flag requires an expiration");
+      return !call_.ttl_only_if_absent || refuse("ERR ENX flag requires an expiration");
     }
     expiry_ = expiry_or_reply(context_, call_.ttl_option, call_.time, "increx");
     return expiry_.has_value();
@@ -139,7 +139,7 @@ class Increx {
   void store(const data::Entry* entry, std::string_view text) {
     const std::string_view key = context_.args[1];
     const data::TimeMs before = entry ? data::expiry_of(*entry) : data::kNoExpiry;
-    const bool keeps = !expiry_ || (call_.only_first_ttl && before != data::kNoExpiry);
+    const bool keeps = !expiry_ || (call_.ttl_only_if_absent && before != data::kNoExpiry);
     const data::TimeMs expiry = keeps ? before : *expiry_;
     if (!keeps && expiry != data::kNoExpiry && expiry <= context_.clock.due_until()) {
       erase_live(context_, key);
@@ -169,7 +169,8 @@ class Increx {
 void increx(DataContext& context) {
   const auto call = parse_increx(context.args.subspan(2));
   if (!call) return context.reply.error(kSyntaxError);
-  call->by_float ? Increx<ByFloat>(context, *call).run() : Increx<ByInteger>(context, *call).run();
+  call->by_float ? Increx<FloatArithmetic>(context, *call).run()
+                 : Increx<IntegerArithmetic>(context, *call).run();
 }
 
 }  // namespace raftkv::server::strings

@@ -47,10 +47,10 @@ std::optional<LcsOptions> parse_or_reply(DataContext& context) {
 // bit, and 64 cells are computed at a time (Hyyro, "Bit-parallel LCS-length computation revisited",
 // 2004). For two strings of 11 KB this takes some milliseconds; cell by cell it would take half a
 // second.
-class Table {
+class LcsTable {
  public:
   // Without `whole`, the table has only the last row.
-  Table(std::string_view rows, std::string_view columns, bool whole)
+  LcsTable(std::string_view rows, std::string_view columns, bool whole)
       : words_((columns.size() + kBits - 1) / kBits) {
     const std::vector<std::vector<uint64_t>> positions = positions_of(rows, columns);
     grows_.resize((whole ? rows.size() + 1 : 1) * words_);
@@ -63,7 +63,7 @@ class Table {
   }
 
   // Whether the length at (row, column) is greater than at (row, column - 1).
-  bool grows(size_t row, size_t column) const {
+  bool length_grows_at(size_t row, size_t column) const {
     return (grows_[row * words_ + (column - 1) / kBits] >> ((column - 1) % kBits) & 1) != 0;
   }
   size_t length(size_t row, size_t column) const {
@@ -119,35 +119,35 @@ class Table {
 // A position in the LCS table, for backtracking from the last cell to the first.
 class LcsCursor {
  public:
-  LcsCursor(const Table& table, size_t row, size_t column)
+  LcsCursor(const LcsTable& table, size_t row, size_t column)
       : table_(table), row_(row), column_(column), here_(table.length(row, column)) {
-    look_above();
+    refresh_length_above();
   }
 
   size_t above() const { return above_; }
-  size_t left() const { return here_ - (table_.grows(row_, column_) ? 1 : 0); }
+  size_t left() const { return here_ - (table_.length_grows_at(row_, column_) ? 1 : 0); }
   void go_up() {
     here_ = above_;
     --row_;
-    look_above();
+    refresh_length_above();
   }
   void go_left() {
     here_ = left();
-    above_ -= table_.grows(row_ - 1, column_) ? 1 : 0;
+    above_ -= table_.length_grows_at(row_ - 1, column_) ? 1 : 0;
     --column_;
   }
   // Moves diagonally, for a cell where both strings have the same byte: it is part of the LCS.
-  void take_both() {
+  void go_diagonally() {
     --here_;
     --row_;
     --column_;
-    look_above();
+    refresh_length_above();
   }
 
  private:
-  void look_above() { above_ = row_ == 0 ? 0 : table_.length(row_ - 1, column_); }
+  void refresh_length_above() { above_ = row_ == 0 ? 0 : table_.length(row_ - 1, column_); }
 
-  const Table& table_;
+  const LcsTable& table_;
   size_t row_;
   size_t column_;
   size_t here_;       // the length at this cell
@@ -155,7 +155,7 @@ class LcsCursor {
 };
 
 // A run of equal bytes: a[a_first .. a_first + length) and b[b_first .. b_first + length).
-struct Run {
+struct MatchingRun {
   size_t a_first = 0;
   size_t b_first = 0;
   size_t length = 0;
@@ -164,9 +164,9 @@ struct Run {
 // The runs that make up the subsequence, from the last to the first. If dropping the last byte of a
 // or that of b gives the same length, b's is dropped, as in Redis. The rows of `table` are a's
 // bytes, or b's if `transposed`.
-std::vector<Run> find_runs(const Table& table, std::string_view a, std::string_view b,
-                           bool transposed) {
-  std::vector<Run> runs;
+std::vector<MatchingRun> find_runs(const LcsTable& table, std::string_view a, std::string_view b,
+                                   bool transposed) {
+  std::vector<MatchingRun> runs;
   bool open = false;  // the next equal bytes belong to the last run
   size_t i = a.size();
   size_t j = b.size();
@@ -177,7 +177,7 @@ std::vector<Run> find_runs(const Table& table, std::string_view a, std::string_v
       open = true;
       --i;
       --j;
-      position.take_both();
+      position.go_diagonally();
       runs.back() = {i, j, runs.back().length + 1};
       continue;
     }
@@ -200,15 +200,16 @@ void reply_range(resp::ReplyWriter& reply, size_t first, size_t length) {
   reply.integer(static_cast<int64_t>(first + length - 1));
 }
 
-void reply_runs(DataContext& context, std::vector<Run> runs, size_t total,
+void reply_runs(DataContext& context, std::vector<MatchingRun> runs, size_t total,
                 const LcsOptions& options) {
-  std::erase_if(
-      runs, [&](const Run& run) { return static_cast<int64_t>(run.length) < options.length_min; });
+  std::erase_if(runs, [&](const MatchingRun& run) {
+    return static_cast<int64_t>(run.length) < options.length_min;
+  });
   resp::ReplyWriter& reply = context.reply;
   reply.map(2);
   reply.bulk("matches");
   reply.array(runs.size());
-  for (const Run& run : runs) {
+  for (const MatchingRun& run : runs) {
     reply.array(options.with_length ? 3 : 2);
     reply_range(reply, run.a_first, run.length);
     reply_range(reply, run.b_first, run.length);
@@ -220,7 +221,7 @@ void reply_runs(DataContext& context, std::vector<Run> runs, size_t total,
 
 // Returns the bytes that Redis would allocate for its LCS table, so that LCS can refuse the same
 // strings as Redis does.
-uint64_t bytes_in_redis(std::string_view a, std::string_view b) {
+uint64_t redis_lcs_table_bytes(std::string_view a, std::string_view b) {
   return (a.size() + 1) * (b.size() + 1) * sizeof(uint32_t);
 }
 
@@ -241,16 +242,16 @@ void lcs(DataContext& context) {
   const std::optional<LcsOptions> options = parse_or_reply(context);
   if (!options) return;
   const auto [a, b] = values;
-  if (bytes_in_redis(a, b) > static_cast<uint64_t>(kStringBytesMax)) {
+  if (redis_lcs_table_bytes(a, b) > static_cast<uint64_t>(kStringBytesMax)) {
     return context.reply.error(
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
   // One row per byte of the shorter string, one bit per byte of the longer: this fills words best.
   const bool transposed = b.size() < a.size();
-  const Table table(transposed ? b : a, transposed ? a : b, !options->length_only);
+  const LcsTable table(transposed ? b : a, transposed ? a : b, !options->length_only);
   const size_t total = table.length();
   if (options->length_only) return context.reply.integer(static_cast<int64_t>(total));
-  const std::vector<Run> runs = find_runs(table, a, b, transposed);
+  const std::vector<MatchingRun> runs = find_runs(table, a, b, transposed);
   if (options->ranges) return reply_runs(context, runs, total, *options);
   std::string result;
   result.reserve(total);

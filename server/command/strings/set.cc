@@ -13,7 +13,7 @@ namespace {
 using data::kNoExpiry;
 using data::TimeMs;
 
-enum class Family : uint8_t { kSet, kGet, kSetMany };
+enum class OptionSyntax : uint8_t { kSet, kGet, kSetMany };
 
 struct Options {
   bool nx = false;
@@ -26,28 +26,29 @@ struct Options {
 };
 
 // Reads a word that restricts when the key may be set. A call can have only one such condition.
-bool take_condition(std::string_view word, Family family, Options& options) {
-  if (family == Family::kGet || options.match) return false;
+bool parse_set_condition(std::string_view word, OptionSyntax family, Options& options) {
+  if (family == OptionSyntax::kGet || options.match) return false;
   if (same_word(word, "NX") && !options.xx) return options.nx = true;
   if (same_word(word, "XX") && !options.nx) return options.xx = true;
-  if (family == Family::kSet && !options.nx && !options.xx) options.match = match_named(word);
+  if (family == OptionSyntax::kSet && !options.nx && !options.xx) options.match = match_named(word);
   return options.match.has_value();
 }
 
 // Empty if the words are not options, or contradict each other.
-std::optional<Options> parse_options(Args words, Family family) {
+std::optional<Options> parse_options(Args words, OptionSyntax family) {
   Options options;
   for (size_t i = 0; i < words.size(); ++i) {
     const std::string_view word = words[i];
-    if (take_condition(word, family, options)) {
+    if (parse_set_condition(word, family, options)) {
       if (!options.match) continue;
       if (++i == words.size()) return std::nullopt;
       options.operand = words[i];
-    } else if (family == Family::kSet && same_word(word, "GET")) {
+    } else if (family == OptionSyntax::kSet && same_word(word, "GET")) {
       options.get = true;
     } else {
       const TtlOption kind = ttl_option_named(word);
-      const TtlOption foreign = family == Family::kGet ? TtlOption::kKeep : TtlOption::kPersist;
+      const TtlOption foreign =
+          family == OptionSyntax::kGet ? TtlOption::kKeep : TtlOption::kPersist;
       if (kind == TtlOption::kNone || kind == foreign) return std::nullopt;
       if (options.ttl_option != TtlOption::kNone && options.ttl_option != kind) return std::nullopt;
       options.ttl_option = kind;
@@ -93,7 +94,7 @@ void set_with(DataContext& context, std::string_view key, std::string_view value
   if (!options.get) context.reply.ok();
 }
 
-void set_until(DataContext& context, TtlOption kind, std::string_view command) {
+void set_with_ttl_argument(DataContext& context, TtlOption kind, std::string_view command) {
   const auto expiry = expiry_or_reply(context, kind, context.args[2], command);
   if (!expiry) return;
   store_string(context, context.args[1], context.args[3], *expiry, true);
@@ -124,7 +125,7 @@ void set(DataContext& context) {
     context.keyspace.set_string(args[1], args[2]);
     return context.reply.ok();
   }
-  const std::optional<Options> options = parse_options(args.subspan(3), Family::kSet);
+  const std::optional<Options> options = parse_options(args.subspan(3), OptionSyntax::kSet);
   if (!options) return context.reply.error(kSyntaxError);
   set_with(context, args[1], args[2], *options);
 }
@@ -137,15 +138,15 @@ void setnx(DataContext& context) {
 }
 
 void setex(DataContext& context) {
-  set_until(context, TtlOption::kSeconds, "setex");
+  set_with_ttl_argument(context, TtlOption::kSeconds, "setex");
 }
 void psetex(DataContext& context) {
-  set_until(context, TtlOption::kMilliseconds, "psetex");
+  set_with_ttl_argument(context, TtlOption::kMilliseconds, "psetex");
 }
 
 void getex(DataContext& context) {
   const std::string_view key = context.args[1];
-  const std::optional<Options> options = parse_options(context.args.subspan(2), Family::kGet);
+  const std::optional<Options> options = parse_options(context.args.subspan(2), OptionSyntax::kGet);
   if (!options) return context.reply.error(kSyntaxError);
   const data::Entry* entry = lookup_read(context, key);
   if (!entry) return context.reply.null();
@@ -202,7 +203,7 @@ void msetex(DataContext& context) {
   const size_t words = 2 * static_cast<size_t>(*keys);
   if (words > args.size() - 2) return context.reply.error("ERR wrong number of key-value pairs");
   const Args pairs = args.subspan(2, words);
-  const auto options = parse_options(args.subspan(2 + words), Family::kSetMany);
+  const auto options = parse_options(args.subspan(2 + words), OptionSyntax::kSetMany);
   if (!options) return context.reply.error(kSyntaxError);
   TimeMs expiry = kNoExpiry;
   if (takes_time(options->ttl_option)) {

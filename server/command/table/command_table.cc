@@ -67,47 +67,49 @@ size_t bucket_of(const PackedName& name, uint64_t multiplier) {
   return (mixed * multiplier) >> (64 - kNameBucketBits);
 }
 
-[[noreturn]] void refuse_table(const char* why, const char* name) {
+[[noreturn]] void abort_on_invalid_spec(const char* why, const char* name) {
   std::fprintf(stderr, "the command table is wrong: %s: %s\n", why, name);
   std::abort();
 }
 
 // Checks a declaration when the process starts, so that a mistake is found before the command is
 // called.
-void check(const CommandSpec& spec, bool has_parent) {
+void check_command_spec(const CommandSpec& spec, bool has_parent) {
   const bool container = !spec.subcommands.empty();
   const int handlers = (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr);
-  if (spec.arity == 0) refuse_table("no arity", spec.name);
-  if (handlers > 1) refuse_table("two handlers", spec.name);
+  if (spec.arity == 0) abort_on_invalid_spec("no arity", spec.name);
+  if (handlers > 1) abort_on_invalid_spec("two handlers", spec.name);
   // A session command that MULTI queues needs a handler for EXEC. PUBLISH needs none, because it is
   // replicated as a part of the transaction.
   const bool queued =
       spec.session != nullptr && !(spec.flags & (kNotQueuedInMulti | kNoMulti | kPubsub));
-  if (queued != (spec.session_in_exec != nullptr)) refuse_table("EXEC needs a handler", spec.name);
+  if (queued != (spec.session_in_exec != nullptr))
+    abort_on_invalid_spec("EXEC needs a handler", spec.name);
   // A command that is allowed during a long script has a second handler for that case.
   const bool during_script = spec.local != nullptr && (spec.flags & kAllowBusy) != 0;
   if (handlers > 0 && (spec.flags & kStateMachine) && !during_script) {
-    refuse_table("two handlers", spec.name);
+    abort_on_invalid_spec("two handlers", spec.name);
   }
   if (handlers == 0 && !container && !(spec.flags & kStateMachine)) {
-    refuse_table("no handler", spec.name);
+    abort_on_invalid_spec("no handler", spec.name);
   }
   const bool needs_operation = (spec.flags & kStateMachine) && spec.wrapped_at == nullptr &&
                                spec.group != std::string_view("scripting");
   if (needs_operation != (spec.operation != StateOperation::kNone)) {
-    refuse_table("kStateMachine and an operation go together", spec.name);
+    abort_on_invalid_spec("kStateMachine and an operation go together", spec.name);
   }
   if (!spec.is_write() &&
       (spec.only_reads != nullptr || spec.propagation != Propagation::kValues)) {
-    refuse_table("a field that is only for writes", spec.name);
+    abort_on_invalid_spec("a field that is only for writes", spec.name);
   }
-  if (std::strlen(spec.name) > kNameBytesMax) refuse_table("name too long", spec.name);
-  if (has_parent && container) refuse_table("nested container", spec.name);
+  if (std::strlen(spec.name) > kNameBytesMax) abort_on_invalid_spec("name too long", spec.name);
+  if (has_parent && container) abort_on_invalid_spec("nested container", spec.name);
   // A write must be a data command, unless the session runs it by issuing data commands (MIGRATE).
   // Such a command must be forbidden in transactions and scripts.
   const bool alone = spec.session != nullptr && (spec.flags & kNoMulti) && (spec.flags & kNoScript);
-  if (spec.is_write() && !spec.is_data() && !alone) refuse_table("a write without data", spec.name);
-  for (const CommandSpec& subcommand : spec.subcommands) check(subcommand, true);
+  if (spec.is_write() && !spec.is_data() && !alone)
+    abort_on_invalid_spec("a write without data", spec.name);
+  for (const CommandSpec& subcommand : spec.subcommands) check_command_spec(subcommand, true);
 }
 
 }  // namespace
@@ -123,7 +125,7 @@ struct CommandTable::Impl {
 
   void add(std::span<const CommandSpec> family) {
     for (const CommandSpec& spec : family) {
-      check(spec, false);
+      check_command_spec(spec, false);
       specs.push_back(spec);
       specs.insert(specs.end(), spec.subcommands.begin(), spec.subcommands.end());
     }
@@ -131,7 +133,7 @@ struct CommandTable::Impl {
 
   // Sets ids and pointers. `specs` must not grow afterwards.
   void link() {
-    if (specs.size() > kNoCommandId) refuse_table("too many commands", "all");
+    if (specs.size() > kNoCommandId) abort_on_invalid_spec("too many commands", "all");
     for (size_t id = 0; id < specs.size(); ++id) {
       CommandSpec& spec = specs[id];
       spec.id = static_cast<CommandId>(id);
@@ -164,11 +166,11 @@ struct CommandTable::Impl {
     const auto name_of = [](const CommandSpec* spec) { return std::string_view(spec->name); };
     std::ranges::sort(all, {}, name_of);
     const auto twice = std::ranges::adjacent_find(all, {}, name_of);
-    if (twice != all.end()) refuse_table("declared twice", (*twice)->name);
+    if (twice != all.end()) abort_on_invalid_spec("declared twice", (*twice)->name);
     for (const CommandSpec* spec : all) names.push_back(pack(spec->name));
     uint64_t candidate = 0x9E3779B97F4A7C15;
     for (int tries = 0; !try_multiplier(candidate); ++tries) {
-      if (tries == 1'000'000) refuse_table("no perfect hash", "all");
+      if (tries == 1'000'000) abort_on_invalid_spec("no perfect hash", "all");
       candidate = candidate * 6364136223846793005 + 1442695040888963407;
       candidate |= 1;
     }
@@ -195,7 +197,7 @@ CommandTable::CommandTable() {
   impl->add(server_commands());
   impl->add(save_commands());
   impl->add(debug_commands());
-  impl->add(foreign_commands());
+  impl->add(compatibility_commands());
   impl->add(replication_commands());
   impl->add(command_commands());
   impl->add(transaction_commands());

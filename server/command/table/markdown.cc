@@ -24,7 +24,7 @@ constexpr std::string_view kPreface =
     "the version of Redis that has the command. *Remarks* tell what differs from Redis.\n";
 
 // Text for a cell of a table, which can't contain a plain '|' or a line's end.
-std::string cell(std::string_view text) {
+std::string escape_table_cell(std::string_view text) {
   std::string result;
   for (const char c : text) {
     if (c == '|') result += '\\';
@@ -54,18 +54,19 @@ std::string since(const CommandSpec& spec) {
                      spec.cluster_version);
 }
 
-std::string row(const NamedCommand& command) {
+std::string command_table_row(const NamedCommand& command) {
   const CommandSpec& spec = *command.spec;
   return fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", upper_name(command), spec.arity,
-                     cell(fmt::format("{}", fmt::join(flag_names(spec), " "))), cell(spec.summary),
-                     cell(spec.complexity), since(spec), cell(spec.remark));
+                     escape_table_cell(fmt::format("{}", fmt::join(flag_names(spec), " "))),
+                     escape_table_cell(spec.summary), escape_table_cell(spec.complexity),
+                     since(spec), escape_table_cell(spec.remark));
 }
 
-std::string chapter(std::string_view family, const std::vector<NamedCommand>& commands) {
+std::string family_markdown(std::string_view family, const std::vector<NamedCommand>& commands) {
   std::string text = fmt::format("\n## {}\n\n", title_of(family));
   text += "| Command | Arity | Flags | Summary | Complexity | Since | Remarks |\n";
   text += "|---|---|---|---|---|---|---|\n";
-  for (const NamedCommand& command : commands) text += row(command);
+  for (const NamedCommand& command : commands) text += command_table_row(command);
   return text;
 }
 
@@ -82,10 +83,10 @@ std::string commands_markdown(const CommandTable& table) {
   for (const std::string_view name : kFamilies) {
     const auto found = families.find(name);
     if (found == families.end()) continue;
-    text += chapter(name, found->second);
+    text += family_markdown(name, found->second);
     families.erase(found);
   }
-  for (const auto& [name, commands] : families) text += chapter(name, commands);
+  for (const auto& [name, commands] : families) text += family_markdown(name, commands);
   return text;
 }
 

@@ -11,29 +11,29 @@
 namespace raftkv::server {
 namespace {
 
-constexpr size_t kSequenceAt = 2;
-constexpr size_t kAckAt = 3;
+constexpr size_t kSequenceArgIndex = 2;
+constexpr size_t kAckArgIndex = 3;
 constexpr char kSessionSyntax[] = "ERR the session must be a number, as RAFT.SESSION OPEN gave it";
 
-std::optional<uint64_t> positive(std::string_view text) {
+std::optional<uint64_t> parse_positive_number(std::string_view text) {
   const std::optional<int64_t> value = parse_integer(text);
   if (!value || *value <= 0) return std::nullopt;
   return static_cast<uint64_t>(*value);
 }
 
 // Parses a number that the command's validate function has already checked.
-uint64_t known_number(std::string_view text) {
+uint64_t parse_validated_number(std::string_view text) {
   uint64_t value = 0;
   std::from_chars(text.data(), text.data() + text.size(), value);
   return value;
 }
 
 bool has_ack(Args args) {
-  return args.size() > kAckAt && same_word(args[kAckAt], "ACK");
+  return args.size() > kAckArgIndex && same_word(args[kAckArgIndex], "ACK");
 }
 
 size_t once_wrapped_at(Args args) {
-  return has_ack(args) ? kAckAt + 2 : kAckAt;
+  return has_ack(args) ? kAckArgIndex + 2 : kAckArgIndex;
 }
 
 // --- admission ------------------------------------------------------------------------------
@@ -63,11 +63,13 @@ std::string validate_wrapped(Args inner) {
 }
 
 std::string validate_once(Args args) {
-  if (!positive(args[1])) return kSessionSyntax;
-  const std::optional<uint64_t> sequence = positive(args[kSequenceAt]);
+  if (!parse_positive_number(args[1])) return kSessionSyntax;
+  const std::optional<uint64_t> sequence = parse_positive_number(args[kSequenceArgIndex]);
   if (!sequence) return "ERR the sequence number of RAFT.ONCE must be a number from 1";
   if (has_ack(args)) {
-    const auto lowest = args.size() > kAckAt + 1 ? positive(args[kAckAt + 1]) : std::nullopt;
+    const auto lowest = args.size() > kAckArgIndex + 1
+                            ? parse_positive_number(args[kAckArgIndex + 1])
+                            : std::nullopt;
     if (!lowest) return "ERR ACK of RAFT.ONCE takes a number from 1";
     if (*lowest > *sequence) {
       return "ERR ACK of RAFT.ONCE must not be above the command's own sequence number";
@@ -79,19 +81,19 @@ std::string validate_once(Args args) {
 std::string validate_session_open(Args args) {
   if (args.size() == 2) return {};
   if (args.size() != 4 || !same_word(args[2], "TTL")) return kSyntaxError;
-  const std::optional<uint64_t> ttl = positive(args[3]);
+  const std::optional<uint64_t> ttl = parse_positive_number(args[3]);
   if (ttl && *ttl <= kSessionTtlMaxS) return {};
   return fmt::format("ERR TTL takes a number of seconds from 1 to {}", kSessionTtlMaxS);
 }
 
 std::string validate_session_close(Args args) {
-  return positive(args[2]) ? std::string() : kSessionSyntax;
+  return parse_positive_number(args[2]) ? std::string() : kSessionSyntax;
 }
 
 std::string validate_session_list(Args args) {
   if (args.size() == 2) return {};
   if (args.size() != 4 || !same_word(args[2], "FROM")) return kSyntaxError;
-  return positive(args[3]) ? std::string() : kSessionSyntax;
+  return parse_positive_number(args[3]) ? std::string() : kSessionSyntax;
 }
 
 // --- declarations ---------------------------------------------------------------------------
@@ -110,7 +112,7 @@ constexpr ArgDoc kOnceArguments[] = {
 
 // RaftKV's own commands are not in any version of Redis. They get the version that RaftKV was first
 // compatible with.
-constexpr char kSince[] = "7.0.0";
+constexpr char kOnceSinceVersion[] = "7.0.0";
 
 constexpr CommandSpec kSessionSubcommands[] = {
     {.name = "open",
@@ -120,7 +122,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .operation = StateOperation::kOpenSession,
      .group = "raft",
      .summary = "Opens a session for RAFT.ONCE and returns its ID.",
-     .since = kSince,
+     .since = kOnceSinceVersion,
      .complexity = "O(log N) with N sessions",
      .arguments = kOpenArguments,
      .remark =
@@ -135,7 +137,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .operation = StateOperation::kCloseSession,
      .group = "raft",
      .summary = "Ends a session, and forgets the replies that were kept for it.",
-     .since = kSince,
+     .since = kOnceSinceVersion,
      .complexity = "O(N) with N replies kept",
      .arguments = kCloseArguments,
      .remark = "RaftKV's own. 1 if the session was open, else 0.",
@@ -147,7 +149,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .operation = StateOperation::kListSessions,
      .group = "raft",
      .summary = "Lists the open sessions, ordered by ID.",
-     .since = kSince,
+     .since = kOnceSinceVersion,
      .complexity = "O(N) with N sessions listed",
      .arguments = kSessionListArguments,
      .remark = "RaftKV's own. At most 1000; FROM goes on at a number.",
@@ -160,7 +162,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .local = reply_help,
      .group = "raft",
      .summary = "Prints this help.",
-     .since = kSince,
+     .since = kOnceSinceVersion,
      .complexity = "O(1)"},
 };
 
@@ -174,7 +176,7 @@ std::span<const CommandSpec> once_commands() {
        .keys = {},
        .group = "raft",
        .summary = "A container for commands about sessions of RAFT.ONCE.",
-       .since = kSince,
+       .since = kOnceSinceVersion,
        .complexity = "Depends on subcommand.",
        .subcommands = kSessionSubcommands,
        .remark = "RaftKV's own."},
@@ -184,7 +186,7 @@ std::span<const CommandSpec> once_commands() {
        .keys = {},
        .group = "raft",
        .summary = "Executes a write once, however often it is sent; a retry gets the first reply.",
-       .since = kSince,
+       .since = kOnceSinceVersion,
        .complexity = "That of the command, and O(log N) with N sessions and replies kept.",
        .arguments = kOnceArguments,
        .remark =
@@ -199,28 +201,28 @@ std::span<const CommandSpec> once_commands() {
   return kCommands;
 }
 
-OnceCall read_once(Args args) {
+OnceCall parse_once_call(Args args) {
   OnceCall call;
-  call.session = known_number(args[1]);
-  call.sequence = known_number(args[kSequenceAt]);
-  if (has_ack(args)) call.lowest_needed = known_number(args[kAckAt + 1]);
+  call.session = parse_validated_number(args[1]);
+  call.sequence = parse_validated_number(args[kSequenceArgIndex]);
+  if (has_ack(args)) call.lowest_needed = parse_validated_number(args[kAckArgIndex + 1]);
   call.command.args = args.subspan(once_wrapped_at(args));
   call.command.spec = CommandTable::instance().resolve(call.command.args);
   return call;
 }
 
 uint64_t read_session_id(Args args) {
-  return args.size() > 2 ? known_number(args.back()) : 0;
+  return args.size() > 2 ? parse_validated_number(args.back()) : 0;
 }
 
-uint64_t used_session(const CommandSpec& spec, Args args) {
-  if (spec.wrapped_at != nullptr) return known_number(args[1]);
+uint64_t session_id_of_call(const CommandSpec& spec, Args args) {
+  if (spec.wrapped_at != nullptr) return parse_validated_number(args[1]);
   return spec.operation == StateOperation::kCloseSession ? read_session_id(args) : 0;
 }
 
-std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
-                                         resp::Protocol protocol, uint64_t owner) {
-  const uint64_t ttl_s = args.size() == 4 ? known_number(args[3]) : limits.ttl_s;
+std::vector<std::string> session_open_for_log(Args args, const OnceLimits& limits,
+                                              resp::Protocol protocol, uint64_t owner) {
+  const uint64_t ttl_s = args.size() == 4 ? parse_validated_number(args[3]) : limits.ttl_s;
   std::vector<std::string> words = {std::string(args[0]),
                                     std::string(args[1]),
                                     std::to_string(ttl_s),
@@ -233,7 +235,7 @@ std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
   return words;
 }
 
-std::optional<SessionOpening> read_opening(Args args) {
+std::optional<SessionOpenRecord> parse_logged_session_open(Args args) {
   // Entries of old releases do not have table_bytes_max. The owner is left out if it is 0.
   if (args.size() < 7 || args.size() > 9) return std::nullopt;
   uint64_t numbers[7] = {};
@@ -243,13 +245,13 @@ std::optional<SessionOpening> read_opening(Args args) {
   }
   const auto protocol = static_cast<resp::Protocol>(numbers[1]);
   if (protocol != resp::Protocol::kResp2 && protocol != resp::Protocol::kResp3) return std::nullopt;
-  return SessionOpening{.ttl_s = numbers[0],
-                        .protocol = protocol,
-                        .replies_max = numbers[2],
-                        .reply_bytes_max = numbers[3],
-                        .sessions_max = numbers[4],
-                        .table_bytes_max = numbers[5],
-                        .owner = numbers[6]};
+  return SessionOpenRecord{.ttl_s = numbers[0],
+                           .protocol = protocol,
+                           .replies_max = numbers[2],
+                           .reply_bytes_max = numbers[3],
+                           .sessions_max = numbers[4],
+                           .table_bytes_max = numbers[5],
+                           .owner = numbers[6]};
 }
 
 }  // namespace raftkv::server

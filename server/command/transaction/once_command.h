@@ -31,16 +31,16 @@ struct OnceCall {
   uint64_t lowest_needed = 0;  // the number after ACK; 0 without ACK
   WrappedCommand command;
 };
-OnceCall read_once(Args args);
+OnceCall parse_once_call(Args args);
 
 // The session that RAFT.SESSION CLOSE names, or LIST after FROM (0 without FROM).
 uint64_t read_session_id(Args args);
 
 // The session that a call of RAFT.ONCE or RAFT.SESSION CLOSE uses; 0 for other calls.
-uint64_t used_session(const CommandSpec& spec, Args args);
+uint64_t session_id_of_call(const CommandSpec& spec, Args args);
 
 // RAFT.SESSION OPEN as the log has it, with everything that its result depends on.
-struct SessionOpening {
+struct SessionOpenRecord {
   uint64_t ttl_s = 0;
   resp::Protocol protocol = resp::Protocol::kResp2;  // of the replies kept for retries
   uint64_t replies_max = 0;
@@ -50,9 +50,9 @@ struct SessionOpening {
   uint64_t owner = 0;            // identifies the ACL user that opened it; 0: `default`
 };
 // Converts a validated RAFT.SESSION OPEN to its form in the log, which includes the limits.
-std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
-                                         resp::Protocol protocol, uint64_t owner);
-// Parses a logged RAFT.SESSION OPEN. Returns nothing if opening_for_log() did not make it.
-std::optional<SessionOpening> read_opening(Args args);
+std::vector<std::string> session_open_for_log(Args args, const OnceLimits& limits,
+                                              resp::Protocol protocol, uint64_t owner);
+// Parses a logged RAFT.SESSION OPEN. Returns nothing if session_open_for_log() did not make it.
+std::optional<SessionOpenRecord> parse_logged_session_open(Args args);
 
 }  // namespace raftkv::server

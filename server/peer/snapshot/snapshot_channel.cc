@@ -173,14 +173,14 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
   }
   if (same_sender) current_->replace();
   current_ = &receiver;
-  current_waits_ = true;
+  receiver_waits_for_sinks_ = true;
   if (ending_sinks_ == 0) begin();
 }
 
 // Asks the host for a sink and starts the current receiver. Call this only when the sinks of
 // earlier connections have finished their disk work.
 void SnapshotChannel::begin() {
-  current_waits_ = false;
+  receiver_waits_for_sinks_ = false;
   auto sink = options_.snapshots.offered(current_->from(), current_->offer());
   if (!sink) return current_->refuse(sink.error());
   RAFTKV_CHECK(*sink != nullptr, "an accepted offer needs a sink");
@@ -216,8 +216,8 @@ void SnapshotChannel::installed(const SnapshotResult& result) {
   if (current_ != nullptr) current_->conclude(result);
 }
 
-void SnapshotChannel::over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink,
-                           bool keep) {
+void SnapshotChannel::on_transfer_ended(SnapshotReceiver& receiver,
+                                        std::unique_ptr<SnapshotSink> sink, bool keep) {
   if (current_ == &receiver) current_ = nullptr;
   if (sink == nullptr) return;
   ++ending_sinks_;
@@ -227,7 +227,8 @@ void SnapshotChannel::over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotS
                [this, owned = std::make_shared<std::unique_ptr<SnapshotSink>>(std::move(sink))] {
                  --ending_sinks_;
                  if (stopping_) return stop_if_idle();
-                 if (ending_sinks_ == 0 && current_ != nullptr && current_waits_) begin();
+                 if (ending_sinks_ == 0 && current_ != nullptr && receiver_waits_for_sinks_)
+                   begin();
                });
 }
 

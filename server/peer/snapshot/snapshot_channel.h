@@ -62,7 +62,8 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
 
   void offered(SnapshotReceiver& receiver) override;
   void complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) override;
-  void over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink, bool keep) override;
+  void on_transfer_ended(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink,
+                         bool keep) override;
   void closed() override { --receivers_; }
 
   void schedule();
@@ -80,9 +81,9 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   std::list<Outgoing> outgoing_;                // in the order in which they were asked for
   std::map<uint64_t, uint64_t> not_before_ms_;  // after a failure: loop time, by member
 
-  size_t receivers_ = 0;                 // open incoming snapshot connections
-  SnapshotReceiver* current_ = nullptr;  // the only receiver that may transfer a snapshot
-  bool current_waits_ = false;           // current_ can't start until ending_sinks_ is 0
+  size_t receivers_ = 0;                   // open incoming snapshot connections
+  SnapshotReceiver* current_ = nullptr;    // the only receiver that may transfer a snapshot
+  bool receiver_waits_for_sinks_ = false;  // current_ can't start until ending_sinks_ is 0
   std::optional<Installing> installing_;
   size_t ending_sinks_ = 0;
   bool stopping_ = false;

@@ -20,7 +20,7 @@ SnapshotReceiver::SnapshotReceiver(uv_loop_t* loop, FrameStream& stream, const P
       since_ms_(uv_now(loop)) {}
 
 SnapshotReceiver::~SnapshotReceiver() {
-  leave(true);
+  release_sink(true);
   owner_.closed();
 }
 
@@ -31,16 +31,16 @@ std::expected<void, std::string> SnapshotReceiver::on_frame(const Frame& frame) 
     return {};
   }
   if (frame.type == FrameType::kOffer && state_ == State::kAwaitingOffer) {
-    return take_offer(frame.payload);
+    return on_offer(frame.payload);
   }
   if (frame.type == FrameType::kChunk && state_ == State::kReceiving) {
-    return take_chunk(frame.payload);
+    return on_chunk(frame.payload);
   }
   return fault(fmt::format("a frame of type {} and {} bytes out of place",
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
-std::expected<void, std::string> SnapshotReceiver::take_offer(std::string_view payload) {
+std::expected<void, std::string> SnapshotReceiver::on_offer(std::string_view payload) {
   auto offer = decode_offer(payload);
   if (!offer) return fault(offer.error());
   offer_ = std::move(*offer);
@@ -57,7 +57,7 @@ std::expected<void, std::string> SnapshotReceiver::take_offer(std::string_view p
 void SnapshotReceiver::refuse(const std::string& reason) {
   stream_.send(FrameType::kRefusal, printable(reason));
   stream_.close_after_sending("refused: " + reason);
-  leave(true);
+  release_sink(true);
 }
 
 void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
@@ -65,11 +65,11 @@ void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
   state_ = State::kOpening;
   sink_->open([this](std::expected<uint64_t, std::string> offset) {
     if (!offset) return fail("the snapshot can't be written: " + offset.error());
-    opened(*offset);
+    on_sink_opened(*offset);
   });
 }
 
-void SnapshotReceiver::opened(uint64_t offset) {
+void SnapshotReceiver::on_sink_opened(uint64_t offset) {
   RAFTKV_CHECK(offset <= offer_.size, "a sink that holds more than the whole");
   received_ = written_ = offset;
   state_ = State::kReceiving;
@@ -88,7 +88,7 @@ void SnapshotReceiver::accept(uint64_t offset) {
   stream_.flush();
 }
 
-std::expected<void, std::string> SnapshotReceiver::take_chunk(std::string_view payload) {
+std::expected<void, std::string> SnapshotReceiver::on_chunk(std::string_view payload) {
   const auto chunk = decode_chunk(payload);
   if (!chunk) return fault(chunk.error());
   if (chunk->offset != received_ || chunk->bytes.size() > offer_.size - received_) {
@@ -144,7 +144,7 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
   encode_result(result, payload);
   stream_.send(FrameType::kResult, payload);
   stream_.close_after_sending(result ? "the snapshot is installed" : result.error());
-  leave(false);
+  release_sink(false);
 }
 
 // Reports the failure to the sender and discards the partial snapshot: it is corrupt or could not
@@ -155,14 +155,14 @@ void SnapshotReceiver::fail(const std::string& reason) {
 
 void SnapshotReceiver::replace() {
   stream_.close("replaced by a newer connection of the same peer");
-  leave(true);
+  release_sink(true);
 }
 
-void SnapshotReceiver::leave(bool keep) {
+void SnapshotReceiver::release_sink(bool keep) {
   if (state_ == State::kOver) return;
   state_ = State::kOver;
   since_ms_ = uv_now(loop_);
-  owner_.over(*this, std::move(sink_), keep);
+  owner_.on_transfer_ended(*this, std::move(sink_), keep);
   chunks_.clear();
 }
 

@@ -28,7 +28,8 @@ class SnapshotReceiverOwner {
   virtual void complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) = 0;
   // The receiver's transfer has ended, so the owner must not call it any more. The owner aborts
   // `sink`, if not null. `keep`: the partial file is worth keeping for a resumed transfer.
-  virtual void over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink, bool keep) = 0;
+  virtual void on_transfer_ended(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink,
+                                 bool keep) = 0;
   // A receiver was destroyed, because its connection has closed.
   virtual void closed() = 0;
 };
@@ -73,14 +74,14 @@ class SnapshotReceiver {
     kOver,
   };
 
-  std::expected<void, std::string> take_offer(std::string_view payload);
-  std::expected<void, std::string> take_chunk(std::string_view payload);
-  void opened(uint64_t offset);
+  std::expected<void, std::string> on_offer(std::string_view payload);
+  std::expected<void, std::string> on_chunk(std::string_view payload);
+  void on_sink_opened(uint64_t offset);
   void write_next();
   void written();
   void finish();
   void accept(uint64_t offset);
-  void leave(bool keep);
+  void release_sink(bool keep);
   void fail(const std::string& reason);
 
   uv_loop_t* loop_;

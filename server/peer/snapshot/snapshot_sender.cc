@@ -81,14 +81,15 @@ void SnapshotSender::dial() {
 void SnapshotSender::dialled(const Dialer::Result& result) {
   if (!result) {
     const Error& error = result.error();
-    return error.code == ErrorCode::kRefused ? conclude(fault(error.text)) : lost(error.text);
+    return error.code == ErrorCode::kRefused ? conclude(fault(error.text))
+                                             : on_connection_lost(error.text);
   }
   state_ = State::kOffering;
-  ++connection_;
+  ++connection_number_;
   stream_ = std::move(result->stream);
   stream_->set_owner(*this);
-  moved_ms_ = uv_now(shared_.loop);
-  taken_ = 0;
+  last_activity_ms_ = uv_now(shared_.loop);
+  sent_at_last_tick_ = 0;
   stream_->send_encoded(FrameType::kOffer, kSnapshotMetaBytesMax + 16,
                         [&](std::string& out) { encode_offer(source_->offer(), out); });
   stream_->flush();
@@ -98,7 +99,7 @@ void SnapshotSender::dialled(const Dialer::Result& result) {
 // --- the conversation -------------------------------------------------------------------------
 
 std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
-  moved_ms_ = uv_now(shared_.loop);
+  last_activity_ms_ = uv_now(shared_.loop);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
     // Does not retry, because the same offer would be refused again.
     conclude(fault("it refuses: " + printable(frame.payload)));
@@ -107,7 +108,7 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
   const bool talking = state_ == State::kOffering || state_ == State::kSending;
   if (talking && frame.type == FrameType::kPong && frame.payload.size() == kPingBytes) return {};
   if (state_ == State::kOffering && frame.type == FrameType::kAccept) {
-    return accepted(frame.payload);
+    return on_accept_frame(frame.payload);
   }
   if (state_ == State::kSending && frame.type == FrameType::kAck) {
     return acknowledged(frame.payload);
@@ -122,7 +123,7 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
 }
 
-std::expected<void, std::string> SnapshotSender::accepted(std::string_view payload) {
+std::expected<void, std::string> SnapshotSender::on_accept_frame(std::string_view payload) {
   const auto accept = decode_accept(payload);
   if (!accept) return fault(accept.error());
   if (accept->offset > size()) {
@@ -139,7 +140,7 @@ std::expected<void, std::string> SnapshotSender::accepted(std::string_view paylo
   // Resuming counts as progress only beyond the offset acknowledged before: the receiver may have
   // lost its partial file.
   if (accept->offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
-  next_ = acknowledged_ = accept->offset;
+  next_offset_ = acknowledged_ = accept->offset;
   state_ = State::kSending;
   delay_ms_ = shared_.options.reconnect_min_ms;
   pump();
@@ -149,7 +150,7 @@ std::expected<void, std::string> SnapshotSender::accepted(std::string_view paylo
 std::expected<void, std::string> SnapshotSender::acknowledged(std::string_view payload) {
   const auto offset = decode_ack(payload);
   if (!offset) return fault(offset.error());
-  if (*offset < acknowledged_ || *offset > next_) {
+  if (*offset < acknowledged_ || *offset > next_offset_) {
     return fault(fmt::format("it acknowledged byte {}, which was not sent", *offset));
   }
   if (*offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
@@ -160,9 +161,9 @@ std::expected<void, std::string> SnapshotSender::acknowledged(std::string_view p
 
 // Reads the next chunk if there is room for it: in the receiver's window and in our rate.
 void SnapshotSender::pump() {
-  if (state_ != State::kSending || reading_ || next_ == size()) return;
-  const auto bytes = static_cast<size_t>(std::min<uint64_t>(chunk_bytes_, size() - next_));
-  if (next_ + bytes - acknowledged_ > window_) return;
+  if (state_ != State::kSending || reading_ || next_offset_ == size()) return;
+  const auto bytes = static_cast<size_t>(std::min<uint64_t>(chunk_bytes_, size() - next_offset_));
+  if (next_offset_ + bytes - acknowledged_ > window_) return;
   const uint64_t now_ns = uv_hrtime();
   if (const uint64_t delay_ns = shared_.pacer.delay_ns(now_ns); delay_ns != 0) {
     uv_timer_start(
@@ -172,24 +173,25 @@ void SnapshotSender::pump() {
   }
   shared_.pacer.take(bytes, now_ns);
   reading_ = true;
-  read_for_ = connection_;
-  source_->read(next_, bytes, [self = self_, bytes](std::expected<std::string, std::string> chunk) {
-    if (*self == nullptr) return;
-    if (chunk && chunk->size() != bytes) {
-      chunk = fault(fmt::format("{} bytes came for {}", chunk->size(), bytes));
-    }
-    (*self)->send_chunk(std::move(chunk));
-  });
+  connection_number_of_read_ = connection_number_;
+  source_->read(next_offset_, bytes,
+                [self = self_, bytes](std::expected<std::string, std::string> chunk) {
+                  if (*self == nullptr) return;
+                  if (chunk && chunk->size() != bytes) {
+                    chunk = fault(fmt::format("{} bytes came for {}", chunk->size(), bytes));
+                  }
+                  (*self)->send_chunk(std::move(chunk));
+                });
 }
 
 void SnapshotSender::send_chunk(std::expected<std::string, std::string> bytes) {
   reading_ = false;
   if (state_ == State::kEnding) return;
   if (!bytes) return conclude(fault("the snapshot can't be read: " + bytes.error()));
-  if (state_ == State::kSending && read_for_ == connection_) {
+  if (state_ == State::kSending && connection_number_of_read_ == connection_number_) {
     stream_->send_encoded(FrameType::kChunk, kChunkHeadBytes + bytes->size(),
-                          [&](std::string& out) { encode_chunk(next_, *bytes, out); });
-    next_ += bytes->size();
+                          [&](std::string& out) { encode_chunk(next_offset_, *bytes, out); });
+    next_offset_ += bytes->size();
     stream_->flush();
   }
   pump();
@@ -206,12 +208,12 @@ void SnapshotSender::tick() {
     return conclude(fault(fmt::format("no progress for {} ms", now_ms - progress_ms_)));
   }
   // A connection that still takes bytes is alive, even if the ping is queued after those bytes.
-  if (stream_->sent_total() != taken_) {
-    taken_ = stream_->sent_total();
-    moved_ms_ = now_ms;
+  if (stream_->sent_total() != sent_at_last_tick_) {
+    sent_at_last_tick_ = stream_->sent_total();
+    last_activity_ms_ = now_ms;
   }
-  if (now_ms - moved_ms_ >= shared_.options.silence_max_ms) {
-    return disconnect(fmt::format("it has not answered for {} ms", now_ms - moved_ms_));
+  if (now_ms - last_activity_ms_ >= shared_.options.silence_max_ms) {
+    return disconnect(fmt::format("it has not answered for {} ms", now_ms - last_activity_ms_));
   }
   // No new ping is queued while bytes are unsent, because the receiver could not answer it yet.
   if (stream_->unsent_bytes() != 0) return stream_->flush();
@@ -220,7 +222,7 @@ void SnapshotSender::tick() {
   store_fixed<uint64_t>(number.data(), pings_);
   stream_->send(FrameType::kPing, number);
   stream_->flush();
-  taken_ = stream_->sent_total();
+  sent_at_last_tick_ = stream_->sent_total();
 }
 
 // --- the end ----------------------------------------------------------------------------------
@@ -239,10 +241,10 @@ void SnapshotSender::on_closed(const std::string& reason) {
   stream_.reset();
   if (state_ == State::kEnding) return finish_if_closed();
   if (all_acknowledged()) progress_ms_ = uv_now(shared_.loop);
-  lost(reason);
+  on_connection_lost(reason);
 }
 
-void SnapshotSender::lost(const std::string& reason) {
+void SnapshotSender::on_connection_lost(const std::string& reason) {
   state_ = State::kWaiting;
   uv_timer_stop(&pace_timer_);
   const uint64_t silent_ms = uv_now(shared_.loop) - progress_ms_;

@@ -61,7 +61,7 @@ class SnapshotSender final : public FrameStream::Owner {
 
   void dial();
   void dialled(const Dialer::Result& result);
-  std::expected<void, std::string> accepted(std::string_view payload);
+  std::expected<void, std::string> on_accept_frame(std::string_view payload);
   std::expected<void, std::string> acknowledged(std::string_view payload);
   void pump();
   void send_chunk(std::expected<std::string, std::string> bytes);
@@ -69,7 +69,7 @@ class SnapshotSender final : public FrameStream::Owner {
   void tick();
   void set_timer(uint64_t delay_ms);
   void disconnect(std::string reason);
-  void lost(const std::string& reason);
+  void on_connection_lost(const std::string& reason);
   void conclude(SnapshotResult result);
   void finish_if_closed();
   uint64_t size() const { return source_->offer().size; }
@@ -90,21 +90,21 @@ class SnapshotSender final : public FrameStream::Owner {
   std::optional<SnapshotResult> result_;
 
   uint64_t attempts_ = 0;
-  uint64_t delay_ms_ = 0;     // before the next attempt
-  uint64_t progress_ms_ = 0;  // loop time of the last step forward
-  uint64_t moved_ms_ = 0;     // loop time of the last activity on the connection
-  uint64_t taken_ = 0;        // stream_->sent_total() at the last tick()
+  uint64_t delay_ms_ = 0;           // before the next attempt
+  uint64_t progress_ms_ = 0;        // loop time of the last step forward
+  uint64_t last_activity_ms_ = 0;   // loop time of the last activity on the connection
+  uint64_t sent_at_last_tick_ = 0;  // stream_->sent_total() at the last tick()
   uint64_t pings_ = 0;
 
   uint64_t window_ = 0;
   size_t chunk_bytes_ = 0;
-  uint64_t next_ = 0;          // offset of the next chunk
+  uint64_t next_offset_ = 0;   // offset of the next chunk
   uint64_t acknowledged_ = 0;  // written by the receiver
   bool reading_ = false;       // a chunk is being read
-  // Counts the connections. `read_for_` is the count when the pending file read began: a chunk read
-  // for an earlier connection is dropped.
-  uint64_t connection_ = 0;
-  uint64_t read_for_ = 0;
+  // Counts the connections. `connection_number_of_read_` is the count when the pending file read
+  // began: a chunk read for an earlier connection is dropped.
+  uint64_t connection_number_ = 0;
+  uint64_t connection_number_of_read_ = 0;
   // Lets a read that outlives the sender find out that the sender is gone.
   std::shared_ptr<SnapshotSender*> self_;
 };

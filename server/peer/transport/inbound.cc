@@ -163,7 +163,7 @@ void Inbound::check_silence() {
 }
 
 void Inbound::on_closed(const std::string& reason) {
-  owner_.gone(*this, reason);
+  owner_.on_inbound_closed(*this, reason);
 }
 
 }  // namespace raftkv::server

@@ -41,7 +41,7 @@ class InboundOwner {
   // A part of a message of the member `peer_id` came in.
   virtual void part_of_message(uint64_t peer_id) = 0;
   // The last call: the connection may be deleted.
-  virtual void gone(Inbound& connection, const std::string& reason) = 0;
+  virtual void on_inbound_closed(Inbound& connection, const std::string& reason) = 0;
 };
 
 class Inbound final : public FrameStream::Owner {

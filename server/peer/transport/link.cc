@@ -104,7 +104,7 @@ void Link::dial() {
 void Link::dialled(const Dialer::Result& result) {
   refused_ = !result && result.error().code == ErrorCode::kRefused;
   if (!result) {
-    lost(result.error().text);
+    on_connection_lost(result.error().text);
     if (result.error().code == ErrorCode::kPortClosed) on_port_closed_();
     return;
   }
@@ -135,9 +135,9 @@ void Link::ping() {
   set_timer(options_.ping_interval_ms);
   const uint64_t now_ms = uv_now(loop_);
   if (ping_number_ != 0) {
-    const uint64_t taken = std::min(stream_->sent_total(), ping_end_);
-    if (taken != ping_taken_) {
-      ping_taken_ = taken;
+    const uint64_t taken = std::min(stream_->sent_total(), ping_end_offset_);
+    if (taken != sent_toward_ping_end_) {
+      sent_toward_ping_end_ = taken;
       ping_since_ms_ = now_ms;
     }
     if (now_ms - ping_since_ms_ >= options_.silence_max_ms) {
@@ -150,8 +150,8 @@ void Link::ping() {
   store_fixed(payload.data(), ping_number_);
   ping_sent_ns_ = uv_hrtime();
   stream_->send(FrameType::kPing, payload);
-  ping_end_ = stream_->queued_total();
-  ping_taken_ = std::min(stream_->sent_total(), ping_end_);
+  ping_end_offset_ = stream_->queued_total();
+  sent_toward_ping_end_ = std::min(stream_->sent_total(), ping_end_offset_);
   ping_since_ms_ = now_ms;
 }
 
@@ -169,15 +169,15 @@ std::expected<void, std::string> Link::pong(std::string_view payload) {
 
 void Link::send(const raft::Message& message) {
   if (!connected()) {
-    ++dropped_;
+    ++dropped_messages_;
     return;
   }
   const uint64_t now_ms = uv_now(loop_);
   if (stream_->unsent_bytes() >= options_.queue_bytes_max) {
-    ++dropped_;
-    if (drops_.should_log("queue", now_ms)) {
+    ++dropped_messages_;
+    if (drop_log_throttle_.should_log("queue", now_ms)) {
       LOG(WARNING) << name() << ": messages are dropped, " << stream_->unsent_bytes()
-                   << " bytes wait to be sent" << drops_.suffix();
+                   << " bytes wait to be sent" << drop_log_throttle_.suffix();
     }
     return;
   }
@@ -185,10 +185,10 @@ void Link::send(const raft::Message& message) {
       stream_->send_encoded(FrameType::kRaft, options_.frame_bytes_max,
                             [&](std::string& out) { raft::encode_message(message, out); });
   if (fits) return;
-  ++dropped_;
-  if (drops_.should_log("size", now_ms)) {
+  ++dropped_messages_;
+  if (drop_log_throttle_.should_log("size", now_ms)) {
     LOG(ERROR) << name() << ": a message is dropped, it is longer than the "
-               << options_.frame_bytes_max << " bytes of a frame" << drops_.suffix();
+               << options_.frame_bytes_max << " bytes of a frame" << drop_log_throttle_.suffix();
   }
 }
 
@@ -224,10 +224,10 @@ void Link::on_closed(const std::string& reason) {
     close_timer();
   }
   if (state_ == State::kStopped) return stop_if_idle();
-  lost(reason);
+  on_connection_lost(reason);
 }
 
-void Link::lost(const std::string& reason) {
+void Link::on_connection_lost(const std::string& reason) {
   // A connection that lasted for a while does not count as a failed attempt.
   const bool stood =
       established_ms_ != 0 && uv_now(loop_) - established_ms_ >=

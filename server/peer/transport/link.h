@@ -58,7 +58,7 @@ class Link final : public FrameStream::Owner {
   uint64_t established_ms() const { return established_ms_; }
   uint64_t queued_bytes() const { return connected() ? stream_->unsent_bytes() : 0; }
   uint64_t sent_bytes() const;
-  uint64_t dropped_messages() const { return dropped_; }
+  uint64_t dropped_messages() const { return dropped_messages_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
   const std::string& last_error() const { return last_error_; }
   // True if the last attempt failed because one of the two nodes refused the other.
@@ -86,7 +86,7 @@ class Link final : public FrameStream::Owner {
   void dial();
   void dialled(const Dialer::Result& result);
   std::expected<void, std::string> pong(std::string_view payload);
-  void lost(const std::string& reason);
+  void on_connection_lost(const std::string& reason);
   void wait_before_dialling();
   void set_timer(uint64_t delay_ms);
   void timer_fired();
@@ -121,16 +121,17 @@ class Link final : public FrameStream::Owner {
   uint64_t ping_number_ = 0;
   uint64_t pings_ = 0;
   uint64_t ping_sent_ns_ = 0;
-  uint64_t ping_end_ = 0;       // its last byte's offset in the stream
-  uint64_t ping_taken_ = 0;     // stream bytes up to ping_end_ that the kernel has taken
-  uint64_t ping_since_ms_ = 0;  // when the ping was queued or ping_taken_ last grew
+  uint64_t ping_end_offset_ = 0;  // its last byte's offset in the stream
+  uint64_t sent_toward_ping_end_ =
+      0;                        // stream bytes up to ping_end_offset_ that the kernel has taken
+  uint64_t ping_since_ms_ = 0;  // when the ping was queued or sent_toward_ping_end_ last grew
 
   uint64_t closed_sent_bytes_ = 0;  // by earlier connections
-  uint64_t dropped_ = 0;
+  uint64_t dropped_messages_ = 0;
   uint64_t round_trip_us_ = 0;
   std::string last_error_;
   LogThrottle failures_;
-  LogThrottle drops_;
+  LogThrottle drop_log_throttle_;
 };
 
 }  // namespace raftkv::server

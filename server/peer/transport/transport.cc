@@ -32,7 +32,7 @@ PeerRegistry::Options registry_options(const PeerOptions& options) {
           .joining = options.joining,
           .members = options.members,
           .known = options.known,
-          .on_known = options.on_known,
+          .on_known_peer_changed = options.on_known_peer_changed,
           .run = (uint64_t{random()} << 32) | random() | 1,
           .listed = options.listed,
           .on_founded = options.on_founded,
@@ -83,10 +83,10 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
   if (!opened) return opened;
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
-  const uint64_t interval_ms =
-      std::max<uint64_t>(1, std::min({options_.handshake_timeout_ms, options_.silence_max_ms,
-                                      options_.leave_ms, options_.snapshots.retry_ms}) /
-                                4);
+  const uint64_t interval_ms = std::max<uint64_t>(
+      1, std::min({options_.handshake_timeout_ms, options_.silence_max_ms,
+                   options_.removed_peer_linger_ms, options_.snapshots.retry_ms}) /
+             4);
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->check(); }, interval_ms,
       interval_ms);
@@ -107,20 +107,20 @@ void PeerTransport::Impl::stop(std::function<void()> done) {
   RAFTKV_CHECK(open_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
-  listener_.close([this] { closed_one(); });
+  listener_.close([this] { on_handle_closed(); });
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_),
-           [](uv_handle_t* handle) { static_cast<Impl*>(handle->data)->closed_one(); });
+           [](uv_handle_t* handle) { static_cast<Impl*>(handle->data)->on_handle_closed(); });
   for (auto& [id, contact] : contacts_) {
-    contact.link->stop([this] { closed_one(); });
-    if (contact.earlier != nullptr) contact.earlier->stop([this] { closed_one(); });
+    contact.link->stop([this] { on_handle_closed(); });
+    if (contact.earlier != nullptr) contact.earlier->stop([this] { on_handle_closed(); });
   }
-  for (auto& link : retired_) link->stop([this] { closed_one(); });
+  for (auto& link : retired_) link->stop([this] { on_handle_closed(); });
   for (auto& [connection, owned] : inbound_) connection->close("this node stops");
-  snapshots_.stop([this] { closed_one(); });
-  dialer_.stop([this] { closed_one(); });
+  snapshots_.stop([this] { on_handle_closed(); });
+  dialer_.stop([this] { on_handle_closed(); });
 }
 
-void PeerTransport::Impl::closed_one() {
+void PeerTransport::Impl::on_handle_closed() {
   --open_;
   if (open_ != 0 || !inbound_.empty()) return;
   // `done` may destroy this.

@@ -71,7 +71,7 @@ class PeerTransport::Impl final : public InboundOwner {
     std::optional<uint64_t> dialling_since_ms;
     unsigned addresses_tried = 0;        // since the peer was last heard
     uint64_t closed_received_bytes = 0;  // on earlier connections
-    LogThrottle arrivals;
+    LogThrottle connect_log_throttle;
 
     // The link that carries the messages.
     Link& in_use() const { return earlier != nullptr && !link->connected() ? *earlier : *link; }
@@ -90,11 +90,11 @@ class PeerTransport::Impl final : public InboundOwner {
   void part_of_message(uint64_t peer_id) override {
     if (options_.on_part_of_message) options_.on_part_of_message(peer_id);
   }
-  void gone(Inbound& connection, const std::string& reason) override;
+  void on_inbound_closed(Inbound& connection, const std::string& reason) override;
 
   void accept(int status);
   void check();
-  void closed_one();
+  void on_handle_closed();
 
   void update_links();
   void dial_all_again();

@@ -115,8 +115,8 @@ void PeerTransport::Impl::try_other_addresses() {
   update_links();
 }
 
-// Disconnects removed members after PeerOptions::leave_ms, or sooner if they have no connection
-// left. Nodes that the registry does not list are disconnected at once.
+// Disconnects removed members after PeerOptions::removed_peer_linger_ms, or sooner if they have no
+// connection left. Nodes that the registry does not list are disconnected at once.
 void PeerTransport::Impl::drop_removed_peers() {
   std::vector<std::pair<uint64_t, const char*>> over;
   for (const auto& [id, contact] : contacts_) {
@@ -124,7 +124,8 @@ void PeerTransport::Impl::drop_removed_peers() {
     if (!registry_.peers().contains(id)) {
       over.emplace_back(id, "");
     } else if (contact.state == PeerState::kLeaving &&
-               (silent || uv_now(loop_) - contact.leaving_since_ms >= options_.leave_ms)) {
+               (silent ||
+                uv_now(loop_) - contact.leaving_since_ms >= options_.removed_peer_linger_ms)) {
       over.emplace_back(id, "it is not a member any more");
     }
   }
@@ -142,7 +143,7 @@ void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
   retired_.push_back(std::move(link));
   old->drain([this, old] {
     std::erase_if(retired_, [old](const auto& each) { return each.get() == old; });
-    closed_one();
+    on_handle_closed();
   });
 }
 
@@ -196,12 +197,12 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   }
   contact.inbound = &connection;
   contact.closed_hello.reset();
-  if (contact.arrivals.should_log("", uv_now(loop_))) {
+  if (contact.connect_log_throttle.should_log("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
               << (contact.state == PeerState::kGuest
                       ? "; it is not a member here, but may know a newer membership"
                       : "")
-              << contact.arrivals.suffix();
+              << contact.connect_log_throttle.suffix();
   }
   contact.addresses_tried = 0;
   // Validates the outgoing links again: they may lead to another process than the one that has just
@@ -222,7 +223,7 @@ std::expected<void, std::string> PeerTransport::Impl::validate_client() {
   return options_.serves_clients();
 }
 
-void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
+void PeerTransport::Impl::on_inbound_closed(Inbound& connection, const std::string& reason) {
   const auto found = contacts_.find(connection.peer_id());
   if (!connection.is_established()) {
     unauthenticated_.remove(connection);
@@ -238,16 +239,16 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   } else if (found != contacts_.end()) {
     Contact& contact = found->second;
     contact.closed_received_bytes += connection.received_bytes();
-    if (!stopping_ && contact.arrivals.should_log(reason, uv_now(loop_))) {
+    if (!stopping_ && contact.connect_log_throttle.should_log(reason, uv_now(loop_))) {
       LOG(INFO) << "peer " << connection.peer_id() << " at " << connection.remote()
-                << " disconnected: " << reason << contact.arrivals.suffix();
+                << " disconnected: " << reason << contact.connect_log_throttle.suffix();
     }
     if (contact.inbound == &connection) {
       contact.inbound = nullptr;
       if (!stopping_) {
         contact.closed_hello = connection.hello();
         contact.link->redial_soon();
-        registry_.left(found->first);
+        registry_.on_disconnected(found->first);
         update_links();
       }
     }

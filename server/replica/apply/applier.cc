@@ -14,11 +14,11 @@ namespace {
 
 // The process may have crashed while it applied an entry that was not in this node's log yet. So
 // the replica also records its progress for this many entries after the log's end.
-constexpr raft::Index kRecordBeyondLog = 1000;
+constexpr raft::Index kProgressEntriesBeyondLog = 1000;
 
 // The command that a log entry names. If this release does not know it, the process exits:
 // otherwise this replica's data would differ from the others'.
-const CommandSpec& spec_of(Args args) {
+const CommandSpec& logged_command_spec(Args args) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
   if (spec == nullptr || !spec->is_data()) {
     die("the log holds the command '" + std::string(args[0]) +
@@ -39,11 +39,11 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
       observers_(observers),
       digests_(digests),
       poison_vote_(poison_vote),
-      record_until_(last_index + kRecordBeyondLog),
+      record_progress_until_(last_index + kProgressEntriesBeyondLog),
       budget_(consensus.options().apply_slice_us),
       prefetcher_(state.databases()) {}
 
-void Applier::take(std::vector<raft::Entry> committed) {
+void Applier::enqueue_committed(std::vector<raft::Entry> committed) {
   std::ranges::move(committed, std::back_inserter(unapplied_));
   while (more() && batches_.in_flight() != 0 &&
          unapplied_.front().term == consensus_.leading_term()) {
@@ -90,14 +90,15 @@ void Applier::replay(const raft::Entry& entry) {
   const std::string_view payload = entry.payload ? std::string_view(*entry.payload) : "";
   reader_.reset(payload);
   prefetcher_.begin(payload);
-  state_.set_stamp({.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
+  state_.set_replay_inputs(
+      {.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
   // Entries that were committed before this process started send no keyspace events again.
   const bool notifies = entry.index > dataset_.load_until();
   for (CommandPosition position{.index = entry.index}; !reader_.done();) {
     KeyListener* listener = notifies ? observers_.listener() : nullptr;
     switch (reader_.next()) {
-      case PayloadReader::Record::kStamp:
-        state_.set_stamp(reader_.stamp());
+      case PayloadReader::Record::kReplayInputs:
+        state_.set_replay_inputs(reader_.replay_inputs());
         break;
       case PayloadReader::Record::kExpiry:
         state_.expire(reader_.expiry_limit(), listener);
@@ -116,21 +117,22 @@ void Applier::replay_command(CommandPosition position, KeyListener* listener) {
   prefetcher_.next();
   if (poison_vote_.skips(position)) [[unlikely]]
     return state_.skip_write();
-  ApplyProgress* record = position.index <= record_until_ ? consensus_.options().progress : nullptr;
+  ApplyProgress* record =
+      position.index <= record_progress_until_ ? consensus_.options().progress : nullptr;
   if (record != nullptr) [[unlikely]]
     record->store(position);
-  const CommandSpec& spec = spec_of(reader_.args());
+  const CommandSpec& spec = logged_command_spec(reader_.args());
   if (spec.is_write()) replay_write(spec, listener);
   if (record != nullptr) [[unlikely]]
     record->store({});
 }
 
 void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
-  const CommandSpec* flushes = flush_in(spec, reader_.args());
+  const CommandSpec* flushes = find_flush_command(spec, reader_.args());
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
-  resp::ReplyWriter reply(unread_);
+  resp::ReplyWriter reply(discarded_reply_);
   state_.run_write(spec, reader_.args(), reader_.database(), reply, {.listener = listener});
-  unread_.clear();
+  discarded_reply_.clear();
   if (flushes == nullptr || state_.databases().size() == keys) return;
   if (!flush_) flush_ = {.command = flushes};
   flush_->keys += keys - state_.databases().size();

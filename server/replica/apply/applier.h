@@ -28,22 +28,25 @@ class Applier {
           const PoisonVote& poison_vote, raft::Index last_index);
 
   void begin_turn() { budget_.begin_turn(); }
-  // True if take() may be called. While false, committed entries stay in the Raft core.
-  bool takes_entries() const { return unapplied_.empty() && dataset_.may_apply(); }
+  // True if enqueue_committed() may be called. While false, committed entries stay in the Raft
+  // core.
+  bool accepts_entries() const { return unapplied_.empty() && dataset_.may_apply(); }
   // Queues committed entries, and commits this leader's batches among them at once, so their
   // clients get their replies even if this node was deposed in the meantime.
-  void take(std::vector<raft::Entry> committed);
+  void enqueue_committed(std::vector<raft::Entry> committed);
   // Applies entries until this turn's time budget is used up.
   void apply_slice();
   // True if apply_slice() has left entries that the next turn can apply at once.
-  bool more() const { return !unapplied_.empty() && dataset_.may_apply() && !next_waits(); }
+  bool more() const {
+    return !unapplied_.empty() && dataset_.may_apply() && !next_waits_for_snapshot();
+  }
   // Drops all queued entries, because a snapshot replaces them.
   void forget() { unapplied_.clear(); }
 
  private:
   // True if the next entry must be replayed, but the snapshot in progress forbids changes to the
   // data for now. Entries that change no data never wait, because reads wait for them.
-  bool next_waits() const {
+  bool next_waits_for_snapshot() const {
     return unapplied_.front().kind == raft::EntryKind::kCommands && batches_.in_flight() == 0 &&
            dataset_.waits_for_snapshot();
   }
@@ -60,14 +63,14 @@ class Applier {
   KeyObservers& observers_;
   DigestChecks& digests_;
   const PoisonVote& poison_vote_;
-  const raft::Index record_until_;  // the last index recorded in ReplicaOptions::progress
+  const raft::Index record_progress_until_;  // the last index recorded in ReplicaOptions::progress
 
   TurnBudget budget_;
   std::deque<raft::Entry> unapplied_;
   PayloadReader reader_{""};
   KeyPrefetcher prefetcher_;
   std::optional<Flush> flush_;  // a FLUSHALL or FLUSHDB in the entry being applied
-  resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
+  resp::ReplyBuffer discarded_reply_ = resp::ReplyBuffer::unread();
 };
 
 }  // namespace raftkv::server

@@ -9,8 +9,8 @@ void PoisonRecovery::advance() {
   if (!dataset_.waits_to_skip() || dataset_.diverged()) return;
   const raft::Status status = consensus_.node().status();
   const CommandPosition command = poison_vote_.command();
-  if (poison_vote_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
-    skip_proposed_in_ = 0;
+  if (poison_vote_.scan_for_decision(log_reader_, std::min(status.commit, status.durable))) {
+    skip_proposed_in_term_ = 0;
     consensus_.ports().log_poison_recovery(
         fmt::format("all members skip command {} of entry {}; this node goes on without it",
                     command.ordinal, command.index));
@@ -18,11 +18,11 @@ void PoisonRecovery::advance() {
   }
   if (const auto message = poison_vote_.take_due_message(consensus_.monotonic_us()))
     members_.broadcast(PoisonVote::encode(*message));
-  const bool in_flight = skip_proposed_in_ == consensus_.leading_term();
+  const bool in_flight = skip_proposed_in_term_ == consensus_.leading_term();
   if (!consensus_.leading() || in_flight || consensus_.ports().disk_full()) return;
   if (!poison_vote_.agreed(members_.in_force(), status, consensus_.monotonic_us())) return;
   if (consensus_.propose(PoisonDecision{command}) != 0)
-    skip_proposed_in_ = consensus_.leading_term();
+    skip_proposed_in_term_ = consensus_.leading_term();
 }
 
 void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& message) {

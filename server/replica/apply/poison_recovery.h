@@ -40,7 +40,7 @@ class PoisonRecovery {
   Leadership& leadership_;
   PoisonVote& poison_vote_;
   const raft::LogReader& log_reader_;
-  raft::Term skip_proposed_in_ = 0;
+  raft::Term skip_proposed_in_term_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -34,7 +34,8 @@ void ClockSync::advance() {
 
 void ClockSync::report() {
   const raft::Term term = consensus_.node().term();
-  if (std::exchange(reported_in_, term) == term && consensus_.monotonic_us() < next_us_) return;
+  if (std::exchange(reported_in_term_, term) == term && consensus_.monotonic_us() < next_us_)
+    return;
   next_us_ = consensus_.monotonic_us() + kReportIntervalUs;
   std::string message;
   put_byte(message, kWallClockMessageType);

@@ -39,7 +39,7 @@ class ClockSync {
   Consensus& consensus_;
   const StateMachine& state_;
   WallClocks clocks_;
-  raft::Term reported_in_ = 0;
+  raft::Term reported_in_term_ = 0;
   raft::MonotonicUs next_us_ = 0;  // of the next report or correction
   raft::Index first_index_ = 0;    // the first entry of the term that this node leads
   raft::MonotonicUs leads_since_us_ = 0;

@@ -16,12 +16,13 @@ class BackgroundBudget {
   // Returns the microseconds for the next slice: a ninth of the time since the last one, but at
   // least kMinUs, so that an idle loop makes progress. `now` is on the clock of ended().
   uint64_t slice_us(uint64_t now) const {
-    return std::min(max_us_, std::max((now - std::min(now, ended_us_)) / kOthersPerSlice, kMinUs));
+    return std::min(max_us_,
+                    std::max((now - std::min(now, ended_us_)) / kForegroundToSliceRatio, kMinUs));
   }
   void ended(uint64_t now) { ended_us_ = now; }
 
  private:
-  static constexpr uint64_t kOthersPerSlice = 9;
+  static constexpr uint64_t kForegroundToSliceRatio = 9;
   static constexpr uint64_t kMinUs = 20;
 
   const uint64_t max_us_;

@@ -15,9 +15,9 @@ raft::Options core_options(const ReplicaOptions& options, bool electable) {
   core.electable = electable;
   core.lease_reads = options.read_mode == ReadMode::kLease;
   core.opening = std::make_shared<const std::string>(
-      TermOpening{.hash_seed = options.hash_seed,
-                  .databases = options.databases,
-                  .cluster_version = options.cluster_version_max}
+      LeaderNoopPayload{.hash_seed = options.hash_seed,
+                        .databases = options.databases,
+                        .cluster_version = options.cluster_version_max}
           .encode());
   return core;
 }
@@ -113,17 +113,17 @@ void SharedCore::send(raft::Message message) {
 
 SharedCore::Inbox SharedCore::visit() {
   standby_ran_.store(false, std::memory_order_relaxed);
-  const std::optional<Absence> ended = std::exchange(absence_, std::nullopt);
-  if (ended && ended->bars_election) follow_electable();
+  const std::optional<MainThreadAbsence> ended = std::exchange(absence_, std::nullopt);
+  if (ended && ended->bars_election) update_core_electable();
   return std::exchange(inbox_, {});
 }
 
 void SharedCore::set_electable(bool electable) {
   electable_ = electable;
-  follow_electable();
+  update_core_electable();
 }
 
-void SharedCore::follow_electable() {
+void SharedCore::update_core_electable() {
   node_.set_electable(electable_ && !(absence_ && absence_->bars_election));
 }
 
@@ -137,7 +137,7 @@ raft::Ready SharedCore::take_ready(bool with_apply) {
   if (ready.persist) ports_.persist(*std::exchange(ready.persist, std::nullopt));
   ready.reads.insert(ready.reads.begin(), grants_.begin(), grants_.end());
   grants_.clear();
-  if (node_.is_leader() && node_.term() == requests_term_) {
+  if (node_.is_leader() && node_.term() == snapshot_requests_term_) {
     ready.snapshots.insert(ready.snapshots.begin(), snapshot_requests_.begin(),
                            snapshot_requests_.end());
   }
@@ -149,17 +149,17 @@ void SharedCore::standby_turn(uint64_t main_cpu_us) {
   ++inbox_.standby_turns;
   standby_ran_.store(true, std::memory_order_relaxed);
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
-  watch_absence(main_cpu_us);
+  detect_main_thread_hang(main_cpu_us);
   tick();
   while (node_.has_ready(/*with_apply=*/false)) {
     raft::Ready ready = take_ready(/*with_apply=*/false);
     grants_ = std::move(ready.reads);
     snapshot_requests_ = std::move(ready.snapshots);
-    requests_term_ = node_.term();
+    snapshot_requests_term_ = node_.term();
   }
 }
 
-void SharedCore::watch_absence(uint64_t main_cpu_us) {
+void SharedCore::detect_main_thread_hang(uint64_t main_cpu_us) {
   const raft::MonotonicUs now = monotonic_us_;
   if (!absence_) absence_ = {.since_us = now, .cpu_us = main_cpu_us, .ran_at_us = now};
   if (std::exchange(absence_->cpu_us, main_cpu_us) != main_cpu_us) absence_->ran_at_us = now;
@@ -174,7 +174,7 @@ void SharedCore::watch_absence(uint64_t main_cpu_us) {
   // Only a long absence of the main thread makes this node unelectable. Short ones are frequent
   // under load: busy followers would decline transfers, and might never replace a dead leader.
   const bool is_long = absence_->hangs || away_us() >= options_.raft.election_timeout_us / 2;
-  if (is_long && !std::exchange(absence_->bars_election, true)) follow_electable();
+  if (is_long && !std::exchange(absence_->bars_election, true)) update_core_electable();
 }
 
 }  // namespace raftkv::server

@@ -90,7 +90,7 @@ class SharedCore {
   bool main_thread_hangs() const { return absence_ && absence_->hangs; }
 
  private:
-  struct Absence {
+  struct MainThreadAbsence {
     raft::MonotonicUs since_us = 0;
     uint64_t cpu_us = 0;
     raft::MonotonicUs ran_at_us = 0;  // when cpu_us last changed
@@ -102,8 +102,8 @@ class SharedCore {
   void sync_clock(raft::NodeId from, raft::Term term, uint64_t time_us);
   void queue_side_message(raft::NodeId from, std::string bytes);
   void send(raft::Message message);
-  void watch_absence(uint64_t main_cpu_us);
-  void follow_electable();
+  void detect_main_thread_hang(uint64_t main_cpu_us);
+  void update_core_electable();
 
   const ReplicaOptions& options_;
   ReplicaPorts& ports_;
@@ -112,7 +112,7 @@ class SharedCore {
   LogClock clock_;
   raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock
   raft::MonotonicUs monotonic_us_ = 0;
-  std::optional<Absence> absence_;
+  std::optional<MainThreadAbsence> absence_;
   std::atomic<raft::MonotonicUs> progress_us_ = 0;
   std::atomic<bool> standby_ran_ = false;
   Inbox inbox_;
@@ -120,7 +120,7 @@ class SharedCore {
   // thread. Bounded: at most one grant per registered read, and one request per follower.
   std::vector<raft::ReadGrant> grants_;
   std::vector<raft::SnapshotRequest> snapshot_requests_;
-  raft::Term requests_term_ = 0;
+  raft::Term snapshot_requests_term_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -9,13 +9,13 @@ namespace raftkv::server {
 SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot)
     : limits_(limits),
       applied_(snapshot),
-      snapshot_(snapshot),
-      before_snapshot_(snapshot),
-      first_(snapshot == 0),
+      snapshot_index_(snapshot),
+      previous_snapshot_index_(snapshot),
+      next_is_first_(snapshot == 0),
       marks_{{snapshot, 0}} {}
 
 void SnapshotTrigger::applied(const raft::Entry& entry, uint64_t total_us) {
-  us_total_ = total_us;
+  apply_us_total_ = total_us;
   applied_ = entry.index;
   bytes_total_ += entry.bytes();
   if (bytes_total_ - marks_.back().bytes_end >= kMarkBytes) {
@@ -29,16 +29,16 @@ void SnapshotTrigger::log_begins_at(raft::Index first) {
 }
 
 void SnapshotTrigger::restored(raft::Index index) {
-  applied_ = snapshot_ = before_snapshot_ = index;
-  first_ = true;
-  bytes_at_snapshot_ = bytes_before_snapshot_ = bytes_total_;
-  us_at_snapshot_ = us_before_snapshot_ = us_total_;
+  applied_ = snapshot_index_ = previous_snapshot_index_ = index;
+  next_is_first_ = true;
+  bytes_at_snapshot_ = bytes_at_previous_snapshot_ = bytes_total_;
+  apply_us_at_snapshot_ = apply_us_at_previous_snapshot_ = apply_us_total_;
   marks_ = {{index, bytes_total_}};
 }
 
 bool SnapshotTrigger::due() const {
   if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
-  return (limits_.apply_us != 0 && us_total_ - us_at_snapshot_ >= limits_.apply_us) ||
+  return (limits_.apply_us != 0 && apply_us_total_ - apply_us_at_snapshot_ >= limits_.apply_us) ||
          (limits_.log_entries != 0 && entries_since() >= limits_.log_entries) ||
          (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
 }
@@ -47,25 +47,27 @@ bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes, bool last_is_durabl
   constexpr uint64_t kLongBytes = uint64_t{64} << 20;  // about a second
   constexpr uint64_t kLongUs = 5'000'000;
   if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
-  const uint64_t bytes = last_is_durable ? bytes_since() : bytes_total_ - bytes_before_snapshot_;
-  const uint64_t us = us_total_ - (last_is_durable ? us_at_snapshot_ : us_before_snapshot_);
+  const uint64_t bytes =
+      last_is_durable ? bytes_since() : bytes_total_ - bytes_at_previous_snapshot_;
+  const uint64_t us =
+      apply_us_total_ - (last_is_durable ? apply_us_at_snapshot_ : apply_us_at_previous_snapshot_);
   return bytes >= std::max(kLongBytes, dataset_bytes / 2) || us >= kLongUs;
 }
 
 void SnapshotTrigger::begun() {
-  before_snapshot_ = snapshot_;
-  before_first_ = std::exchange(first_, false);
-  bytes_before_snapshot_ = bytes_at_snapshot_;
-  snapshot_ = applied_;
+  previous_snapshot_index_ = snapshot_index_;
+  previous_was_first_ = std::exchange(next_is_first_, false);
+  bytes_at_previous_snapshot_ = bytes_at_snapshot_;
+  snapshot_index_ = applied_;
   bytes_at_snapshot_ = bytes_total_;
-  us_before_snapshot_ = std::exchange(us_at_snapshot_, us_total_);
+  apply_us_at_previous_snapshot_ = std::exchange(apply_us_at_snapshot_, apply_us_total_);
 }
 
 void SnapshotTrigger::failed() {
-  snapshot_ = before_snapshot_;
-  first_ = before_first_;
-  bytes_at_snapshot_ = bytes_before_snapshot_;
-  us_at_snapshot_ = us_before_snapshot_;
+  snapshot_index_ = previous_snapshot_index_;
+  next_is_first_ = previous_was_first_;
+  bytes_at_snapshot_ = bytes_at_previous_snapshot_;
+  apply_us_at_snapshot_ = apply_us_at_previous_snapshot_;
 }
 
 raft::Index SnapshotTrigger::first_kept(raft::Index snapshot) const {
@@ -79,7 +81,7 @@ raft::Index SnapshotTrigger::first_kept(raft::Index snapshot) const {
   return std::min(std::max(by_count, by_bytes), snapshot + 1);
 }
 
-uint64_t SnapshotTrigger::bytes_behind(raft::Index index) const {
+uint64_t SnapshotTrigger::bytes_applied_after(raft::Index index) const {
   const auto behind = std::ranges::upper_bound(marks_, index, {}, &Mark::index);
   return bytes_total_ - (behind == marks_.begin() ? *behind : *std::prev(behind)).bytes_end;
 }

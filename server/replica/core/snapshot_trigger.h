@@ -49,7 +49,7 @@ class SnapshotTrigger {
   raft::Index applied_index() const { return applied_; }
   uint64_t bytes_applied() const { return bytes_total_; }  // since this process began
   uint64_t bytes_since() const { return bytes_total_ - bytes_at_snapshot_; }
-  uint64_t entries_since() const { return applied_ - snapshot_; }
+  uint64_t entries_since() const { return applied_ - snapshot_index_; }
 
   // A snapshot of the current state begins. What is applied from now on counts for the next one.
   void begun();
@@ -60,13 +60,14 @@ class SnapshotTrigger {
   raft::Index first_kept(raft::Index snapshot) const;
   // The bytes of the applied entries after `index`, as far as this process knows them. The result
   // may be too large by up to kMarkBytes.
-  uint64_t bytes_behind(raft::Index index) const;
+  uint64_t bytes_applied_after(raft::Index index) const;
   // The log now begins with the entry `first`.
   void log_begins_at(raft::Index first);
 
  private:
   uint64_t log_bytes() const {
-    return first_ && limits_.first_log_bytes != 0 ? limits_.first_log_bytes : limits_.log_bytes;
+    return next_is_first_ && limits_.first_log_bytes != 0 ? limits_.first_log_bytes
+                                                          : limits_.log_bytes;
   }
 
   // How many bytes had been applied when an entry ended. There is a mark for about every
@@ -79,16 +80,16 @@ class SnapshotTrigger {
 
   SnapshotLimits limits_;
   raft::Index applied_;
-  raft::Index snapshot_;         // index of the last snapshot that was begun
-  raft::Index before_snapshot_;  // index of the snapshot before snapshot_
-  bool first_;                   // the next snapshot is the first: see first_log_bytes
-  bool before_first_ = false;
+  raft::Index snapshot_index_;           // index of the last snapshot that was begun
+  raft::Index previous_snapshot_index_;  // index of the snapshot before snapshot_index_
+  bool next_is_first_;                   // the next snapshot is the first: see first_log_bytes
+  bool previous_was_first_ = false;
   uint64_t bytes_total_ = 0;
   uint64_t bytes_at_snapshot_ = 0;
-  uint64_t bytes_before_snapshot_ = 0;
-  uint64_t us_total_ = 0;
-  uint64_t us_at_snapshot_ = 0;
-  uint64_t us_before_snapshot_ = 0;
+  uint64_t bytes_at_previous_snapshot_ = 0;
+  uint64_t apply_us_total_ = 0;
+  uint64_t apply_us_at_snapshot_ = 0;
+  uint64_t apply_us_at_previous_snapshot_ = 0;
   std::deque<Mark> marks_;  // never empty
 };
 

@@ -12,18 +12,18 @@ class TurnBudget {
 
   void begin_turn() {
     spent_ns_ = 0;
-    any_ = false;
+    has_run_step_ = false;
   }
   void add_step(uint64_t ns) {
     spent_ns_ += ns;
-    any_ = true;
+    has_run_step_ = true;
   }
-  bool over() const { return any_ && spent_ns_ >= max_ns_; }
+  bool over() const { return has_run_step_ && spent_ns_ >= max_ns_; }
 
  private:
   const uint64_t max_ns_;
   uint64_t spent_ns_ = 0;
-  bool any_ = false;
+  bool has_run_step_ = false;
 };
 
 }  // namespace raftkv::server

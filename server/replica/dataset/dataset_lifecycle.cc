@@ -18,7 +18,7 @@ DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state,
       snapshots_(consensus.options().snapshots, store, recovered.snapshot, recovered.lost_snapshot,
                  [&consensus] { return consensus.ports().now_monotonic_us(); }),
       load_until_(std::min(recovered.hard_state.commit, recovered.last_index)),
-      awaited_index_(recovered.snapshot.index) {}
+      loading_snapshot_index_(recovered.snapshot.index) {}
 
 void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
@@ -35,9 +35,10 @@ bool DatasetLifecycle::may_be_discarded() const {
 }
 
 void DatasetLifecycle::load(LoadedState state) {
-  RAFTKV_CHECK(state.meta.index == awaited_index_, "another snapshot was loaded than was due");
+  RAFTKV_CHECK(state.meta.index == loading_snapshot_index_,
+               "another snapshot was loaded than was due");
   state_.restore(std::move(state));
-  awaited_index_ = 0;
+  loading_snapshot_index_ = 0;
   consensus_.node().set_electable(true);
 }
 
@@ -50,7 +51,7 @@ void DatasetLifecycle::install(LoadedState state) {
   state_.restore(std::move(state));
   snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
   // Stops waiting for the snapshot that is being loaded at startup: the installed one is newer.
-  if (std::exchange(awaited_index_, 0) != 0) consensus_.node().set_electable(true);
+  if (std::exchange(loading_snapshot_index_, 0) != 0) consensus_.node().set_electable(true);
 }
 
 bool DatasetLifecycle::request_snapshot() {
@@ -65,8 +66,10 @@ bool DatasetLifecycle::advance_snapshot() {
   const raft::MonotonicUs now = consensus_.monotonic_us();
   const raft::Index last = consensus_.node().last_index();
   if (std::exchange(last_seen_index_, last) != last) last_write_us_ = now;
-  const bool awaited = snapshots_.newest().index < expedited_ && now - last_write_us_ >= kIdleUs;
-  snapshots_.set_urgent(hurry_ || limit_lifted_ || awaited || waits_for_snapshot());
+  const bool awaited =
+      snapshots_.newest().index < expedited_index_ && now - last_write_us_ >= kIdleUs;
+  snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || awaited ||
+                        waits_for_snapshot());
   return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
 }
 

@@ -24,7 +24,7 @@ class DatasetLifecycle {
                    const raft::RecoveredState& recovered);
 
   // True until the snapshot from which this process starts is loaded.
-  bool awaits_snapshot() const { return awaited_index_ != 0; }
+  bool awaits_snapshot() const { return loading_snapshot_index_ != 0; }
   // The entries up to this index were committed before this process started.
   raft::Index load_until() const { return load_until_; }
   // True if clients get LOADING instead of data.
@@ -33,7 +33,7 @@ class DatasetLifecycle {
            waits_to_skip();
   }
   bool waits_to_skip() const {
-    return !awaits_snapshot() && poison_vote_.holds(state_.applied_index() + 1);
+    return !awaits_snapshot() && poison_vote_.blocks_entry(state_.applied_index() + 1);
   }
   // True if the next entry of the log may be applied now.
   bool may_apply() const {
@@ -70,12 +70,14 @@ class DatasetLifecycle {
   // Requests a snapshot for one of the next turns. False if nothing was applied since the last one.
   bool request_snapshot();
   // While this is set, snapshots are written as fast as the disk allows.
-  void hurry_snapshot(bool hurry) { hurry_ = hurry; }
+  void hurry_snapshot(bool hurry) { snapshot_urgent_ = hurry; }
   // Speeds up the snapshot that will include `index`, because a client waits for it (SAVE). Until
   // it exists, the write rate limit applies only while the log is growing.
-  void expedite_snapshot(raft::Index index) { expedited_ = std::max(expedited_, index); }
+  void expedite_snapshot(raft::Index index) {
+    expedited_index_ = std::max(expedited_index_, index);
+  }
   // Removes the rate limit for writing snapshots, because this process is about to exit.
-  void lift_snapshot_limit() { limit_lifted_ = true; }
+  void lift_snapshot_limit() { snapshot_rate_unlimited_ = true; }
   // Does a slice of the snapshot that is being taken. True if there is more to do at once.
   bool advance_snapshot();
   // When a failed snapshot is tried again; UINT64_MAX if none has failed.
@@ -91,11 +93,11 @@ class DatasetLifecycle {
   const PoisonVote& poison_vote_;
   SnapshotManager snapshots_;
   const raft::Index load_until_;
-  raft::Index awaited_index_;  // of the snapshot that is being loaded; 0: none
+  raft::Index loading_snapshot_index_;  // of the snapshot that is being loaded; 0: none
   bool diverged_ = false;
-  bool hurry_ = false;
-  bool limit_lifted_ = false;
-  raft::Index expedited_ = 0;
+  bool snapshot_urgent_ = false;
+  bool snapshot_rate_unlimited_ = false;
+  raft::Index expedited_index_ = 0;
   raft::Index last_seen_index_ = 0;  // the log's last index; it last changed at last_write_us_
   raft::MonotonicUs last_write_us_ = 0;
 };

@@ -20,13 +20,13 @@ constexpr raft::MonotonicUs kVoteValidUs = 4 * kSecondUs;
 
 constexpr size_t kReadBytes = size_t{1} << 20;  // of the log, in one turn
 
-bool majority(const std::vector<raft::NodeId>& voters, const auto& agrees) {
+bool has_majority_that(const std::vector<raft::NodeId>& voters, const auto& agrees) {
   return 2 * static_cast<size_t>(std::ranges::count_if(voters, agrees)) > voters.size();
 }
 
 }  // namespace
 
-bool PoisonVote::look_ahead(const raft::LogReader& log, raft::Index committed) {
+bool PoisonVote::scan_for_decision(const raft::LogReader& log, raft::Index committed) {
   scanned_to_ = std::max(scanned_to_, command().index);
   if (undecided_.empty() || scanned_to_ >= committed) return false;
   std::vector<raft::Entry> entries;
@@ -39,10 +39,10 @@ bool PoisonVote::look_ahead(const raft::LogReader& log, raft::Index committed) {
     if (skip == nullptr || skip->command != command()) continue;
     decided_.insert(undecided_.extract(undecided_.begin()));
     scanned_to_ = 0;
-    since_us_ = 0;
-    applied_.clear();
+    waiting_since_us_ = 0;
+    members_that_applied_.clear();
     waiting_.clear();
-    waiting_elsewhere_.clear();
+    waiting_for_other_command_.clear();
     return true;
   }
   return false;
@@ -71,7 +71,7 @@ std::optional<PoisonVote::Message> PoisonVote::decode(std::string_view bytes) {
 }
 
 std::optional<PoisonVote::Message> PoisonVote::take_due_message(raft::MonotonicUs now) {
-  if (since_us_ == 0) since_us_ = resend_at_us_ = now + kFirstMessageDelayUs;
+  if (waiting_since_us_ == 0) waiting_since_us_ = resend_at_us_ = now + kFirstMessageDelayUs;
   if (now < resend_at_us_) return std::nullopt;
   resend_at_us_ = now + kResendUs;
   return Message{.kind = Message::Kind::kWaits, .command = command()};
@@ -79,7 +79,8 @@ std::optional<PoisonVote::Message> PoisonVote::take_due_message(raft::MonotonicU
 
 bool PoisonVote::record_waiting(raft::NodeId member, CommandPosition position,
                                 raft::MonotonicUs now) {
-  if (position != command()) return std::exchange(waiting_elsewhere_[member], position) != position;
+  if (position != command())
+    return std::exchange(waiting_for_other_command_[member], position) != position;
   waiting_[member] = now;
   return false;
 }
@@ -92,8 +93,8 @@ bool PoisonVote::waits(raft::NodeId member, raft::MonotonicUs now) const {
 bool PoisonVote::agreed(const raft::Membership& membership, const raft::Status& leader,
                         raft::MonotonicUs now) const {
   const auto agrees = [&](raft::NodeId id) { return id == leader.id || waits(id, now); };
-  return now >= since_us_ && majority(membership.voters, agrees) &&
-         (!membership.joint() || majority(membership.outgoing_voters, agrees)) &&
+  return now >= waiting_since_us_ && has_majority_that(membership.voters, agrees) &&
+         (!membership.joint() || has_majority_that(membership.outgoing_voters, agrees)) &&
          std::ranges::all_of(leader.peers, [&](const raft::PeerStatus& peer) {
            return peer.learner || !peer.active || agrees(peer.id);
          });

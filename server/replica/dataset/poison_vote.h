@@ -40,12 +40,12 @@ class PoisonVote {
     return undecided_.empty() ? CommandPosition{} : *undecided_.begin();
   }
   // True if the entry at `index` has the next undecided poison command, and so must not be applied.
-  bool holds(raft::Index index) const { return index == command().index; }
+  bool blocks_entry(raft::Index index) const { return index == command().index; }
   bool skips(CommandPosition position) const { return decided_.contains(position); }
 
   // Scans the log after the entry of command(), up to `committed`, one chunk per call. True if the
   // log says that the command is skipped. Then command() is the next one.
-  bool look_ahead(const raft::LogReader& log, raft::Index committed);
+  bool scan_for_decision(const raft::LogReader& log, raft::Index committed);
 
   // --- side messages ---------------------------------------------------------------------------
   struct Message {
@@ -72,7 +72,7 @@ class PoisonVote {
   // Records that `member` waits. True if it has begun to wait for another command than this node.
   bool record_waiting(raft::NodeId member, CommandPosition position, raft::MonotonicUs now);
   // Records that `member` has applied the command. True the first time.
-  bool record_applied(raft::NodeId member) { return applied_.insert(member).second; }
+  bool record_applied(raft::NodeId member) { return members_that_applied_.insert(member).second; }
   // For a waiting leader. True if all reachable voters wait as well, and they are a quorum.
   bool agreed(const raft::Membership& membership, const raft::Status& leader,
               raft::MonotonicUs now) const;
@@ -84,12 +84,12 @@ class PoisonVote {
   std::set<CommandPosition> decided_;
   // The fields below belong to the vote on command(), and start anew for the next poison command.
   raft::Index scanned_to_ = 0;
-  raft::MonotonicUs since_us_ = 0;  // when this node first says that it waits
+  raft::MonotonicUs waiting_since_us_ = 0;  // when this node first says that it waits
   raft::MonotonicUs resend_at_us_ = 0;
-  std::set<raft::NodeId> applied_;
+  std::set<raft::NodeId> members_that_applied_;
   std::map<raft::NodeId, raft::MonotonicUs>
       waiting_;  // for the same command, and when they last said so
-  std::map<raft::NodeId, CommandPosition> waiting_elsewhere_;
+  std::map<raft::NodeId, CommandPosition> waiting_for_other_command_;
 };
 
 }  // namespace raftkv::server

@@ -20,7 +20,7 @@ constexpr char kLostVotersHint[] =
 
 // True if the membership has another voter. An empty membership counts as if it had: this node
 // waits to be added to a group.
-bool has_others(const raft::Membership& membership, raft::NodeId self) {
+bool has_other_voters(const raft::Membership& membership, raft::NodeId self) {
   const auto is_other = [self](raft::NodeId id) { return id != self; };
   return membership == raft::Membership{} || std::ranges::any_of(membership.voters, is_other) ||
          std::ranges::any_of(membership.outgoing_voters, is_other);
@@ -29,7 +29,7 @@ bool has_others(const raft::Membership& membership, raft::NodeId self) {
 std::expected<raft::RecoveredState, std::string> discard_and_recover(
     storage::LogStore& log, storage::Discard what, const raft::Membership& membership,
     raft::NodeId self, const std::string& lost) {
-  if (!has_others(membership, self)) {
+  if (!has_other_voters(membership, self)) {
     const bool log_is_damaged = what == storage::Discard::kEntries;
     return std::unexpected(lost + kOnlyVoterHint + (log_is_damaged ? kLostVotersHint : ""));
   }

@@ -10,21 +10,21 @@ namespace raftkv::server {
 namespace {
 
 // How many keys the snapshot scans between two reads of the clock.
-constexpr size_t kStep = 16;
-// The log is kept for a follower that is behind, but only up to the larger of kLogFactor times the
-// snapshot threshold and kSnapshotFactor times the snapshot's size. Beyond that, the snapshot is
-// the quicker way. With a lower limit, a follower might never catch up with a large dataset: while
-// a snapshot is sent and loaded, the log grows, and the entries that the follower needs next would
-// be compacted already.
-constexpr uint64_t kLogFactor = 4;
-constexpr uint64_t kSnapshotFactor = 2;
+constexpr size_t kKeysPerClockRead = 16;
+// The log is kept for a follower that is behind, but only up to the larger of
+// kRetainedLogPerThreshold times the snapshot threshold and kRetainedLogPerSnapshotSize times the
+// snapshot's size. Beyond that, the snapshot is the quicker way. With a lower limit, a follower
+// might never catch up with a large dataset: while a snapshot is sent and loaded, the log grows,
+// and the entries that the follower needs next would be compacted already.
+constexpr uint64_t kRetainedLogPerThreshold = 4;
+constexpr uint64_t kRetainedLogPerSnapshotSize = 2;
 // Writing a snapshot should take about this time, but not be slower than the rate below or faster
 // than the rate that is allowed. Nobody waits for a snapshot, so it should hardly delay clients.
 // But a large one must be finished before the log has grown too much.
 constexpr uint64_t kTargetWriteSeconds = 60;
 constexpr uint64_t kWriteRateMin = uint64_t{16} << 20;
 
-storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
+storage::SnapshotId to_snapshot_id(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
 }
 
@@ -36,17 +36,18 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
       store_(store),
       clock_(std::move(clock)),
       trigger_(options_.limits, newest.index),
-      slices_(options_.slice_us),
+      slice_budget_(options_.slice_us),
       newest_(newest),
-      lost_(lost),
-      newest_bytes_(bytes_of(newest)) {
+      lost_snapshot_index_(lost),
+      newest_bytes_(snapshot_file_bytes(newest)) {
   status_.index = status_.recorded_index = newest.index;
 }
 
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
-  if (job_ != nullptr || !recorded_ || !(status_.requested || trigger_.due())) return false;
+  if (job_ != nullptr || !newest_in_log_metadata_ || !(status_.requested || trigger_.due()))
+    return false;
   if (!status_.requested && clock_() < retry_at_us_) return false;
-  return state.applied_index() > newest_.index && state.applied_index() >= lost_ &&
+  return state.applied_index() > newest_.index && state.applied_index() >= lost_snapshot_index_ &&
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);
 }
 
@@ -91,14 +92,14 @@ bool SnapshotManager::advance(CoreHandle& node, StateMachine& state, uint64_t wa
     return false;
   }
   uint64_t now = clock_();
-  const uint64_t end = now + slices_.slice_us(now);
+  const uint64_t end = now + slice_budget_.slice_us(now);
   bool more = true;
-  while ((more = job_->advance(kStep)) && (now = clock_()) < end) {
+  while ((more = job_->advance(kKeysPerClockRead)) && (now = clock_()) < end) {
   }
-  slices_.ended(now);
+  slice_budget_.ended(now);
   status_.keys_done = job_->keys_done();
   if (job_->state() == storage::SnapshotJob::State::kDone) {
-    finished(node, wall_us);
+    on_job_finished(node, wall_us);
     return false;
   }
   if (job_->state() == storage::SnapshotJob::State::kFailed) {
@@ -130,7 +131,7 @@ bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
   return true;
 }
 
-void SnapshotManager::finished(CoreHandle& node, uint64_t wall_us) {
+void SnapshotManager::on_job_finished(CoreHandle& node, uint64_t wall_us) {
   replace_newest(meta_, wall_us);
   status_.bytes = job_->bytes_written();
   status_.took_us = clock_() - began_us_;
@@ -140,9 +141,9 @@ void SnapshotManager::finished(CoreHandle& node, uint64_t wall_us) {
 }
 
 void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
-  previous_ = id_of(std::exchange(newest_, meta));
-  newest_bytes_ = bytes_of(meta);
-  recorded_ = false;
+  previous_snapshot_ = to_snapshot_id(std::exchange(newest_, meta));
+  newest_bytes_ = snapshot_file_bytes(meta);
+  newest_in_log_metadata_ = false;
   status_.in_progress = false;
   status_.index = meta.index;
   status_.saved_wall_us = wall_us;
@@ -150,8 +151,8 @@ void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wa
 }
 
 void SnapshotManager::recorded(CoreHandle& node, raft::Index index) {
-  if (recorded_ || index < newest_.index) return;
-  recorded_ = true;
+  if (newest_in_log_metadata_ || index < newest_.index) return;
+  newest_in_log_metadata_ = true;
   status_.recorded_index = newest_.index;
   compact_log(node);
   remove_old_files();
@@ -169,15 +170,15 @@ void SnapshotManager::failed(const std::string& why) {
   retry_at_us_ = clock_() + options_.limits.retry_us;
 }
 
-uint64_t SnapshotManager::bytes_of(const raft::SnapshotMeta& meta) const {
+uint64_t SnapshotManager::snapshot_file_bytes(const raft::SnapshotMeta& meta) const {
   if (meta.index == 0) return 0;
-  const auto file = store_.open(id_of(meta));
+  const auto file = store_.open(to_snapshot_id(meta));
   return file ? (*file)->size() : 0;
 }
 
 void SnapshotManager::compact_log(CoreHandle& node, bool for_followers) {
   const raft::Index first = trigger_.first_kept(newest_.index);
-  const raft::Index needed = for_followers ? first_needed(node) : first;
+  const raft::Index needed = for_followers ? first_index_to_retain(node) : first;
   retains_log_ = needed < first;
   const raft::Index never_kept = std::min(newest_.index, compact_through_);
   node.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
@@ -187,23 +188,23 @@ void SnapshotManager::compact_log(CoreHandle& node, bool for_followers) {
 void SnapshotManager::compact_retained_log(CoreHandle& node, bool disk_full) {
   if (!retains_log_ || newest_.index == 0) return;
   // A compaction records its snapshot, and the log must not record an older one than the lost one.
-  if (newest_.index < lost_) return;
-  if (disk_full || first_needed(node) >= trigger_.first_kept(newest_.index)) {
+  if (newest_.index < lost_snapshot_index_) return;
+  if (disk_full || first_index_to_retain(node) >= trigger_.first_kept(newest_.index)) {
     compact_log(node, /*for_followers=*/false);
   }
 }
 
 // The first entry that is kept for followers: for those that answer, and are behind the newest
 // snapshot.
-raft::Index SnapshotManager::first_needed(const CoreHandle& node) const {
+raft::Index SnapshotManager::first_index_to_retain(const CoreHandle& node) const {
   const SnapshotLimits& limits = options_.limits;
-  const uint64_t most =
-      std::max({kLogFactor * limits.log_bytes, kSnapshotFactor * newest_bytes_, limits.tail_bytes});
+  const uint64_t most = std::max({kRetainedLogPerThreshold * limits.log_bytes,
+                                  kRetainedLogPerSnapshotSize * newest_bytes_, limits.tail_bytes});
   const auto worth_keeping = [&](raft::Index has) {
-    return has + 1 >= node.first_index() && trigger_.bytes_behind(has) <= most;
+    return has + 1 >= node.first_index() && trigger_.bytes_applied_after(has) <= most;
   };
   raft::Index first = newest_.index + 1;
-  for (const raft::Index needed : readers_) {
+  for (const raft::Index needed : reader_next_indexes_) {
     if (worth_keeping(needed - 1)) first = std::min(first, needed);
   }
   for (const raft::PeerStatus& peer : node.status().peers) {
@@ -225,13 +226,13 @@ void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
   if (index != 0) transfers_[to].installed = index;
 }
 
-// Removes the snapshot files older than newest_, except previous_. A failure is retried after the
-// next snapshot. Newer files have come from other nodes, and are about to be installed.
+// Removes the snapshot files older than newest_, except previous_snapshot_. A failure is retried
+// after the next snapshot. Newer files have come from other nodes, and are about to be installed.
 void SnapshotManager::remove_old_files() {
   const auto files = store_.list();
   if (!files) return;
   for (const storage::SnapshotInfo& file : *files) {
-    if (file.id >= id_of(newest_) || file.id == previous_) continue;
+    if (file.id >= to_snapshot_id(newest_) || file.id == previous_snapshot_) continue;
     if (auto removed = store_.remove(file.id); !removed) status_.error = removed.error().text;
   }
 }

@@ -48,7 +48,7 @@ class SnapshotManager {
   }
   bool replay_is_long(const StateMachine& state) const {
     return trigger_.replay_is_long(state.databases().memory_used(),
-                                   recorded_ && !status_.in_progress);
+                                   newest_in_log_metadata_ && !status_.in_progress);
   }
   bool is_due(const StateMachine& state) const { return !suspended_ && is_wanted(state); }
   // While suspended, no snapshot begins. So the newest snapshot stays, with the log after it.
@@ -103,7 +103,9 @@ class SnapshotManager {
   // `to` has installed the snapshot at `index`. 0: the transfer has failed.
   void transfer_ended(raft::NodeId to, raft::Index index);
   // Keeps the log from each index in `needed` on, as for a follower that needs that entry next.
-  void keep_for_readers(std::vector<raft::Index> needed) { readers_ = std::move(needed); }
+  void keep_for_readers(std::vector<raft::Index> needed) {
+    reader_next_indexes_ = std::move(needed);
+  }
   // Call this once a turn. Compacts the entries that were retained for followers and are no longer
   // needed, or all of them if the disk is full.
   void compact_retained_log(CoreHandle& node, bool disk_full);
@@ -121,33 +123,34 @@ class SnapshotManager {
     raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
   };
 
-  void finished(CoreHandle& node, uint64_t wall_us);
+  void on_job_finished(CoreHandle& node, uint64_t wall_us);
   void failed(const std::string& why);
   void delete_abandoned_job();
   void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
   void remove_old_files();
-  uint64_t bytes_of(const raft::SnapshotMeta& meta) const;
+  uint64_t snapshot_file_bytes(const raft::SnapshotMeta& meta) const;
   // Compacts the log up to the newest snapshot, except its tail and what followers need.
   void compact_log(CoreHandle& node, bool for_followers = true);
-  raft::Index first_needed(const CoreHandle& node) const;
+  raft::Index first_index_to_retain(const CoreHandle& node) const;
 
   SnapshotManagerOptions options_;
   storage::SnapshotStore& store_;
   Clock clock_;
   SnapshotTrigger trigger_;
-  BackgroundBudget slices_;
+  BackgroundBudget slice_budget_;
   std::unique_ptr<storage::SnapshotJob> job_;
   raft::SnapshotMeta meta_;  // of the snapshot that job_ writes
   raft::SnapshotMeta newest_;
-  const raft::Index lost_;
-  storage::SnapshotId previous_;
-  bool recorded_ = true;    // newest_ is in the log's metadata; until then these name previous_
+  const raft::Index lost_snapshot_index_;
+  storage::SnapshotId previous_snapshot_;
+  bool newest_in_log_metadata_ =
+      true;  // newest_ is in the log's metadata; until then these name previous_snapshot_
   bool abandoned_ = false;  // job_ was abandoned, but its writer is still running
   uint64_t began_us_ = 0;
   uint64_t retry_at_us_ = 0;
   uint64_t newest_bytes_;
   std::map<raft::NodeId, Transfer> transfers_;
-  std::vector<raft::Index> readers_;
+  std::vector<raft::Index> reader_next_indexes_;
   bool suspended_ = false;
   bool retains_log_ = true;  // the last compaction kept entries for a follower
   raft::Index compact_through_ = 0;

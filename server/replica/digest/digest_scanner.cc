@@ -7,8 +7,9 @@ namespace raftkv::server {
 namespace {
 
 // How many keys the digest scans between two reads of the clock. Values may be large.
-constexpr size_t kEntryStep = 32;
-constexpr uint64_t kElementStep = 512;  // elements of a container per read of the clock
+constexpr size_t kDigestKeysPerClockRead = 32;
+constexpr uint64_t kDigestElementsPerClockRead =
+    512;  // elements of a container per read of the clock
 
 }  // namespace
 
@@ -18,7 +19,7 @@ void DigestScanner::begin(raft::Index index, const DigestCheck& check, StateMach
     return;
   }
   index_ = index;
-  own_.reset();
+  own_digest_.reset();
   verdict_.reset();
   sessions_ = check.with_sessions ? state.digest_of_parts() : Digest{};
   sum_.emplace(state.log_time_ms());
@@ -31,23 +32,23 @@ void DigestScanner::begin(raft::Index index, const DigestCheck& check, StateMach
 bool DigestScanner::advance(StateMachine& state, uint64_t wall_us) {
   if (!sum_) return false;
   uint64_t now = clock_();
-  const uint64_t end = now + slices_.slice_us(now);
+  const uint64_t end = now + slice_budget_.slice_us(now);
   do {
     // Old values that writes have replaced take memory until they are added, so they come first.
-    if (sum_->work(kElementStep)) continue;
-    if (state.databases().advance_scan(data::ScanKind::kDigest, kEntryStep)) continue;
-    if (sum_->work(kElementStep)) continue;
-    own_ = sum_->sum();
-    own_->low += sessions_.low;
-    own_->high += sessions_.high;
+    if (sum_->work(kDigestElementsPerClockRead)) continue;
+    if (state.databases().advance_scan(data::ScanKind::kDigest, kDigestKeysPerClockRead)) continue;
+    if (sum_->work(kDigestElementsPerClockRead)) continue;
+    own_digest_ = sum_->sum();
+    own_digest_->low += sessions_.low;
+    own_digest_->high += sessions_.high;
     sum_.reset();
     status_.in_progress = false;
     status_.last_index = index_;
-    status_.last_value = *own_;
+    status_.last_value = *own_digest_;
     compare_with_verdict(wall_us);
     return false;
   } while ((now = clock_()) < end);
-  slices_.ended(now);
+  slice_budget_.ended(now);
   return true;
 }
 
@@ -59,29 +60,29 @@ void DigestScanner::decided(const DigestVerdict& verdict, uint64_t wall_us) {
 }
 
 void DigestScanner::compare_with_verdict(uint64_t wall_us) {
-  if (!own_ || !verdict_ || !verdict_->digest) return;
+  if (!own_digest_ || !verdict_ || !verdict_->digest) return;
   ++status_.checks;
-  if (*own_ == *verdict_->digest) {
+  if (*own_digest_ == *verdict_->digest) {
     status_.last_ok_index = index_;
     status_.last_ok_wall_us = wall_us;
   } else {
     ++status_.mismatches;
-    difference_ = {.index = index_, .own = *own_, .majority = *verdict_->digest};
+    difference_ = {.index = index_, .own = *own_digest_, .majority = *verdict_->digest};
   }
 }
 
 void DigestScanner::forget(StateMachine& state) {
   if (sum_) state.databases().abandon_scan(data::ScanKind::kDigest);
   sum_.reset();
-  own_.reset();
+  own_digest_.reset();
   verdict_.reset();
   index_ = 0;
   status_.in_progress = false;
 }
 
 std::optional<DigestReport> DigestScanner::pending_report() const {
-  if (!own_ || verdict_) return std::nullopt;
-  return DigestReport{.index = index_, .digest = *own_};
+  if (!own_digest_ || verdict_) return std::nullopt;
+  return DigestReport{.index = index_, .digest = *own_digest_};
 }
 
 }  // namespace raftkv::server

@@ -21,7 +21,8 @@ class DigestScanner {
   using Clock = std::function<uint64_t()>;  // monotonic, microseconds
 
   // `slice_us`: the time that a turn may spend on the scan.
-  DigestScanner(uint64_t slice_us, Clock clock) : slices_(slice_us), clock_(std::move(clock)) {}
+  DigestScanner(uint64_t slice_us, Clock clock)
+      : slice_budget_(slice_us), clock_(std::move(clock)) {}
   DigestScanner(const DigestScanner&) = delete;
   DigestScanner& operator=(const DigestScanner&) = delete;
 
@@ -47,12 +48,12 @@ class DigestScanner {
  private:
   void compare_with_verdict(uint64_t wall_us);
 
-  BackgroundBudget slices_;
+  BackgroundBudget slice_budget_;
   Clock clock_;
   raft::Index index_ = 0;               // of the check that the members below belong to
   Digest sessions_;                     // digest of the replicated state other than keys
   std::optional<data::DigestSum> sum_;  // the running sum, during the scan
-  std::optional<Digest> own_;           // this node's digest, once the scan is finished
+  std::optional<Digest> own_digest_;    // this node's digest, once the scan is finished
   std::optional<DigestVerdict> verdict_;
   std::optional<DigestDifference> difference_;
   DigestStatus status_;

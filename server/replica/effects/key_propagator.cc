@@ -17,7 +17,7 @@ namespace raftkv::server {
 namespace {
 
 // A payload for RESTORE in the format of Redis 7.0: without the IDs that XADD IDMP remembers.
-std::string plain_payload(const data::ValueRef& value, data::TimeMs unix_epoch) {
+std::string redis70_dump_payload(const data::ValueRef& value, data::TimeMs unix_epoch) {
   if (!storage::has_newer_stream_state(value)) return storage::dump_value(value, unix_epoch).str();
   storage::RdbBlock block;
   block.unix_epoch = unix_epoch;
@@ -83,11 +83,12 @@ void KeyPropagator::send_container() {
   }
   if (value.type() == data::Type::kStream) {
     if (storage::has_released_entries(value))
-      return out_.add_obstacle(Obstacle::released_entries(key_));
+      return out_.add_obstacle(ReplicationObstacle::released_entries(key_));
     if (storage::has_unportable_text(value))
-      return out_.add_obstacle(Obstacle::unportable_text(key_));
+      return out_.add_obstacle(ReplicationObstacle::unportable_text(key_));
   }
-  send({"RESTORE", key_, "0", plain_payload(value, context_.databases.unix_epoch()), "REPLACE"});
+  send({"RESTORE", key_, "0", redis70_dump_payload(value, context_.databases.unix_epoch()),
+        "REPLACE"});
 }
 
 // --- elements ------------------------------------------------------------------------------------
@@ -129,7 +130,7 @@ void KeyPropagator::send_fields(const Words& fields) {
   }
   send_each("HSET", std::move(pairs));
   for (auto& [expiry, words] : expiring) {
-    out_.add_obstacle(Obstacle::field_ttls(key_));
+    out_.add_obstacle(ReplicationObstacle::field_ttls(key_));
     const std::string time = unix_text(expiry);
     const std::string count = std::to_string(words.size());
     words.insert(words.begin(), {time, "FIELDS", count});
@@ -203,7 +204,7 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
     if (!delivery) {
       send({"XACK", key_, name, stream::id_text(id)});
     } else if (delivery->released()) {
-      out_.add_obstacle(Obstacle::released_entries(key_));
+      out_.add_obstacle(ReplicationObstacle::released_entries(key_));
     } else {
       send({"XCLAIM", key_, name, groups.consumer_name(group, delivery->consumer), "0",
             stream::id_text(id), "TIME", unix_text(delivery->time_ms), "RETRYCOUNT",

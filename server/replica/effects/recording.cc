@@ -9,34 +9,34 @@
 
 namespace raftkv::server {
 
-Obstacle Obstacle::field_ttls(std::string_view key) {
+ReplicationObstacle ReplicationObstacle::field_ttls(std::string_view key) {
   return {Kind::kFieldTtls,
           "a hash has fields with TTLs, which need Redis 8 (with repl-rdb-channel yes) or Valkey 9 "
           "as the replica",
           storage::printable_key(key)};
 }
 
-Obstacle Obstacle::released_entries(std::string_view key) {
+ReplicationObstacle ReplicationObstacle::released_entries(std::string_view key) {
   return {Kind::kForAll,
           "a stream has pending entries that XNACK has released, which can't be sent to a replica; "
           "XCLAIM or XACK them",
           storage::printable_key(key)};
 }
 
-Obstacle Obstacle::unportable_text(std::string_view key) {
+ReplicationObstacle ReplicationObstacle::unportable_text(std::string_view key) {
   return {Kind::kForAll,
           "a stream has a field of 16378 or 2097146 bytes, which Redis 8 and Valkey misread; XDEL "
           "its entry",
           storage::printable_key(key)};
 }
 
-bool Obstacle::stops(ReplicaHandshake::Server server) const {
+bool ReplicationObstacle::stops(ReplicaHandshake::Server server) const {
   using Server = ReplicaHandshake::Server;
   if (kind != Kind::kFieldTtls) return kind == Kind::kForAll;
   return server != Server::kRedis8 && server != Server::kValkey9;
 }
 
-std::string Obstacle::text_with_key() const {
+std::string ReplicationObstacle::text_with_key() const {
   return key.empty() ? reason : fmt::format("{} (key {})", reason, key);
 }
 
@@ -63,21 +63,21 @@ void RecordingWriter::add(uint32_t database, Args words) {
   ++commands_;
 }
 
-void RecordingWriter::add_obstacle(Obstacle obstacle) {
+void RecordingWriter::add_obstacle(ReplicationObstacle obstacle) {
   if (obstacle.kind > item_.obstacle.kind) item_.obstacle = std::move(obstacle);
 }
 
 bool RecordingWriter::has_room_for(size_t bytes) {
-  if (item_.obstacle.kind == Obstacle::Kind::kForAll) return false;
+  if (item_.obstacle.kind == ReplicationObstacle::Kind::kForAll) return false;
   if (item_.bytes.size() + bytes <= bytes_max_) return true;
-  add_obstacle(Obstacle::for_all(
+  add_obstacle(ReplicationObstacle::for_all(
       "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
       "set this limit"));
   return false;
 }
 
 Recording RecordingWriter::take() {
-  if (item_.obstacle.kind == Obstacle::Kind::kForAll) {
+  if (item_.obstacle.kind == ReplicationObstacle::Kind::kForAll) {
     // Replaces the commands with one placeholder byte, which is never sent. It gives the obstacle
     // an offset in the backlog, at which each replica is dropped.
     std::string("\n").swap(item_.bytes);

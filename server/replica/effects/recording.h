@@ -14,7 +14,7 @@
 namespace raftkv::server {
 
 // Why an external replica can't be served.
-struct Obstacle {
+struct ReplicationObstacle {
   // Which external replicas can't be served: none, those without hash field TTLs, or all.
   enum class Kind : uint8_t { kNone, kFieldTtls, kForAll };
 
@@ -22,10 +22,12 @@ struct Obstacle {
   std::string reason{};
   std::string key{};  // printable, or empty. Only the replica is told: events show no keys
 
-  static Obstacle for_all(std::string reason) { return {Kind::kForAll, std::move(reason)}; }
-  static Obstacle field_ttls(std::string_view key);
-  static Obstacle released_entries(std::string_view key);
-  static Obstacle unportable_text(std::string_view key);
+  static ReplicationObstacle for_all(std::string reason) {
+    return {Kind::kForAll, std::move(reason)};
+  }
+  static ReplicationObstacle field_ttls(std::string_view key);
+  static ReplicationObstacle released_entries(std::string_view key);
+  static ReplicationObstacle unportable_text(std::string_view key);
 
   bool stops(ReplicaHandshake::Server server) const;
   std::string text_with_key() const;
@@ -35,7 +37,7 @@ struct Obstacle {
 // transactions or scripts).
 struct Recording {
   std::string bytes;
-  Obstacle obstacle{};
+  ReplicationObstacle obstacle{};
 };
 
 // Builds a Recording from the writes of one item (command, transaction or script) at a time.
@@ -45,7 +47,7 @@ class RecordingWriter {
   void add(uint32_t database, std::initializer_list<std::string_view> words) {
     add(database, Args(words));
   }
-  void add_obstacle(Obstacle obstacle);
+  void add_obstacle(ReplicationObstacle obstacle);
   // True if `bytes` more fit. Otherwise records an obstacle for all replicas.
   bool has_room_for(size_t bytes);
   void set_bytes_max(size_t bytes) { bytes_max_ = bytes; }

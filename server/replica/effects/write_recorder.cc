@@ -9,7 +9,7 @@ namespace raftkv::server {
 // --- while the write runs ------------------------------------------------------------------------
 
 KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
-  form_ = form;
+  propagation_ = form;
   next_ = next;
   if (form == Propagation::kElements || form == Propagation::kExpiration) {
     EditWatcher::current = this;
@@ -24,7 +24,7 @@ void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std:
   // its master would still see the key.
   if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
   if (event_class == EventClass::kMiss) return;
-  if (form_ == Propagation::kExpiration) {
+  if (propagation_ == Propagation::kExpiration) {
     return event == "del" ? out_.add(database, {"DEL", key}) : send_expired_fields(database, key);
   }
   if (events_.empty() || events_.back().database != database || events_.back().key != key) {
@@ -35,18 +35,18 @@ void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std:
 }
 
 void WriteRecorder::all_changed(const AffectedDatabases& databases) {
-  if (form_ != Propagation::kVerbatim) {
-    out_.add_obstacle(
-        Obstacle::for_all("a write has replaced whole databases, and has no form for replicas"));
+  if (propagation_ != Propagation::kVerbatim) {
+    out_.add_obstacle(ReplicationObstacle::for_all(
+        "a write has replaced whole databases, and has no form for replicas"));
   }
   if (next_ != nullptr) next_->all_changed(databases);
 }
 
-void WriteRecorder::edit_begins(std::string_view key) {
+void WriteRecorder::on_edit_begin(std::string_view key) {
   if (edits_.empty() || edits_.back().key != key) edits_.push_back({std::string(key)});
 }
 
-void WriteRecorder::element_changes(std::string_view name) {
+void WriteRecorder::on_element_change(std::string_view name) {
   std::vector<std::string>& elements = edits_.back().elements;
   if (elements.empty() || elements.back() != name) elements.emplace_back(name);
 }
@@ -66,7 +66,7 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
   EditWatcher::current = nullptr;
   // A write that fails may still have deleted keys or fields that had expired. The replica must not
   // get the command itself.
-  if (context != nullptr && (!failed || form_ == Propagation::kElements)) {
+  if (context != nullptr && (!failed || propagation_ == Propagation::kElements)) {
     // Pauses the write's memory limit: the recording has its own, and must not make the write fail.
     if (ceiling != nullptr) ceiling->pause();
     send(*context);
@@ -80,7 +80,7 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
 
 void WriteRecorder::send(const DataContext& context) {
   const Args args = context.args;
-  switch (form_) {
+  switch (propagation_) {
     case Propagation::kValues:
       return send_values(context);
     case Propagation::kVerbatim:

@@ -22,7 +22,7 @@ namespace raftkv::server {
 class WriteRecorder final : private KeyListener, private data::EditWatcher {
  public:
   // Returns null unless recording is on.
-  WriteRecorder* if_on() { return on_ ? this : nullptr; }
+  WriteRecorder* this_if_recording() { return on_ ? this : nullptr; }
   void set_on(bool on) { on_ = on; }
   RecordingWriter& out() { return out_; }
 
@@ -45,15 +45,15 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
                     std::string_view key) override;
   void all_changed(const AffectedDatabases& databases) override;
 
-  void edit_begins(std::string_view key) override;
-  void element_changes(std::string_view name) override;
+  void on_edit_begin(std::string_view key) override;
+  void on_element_change(std::string_view name) override;
   void entry_added(data::StreamId id) override { edits_.back().added.push_back(id); }
   void entry_erased(data::StreamId id) override { edits_.back().erased.push_back(id); }
-  void group_moves(uint64_t group) override { edits_.back().moved.push_back(group); }
+  void on_group_position_change(uint64_t group) override { edits_.back().moved.push_back(group); }
   void consumer_added(uint64_t group, std::string_view name) override {
     edits_.back().consumers.emplace_back(group, name);
   }
-  void pending_changes(uint64_t group, data::StreamId id) override {
+  void on_pending_entry_change(uint64_t group, data::StreamId id) override {
     edits_.back().pending.emplace_back(group, id);
   }
 
@@ -66,7 +66,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   bool on_ = false;
   RecordingWriter out_;
   // Of the current write.
-  Propagation form_ = Propagation::kNothing;
+  Propagation propagation_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;
   std::vector<Event> events_;  // successive events of a key are merged
   std::vector<EditedKey> edits_;

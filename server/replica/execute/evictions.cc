@@ -10,7 +10,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr std::string_view kTooMuchData =
+constexpr std::string_view kTooMuchDataError =
     "OOM command not allowed when used memory > 'maxmemory'. The command would leave far more data "
     "than that, and is undone";
 
@@ -23,7 +23,7 @@ const CommandSpec& evict_command() {
 
 // Returns the sorted keys of the commands in `records`, so that a write does not evict its own
 // keys.
-std::vector<DatabaseKey> keys_of(std::string_view records) {
+std::vector<DatabaseKey> keys_in_records(std::string_view records) {
   std::vector<DatabaseKey> keys;
   for_each_command(records, [&](const CommandSpec& spec, Args args, uint32_t database) {
     for_each_key(spec, args, [&](std::string_view key) { keys.emplace_back(database, key); });
@@ -40,10 +40,10 @@ void Evictions::make_room(Item& item, size_t used_before) {
   size_t evicted = 0;
   if (memory_.used() - used_before <= most && evictor_.has_candidates()) {
     const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
-    evicted = evict(item, target, SIZE_MAX, keys_of(item.records()));
+    evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
   }
   if (memory_.used() <= std::max(most, used_before)) return;
-  item.stop(kTooMuchData);
+  item.stop(kTooMuchDataError);
   for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
 }
 
@@ -63,9 +63,9 @@ size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
     // command.
     const size_t bytes = item.records().size() + encoded_size(words);
     if (item.wrote() && bytes > options_.command_bytes_max) break;
-    resp::ReplyWriter reply(unread_);
+    resp::ReplyWriter reply(discarded_reply_);
     item.run(evict_command(), words, key->database, reply, nullptr);
-    unread_.clear();
+    discarded_reply_.clear();
   }
   return keys;
 }

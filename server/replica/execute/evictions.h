@@ -36,7 +36,7 @@ class Evictions {
   StateMachine& state_;
   const MemoryBudget& memory_;
   Evictor evictor_;
-  resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
+  resp::ReplyBuffer discarded_reply_ = resp::ReplyBuffer::unread();
 };
 
 }  // namespace raftkv::server

@@ -13,14 +13,14 @@ namespace {
 constexpr size_t kExpiredPerTurn = 2000;
 // The longest timer. A key's expire time may be any 64-bit number of milliseconds, which would
 // overflow in microseconds.
-constexpr data::TimeMs kLongestWaitMs = 24 * 3'600'000;
+constexpr data::TimeMs kExpiryTimerMaxMs = 24 * 3'600'000;
 constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
-constexpr std::string_view kTookTooLong =
+constexpr std::string_view kTookTooLongError =
     "ERR the command ran for longer than --main_thread_busy_ms, so this node has handed over its "
     "leadership. The command has changed nothing; divide it, or raise the limit on every node";
 
-size_t ttls_in(const data::Databases& databases) {
+size_t count_ttls(const data::Databases& databases) {
   return databases.size_with_expiry() + databases.fields_with_expiry();
 }
 
@@ -46,17 +46,18 @@ Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memo
 
 bool Executor::may_read() const {
   if (!idle()) return false;
-  if (consensus_.leading()) return is_current() || stalled_ || dataset_.diverged();
+  if (consensus_.leading()) return is_ready_leader() || stalled_ || dataset_.diverged();
   return consensus_.clock().known() || consensus_.node().leader() == 0;
 }
 
-bool Executor::may_log() const {
-  return idle() && is_past_barriers() && !snapshot_due_ && !leadership_.transferring() &&
+bool Executor::may_write_ignoring_back_pressure() const {
+  return idle() && has_applied_barriers() && !snapshot_due_ && !leadership_.transferring() &&
          !dataset_.waits_for_snapshot();
 }
 
 bool Executor::may_write() const {
-  return may_log() && batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
+  return may_write_ignoring_back_pressure() &&
+         batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
          !memory_.undo_log_is_full();
 }
 
@@ -68,13 +69,14 @@ void Executor::begin(Requester* requester, const View& view) {
   if (view.kind == View::Kind::kExecuted) {
     // A long command may have run since the turn began, and a TTL must not begin in the past.
     consensus_.read_clock();
-    Stamp stamp = state_.stamp();
-    stamp.seed = consensus_.leading_term();
+    ReplayInputs replay_inputs = state_.replay_inputs();
+    replay_inputs.seed = consensus_.leading_term();
     // Items of the same millisecond share a stamp in the log.
-    if (consensus_.log_now_ms() > stamp.time_ms()) stamp.time_us = consensus_.log_now_us();
-    stamp.time_us = std::max(stamp.time_us, state_.log_time_us());
-    state_.set_stamp(stamp);
-    used_before_ = memory_.used();
+    if (consensus_.log_now_ms() > replay_inputs.time_ms())
+      replay_inputs.time_us = consensus_.log_now_us();
+    replay_inputs.time_us = std::max(replay_inputs.time_us, state_.log_time_us());
+    state_.set_replay_inputs(replay_inputs);
+    memory_used_before_ = memory_.used();
   } else {
     RAFTKV_CHECK(view.kind == View::Kind::kNone || batches_.empty(),
                  "a read of committed data would see writes in flight");
@@ -96,20 +98,20 @@ Outcome Executor::end() {
   // A command that ran so long that leadership was transferred gets an error, not a redirect. Its
   // client would repeat it, and depose one leader after the other.
   if (caused_leadership_loss()) {
-    item_.stop(kTookTooLong);
+    item_.stop(kTookTooLongError);
     item_.end();
     return {};
   }
   item_.check_memory();
-  item_.lift_ceiling();
-  if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, used_before_);
+  item_.remove_memory_ceiling();
+  if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, memory_used_before_);
   item_.end();
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};
   if (outcome.logged) {
     bytes_since_expiry_ += item_.records().size();
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
-    outcome.gate.batch = batches_.add(item_.stamp(), item_.records(), item_.savepoint(),
+    outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),
                                       requester_ != nullptr ? &requester_->writer : nullptr);
   } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {
     data::UndoLog& undo = state_.databases().undo();
@@ -117,9 +119,9 @@ Outcome Executor::end() {
         std::min(std::max(undo.take_dependency(), item_.dependency()), undo.position());
     // A new leader with a slower clock could revive an expired key, unless the log has this time.
     const BatchNumber batch =
-        item_.unsettled() ? batches_.add_time(item_.stamp()) : batches_.batch_of(seen);
-    read_batch_ = std::max(read_batch_, batch);
-    outcome.gate = gate_of_read(both(outcome.gate, {.batch = batch}));
+        item_.unsettled() ? batches_.add_time(item_.replay_inputs()) : batches_.batch_of(seen);
+    newest_batch_read_ = std::max(newest_batch_read_, batch);
+    outcome.gate = linearizable_read_gate(both(outcome.gate, {.batch = batch}));
   }
   feed_.end_item(outcome.logged ? outcome.gate.batch : 0);
   return outcome;
@@ -127,17 +129,17 @@ Outcome Executor::end() {
 
 // Adds a ReadIndex round to `gate`, to prove that this node led when the read ran. Not needed if
 // the gate's batch is yet to be proposed: its commit proves the same.
-Gate Executor::gate_of_read(Gate gate) {
+Gate Executor::linearizable_read_gate(Gate gate) {
   if (consensus_.options().read_mode != ReadMode::kStale && gates_.is_proposed(gate.batch)) {
     gate.round = barrier_.request();
   }
   return gate;
 }
 
-Gate Executor::gate_of_read() {
-  if (!is_current()) return {};
-  read_batch_ = batches_.newest();
-  return gate_of_read({.batch = read_batch_});
+Gate Executor::linearizable_read_gate() {
+  if (!is_ready_leader()) return {};
+  newest_batch_read_ = batches_.newest();
+  return linearizable_read_gate({.batch = newest_batch_read_});
 }
 
 void Executor::deliver(Gate gate, uint64_t author) {
@@ -174,7 +176,7 @@ raft::Index Executor::propose_barrier(const InternalEntry& entry) {
 
 // Executes an expiry or eviction, which has no client. True if it has changed something.
 template <typename Run>
-bool Executor::execute_own(Run run) {
+bool Executor::execute_without_client(Run run) {
   begin(nullptr, {.kind = View::Kind::kExecuted});
   run(item_);
   const Outcome outcome = end();
@@ -189,11 +191,12 @@ void Executor::advance(bool may_evict) {
   }
   evicting_ = false;
   if (may_evict && may_write() && evictions_.has_excess() && !consensus_.ports().disk_full()) {
-    evicting_ = execute_own([this](Item& item) { evictions_.evict_excess(item); });
+    evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
   }
   // Back-pressure does not hold up expiry, or writers that fill the queue would starve it.
   const bool wrote = bytes_since_expiry_ != 0 || batches_.has_open();
-  if (wrote ? may_log() : expiry_deadline() <= consensus_.monotonic_us()) expire_keys();
+  if (wrote ? may_write_ignoring_back_pressure() : expiry_deadline() <= consensus_.monotonic_us())
+    expire_keys();
 }
 
 void Executor::expire_keys() {
@@ -201,14 +204,15 @@ void Executor::expire_keys() {
   if (data::is_due(state_.next_expiry(), consensus_.log_now_ms()) ||
       state_.once().has_expired(consensus_.log_now_us())) {
     last_expiry_us_ = consensus_.monotonic_us();
-    const size_t ttls = ttls_in(databases);
+    const size_t ttls = count_ttls(databases);
     // Raises the expiry limit by the TTLs that writes have added, but by at most the bytes they
     // have logged: one COPY of a hash adds any number of TTLs, and must not cause a long pause.
-    const size_t added = std::min(ttls - std::min(ttls, ttls_after_expiry_), bytes_since_expiry_);
+    const size_t added =
+        std::min(ttls - std::min(ttls, ttl_count_after_expiry_), bytes_since_expiry_);
     const size_t limit = kExpiredPerTurn + added;
-    execute_own([limit](Item& item) { item.expire(limit); });
+    execute_without_client([limit](Item& item) { item.expire(limit); });
   }
-  ttls_after_expiry_ = ttls_in(databases);
+  ttl_count_after_expiry_ = count_ttls(databases);
   bytes_since_expiry_ = 0;
 }
 
@@ -220,7 +224,7 @@ raft::MonotonicUs Executor::expiry_deadline() const {
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
   if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kDiskFullRecheckUs;
   const data::TimeMs now = consensus_.log_now_ms();
-  const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kLongestWaitMs) : 0;
+  const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kExpiryTimerMaxMs) : 0;
   return std::max(consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,
                   last_expiry_us_ + consensus_.options().expire_interval_us);
 }
@@ -232,16 +236,16 @@ void Executor::begin_leading() {
   replay_until_ = consensus_.node().last_index();
   barrier_index_ = 0;
   stalled_ = false;
-  ttls_after_expiry_ = SIZE_MAX;
+  ttl_count_after_expiry_ = SIZE_MAX;
 }
 
 void Executor::end_turn() {
   snapshot_due_ = !batches_.empty() && dataset_.snapshots().is_due(state_);
   if (!consensus_.leading()) return;
-  if (is_current()) stalled_ = false;
+  if (is_ready_leader()) stalled_ = false;
   // If no quorum can store the log, as when disks are full, clients can still read what is
   // committed. The entries stay in the log, and are applied if they commit after all.
-  if (batches_.is_stalled(read_batch_) || (dataset_.diverged() && !batches_.empty())) {
+  if (batches_.is_stalled(newest_batch_read_) || (dataset_.diverged() && !batches_.empty())) {
     roll_back();
     replay_until_ = consensus_.node().last_index();
     stalled_ = true;
@@ -257,7 +261,7 @@ void Executor::roll_back() {
   const bool undone = !batches_.empty();
   batches_.roll_back();
   feed_.stop();
-  state_.set_stamp({.time_us = state_.log_time_us()});
+  state_.set_replay_inputs({.time_us = state_.log_time_us()});
   // Some invalidations may be dropped now.
   if (gates_.roll_back(batches_.newest()) || undone) observers_.tracking().all_changed();
   observers_.watches().break_all();

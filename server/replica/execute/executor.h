@@ -41,13 +41,15 @@ class Executor {
   bool idle() const { return !scripts_.paused() && !deposed(); }
   // True if this node leads and has applied all earlier terms, so commands may run on the state
   // with its uncommitted writes (View::kExecuted).
-  bool is_current() const {
+  bool is_ready_leader() const {
     return consensus_.leading() && state_.applied_index() >= replay_until_ &&
            consensus_.clock().known() && !dataset_.diverged();
   }
-  // True if is_current(), and it has applied the entries of propose_barrier().
-  bool is_past_barriers() const { return is_current() && state_.applied_index() >= barrier_index_; }
-  // True if a linearizable read may run: now if is_current(), or else after a round of the
+  // True if is_ready_leader(), and it has applied the entries of propose_barrier().
+  bool has_applied_barriers() const {
+    return is_ready_leader() && state_.applied_index() >= barrier_index_;
+  }
+  // True if a linearizable read may run: now if is_ready_leader(), or else after a round of the
   // ReadBarrier.
   bool may_read() const;
   bool may_write() const;
@@ -73,7 +75,7 @@ class Executor {
   void after_scripts(std::function<void()> then) { after_scripts_ = std::move(then); }
   // Returns the condition under which a reply that ran no command, such as the timeout of BLPOP,
   // may be sent: all writes so far are committed, and leadership is confirmed.
-  Gate gate_of_read();
+  Gate linearizable_read_gate();
 
   ScriptRunner& scripts() { return scripts_; }
   const ScriptRunner& scripts() const { return scripts_; }
@@ -101,17 +103,17 @@ class Executor {
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
-  bool may_log() const;  // may_write() without back-pressure
+  bool may_write_ignoring_back_pressure() const;  // may_write() without back-pressure
   // True if the core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
   void begin(Requester* requester, const View& view);
   bool caused_leadership_loss();
   Outcome end();
-  Gate gate_of_read(Gate gate);
+  Gate linearizable_read_gate(Gate gate);
   void deliver(Gate gate, uint64_t author);
   void finish_scripts();
   template <typename Run>
-  bool execute_own(Run run);
+  bool execute_without_client(Run run);
   void expire_keys();
   raft::MonotonicUs expiry_deadline() const;
 
@@ -130,7 +132,7 @@ class Executor {
   ScriptRunner scripts_;
 
   Requester* requester_ = nullptr;  // the client whose command is running
-  size_t used_before_ = 0;          // MemoryBudget::used() before that command
+  size_t memory_used_before_ = 0;   // MemoryBudget::used() before that command
   std::function<void(Item&)> run_scripts_;
   Answer answer_scripts_;
   std::function<void()> after_scripts_;
@@ -139,12 +141,12 @@ class Executor {
   raft::Index barrier_index_ = 0;  // the last entry from propose_barrier()
   bool stalled_ = false;           // the leader has undone entries that may still commit
   bool snapshot_due_ = false;      // a snapshot waits until no write is in flight
-  BatchNumber read_batch_ = 0;     // the newest batch that a read has seen
+  BatchNumber newest_batch_read_ = 0;  // the newest batch that a read has seen
 
   bool evicting_ = false;
   bool active_expiry_ = true;
   raft::MonotonicUs last_expiry_us_ = 0;
-  size_t ttls_after_expiry_ = 0;
+  size_t ttl_count_after_expiry_ = 0;
   size_t bytes_since_expiry_ = 0;  // bytes logged since expire_keys() last ran
 };
 

@@ -18,7 +18,7 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   logged[kImportCommandsAt] = "";
   run_write(spec, logged, 0, reply, caller);
   if (!wrote()) return;  // refused, or a retry
-  imports_ = true;
+  is_import_batch_ = true;
   resp::RequestParser parser;
   uint32_t database = 0;
   std::string_view rest = args[kImportCommandsAt];

@@ -19,11 +19,11 @@ namespace {
 // A buffer for records up to this size is kept for the next item.
 constexpr size_t kKeptBytes = size_t{64} << 10;
 
-constexpr std::string_view kBeyondCeiling =
+constexpr std::string_view kMemoryCeilingError =
     "OOM command not allowed when used memory > 'maxmemory'. The command or its reply needs more "
     "memory than is left, and has changed nothing";
 
-std::string beyond_entry(size_t limit) {
+std::string entry_too_large_error(size_t limit) {
   return fmt::format(
       "ERR the script writes more than --max_entry_bytes={} allows, and has changed nothing; raise "
       "the limit on every node",
@@ -44,14 +44,14 @@ void Item::begin(Requester* requester, const View& view) {
   view_ = view.kind;
   clock_ = view.clock;
   if (view_ == View::Kind::kExecuted) {
-    stamp_ = state_.stamp();
-    clock_ = {.settled = state_.log_time_ms(), .now = stamp_.time_ms()};
+    replay_inputs_ = state_.replay_inputs();
+    clock_ = {.settled = state_.log_time_ms(), .now = replay_inputs_.time_ms()};
     savepoint_ = undo.savepoint();
     undo.set_recording(true);
     undo.take_dependency();
   }
   memory_class_ = MemoryClass::kSlack;
-  used_data_ = unsettled_ = imports_ = false;
+  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
   error_.clear();
@@ -77,7 +77,7 @@ void Item::end() {
   observers_.discard();
   if (view_ != View::Kind::kExecuted) return;
   undo.roll_back(savepoint_);
-  state_.set_stamp(stamp_);
+  state_.set_replay_inputs(replay_inputs_);
 }
 
 void Item::stop(std::string_view error) {
@@ -85,14 +85,14 @@ void Item::stop(std::string_view error) {
 }
 
 void Item::check_memory() {
-  if (ceiling_ && ceiling_->exceeded()) stop(kBeyondCeiling);
+  if (ceiling_ && ceiling_->exceeded()) stop(kMemoryCeilingError);
 }
 
 void Item::on_result(RunResult result, const CommandSpec& spec, Args args) {
   if (result == RunResult::kNeedsUpgrade) [[unlikely]]
     stop(needs_upgrade_error(*unwrap(spec, args).spec, state_.cluster_version()));
-  if (result == RunResult::kStopped) stop(kBeyondCeiling);
-  unsettled_ |= result == RunResult::kUnsettled;
+  if (result == RunResult::kStopped) stop(kMemoryCeilingError);
+  saw_uncommitted_expiry_ |= result == RunResult::kUnsettled;
 }
 
 void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
@@ -105,11 +105,11 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
     return on_result(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
-  if (state_.import().active() && !imports_ && unwrap(spec, args).spec->data != nullptr) {
+  if (state_.import().active() && !is_import_batch_ && unwrap(spec, args).spec->data != nullptr) {
     depend_on_all();
     return stop(read_only_error(state_.import().source()));
   }
-  caller.recorder = recorder_.if_on();
+  caller.recorder = recorder_.this_if_recording();
   if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
   run_own_write(spec, args, database, reply, caller);
 }
@@ -121,12 +121,12 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   const StateOperation operation = spec.operation;
   if (operation == StateOperation::kChangeUsers) return change_users(spec, args, reply, caller);
   if (operation == StateOperation::kApplyImport) return apply_import(spec, args, reply, caller);
-  if (refuses_session(spec, args, reply)) return;
+  if (rejects_foreign_session(spec, args, reply)) return;
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (operation != StateOperation::kOpenSession)
     return run_write(spec, args, database, reply, caller);
-  const auto opening = opening_for_log(args, consensus_.options().once, requester_->client.protocol,
-                                       session_owner());
+  const auto opening = session_open_for_log(args, consensus_.options().once,
+                                            requester_->client.protocol, session_owner());
   run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
             caller);
 }
@@ -178,8 +178,8 @@ uint64_t Item::session_owner() const {
   return XXH3_64bits(user.data(), user.size());
 }
 
-bool Item::refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
-  const std::optional<uint64_t> owner = state_.once().owner_of(used_session(spec, args));
+bool Item::rejects_foreign_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  const std::optional<uint64_t> owner = state_.once().owner_of(session_id_of_call(spec, args));
   if (!owner || *owner == session_owner()) return false;
   const acl::User* user =
       requester_->host.services.access().accounts()->find(requester_->client.login);
@@ -192,19 +192,20 @@ bool Item::refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter
 
 void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
                      resp::ReplyWriter& reply, const Caller& caller) {
-  const uint64_t writes = state_.stamp().writes;
+  const uint64_t writes = state_.replay_inputs().writes;
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
-  const CommandSpec* flushes = flush_in(spec, args);
+  const CommandSpec* flushes = find_flush_command(spec, args);
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
   on_result(state_.run_write(spec, args, database, reply, caller), spec, args);
-  if (stopped() || state_.stamp().writes == writes) return;
+  if (stopped() || state_.replay_inputs().writes == writes) return;
   add_record(args, database);
   // A retry of RAFT.ONCE is logged, but does not run the command that it carries.
   const CommandSpec& command = *unwrap(spec, args).spec;
   const bool ran = &command == &spec || state_.databases().live_memory() != used;
   if (ran && (command.flags & kDenyOom) != 0) raise_memory_class(MemoryClass::kLimited);
   if (ran && flushes != nullptr) {
-    if (!flush_) flush_ = {.command = flushes, .client = acl::Audit::name_of(requester_->client)};
+    if (!flush_)
+      flush_ = {.command = flushes, .client = acl::Audit::client_label(requester_->client)};
     flush_->keys += keys - state_.databases().size();
   }
 }
@@ -217,11 +218,11 @@ void Item::add_record(Args args, uint32_t database) {
   append_command(records_, args, database);
   ceiling_->resume();
   const size_t limit = consensus_.options().command_bytes_max;
-  if (records_.size() > limit) stop(beyond_entry(limit));
+  if (records_.size() > limit) stop(entry_too_large_error(limit));
 }
 
 void Item::expire(size_t limit) {
-  if (recorder_.if_on() != nullptr) {
+  if (recorder_.this_if_recording() != nullptr) {
     state_.expire(limit, recorder_.begin(Propagation::kExpiration, observers_.listener()));
     recorder_.end(nullptr);
   } else {
@@ -234,7 +235,7 @@ bool Item::exists(const DatabaseKeyView& key) {
   used_data_ = true;
   data::Clock clock = clock_;
   const bool found = state_.keyspace(key.database).find(key.key, clock) != nullptr;
-  unsettled_ |= clock.unsettled;
+  saw_uncommitted_expiry_ |= clock.unsettled;
   return found;
 }
 
@@ -246,7 +247,7 @@ void Item::depend_on_all() {
 size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
-  if (published_bytes_ > limit) stop(beyond_entry(limit));
+  if (published_bytes_ > limit) stop(entry_too_large_error(limit));
   const size_t receivers = pub_sub_.subscriptions().listeners_of(publication);
   observers_.defer([this, kept = std::move(publication)]() mutable {
     pub_sub_.publish(std::move(kept), gates_.push_gate());
@@ -257,7 +258,7 @@ size_t Item::publish(Publication publication) {
 
 // Starts CLIENT TRACKING of the keys, deferred in order with the key events. So a transaction that
 // reads a key and then changes it invalidates the key, but not one that changes and then reads it.
-void Item::remember_keys(const CommandSpec& spec, Args args) {
+void Item::track_read_keys(const CommandSpec& spec, Args args) {
   for_each_key(spec, args, [this](std::string_view key) {
     observers_.defer([this, name = std::string(key)] {
       if (const Tracker* tracker = requester_->client.tracker) {

@@ -75,7 +75,7 @@ class Item {
   acl::Denial check_permission(const CommandSpec& spec, Args args, std::string_view context);
   // Replies NOPERM and returns true if the call uses a RAFT.ONCE session that another user has
   // opened. The session's cached replies may show keys of that user.
-  bool refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
+  bool rejects_foreign_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   // True if the key exists and has not expired. The reply then waits for uncommitted writes to it.
   bool exists(const DatabaseKeyView& key);
   // Holds the reply back until all writes executed so far are committed.
@@ -89,7 +89,7 @@ class Item {
   // node.
   size_t publish(Publication publication);
   // CLIENT TRACKING: the client may cache the keys of this call.
-  void remember_keys(const CommandSpec& spec, Args args);
+  void track_read_keys(const CommandSpec& spec, Args args);
   // Deletes up to `limit` expired keys.
   void expire(size_t limit);
 
@@ -104,20 +104,20 @@ class Item {
 
   Requester& requester() const { return *requester_; }
   const data::Clock& clock() const { return clock_; }
-  const Stamp& stamp() const { return stamp_; }  // at its beginning
+  const ReplayInputs& replay_inputs() const { return replay_inputs_; }  // at its beginning
   bool wrote() const { return !records_.empty(); }
 
   // --- for the executor
 
   // `requester`: null for an item of the node itself, which has no ceiling. For View::kExecuted the
-  // state's stamp must be set.
+  // state's replay inputs must be set.
   void begin(Requester* requester, const View& view);
   // Memory allocated between pause() and resume(), while a script yields, is not charged to the
   // item.
   void pause() { ceiling_->pause(); }
   void resume() { ceiling_->resume(); }
   // Removes the item's memory limit, for the evictions that follow its commands.
-  void lift_ceiling() { ceiling_.reset(); }
+  void remove_memory_ceiling() { ceiling_.reset(); }
   // Rolls back a stopped item. No command may run in it afterwards.
   void end();
 
@@ -125,7 +125,7 @@ class Item {
   bool used_data() const { return used_data_; }
   data::UndoLog::Position dependency() const { return dependency_; }
   // True if the item saw a key as expired that has not yet expired at the log's committed time.
-  bool unsettled() const { return unsettled_; }
+  bool unsettled() const { return saw_uncommitted_expiry_; }
   MemoryClass memory_class() const { return memory_class_; }
   std::string_view records() const { return records_; }
   const std::optional<Flush>& flush() const { return flush_; }
@@ -158,7 +158,7 @@ class Item {
   Requester* requester_ = nullptr;
   View::Kind view_ = View::Kind::kNone;
   data::Clock clock_;
-  Stamp stamp_;
+  ReplayInputs replay_inputs_;
   data::UndoLog::Position savepoint_ = 0;
   std::optional<MemoryCeiling> ceiling_;
   MemoryClass memory_class_ = MemoryClass::kSlack;
@@ -169,8 +169,8 @@ class Item {
   std::string error_;
   bool used_data_ = false;
   data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
-  bool unsettled_ = false;
-  bool imports_ = false;  // it is a batch of an import, and may write keys in import mode
+  bool saw_uncommitted_expiry_ = false;
+  bool is_import_batch_ = false;  // it is a batch of an import, and may write keys in import mode
   resp::ReplyBuffer imported_reply_ = resp::ReplyBuffer::unread();
 };
 

@@ -16,11 +16,11 @@ namespace {
 
 using LoadError = std::unexpected<std::string>;
 
-LoadError is_taken(const lua::Function& function) {
+LoadError function_exists_error(const lua::Function& function) {
   return LoadError(fmt::format("ERR Function {} already exists", function.name));
 }
 
-LoadError too_many() {
+LoadError too_many_libraries_error() {
   return LoadError(fmt::format("ERR there may be {} libraries, and {} MB of them",
                                LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
 }
@@ -47,8 +47,9 @@ std::expected<LibraryRef, std::string> LibraryLoader::run(const LibrarySet& now,
   auto functions = interpreter_.load(lua::sha1_hex(code), code.substr(head->bytes), caller_);
   if (!functions) return LoadError(functions.error());
   LibraryRef library = make_library(std::move(*head), code, std::move(*functions));
-  if (const lua::Function* taken = now.first_taken(*library)) return is_taken(*taken);
-  if (!now.has_room_for(*library)) return too_many();
+  if (const lua::Function* taken = now.first_name_conflict(*library))
+    return function_exists_error(*taken);
+  if (!now.has_room_for(*library)) return too_many_libraries_error();
   return library;
 }
 
@@ -115,8 +116,9 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::r
     commands.push_back({"FUNCTION", "DELETE", name});
   }
   for (const auto& [name, library] : restored->all()) {
-    if (const lua::Function* taken = libraries.first_taken(*library)) return is_taken(*taken);
-    if (!libraries.has_room_for(*library)) return too_many();
+    if (const lua::Function* taken = libraries.first_name_conflict(*library))
+      return function_exists_error(*taken);
+    if (!libraries.has_room_for(*library)) return too_many_libraries_error();
     libraries.put(library);
     commands.push_back(load_command_for(*library));
   }

@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& state) {
   if (spec.is_write()) return !spec.concerns_libraries();  // SCRIPT LOAD changes neither
-  const auto call = read_eval(spec, args);
+  const auto call = parse_eval_call(spec, args);
   if (!call || call->read_only) return true;
   if (calls_function(spec)) {
     const LibrarySet::Callee callee = state.libraries().find_function(call->script);

@@ -70,7 +70,7 @@ std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
     if (std::string error = spec->validate(args); !error.empty()) return error;
   }
   if (spec->is_write() && script_.read_only) return kReadOnlyScript;
-  if ((spec->flags & kDenyOom) != 0 && lacked_memory_ && !script_.may_exceed_memory) {
+  if ((spec->flags & kDenyOom) != 0 && oom_at_start_ && !script_.may_exceed_memory) {
     return std::string(kOutOfMemoryError);
   }
   return "";
@@ -89,14 +89,15 @@ void ScriptRunner::call_on_data(const CommandSpec& spec, Args args, resp::ReplyW
   item_.run(spec, args, script_.database, reply, nullptr);
   // As in Redis, a script gets no OOM error after its first write, even if that changed nothing.
   if (spec.is_write()) script_.may_exceed_memory = true;
-  if (script_.tracked && !spec.is_write()) item_.remember_keys(spec, args);
+  if (script_.tracked && !spec.is_write()) item_.track_read_keys(spec, args);
 }
 
 void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   Requester& requester = item_.requester();
   if (spec.flags & kPubsub && spec.session != nullptr) {  // PUBLISH, SPUBLISH
     if (script_.read_only) return reply.error(kReadOnlyScript);
-    if (script_.in_once) return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
+    if (script_.inside_raft_once)
+      return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
     requester.scripts_publish = true;
     return reply.integer(static_cast<int64_t>(
         item_.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));

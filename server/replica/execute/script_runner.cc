@@ -15,11 +15,11 @@ namespace raftkv::server {
 namespace {
 
 // The time that the code of a library may take to register its functions, as in Redis.
-constexpr uint64_t kLoadUs = 500'000;
+constexpr uint64_t kLibraryLoadTimeoutUs = 500'000;
 
 // True for an OOM error that a script has made up. It must not be counted as OOM, because the
 // status page and the alerts read that count as memory pressure.
-bool imitates_oom(std::string_view error) {
+bool is_fake_oom_error(std::string_view error) {
   return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
          !error.substr(1).starts_with(kOutOfMemoryError);
 }
@@ -34,7 +34,7 @@ ScriptRunner::ScriptRunner(const Consensus& consensus, StateMachine& state,
       monitors_(monitors),
       item_(item),
       interpreter_({.run_us = consensus.options().script_slice_us,
-                    .load_us = kLoadUs,
+                    .load_us = kLibraryLoadTimeoutUs,
                     .memory_bytes = consensus.options().script_memory_bytes,
                     .clock_ns = consensus.options().precise_clock_ns}) {}
 
@@ -42,7 +42,7 @@ ScriptRunner::ScriptRunner(const Consensus& consensus, StateMachine& state,
 
 void ScriptRunner::start(std::function<void()> work) {
   began_us_ = consensus_.monotonic_us();
-  lacked_memory_ = evictions_.lacks_memory();
+  oom_at_start_ = evictions_.lacks_memory();
   slice_ns_ = 0;
   fiber_.start(std::move(work));
 }
@@ -81,18 +81,19 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
   if (spec.wrapped_at == nullptr) {
     return run_script({.spec = &spec, .args = args, .tracked = tracked}, reply);
   }
-  if (item_.refuses_session(spec, args, reply)) return;
+  if (item_.rejects_foreign_session(spec, args, reply)) return;
   // All replicas keep the reply for retries, so the log gets it after the script's writes.
-  const OnceCall once = read_once(args);
+  const OnceCall once = parse_once_call(args);
   resp::ReplyBuffer outcome;
   resp::ReplyWriter writer(outcome, resp::Protocol::kResp3);
-  const uint64_t writes = state_.stamp().writes;
-  if (state_.is_fresh(once)) {
-    run_script({.spec = once.command.spec, .args = once.command.args, .in_once = true}, writer);
+  const uint64_t writes = state_.replay_inputs().writes;
+  if (state_.would_execute_once(once)) {
+    run_script({.spec = once.command.spec, .args = once.command.args, .inside_raft_once = true},
+               writer);
   }
   const std::string text = outcome.str();
   // An OOM error is not cached as the RAFT.ONCE reply, or each retry would get it again.
-  if (lacked_memory_ && state_.stamp().writes == writes && text.starts_with('-') &&
+  if (oom_at_start_ && state_.replay_inputs().writes == writes && text.starts_with('-') &&
       std::string_view(text).substr(1).starts_with(kOutOfMemoryError)) {
     item_.depend_on_all();
     return reply.error(kOutOfMemoryError);
@@ -106,7 +107,7 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
 void ScriptRunner::run_script(Script script, resp::ReplyWriter& reply) {
   script_ = std::move(script);
   script_.database = item_.requester().client.database;
-  script_.time_us = interpreter_.next_time_us(item_.stamp().time_us);
+  script_.time_us = interpreter_.next_time_us(item_.replay_inputs().time_us);
   const CommandSpec& spec = *script_.spec;
   // Yields between the scripts of a transaction, too: each may be short, but there can be a
   // million.
@@ -135,11 +136,11 @@ void ScriptRunner::count_script(std::string_view reply, uint64_t took_ns) {
   // The error of a command that the script has called is counted already.
   const bool passed_on = !script_.last_error.empty() && reply.starts_with(script_.last_error);
   if (reply.starts_with('-') && !passed_on && !item_.stopped()) {
-    counter.count_error(imitates_oom(reply) ? "-OTHER" : reply);
+    counter.count_error(is_fake_oom_error(reply) ? "-OTHER" : reply);
   }
 }
 
-void ScriptRunner::write_unanswered(Args args) {
+void ScriptRunner::run_write_without_reply(Args args) {
   auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter reply(unread);
   const CommandSpec& spec = *CommandTable::instance().resolve(args);
@@ -156,7 +157,7 @@ void ScriptRunner::load_script(std::string_view source, resp::ReplyWriter& reply
   const std::string error = interpreter_.compile(sha, source.substr(shebang->bytes), *this);
   if (!error.empty()) return reply.error(error);
   const std::string_view command[] = {"SCRIPT", "LOAD", source};
-  write_unanswered(command);
+  run_write_without_reply(command);
   reply.bulk(sha);
 }
 
@@ -171,7 +172,7 @@ const std::string& ScriptRunner::sha_of(std::string_view source) {
 }
 
 void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
-  const auto call = read_eval(*script_.spec, script_.args);
+  const auto call = parse_eval_call(*script_.spec, script_.args);
   if (!call) return reply.error(call.error());
   const std::string sha = call->by_sha ? lower_word(call->script) : sha_of(call->script);
   const ScriptTable::Source known = state_.scripts().find(sha);
@@ -186,7 +187,7 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   if (!error.empty()) return reply.error(error);
   script_.read_only = call->read_only;
   // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
-  if (known == nullptr && !lacked_memory_) write_unanswered(script_load_for_eval(source));
+  if (known == nullptr && !oom_at_start_) run_write_without_reply(script_load_for_eval(source));
   if (shebang->bytes != 0 && !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply)) {
     return;
   }
@@ -207,7 +208,7 @@ bool ScriptRunner::apply_flags(const EvalCall& call, bool no_writes, bool allow_
   if (no_writes) return true;
   if (call.read_only) {
     reply.error("ERR Can not execute a script with write flag using *_ro command.");
-  } else if (!allow_oom && lacked_memory_) {
+  } else if (!allow_oom && oom_at_start_) {
     reply.error(kOutOfMemoryError);
   } else {
     return true;
@@ -231,7 +232,7 @@ void ScriptRunner::load_libraries(resp::ReplyWriter& reply) {
                                  : loader.load(state_.libraries(), script_.args);
   if (!commands) return reply.error(commands.error());
   for (const LibraryLoader::Command& command : *commands) {
-    write_unanswered(std::vector<std::string_view>(command.begin(), command.end()));
+    run_write_without_reply(std::vector<std::string_view>(command.begin(), command.end()));
   }
   restores ? reply.ok() : reply.bulk(lua::read_library_head(script_.args.back())->name);
 }
@@ -239,7 +240,7 @@ void ScriptRunner::load_libraries(resp::ReplyWriter& reply) {
 void ScriptRunner::call_function(resp::ReplyWriter& reply) {
   const LibrarySet::Callee callee = state_.libraries().find_function(script_.args[1]);
   if (callee.library == nullptr) return reply.error("ERR Function not found");
-  const auto call = read_eval(*script_.spec, script_.args);
+  const auto call = parse_eval_call(*script_.spec, script_.args);
   if (!call) return reply.error(call.error());
   const uint32_t flags = callee.function->flags;
   if (!apply_flags(*call, (flags & lua::kNoWrites) != 0, (flags & lua::kAllowOom) != 0, reply)) {

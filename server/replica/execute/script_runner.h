@@ -49,7 +49,7 @@ class ScriptRunner final : private lua::Caller {
     Args args{};
     uint32_t database = 0;  // SELECT changes it for the rest of the script
     uint64_t time_us = 0;   // what TIME replies, and the seed of its random numbers
-    bool in_once = false;
+    bool inside_raft_once = false;
     bool read_only = false;
     // True if the script's commands get no OOM error: it has declared flags, which were checked
     // before it ran, or it has written, and an error would leave its work half done.
@@ -67,7 +67,7 @@ class ScriptRunner final : private lua::Caller {
   void load_libraries(resp::ReplyWriter& reply);
   bool apply_flags(const EvalCall& call, bool no_writes, bool allow_oom, resp::ReplyWriter& reply);
   void interpret(const lua::Run& run, resp::ReplyWriter& reply);
-  void write_unanswered(Args args);
+  void run_write_without_reply(Args args);
   const std::string& sha_of(std::string_view source);
   bool should_continue() override;
 
@@ -95,7 +95,7 @@ class ScriptRunner final : private lua::Caller {
   // When the script or its transaction began, and whether memory was full then. As in Redis, that
   // decides the OOM check for all of its commands.
   raft::MonotonicUs began_us_ = 0;
-  bool lacked_memory_ = false;
+  bool oom_at_start_ = false;
   uint64_t slice_ns_ = 0;  // run time of the scripts that have finished since the last pause
   std::optional<RunningScript> running_;
   std::string last_source_;  // sha_of() caches its last argument and result

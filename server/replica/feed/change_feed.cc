@@ -16,18 +16,18 @@ using LinkPhase = ReplicaLink::Phase;
 // The limit for external replicas. Each may need a thread, and some MiB of buffers.
 constexpr size_t kLinksMax = 8;
 // How long the feed runs, and how much backlog it keeps, for a replica that has disconnected.
-constexpr uint64_t kFeedKeptUs = 60'000'000;
-constexpr size_t kFeedKeptBytes = size_t{16} << 20;
+constexpr uint64_t kBacklogRetentionUs = 60'000'000;
+constexpr size_t kBacklogRetentionBytes = size_t{16} << 20;
 constexpr uint64_t kPingUs = 1'000'000;
 // The poll interval of a link that waits for its socket, a snapshot or its thread.
 constexpr uint64_t kLinkPollUs = 2'000;
-// The backoff of a dropped replica doubles each time, and resets after kLongestPauseUs.
-constexpr uint64_t kFirstPauseUs = 10'000'000;
-constexpr uint64_t kLongestPauseUs = 3'600'000'000;
+// The backoff of a dropped replica doubles each time, and resets after kReplicaBackoffMaxUs.
+constexpr uint64_t kReplicaBackoffMinUs = 10'000'000;
+constexpr uint64_t kReplicaBackoffMaxUs = 3'600'000'000;
 constexpr size_t kBackoffsMax = 256;
 
 // The key of a replica's backoff: its address and kind of server, so an upgrade ends the backoff.
-std::string identity_of(const ReplicaLink& link) {
+std::string replica_backoff_key(const ReplicaLink& link) {
   return fmt::format("{} {}", link.name(), static_cast<int>(link.handshake().server));
 }
 
@@ -57,7 +57,7 @@ size_t ChangeFeed::bytes_max() const {
 
 std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connection connection,
                                                             Args args) {
-  if (recorder_.if_on() == nullptr) start(connection.host.node);
+  if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
   const bool has_offsets = args.size() > 1;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us());
@@ -83,14 +83,14 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
 std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) const {
   if (link.handshake().rdb_only) return "";
   const uint64_t now_us = consensus_.monotonic_us();
-  const auto known = backoffs_.find(identity_of(link));
+  const auto known = backoffs_.find(replica_backoff_key(link));
   if (known != backoffs_.end() && now_us < known->second.until_us) {
     return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
                        (known->second.until_us - now_us) / 1'000'000 + 1, known->second.reason);
   }
   // Refuses a replica that lacks hash field TTLs now. RdbTransfer would, too, but after a snapshot.
   if (state_.databases().fields_with_expiry() == 0) return "";
-  const Obstacle obstacle = Obstacle::field_ttls("");
+  const ReplicationObstacle obstacle = ReplicationObstacle::field_ttls("");
   return obstacle.stops(link.handshake().server) ? "ERR " + obstacle.reason : "";
 }
 
@@ -115,11 +115,11 @@ void ChangeFeed::detach(const ReplicaLink& link) {
     consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} has disconnected", link.name()));
   }
-  if (link.has_not_loaded()) back_off(link, "it has not loaded its file; see its log");
+  if (link.awaits_first_ack()) back_off(link, "it has not loaded its file; see its log");
   links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
 }
 
-void ChangeFeed::drop(ReplicaLink& link, const Obstacle& obstacle) {
+void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   consensus_.ports().log_external_replica(
       true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
@@ -132,9 +132,9 @@ void ChangeFeed::back_off(const ReplicaLink& link, std::string reason) {
                                              [](const auto& one) { return one.second.until_us; }));
   }
   const uint64_t now_us = consensus_.monotonic_us();
-  Backoff& backoff = backoffs_[identity_of(link)];
-  if (now_us >= backoff.until_us + kLongestPauseUs) backoff.pause_us = 0;
-  backoff.pause_us = std::clamp(2 * backoff.pause_us, kFirstPauseUs, kLongestPauseUs);
+  Backoff& backoff = backoffs_[replica_backoff_key(link)];
+  if (now_us >= backoff.until_us + kReplicaBackoffMaxUs) backoff.pause_us = 0;
+  backoff.pause_us = std::clamp(2 * backoff.pause_us, kReplicaBackoffMinUs, kReplicaBackoffMaxUs);
   backoff.until_us = now_us + backoff.pause_us;
   backoff.reason = std::move(reason);
 }
@@ -150,11 +150,11 @@ std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
 // --- the feed ------------------------------------------------------------------------------------
 
 void ChangeFeed::start(const NodeControl& node) {
-  replication_id_ = fmt::format("{:.24}{:016x}", node.run_id(), ++starts_);
+  replication_id_ = fmt::format("{:.24}{:016x}", node.run_id(), ++start_count_);
   unix_epoch_ = state_.unix_epoch();
-  last_write_ = state_.applied_index();
+  last_write_index_ = state_.applied_index();
   snapshot_failures_ = dataset_.snapshots().status().failures;
-  ping_us_ = keep_until_us_ = consensus_.monotonic_us();
+  ping_us_ = keep_backlog_until_us_ = consensus_.monotonic_us();
   recorder_.set_on(true);
   recorder_.out().set_bytes_max(bytes_max());
   // The writes in flight were not recorded, so the first snapshot must have them.
@@ -189,12 +189,12 @@ void ChangeFeed::record_item(BatchNumber batch) {
   }
 }
 
-void ChangeFeed::take_commits() {
+void ChangeFeed::move_committed_to_backlog() {
   while (!uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch})) {
     uncommitted_bytes_ -= uncommitted_.front().recording.bytes.size();
     backlog_.append(std::move(uncommitted_.front().recording));
     uncommitted_.pop_front();
-    last_write_ = gates_.committed_index();
+    last_write_index_ = gates_.committed_index();
   }
   recorder_.out().set_bytes_max(bytes_max() - std::min(bytes_max(), uncommitted_bytes_));
 }
@@ -202,7 +202,7 @@ void ChangeFeed::take_commits() {
 void ChangeFeed::advance(bool current) {
   // A reset of the clock changes the Unix times of all TTLs.
   if (!current || state_.unix_epoch() != unix_epoch_) return stop();
-  take_commits();
+  move_committed_to_backlog();
   const uint64_t now_us = consensus_.monotonic_us();
   if (now_us - ping_us_ >= kPingUs) {
     ping_us_ = now_us;
@@ -213,17 +213,17 @@ void ChangeFeed::advance(bool current) {
     if (const auto advanced = advance_link(link); !advanced) drop(link, advanced.error());
   }
   snapshot_failures_ = dataset_.snapshots().status().failures;
-  if (now_us >= keep_until_us_ && std::ranges::none_of(links_, is_open_link)) return stop();
+  if (now_us >= keep_backlog_until_us_ && std::ranges::none_of(links_, is_open_link)) return stop();
   trim_and_schedule();
 }
 
-std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
+std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& link) {
   if (link.phase() <= LinkPhase::kSaving) {
     if (auto found = find_snapshot(link); !found) return found;
   }
   if (auto advanced = link.advance(backlog_, consensus_.monotonic_us()); !advanced) return advanced;
-  if (!link.follows() || backlog_.end() - link.offset() <= bytes_max()) return {};
-  return std::unexpected(Obstacle::for_all(
+  if (!link.needs_backlog() || backlog_.end() - link.offset() <= bytes_max()) return {};
+  return std::unexpected(ReplicationObstacle::for_all(
       fmt::format("it is more than {} bytes behind; client-output-buffer-limit for replicas and "
                   "maxmemory set this limit",
                   bytes_max())));
@@ -232,23 +232,24 @@ std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
 // Chooses the snapshot for a full resync, and sends its file once that is written. A snapshot
 // begins only while no write is in flight, so in that turn it has exactly the writes up to the end
 // of the backlog. An older snapshot is as good if nothing was written since.
-std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
+std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
   const SnapshotManager& snapshots = dataset_.snapshots();
   if (snapshots.status().failures != snapshot_failures_) {
-    return std::unexpected(Obstacle::for_all("the snapshot failed: " + snapshots.status().error));
+    return std::unexpected(
+        ReplicationObstacle::for_all("the snapshot failed: " + snapshots.status().error));
   }
   if (link.phase() == LinkPhase::kWaiting) {
     const raft::SnapshotMeta& latest = snapshots.latest_begun();
-    if (latest.index < last_write_ || !state_.databases().undo().empty()) {
+    if (latest.index < last_write_index_ || !state_.databases().undo().empty()) {
       dataset_.request_snapshot();
       return {};
     }
-    link.choose({.term = latest.term, .index = latest.index}, backlog_.end());
+    link.begin_full_resync({.term = latest.term, .index = latest.index}, backlog_.end());
     recorder_.out().forget_database();
   }
   if (snapshots.newest().index < link.snapshot().index) return {};
   auto file = store_.open(link.snapshot());
-  if (!file) return std::unexpected(Obstacle::for_all(file.error().text));
+  if (!file) return std::unexpected(ReplicationObstacle::for_all(file.error().text));
   link.send_file(*std::move(file));
   return {};
 }
@@ -256,7 +257,7 @@ std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
 void ChangeFeed::trim_and_schedule() {
   const uint64_t now_us = consensus_.monotonic_us();
   const uint64_t end = backlog_.end();
-  uint64_t needed = end - std::min({end, kFeedKeptBytes, bytes_max()});
+  uint64_t needed = end - std::min({end, kBacklogRetentionBytes, bytes_max()});
   bool hurry = false;
   deadline_us_ = ping_us_ + kPingUs;
   for (const ReplicaLink& link : links_) {
@@ -264,8 +265,8 @@ void ChangeFeed::trim_and_schedule() {
     if (link.phase() != LinkPhase::kOnline || link.offset() != end) {
       deadline_us_ = now_us + kLinkPollUs;
     }
-    if (!link.follows()) continue;
-    keep_until_us_ = now_us + kFeedKeptUs;
+    if (!link.needs_backlog()) continue;
+    keep_backlog_until_us_ = now_us + kBacklogRetentionUs;
     needed = std::min(needed, link.offset());
     hurry |= link.phase() == LinkPhase::kSaving && end - link.offset() > bytes_max() / 8;
   }

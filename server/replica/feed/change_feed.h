@@ -34,7 +34,8 @@ class ChangeFeed {
   // --- for sessions
 
   // Adds an external replica that has sent SYNC or PSYNC with `args`. Requires
-  // Executor::is_current(). The link exists until detach(). The error has neither '-' nor CRLF.
+  // Executor::is_ready_leader(). The link exists until detach(). The error has neither '-' nor
+  // CRLF.
   std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
   void detach(const ReplicaLink& link);
   std::vector<ExternalReplicaStatus> replicas() const;
@@ -45,7 +46,7 @@ class ChangeFeed {
   // Queues what was recorded for a command, transaction or script until `batch` commits. If `batch`
   // is 0, nothing was changed, and the recording is dropped.
   void end_item(BatchNumber batch) {
-    if (recorder_.if_on() != nullptr) [[unlikely]]
+    if (recorder_.this_if_recording() != nullptr) [[unlikely]]
       record_item(batch);
   }
   // Disconnects all external replicas, and drops the backlog. Call this whenever the data may
@@ -55,15 +56,15 @@ class ChangeFeed {
   // --- for the turn
 
   // Call this after the commits of the turn, and before any item runs on a snapshot that has begun
-  // in this turn. `current`: Executor::is_current().
+  // in this turn. `current`: Executor::is_ready_leader().
   void end_turn(bool current) {
-    if (recorder_.if_on() != nullptr) [[unlikely]]
+    if (recorder_.this_if_recording() != nullptr) [[unlikely]]
       advance(current);
   }
   raft::MonotonicUs next_deadline() const { return deadline_us_; }
 
  private:
-  struct Uncommitted {
+  struct UncommittedRecording {
     BatchNumber batch = 0;
     Recording recording;
   };
@@ -80,10 +81,10 @@ class ChangeFeed {
   void start(const NodeControl& node);
   void record_item(BatchNumber batch);
   void advance(bool current);
-  void take_commits();
-  std::expected<void, Obstacle> advance_link(ReplicaLink& link);
-  std::expected<void, Obstacle> find_snapshot(ReplicaLink& link);
-  void drop(ReplicaLink& link, const Obstacle& obstacle);
+  void move_committed_to_backlog();
+  std::expected<void, ReplicationObstacle> advance_link(ReplicaLink& link);
+  std::expected<void, ReplicationObstacle> find_snapshot(ReplicaLink& link);
+  void drop(ReplicaLink& link, const ReplicationObstacle& obstacle);
   void back_off(const ReplicaLink& link, std::string reason);
   void trim_and_schedule();
 
@@ -98,19 +99,20 @@ class ChangeFeed {
   WriteRecorder recorder_;
   std::list<ReplicaLink> links_;
   std::map<std::string, Backoff> backoffs_;  // by the replica's name and kind of server
-  uint64_t starts_ = 0;
+  uint64_t start_count_ = 0;
   raft::MonotonicUs deadline_us_ = UINT64_MAX;
 
   // The fields below are valid between start() and stop().
   std::string replication_id_;
   data::TimeMs unix_epoch_ = 0;
-  std::deque<Uncommitted> uncommitted_;
+  std::deque<UncommittedRecording> uncommitted_;
   size_t uncommitted_bytes_ = 0;
   Backlog backlog_;
-  raft::Index last_write_ = 0;      // no later entry that is applied has a write
-  uint64_t snapshot_failures_ = 0;  // at the end of the last turn
+  raft::Index last_write_index_ = 0;  // no later entry that is applied has a write
+  uint64_t snapshot_failures_ = 0;    // at the end of the last turn
   raft::MonotonicUs ping_us_ = 0;
-  raft::MonotonicUs keep_until_us_ = 0;  // the backlog is kept until then, even without replicas
+  raft::MonotonicUs keep_backlog_until_us_ =
+      0;  // the backlog is kept until then, even without replicas
 };
 
 }  // namespace raftkv::server

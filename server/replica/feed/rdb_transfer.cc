@@ -22,7 +22,7 @@ constexpr size_t kTransferPieceBytes = size_t{256} << 10;
 constexpr size_t kTransferPiecesMax = 8;
 constexpr uint64_t kRdbHeaderBytes = 9;
 // The RDB AUX fields that replicas get. The rest hold RaftKV's own state, and are left out.
-constexpr std::string_view kPublicFields[] = {"redis-ver", "redis-bits", "ctime", "used-mem"};
+constexpr std::string_view kForwardedAuxFields[] = {"redis-ver", "redis-bits", "ctime", "used-mem"};
 
 // A record with more bytes in the file is decoded by only one transfer of the process at a time.
 constexpr uint64_t kLargeRecordBytes = uint64_t{1} << 20;
@@ -31,8 +31,9 @@ std::mutex large_record_mutex;
 // each thread's freed pages for a minute.
 constexpr uint64_t kPurgedRecordBytes = uint64_t{16} << 20;
 
-std::unexpected<Obstacle> unreadable(std::string_view why) {
-  return std::unexpected(Obstacle::for_all(fmt::format("the snapshot can't be read: {}", why)));
+std::unexpected<ReplicationObstacle> unreadable_snapshot_error(std::string_view why) {
+  return std::unexpected(
+      ReplicationObstacle::for_all(fmt::format("the snapshot can't be read: {}", why)));
 }
 
 }  // namespace
@@ -43,11 +44,11 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   Pass(RdbTransfer& transfer, bool sends) : transfer_(transfer), sends_(sends) {}
 
   // The records from `decode_until` on are copied as they are.
-  std::expected<void, Obstacle> run(uint64_t decode_until) {
+  std::expected<void, ReplicationObstacle> run(uint64_t decode_until) {
     for (uint64_t begin = kRdbHeaderBytes; begin < decode_until; begin = reader_.offset()) {
       record_bytes_ = 0;
       const auto item = reader_.next();
-      if (!item) return unreadable(item.error().text);
+      if (!item) return unreadable_snapshot_error(item.error().text);
       if (begin == kRdbHeaderBytes) write_header();
       if (*item == Item::kEnd) break;
       const auto replacement = replacement_for(*item);
@@ -75,7 +76,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   using Item = storage::RdbReader::Item;
   using Server = ReplicaHandshake::Server;
   // The bytes to send instead of an RDB record; nullopt if the record is copied unchanged.
-  using Replacement = std::expected<std::optional<std::string>, Obstacle>;
+  using Replacement = std::expected<std::optional<std::string>, ReplicationObstacle>;
 
   std::expected<size_t, Error> read(char* to, size_t size) override {
     while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
@@ -102,7 +103,8 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   void write_header() {
     unsigned version = reader_.version();
-    if (!replica_.keys || (converts() && Obstacle::field_ttls("").stops(replica_.server))) {
+    if (!replica_.keys ||
+        (converts() && ReplicationObstacle::field_ttls("").stops(replica_.server))) {
       version = storage::rdb::kVersionWritten;
     } else if (replica_.server == Server::kValkey9) {
       version = storage::rdb::kVersionOfValkey;
@@ -115,7 +117,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   Replacement replacement_for(Item item) const {
     bool wanted = replica_.keys;
     if (item == Item::kLibrary) wanted = replica_.functions;
-    if (item == Item::kAux) wanted = std::ranges::count(kPublicFields, reader_.name()) != 0;
+    if (item == Item::kAux) wanted = std::ranges::count(kForwardedAuxFields, reader_.name()) != 0;
     if (!wanted) return "";
     return item == Item::kKey && converts() ? converted_key() : std::nullopt;
   }
@@ -127,10 +129,10 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     storage::RdbEncoder out(block);
     if (value.type() == data::Type::kStream) {
       if (storage::has_released_entries(value)) {
-        return std::unexpected(Obstacle::released_entries(key));
+        return std::unexpected(ReplicationObstacle::released_entries(key));
       }
       if (replica_.server != Server::kRedis7 && storage::has_unportable_text(value)) {
-        return std::unexpected(Obstacle::unportable_text(key));
+        return std::unexpected(ReplicationObstacle::unportable_text(key));
       }
       if (!storage::has_newer_stream_state(value)) return std::nullopt;
       out.database(reader_.database());
@@ -138,19 +140,21 @@ class RdbTransfer::Pass final : private storage::ByteSource {
       return std::move(block.bytes);
     }
     if (!storage::has_field_ttls(value) || replica_.server == Server::kRedis8) return std::nullopt;
-    if (replica_.server != Server::kValkey9) return std::unexpected(Obstacle::field_ttls(key));
+    if (replica_.server != Server::kValkey9)
+      return std::unexpected(ReplicationObstacle::field_ttls(key));
     out.database(reader_.database());
     out.begin_entry(key, storage::kTypeHashOfValkey, reader_.expiry_ms());
     storage::encode_hash_for_valkey(value, out);
     return std::move(block.bytes);
   }
 
-  std::expected<void, Obstacle> copy_until(uint64_t end) {
+  std::expected<void, ReplicationObstacle> copy_until(uint64_t end) {
     if (!sends_) size_ += end - std::exchange(copied_, end);
     for (std::string piece; copied_ < end && !transfer_.stopped_; copied_ += piece.size()) {
       piece.resize(std::min<uint64_t>(end - copied_, kTransferPieceBytes));
       const auto count = transfer_.file_->read_at(copied_, piece.data(), piece.size());
-      if (count != piece.size()) return unreadable(count ? "it is too short" : count.error().text);
+      if (count != piece.size())
+        return unreadable_snapshot_error(count ? "it is too short" : count.error().text);
       write(piece);
     }
     return {};
@@ -192,7 +196,7 @@ RdbTransfer::~RdbTransfer() {
 void RdbTransfer::run() {
   pthread_setname_np(pthread_self(), "rdb-transfer");
   Pass measured(*this, /*sends=*/false);
-  std::expected<void, Obstacle> result = measured.run(UINT64_MAX);
+  std::expected<void, ReplicationObstacle> result = measured.run(UINT64_MAX);
   if (result) {
     put(fmt::format("${}\r\n", measured.size()));
     result = Pass(*this, /*sends=*/true).run(measured.last_change());
@@ -213,7 +217,7 @@ void RdbTransfer::put(std::string_view bytes) {
   }
 }
 
-std::expected<std::string, Obstacle> RdbTransfer::take() {
+std::expected<std::string, ReplicationObstacle> RdbTransfer::take() {
   const std::lock_guard lock(mutex_);
   if (result_ && !*result_) return std::unexpected(result_->error());
   if (pieces_.empty()) return "";

@@ -31,7 +31,7 @@ class RdbTransfer {
   ~RdbTransfer();
 
   // The next bytes; empty if none are ready.
-  std::expected<std::string, Obstacle> take();
+  std::expected<std::string, ReplicationObstacle> take();
   // True once all bytes are taken.
   bool done() const;
 
@@ -48,7 +48,7 @@ class RdbTransfer {
   mutable std::mutex mutex_;
   std::condition_variable has_room_;
   std::deque<std::string> pieces_;
-  std::optional<std::expected<void, Obstacle>> result_;
+  std::optional<std::expected<void, ReplicationObstacle>> result_;
 
   std::thread thread_;
 };

@@ -16,15 +16,15 @@ namespace {
 constexpr size_t kLinkWindowBytes = size_t{1} << 20;
 // Redis's default for repl-timeout. A replica that loads its file sends newlines.
 constexpr uint64_t kLinkTimeoutUs = 60'000'000;
-constexpr uint64_t kNewlineUs = 1'000'000;
+constexpr uint64_t kKeepaliveNewlineUs = 1'000'000;
 
 }  // namespace
 
 ReplicaLink::ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us)
     : connection_(std::move(connection)),
       replication_id_(std::move(replication_id)),
-      newline_us_(now_us),
-      alive_us_(now_us) {}
+      last_keepalive_us_(now_us),
+      last_activity_us_(now_us) {}
 
 std::string ReplicaLink::name() const {
   return fmt::format("{}:{}", split_address(connection_.client.address).host, handshake().port);
@@ -35,17 +35,17 @@ ExternalReplicaStatus ReplicaLink::status(const Backlog& backlog) const {
   return {.host = std::string(split_address(connection_.client.address).host),
           .port = handshake().port,
           .state = phase_ == Phase::kOnline ? "online" : state,
-          .offset = acknowledged_.value_or(0),
-          .lag_bytes = backlog.end() - std::min(backlog.end(), acknowledged_.value_or(0))};
+          .offset = acked_offset_.value_or(0),
+          .lag_bytes = backlog.end() - std::min(backlog.end(), acked_offset_.value_or(0))};
 }
 
 void ReplicaLink::resume(uint64_t offset) {
   phase_ = Phase::kOnline;
-  acknowledged_ = offset_ = offset;
+  acked_offset_ = offset_ = offset;
   send("+CONTINUE\r\n");
 }
 
-void ReplicaLink::choose(storage::SnapshotId snapshot, uint64_t offset) {
+void ReplicaLink::begin_full_resync(storage::SnapshotId snapshot, uint64_t offset) {
   phase_ = Phase::kSaving;
   snapshot_ = snapshot;
   offset_ = offset;
@@ -56,7 +56,7 @@ void ReplicaLink::send_file(std::shared_ptr<const storage::SnapshotFile> file) {
   transfer_ = std::make_unique<RdbTransfer>(std::move(file), handshake());
 }
 
-size_t ReplicaLink::room() const {
+size_t ReplicaLink::output_room() const {
   const size_t unsent = connection_.client.output_bytes + connection_.output.size();
   return kLinkWindowBytes - std::min(kLinkWindowBytes, unsent);
 }
@@ -66,16 +66,18 @@ void ReplicaLink::send(std::string_view bytes) {
   connection_.output_ready();
 }
 
-std::expected<void, Obstacle> ReplicaLink::advance(const Backlog& backlog, uint64_t now_us) {
+std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& backlog,
+                                                              uint64_t now_us) {
   const ClientState& client = connection_.client;
   const uint64_t traffic = client.total_input_bytes + client.total_output_bytes;
-  if (std::exchange(traffic_, traffic) != traffic || room() != 0) alive_us_ = now_us;
-  if (now_us - alive_us_ >= kLinkTimeoutUs) {
-    return std::unexpected(Obstacle::for_all("it has read nothing for 60 s"));
+  if (std::exchange(traffic_bytes_, traffic) != traffic || output_room() != 0)
+    last_activity_us_ = now_us;
+  if (now_us - last_activity_us_ >= kLinkTimeoutUs) {
+    return std::unexpected(ReplicationObstacle::for_all("it has read nothing for 60 s"));
   }
   // Newlines keep the replica from timing out while it waits for the reply to SYNC or PSYNC.
-  if (phase_ < Phase::kSending && now_us - newline_us_ >= kNewlineUs) {
-    newline_us_ = now_us;
+  if (phase_ < Phase::kSending && now_us - last_keepalive_us_ >= kKeepaliveNewlineUs) {
+    last_keepalive_us_ = now_us;
     send("\n");
   }
   if (transfer_ != nullptr) return send_snapshot();
@@ -83,8 +85,8 @@ std::expected<void, Obstacle> ReplicaLink::advance(const Backlog& backlog, uint6
   return {};
 }
 
-std::expected<void, Obstacle> ReplicaLink::send_snapshot() {
-  while (room() != 0) {
+std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
+  while (output_room() != 0) {
     const auto piece = transfer_->take();
     if (!piece) return std::unexpected(piece.error());
     if (piece->empty()) break;
@@ -102,11 +104,11 @@ std::expected<void, Obstacle> ReplicaLink::send_snapshot() {
   return {};
 }
 
-std::expected<void, Obstacle> ReplicaLink::send_backlog(const Backlog& backlog) {
-  while (offset_ < backlog.end() && room() != 0) {
+std::expected<void, ReplicationObstacle> ReplicaLink::send_backlog(const Backlog& backlog) {
+  while (offset_ < backlog.end() && output_room() != 0) {
     const Backlog::Slice slice = backlog.at(offset_);
     if (slice.obstacle.stops(handshake().server)) return std::unexpected(slice.obstacle);
-    const std::string_view bytes = slice.bytes.substr(0, room());
+    const std::string_view bytes = slice.bytes.substr(0, output_room());
     send(bytes);
     offset_ += bytes.size();
   }
@@ -118,7 +120,7 @@ void ReplicaLink::on_command(Args args) {
   uint64_t offset = 0;
   if (args.size() >= 3 && table.resolve(args) == table.find("replconf") &&
       same_word(args[1], "ACK") && parse_number(args[2], offset)) {
-    acknowledged_ = offset;
+    acked_offset_ = offset;
   }
 }
 
@@ -129,7 +131,7 @@ void ReplicaLink::end(std::string_view error) {
   connection_.client.close_after_reply = true;
   connection_.output_ready();
   // A replica that does not read would keep its connection forever.
-  if (!error.empty() && room() == 0) connection_.host.clients.kill(connection_.client.id);
+  if (!error.empty() && output_room() == 0) connection_.host.clients.kill(connection_.client.id);
 }
 
 }  // namespace raftkv::server

@@ -44,13 +44,13 @@ class ReplicaLink {
   std::string name() const;
   ExternalReplicaStatus status(const Backlog& backlog) const;
   // True if the replica will need the backlog from offset() on.
-  bool follows() const {
+  bool needs_backlog() const {
     return phase_ != Phase::kWaiting && phase_ != Phase::kEnded && !handshake().rdb_only;
   }
   // True if the replica was sent the whole RDB file, but has never sent REPLCONF ACK, as it would
   // after loading the file.
-  bool has_not_loaded() const {
-    return phase_ == Phase::kOnline && !replication_id_.empty() && !acknowledged_;
+  bool awaits_first_ack() const {
+    return phase_ == Phase::kOnline && !replication_id_.empty() && !acked_offset_;
   }
   uint64_t offset() const { return offset_; }
   storage::SnapshotId snapshot() const { return snapshot_; }
@@ -59,21 +59,21 @@ class ReplicaLink {
   // Begins a partial resync: the replica has everything before `offset`.
   void resume(uint64_t offset);
   // Begins a full resync: the snapshot has everything before `offset`.
-  void choose(storage::SnapshotId snapshot, uint64_t offset);
+  void begin_full_resync(storage::SnapshotId snapshot, uint64_t offset);
   void send_file(std::shared_ptr<const storage::SnapshotFile> file);
 
   // Sends what the connection has room for. Call this in each turn.
-  std::expected<void, Obstacle> advance(const Backlog& backlog, uint64_t now_us);
+  std::expected<void, ReplicationObstacle> advance(const Backlog& backlog, uint64_t now_us);
   // Handles a command from the replica. It never replies: the replica would take that for a write.
   void on_command(Args args);
   // Closes the connection. The replica gets `error` if it still waits for a reply.
   void end(std::string_view error);
 
  private:
-  size_t room() const;
+  size_t output_room() const;
   void send(std::string_view bytes);
-  std::expected<void, Obstacle> send_snapshot();
-  std::expected<void, Obstacle> send_backlog(const Backlog& backlog);
+  std::expected<void, ReplicationObstacle> send_snapshot();
+  std::expected<void, ReplicationObstacle> send_backlog(const Backlog& backlog);
 
   Connection connection_;
   const std::string replication_id_;
@@ -81,10 +81,10 @@ class ReplicaLink {
   storage::SnapshotId snapshot_;
   std::unique_ptr<RdbTransfer> transfer_;
   uint64_t offset_ = 0;  // of the next byte to send
-  std::optional<uint64_t> acknowledged_;
-  uint64_t newline_us_;   // when the last keep-alive newline was sent
-  uint64_t alive_us_;     // when bytes last moved, or the connection had room
-  uint64_t traffic_ = 0;  // bytes read and written on the connection at alive_us_
+  std::optional<uint64_t> acked_offset_;
+  uint64_t last_keepalive_us_;  // when the last keep-alive newline was sent
+  uint64_t last_activity_us_;   // when bytes last moved, or the connection had room
+  uint64_t traffic_bytes_ = 0;  // bytes read and written on the connection at last_activity_us_
 };
 
 }  // namespace raftkv::server

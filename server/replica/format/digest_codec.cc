@@ -15,21 +15,21 @@ void put_digest(std::string& out, const Digest& digest) {
   put_fixed(out, digest.high);
 }
 
-Digest take_digest(WireReader& in) {
+Digest parse_digest_field(WireReader& in) {
   Digest digest;
   digest.low = in.fixed64("the digest");
   digest.high = in.fixed64("the digest");
   return digest;
 }
 
-InternalEntry take_entry(WireReader& in) {
+InternalEntry parse_internal_entry(WireReader& in) {
   switch (static_cast<EntryType>(in.byte("its type"))) {
     case EntryType::kCheck:
       return DigestCheck{.with_sessions = in.flags(1, "a check's flags") != 0};
     case EntryType::kVerdict: {
       DigestVerdict verdict;
       verdict.index = in.varint("a verdict's index");
-      if (in.flags(1, "a verdict's flags") != 0) verdict.digest = take_digest(in);
+      if (in.flags(1, "a verdict's flags") != 0) verdict.digest = parse_digest_field(in);
       return verdict;
     }
     case EntryType::kSkip: {
@@ -82,7 +82,7 @@ std::string encode_internal_entry(const InternalEntry& entry) {
 
 InternalEntry decode_internal_entry(std::string_view bytes) {
   WireReader in(bytes);
-  InternalEntry entry = take_entry(in);
+  InternalEntry entry = parse_internal_entry(in);
   const std::string error = !in.failed() && !in.rest().empty() ? "has bytes too many" : in.error();
   if (!error.empty()) {
     die("a log entry that holds no commands " + error +
@@ -106,7 +106,7 @@ std::expected<DigestReport, std::string> decode_digest_report(std::string_view b
     in.fail("is of an unknown ", "type");
   }
   report.index = in.varint("the report's index");
-  report.digest = take_digest(in);
+  report.digest = parse_digest_field(in);
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) return std::unexpected(std::string("has bytes too many"));
   return report;

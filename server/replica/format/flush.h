@@ -21,7 +21,7 @@ struct Flush {
 };
 
 // The FLUSHALL or FLUSHDB that this call is or carries; else null.
-inline const CommandSpec* flush_in(const CommandSpec& spec, Args args) {
+inline const CommandSpec* find_flush_command(const CommandSpec& spec, Args args) {
   const CommandSpec* command = spec.wrapped_at == nullptr ? &spec : unwrap(spec, args).spec;
   const bool flushes =
       command != nullptr && (command->flags & (kFlushesDatabase | kFlushesAllDatabases)) != 0;

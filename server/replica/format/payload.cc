@@ -13,7 +13,7 @@ namespace {
 // A flag in a command's argument count: a database number follows the count.
 constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
 
-constexpr uint64_t kStampRecord = 1;
+constexpr uint64_t kReplayInputsRecord = 1;
 constexpr uint64_t kExpiryRecord = 2;
 
 }  // namespace
@@ -39,8 +39,9 @@ void append_command(std::string& out, Args args, uint32_t database) {
   });
 }
 
-void append_stamp(std::string& out, const Stamp& stamp) {
-  for (const uint64_t number : {0UL, 0UL, kStampRecord, stamp.time_us, stamp.seed, stamp.writes}) {
+void append_replay_inputs(std::string& out, const ReplayInputs& replay_inputs) {
+  for (const uint64_t number : {0UL, 0UL, kReplayInputsRecord, replay_inputs.time_us,
+                                replay_inputs.seed, replay_inputs.writes}) {
     put_varint(out, number);
   }
 }
@@ -68,9 +69,9 @@ PayloadReader::Record PayloadReader::next() {
     return Record::kCommand;
   }
   const uint64_t kind = varint() == 0 ? varint() : 0;
-  if (kind == kStampRecord) {
-    stamp_ = {.time_us = varint(), .seed = varint(), .writes = varint()};
-    return Record::kStamp;
+  if (kind == kReplayInputsRecord) {
+    replay_inputs_ = {.time_us = varint(), .seed = varint(), .writes = varint()};
+    return Record::kReplayInputs;
   }
   RAFTKV_CHECK(kind == kExpiryRecord,
                "the log holds a record that this version does not know; upgrade this node");

@@ -23,7 +23,8 @@
 namespace raftkv::server {
 
 // What a write depends on besides its arguments and the data. It holds for the commands after it.
-struct Stamp {
+// Its record in the log is called a stamp.
+struct ReplayInputs {
   uint64_t time_us = 0;  // on the log's clock
   // The random numbers of a write follow from the seed, and from the count of logged writes.
   uint64_t seed = 0;
@@ -33,7 +34,7 @@ struct Stamp {
 };
 
 void append_command(std::string& out, Args args, uint32_t database);
-void append_stamp(std::string& out, const Stamp& stamp);
+void append_replay_inputs(std::string& out, const ReplayInputs& replay_inputs);
 // The record deletes up to `limit` keys and fields that have expired at the time of the last stamp.
 void append_expiry(std::string& out, uint64_t limit);
 
@@ -48,14 +49,14 @@ class PayloadReader {
   void reset(std::string_view bytes) { rest_ = bytes; }
   bool done() const { return rest_.empty(); }
 
-  enum class Record : uint8_t { kCommand, kStamp, kExpiry };
+  enum class Record : uint8_t { kCommand, kReplayInputs, kExpiry };
   // Reads a record. The functions below return its content, until the next call.
   Record next();
 
   // The arguments point into the payload.
   Args args() const { return args_; }
   uint32_t database() const { return database_; }
-  const Stamp& stamp() const { return stamp_; }
+  const ReplayInputs& replay_inputs() const { return replay_inputs_; }
   uint64_t expiry_limit() const { return expiry_limit_; }
 
   // Reads a record that must be a command.
@@ -68,7 +69,7 @@ class PayloadReader {
   std::string_view rest_;
   uint32_t database_ = 0;
   std::vector<std::string_view> args_;
-  Stamp stamp_;
+  ReplayInputs replay_inputs_;
   uint64_t expiry_limit_ = 0;
 };
 

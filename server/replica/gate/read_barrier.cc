@@ -10,16 +10,17 @@ constexpr size_t kRoundsMax = 4096;
 }  // namespace
 
 void ReadBarrier::start_round() {
-  if (requested_ == started_ && consensus_.monotonic_us() < next_deadline()) return;
+  if (requested_round_ == last_started_round_ && consensus_.monotonic_us() < next_deadline())
+    return;
   // A deposed leader must not ask its successor about reads that it has run on its own data.
   const uint64_t number =
       consensus_.leading() ? consensus_.node().read() : consensus_.node().read_from_leader();
   started_us_ = consensus_.monotonic_us();
-  started_in_ = consensus_.node().term();
+  started_in_term_ = consensus_.node().term();
   if (number == 0) return;
-  started_ = requested_;
+  last_started_round_ = requested_round_;
   if (in_flight_.size() == kRoundsMax) in_flight_.pop_front();
-  in_flight_.push_back({started_, number});
+  in_flight_.push_back({last_started_round_, number});
 }
 
 // A grant also counts for earlier rounds, whose requests or replies may be lost.
@@ -42,7 +43,7 @@ void ReadBarrier::on_applied(raft::Index applied) {
 raft::MonotonicUs ReadBarrier::next_deadline() const {
   const bool awaited = consensus_.monotonic_us() < requested_us_ + timeout_us();
   if (in_flight_.empty() || !awaited || consensus_.leading()) return UINT64_MAX;
-  if (consensus_.node().term() != started_in_) return 0;
+  if (consensus_.node().term() != started_in_term_) return 0;
   return started_us_ + 2 * consensus_.options().raft.heartbeat_us;
 }
 

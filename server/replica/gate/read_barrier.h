@@ -20,14 +20,14 @@ class ReadBarrier {
   // Returns the round for a read that has arrived by now.
   ReadRound request() {
     requested_us_ = consensus_.monotonic_us();
-    return requested_ = started_ + 1;
+    return requested_round_ = last_started_round_ + 1;
   }
   // How long a follower's read waits for its round: longer than an election usually takes.
   uint64_t timeout_us() const { return 2 * consensus_.options().raft.election_timeout_us; }
 
   // Starts the requested round. A follower also repeats a request that the leader has not answered.
   void start_round();
-  ReadRound last_started() const { return started_; }
+  ReadRound last_started() const { return last_started_round_; }
   void on_grant(const raft::ReadGrant& grant);
   // Confirms the granted rounds whose index is applied.
   void on_applied(raft::Index applied);
@@ -36,24 +36,24 @@ class ReadBarrier {
   raft::MonotonicUs next_deadline() const;
 
  private:
-  struct Started {
+  struct StartedRound {
     ReadRound round = 0;
     uint64_t number = 0;  // of the core's read
   };
-  struct Granted {
+  struct GrantedRound {
     ReadRound round = 0;
     raft::Index index = 0;
   };
 
   Consensus& consensus_;
   Gates& gates_;
-  ReadRound requested_ = 0;
-  ReadRound started_ = 0;
+  ReadRound requested_round_ = 0;
+  ReadRound last_started_round_ = 0;
   raft::MonotonicUs requested_us_ = 0;
   raft::MonotonicUs started_us_ = 0;
-  raft::Term started_in_ = 0;
-  std::deque<Started> in_flight_;
-  std::deque<Granted> granted_;
+  raft::Term started_in_term_ = 0;
+  std::deque<StartedRound> in_flight_;
+  std::deque<GrantedRound> granted_;
 };
 
 }  // namespace raftkv::server

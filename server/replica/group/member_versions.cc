@@ -45,16 +45,18 @@ void MemberVersions::on_message(raft::NodeId from, const VersionMessage& message
 }
 
 void MemberVersions::advance() {
-  if (const uint32_t version = std::max(applied(), newest_reported_); version > own()) {
+  if (const uint32_t version = std::max(applied_cluster_version(), newest_reported_);
+      version > own()) {
     return consensus_.ports().cluster_is_newer(version);
   }
   const raft::NodeId leader = consensus_.node().leader();
   const raft::Index membership = members_.status().index;
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
-  const bool new_members = std::exchange(membership_, membership) != membership;
+  const bool new_members = std::exchange(membership_index_, membership) != membership;
   if (!new_leader && !new_members && consensus_.monotonic_us() < resend_at_us_) return;
   resend_at_us_ = consensus_.monotonic_us() + kVersionResendUs;
-  members_.broadcast(VersionMessage{.supported = own(), .cluster = applied()}.encode());
+  members_.broadcast(
+      VersionMessage{.supported = own(), .cluster = applied_cluster_version()}.encode());
   std::erase_if(reports_, [this](const auto& one) { return members_.find(one.first) == nullptr; });
 }
 
@@ -68,7 +70,7 @@ uint32_t MemberVersions::supported_by(raft::NodeId id) const {
 }
 
 VersionStatus MemberVersions::status() const {
-  VersionStatus status{.cluster = applied(), .own = own()};
+  VersionStatus status{.cluster = applied_cluster_version(), .own = own()};
   for (const Member& member : members_.all()) status.supported[member.id] = supported_by(member.id);
   return status;
 }

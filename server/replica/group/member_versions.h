@@ -52,7 +52,9 @@ class MemberVersions {
   };
 
   uint32_t own() const { return consensus_.options().cluster_version_max; }
-  uint32_t applied() const { return state_.applied_index() == 0 ? 0 : state_.cluster_version(); }
+  uint32_t applied_cluster_version() const {
+    return state_.applied_index() == 0 ? 0 : state_.cluster_version();
+  }
   uint32_t supported_by(raft::NodeId id) const;
 
   Consensus& consensus_;
@@ -62,7 +64,7 @@ class MemberVersions {
   uint32_t newest_reported_ = 0;            // the highest cluster version reported
   // The leader and membership index at the last broadcast, and when the next broadcast is due.
   raft::NodeId leader_ = 0;
-  raft::Index membership_ = 0;
+  raft::Index membership_index_ = 0;
   raft::MonotonicUs resend_at_us_ = 0;
 };
 

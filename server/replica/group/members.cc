@@ -12,7 +12,7 @@ Members::Members(Consensus& consensus, MemoryLimits& limits, const raft::Recover
   const auto names_self = [self = consensus.id()](const raft::Membership& membership) {
     return membership.contexts.contains(self);
   };
-  belonged_ =
+  was_member_ =
       names_self(consensus.options().raft.bootstrap) || names_self(recovered.snapshot.membership) ||
       std::ranges::any_of(recovered.memberships,
                           [&](const raft::MembershipAt& at) { return names_self(at.membership); });
@@ -23,8 +23,9 @@ bool Members::refresh() {
   const CoreHandle& node = consensus_.node();
   // The index nearly always says whether the membership has changed. But in a new term, another
   // entry may have replaced the one at the same index.
-  if (node.membership().index == in_force_.index && node.term() == seen_in_) return false;
-  seen_in_ = node.term();
+  if (node.membership().index == in_force_.index && node.term() == membership_read_in_term_)
+    return false;
+  membership_read_in_term_ = node.term();
   if (node.membership() == in_force_) return false;
   read_membership();
   return true;
@@ -33,12 +34,12 @@ bool Members::refresh() {
 void Members::read_membership() {
   const CoreHandle& node = consensus_.node();
   in_force_ = node.membership();
-  seen_in_ = node.term();
+  membership_read_in_term_ = node.term();
   members_ = members_of(in_force_.membership);
-  promotes_ = std::ranges::any_of(members_, [](const Member& member) {
+  has_auto_promote_learner_ = std::ranges::any_of(members_, [](const Member& member) {
     return member.role == MemberRole::kLearner && member.promote;
   });
-  belonged_ = belonged_ || belongs();
+  was_member_ = was_member_ || belongs();
   std::erase_if(rounds_, [this](const auto& round) { return find(round.first) == nullptr; });
 }
 
@@ -58,7 +59,7 @@ MembershipState Members::self() const {
         return MembershipState::kLeaving;
     }
   }
-  return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
+  return was_member_ ? MembershipState::kRemoved : MembershipState::kWaiting;
 }
 
 MembershipStatus Members::status() const {
@@ -68,7 +69,7 @@ MembershipStatus Members::status() const {
           .self = self()};
 }
 
-void Members::follow_log() {
+void Members::sync_with_core() {
   const bool changed = refresh();
   const bool committed = in_force_.index <= consensus_.node().commit_index();
   if (!changed && host_notified_ && committed == notified_committed_) return;
@@ -92,20 +93,20 @@ void Members::broadcast_memory_limit() {
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {
   if (change.kind != raft::MemberChange::Kind::kRemove) return change_all({change});
-  return change_all(removal_of(change.id, consensus_.node().membership().membership));
+  return change_all(changes_to_remove(change.id, consensus_.node().membership().membership));
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change_all(
     const std::vector<raft::MemberChange>& changes) {
   const auto index = consensus_.node().change_members(changes);
   // Commands that follow in this turn see the new members.
-  follow_log();
+  sync_with_core();
   return index;
 }
 
-raft::NodeId Members::promotable() {
+raft::NodeId Members::learner_to_promote() {
   const CoreHandle& node = consensus_.node();
-  if (!promotes_ || !node.membership_settled()) return 0;
+  if (!has_auto_promote_learner_ || !node.membership_settled()) return 0;
   const raft::MonotonicUs now = consensus_.monotonic_us();
   for (const raft::PeerStatus& peer : node.status().peers) {
     const Member* member = find(peer.id);
@@ -114,9 +115,10 @@ raft::NodeId Members::promotable() {
       rounds_.erase(peer.id);
       continue;
     }
-    Round& round = rounds_.try_emplace(peer.id, Round{node.commit_index(), now}).first->second;
-    if (peer.match < round.goal) continue;
-    if (now - round.began <= consensus_.options().raft.election_timeout_us) return peer.id;
+    CatchUpRound& round =
+        rounds_.try_emplace(peer.id, CatchUpRound{node.commit_index(), now}).first->second;
+    if (peer.match < round.target_index) continue;
+    if (now - round.began_us <= consensus_.options().raft.election_timeout_us) return peer.id;
     round = {node.commit_index(), now};
   }
   return 0;

@@ -29,7 +29,7 @@ class Members {
 
   // Reads the membership from the core. Call this before anything is sent, because a message may be
   // for a new member.
-  void follow_log();
+  void sync_with_core();
   // Sends a side message to all other members.
   void broadcast(const std::string& message);
   // Broadcasts this node's `maxmemory`, if that is due.
@@ -37,21 +37,21 @@ class Members {
 
   // These are for the leader. change() returns the index of the change's first entry.
   std::expected<raft::Index, raft::ChangeError> change(const raft::MemberChange& change);
-  // A removal among `changes` must come from removal_of().
+  // A removal among `changes` must come from changes_to_remove().
   std::expected<raft::Index, raft::ChangeError> change_all(
       const std::vector<raft::MemberChange>& changes);
   // Call this once a turn. Returns the learner that should be promoted now, or 0. A learner catches
   // up in rounds. A round ends when the learner has all that was committed when the round began. If
   // a round lasts no longer than an election timeout, the learner would not delay the others for
   // longer than that as a voter (thesis 4.2.1).
-  raft::NodeId promotable();
+  raft::NodeId learner_to_promote();
   // Forgets the learners' catch-up rounds; the next leader measures its own.
   void stop_leading() { rounds_.clear(); }
 
  private:
-  struct Round {
-    raft::Index goal = 0;
-    raft::MonotonicUs began = 0;
+  struct CatchUpRound {
+    raft::Index target_index = 0;
+    raft::MonotonicUs began_us = 0;
   };
 
   // True if the core has another membership now. Cheap if it has not.
@@ -61,13 +61,14 @@ class Members {
   Consensus& consensus_;
   MemoryLimits& limits_;
   raft::MembershipAt in_force_;
-  raft::Term seen_in_ = 0;
+  raft::Term membership_read_in_term_ = 0;
   // This node was a member once. Before that, its log passes through memberships from the time
   // before it was added, and their lack of this node does not mean that it was removed.
-  bool belonged_ = false;
+  bool was_member_ = false;
   std::vector<Member> members_;
-  bool promotes_ = false;  // there is a learner that is to be promoted automatically
-  std::map<raft::NodeId, Round> rounds_;
+  bool has_auto_promote_learner_ =
+      false;  // there is a learner that is to be promoted automatically
+  std::map<raft::NodeId, CatchUpRound> rounds_;
   // Whether the host knows the membership, and whether it was committed then.
   bool host_notified_ = false;
   bool notified_committed_ = false;

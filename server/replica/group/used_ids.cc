@@ -8,12 +8,12 @@
 namespace raftkv::server {
 namespace {
 
-constexpr std::string_view kUsedPart = ";used=";
+constexpr std::string_view kUsedIdsPrefix = ";used=";
 
-std::vector<raft::NodeId> used_part_of(std::string_view context) {
-  const size_t begin = context.find(kUsedPart);
+std::vector<raft::NodeId> parse_used_ids(std::string_view context) {
+  const size_t begin = context.find(kUsedIdsPrefix);
   if (begin == std::string_view::npos) return {};
-  std::string_view rest = context.substr(begin + kUsedPart.size());
+  std::string_view rest = context.substr(begin + kUsedIdsPrefix.size());
   rest = rest.substr(0, rest.find(';'));
   std::vector<raft::NodeId> ids;
   while (!rest.empty()) {
@@ -28,7 +28,7 @@ std::vector<raft::NodeId> used_part_of(std::string_view context) {
 
 UsedIds::UsedIds(const raft::Membership& membership) {
   for (const auto& [member, context] : membership.contexts) {
-    const std::vector<raft::NodeId> ids = used_part_of(context);
+    const std::vector<raft::NodeId> ids = parse_used_ids(context);
     if (ids.empty()) continue;
     floor_ = std::max(floor_, ids.front());
     listed_.insert(ids.begin(), ids.end());
@@ -50,16 +50,17 @@ raft::NodeId UsedIds::first_free(const raft::Membership& membership) const {
   return id;
 }
 
-std::string UsedIds::written_into(std::string context) const {
-  if (const size_t begin = context.find(kUsedPart); begin != std::string::npos) {
+std::string UsedIds::context_with_ids(std::string context) const {
+  if (const size_t begin = context.find(kUsedIdsPrefix); begin != std::string::npos) {
     context.erase(begin, std::min(context.find(';', begin + 1), context.size()) - begin);
   }
-  context.append(kUsedPart).append(std::to_string(floor_));
+  context.append(kUsedIdsPrefix).append(std::to_string(floor_));
   for (const raft::NodeId id : listed_) context.append(",").append(std::to_string(id));
   return context;
 }
 
-std::vector<raft::MemberChange> removal_of(raft::NodeId id, const raft::Membership& membership) {
+std::vector<raft::MemberChange> changes_to_remove(raft::NodeId id,
+                                                  const raft::Membership& membership) {
   using Kind = raft::MemberChange::Kind;
   UsedIds used(membership);
   used.add(id);
@@ -67,7 +68,7 @@ std::vector<raft::MemberChange> removal_of(raft::NodeId id, const raft::Membersh
   for (const auto& [other, context] : membership.contexts) {
     if (other == id) continue;
     changes.push_back(
-        {.kind = Kind::kUpdateContext, .id = other, .context = used.written_into(context)});
+        {.kind = Kind::kUpdateContext, .id = other, .context = used.context_with_ids(context)});
   }
   return changes;
 }

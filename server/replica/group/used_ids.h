@@ -27,7 +27,7 @@ class UsedIds {
   // The lowest id that neither a former nor a present member has.
   raft::NodeId first_free(const raft::Membership& membership) const;
   // A member's context, or its parts, with these ids in place of the earlier ones.
-  std::string written_into(std::string context) const;
+  std::string context_with_ids(std::string context) const;
 
  private:
   raft::NodeId floor_ = 0;
@@ -35,6 +35,7 @@ class UsedIds {
 };
 
 // Returns the changes that remove the member `id` and record its id, for one entry.
-std::vector<raft::MemberChange> removal_of(raft::NodeId id, const raft::Membership& membership);
+std::vector<raft::MemberChange> changes_to_remove(raft::NodeId id,
+                                                  const raft::Membership& membership);
 
 }  // namespace raftkv::server

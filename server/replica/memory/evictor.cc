@@ -18,7 +18,7 @@ constexpr size_t kVisitsPerSample = 16;
 // How often to sample for one eviction. The sampled keys may all be spared or expired.
 constexpr int kDrawsMax = 16;
 
-size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
+size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& policy) {
   return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
 }
 
@@ -28,8 +28,9 @@ bool Evictor::has_candidates() const {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
   if (policy.keys == Keys::kNone || state_.import().active()) return false;
   bool any = false;
-  state_.databases().for_each(
-      [&](uint32_t, const Keyspace& keyspace) { any = any || weight_of(keyspace, policy) != 0; });
+  state_.databases().for_each([&](uint32_t, const Keyspace& keyspace) {
+    any = any || evictable_key_count(keyspace, policy) != 0;
+  });
   return any;
 }
 
@@ -62,16 +63,16 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
 }
 
 // Picks a random database, weighted by its evictable keys, so that each key has the same chance.
-std::optional<uint32_t> Evictor::draw_database() {
+std::optional<uint32_t> Evictor::pick_random_database() {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
   size_t total = 0;
   state_.databases().for_each(
-      [&](uint32_t, const Keyspace& keyspace) { total += weight_of(keyspace, policy); });
+      [&](uint32_t, const Keyspace& keyspace) { total += evictable_key_count(keyspace, policy); });
   if (total == 0) return std::nullopt;
   size_t rank = random() % total;
   std::optional<uint32_t> drawn;
   state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
-    const size_t weight = weight_of(keyspace, policy);
+    const size_t weight = evictable_key_count(keyspace, policy);
     if (!drawn && rank < weight) drawn = number;
     if (!drawn) rank -= weight;
   });
@@ -79,8 +80,8 @@ std::optional<uint32_t> Evictor::draw_database() {
 }
 
 // Samples keys of a random database into the pool of candidates. False if no key is evictable.
-bool Evictor::draw(data::TimeMs now) {
-  const std::optional<uint32_t> database = draw_database();
+bool Evictor::sample_keys(data::TimeMs now) {
+  const std::optional<uint32_t> database = pick_random_database();
   if (!database) return false;
   const Keyspace& keyspace = state_.databases().at(*database);
   const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kSamplesMax);
@@ -94,25 +95,25 @@ bool Evictor::draw(data::TimeMs now) {
       ++looked_at;
       if (!is_evictable(entry)) return;
       ++found;
-      consider(*database, entry, now);
+      add_to_pool(*database, entry, now);
     });
   }
-  if (found == 0) consider_earliest(*database, now);
+  if (found == 0) add_earliest_expiry_to_pool(*database, now);
   return true;
 }
 
 // If hardly any key has a TTL, samples the keys that expire first.
-void Evictor::consider_earliest(uint32_t database, data::TimeMs now) {
+void Evictor::add_earliest_expiry_to_pool(uint32_t database, data::TimeMs now) {
   constexpr int kSteps = 16;
   const Keyspace& keyspace = state_.databases().at(database);
   const data::Entry* entry = keyspace.expiring_after(data::kNoExpiry);
   for (int step = 0; step < kSteps && entry != nullptr; ++step) {
-    consider(database, *entry, now);
+    add_to_pool(database, *entry, now);
     entry = keyspace.expiring_after(data::expiry_of(*entry));
   }
 }
 
-void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs now) {
+void Evictor::add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now) {
   const Score score = score_of(entry, now);
   if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
   const DatabaseKeyView key{database, data::key_of(entry)};
@@ -146,7 +147,7 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
     pool_policy_ = policy;
   }
   for (int draws = 0; draws < kDrawsMax; ++draws) {
-    if (!draw(now)) break;
+    if (!sample_keys(now)) break;
     if (auto choice = take_best(now, spared)) return choice;
   }
   return std::nullopt;

@@ -38,10 +38,10 @@ class Evictor {
 
   bool is_evictable(const data::Entry& entry) const;
   Score score_of(const data::Entry& entry, data::TimeMs now) const;
-  std::optional<uint32_t> draw_database();
-  bool draw(data::TimeMs now);
-  void consider(uint32_t database, const data::Entry& entry, data::TimeMs now);
-  void consider_earliest(uint32_t database, data::TimeMs now);
+  std::optional<uint32_t> pick_random_database();
+  bool sample_keys(data::TimeMs now);
+  void add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now);
+  void add_earliest_expiry_to_pool(uint32_t database, data::TimeMs now);
   std::optional<DatabaseKey> take_best(data::TimeMs now, std::span<const DatabaseKey> spared);
   uint64_t random();
 

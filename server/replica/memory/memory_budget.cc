@@ -19,7 +19,7 @@ size_t add_saturating(size_t one, size_t other) {
   return one + std::min(other, SIZE_MAX - one);
 }
 
-size_t excess(size_t bytes, size_t over) {
+size_t bytes_over(size_t bytes, size_t over) {
   return bytes - std::min(bytes, over);
 }
 
@@ -46,7 +46,7 @@ class CountedReply {
 size_t MemoryBudget::headroom() const {
   const size_t limit = limits_.smallest();
   const size_t unused = add_saturating(limit, limit / 2);  // of the memory, if `limit` is 40 %
-  const size_t left = std::min(limit, excess(unused, kProcessBytes));
+  const size_t left = std::min(limit, bytes_over(unused, kProcessBytes));
   return std::max({left, limit / 4, kHeadroomMin});
 }
 
@@ -56,11 +56,11 @@ size_t MemoryBudget::max_used_after(MemoryClass write) const {
   return add_saturating(limit, std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0));
 }
 
-size_t MemoryBudget::taken() const {
+size_t MemoryBudget::total_charged_bytes() const {
   const data::Databases& databases = state_.databases();
   const size_t stored = databases.memory_used();
   const size_t old =
-      std::max(databases.undo().bytes(), excess(ports_.dataset_heap_bytes(), stored));
+      std::max(databases.undo().bytes(), bytes_over(ports_.dataset_heap_bytes(), stored));
   // Caps the data at their limit, which they exceed after `maxmemory` was lowered. Otherwise no
   // memory would be left for reads.
   const size_t data = std::min(stored + table_bytes(), max_used_after(MemoryClass::kLimited));
@@ -69,24 +69,27 @@ size_t MemoryBudget::taken() const {
 
 size_t MemoryBudget::allowance() const {
   if (limits_.smallest() == 0) return SIZE_MAX;
-  return std::max(excess(max_used_after(MemoryClass::kAllowOom), taken()), kAllowanceMin);
+  return std::max(bytes_over(max_used_after(MemoryClass::kAllowOom), total_charged_bytes()),
+                  kAllowanceMin);
 }
 
 size_t MemoryBudget::excess_reply_bytes(bool leads) const {
   if (limits_.smallest() == 0) return 0;
-  if (!leads) return excess(*reply_bytes_, headroom() / 4);
-  return std::min(*reply_bytes_, excess(taken(), max_used_after(MemoryClass::kAllowOom)));
+  if (!leads) return bytes_over(*reply_bytes_, headroom() / 4);
+  return std::min(*reply_bytes_,
+                  bytes_over(total_charged_bytes(), max_used_after(MemoryClass::kAllowOom)));
 }
 
 size_t MemoryBudget::allowance_during_replay() const {
   if (limits_.smallest() == 0) return SIZE_MAX;
   const size_t share = headroom() / 4;
-  return std::max(excess(share, *reply_bytes_), kAllowanceMin);
+  return std::max(bytes_over(share, *reply_bytes_), kAllowanceMin);
 }
 
 size_t MemoryBudget::retained() const {
   const data::Databases& databases = state_.databases();
-  return excess(ports_.dataset_heap_bytes(), databases.memory_used() + databases.undo().bytes());
+  return bytes_over(ports_.dataset_heap_bytes(),
+                    databases.memory_used() + databases.undo().bytes());
 }
 
 bool MemoryBudget::shares_message(std::string_view bytes) const {

@@ -89,7 +89,7 @@ class MemoryBudget {
 
   size_t table_bytes() const { return state_.once().bytes() + state_.scripts().bytes(); }
   size_t headroom() const;
-  size_t taken() const;  // bytes that count against maxmemory + headroom()
+  size_t total_charged_bytes() const;  // bytes that count against maxmemory + headroom()
   void count_large_reply(resp::ReplyBuffer& reply);
 
   const StateMachine& state_;

@@ -61,7 +61,7 @@ void KeyObservers::all_changed(const AffectedDatabases& databases) {
     tracking_.all_changed();
     key_waits_.mark_ready(databases);
     watches_.replaced(databases, [this](const DatabaseKeyView& key) {
-      data::Clock clock = data::Clock::at(state_.stamp().time_ms());
+      data::Clock clock = data::Clock::at(state_.replay_inputs().time_ms());
       return state_.keyspace(key.database).find(key.key, clock) != nullptr;
     });
   });

@@ -20,7 +20,7 @@ void PubSub::publish(Publication publication, Gate gate) {
 // Sends the held messages whose writes have committed to the other members. All are checked,
 // because only the messages of one client become ready in order.
 std::optional<Gate> PubSub::release() {
-  std::erase_if(held_, [this](const Held& held) {
+  std::erase_if(held_, [this](const HeldPublication& held) {
     if (!gates_.is_open(held.gate)) return false;
     sender_.add(held.publication);
     held_bytes_ -= held.bytes();

@@ -43,12 +43,12 @@ class PubSub final : private GatedOutput {
   raft::MonotonicUs next_deadline() const;
 
  private:
-  struct Held {
+  struct HeldPublication {
     Publication publication;
     Gate gate;
 
     size_t bytes() const {
-      return sizeof(Held) + publication.channel.size() + publication.message.size();
+      return sizeof(HeldPublication) + publication.channel.size() + publication.message.size();
     }
   };
 
@@ -61,7 +61,7 @@ class PubSub final : private GatedOutput {
   Subscriptions subscriptions_;
   BusSender sender_;
   BusReceiver receiver_;
-  std::vector<Held> held_;  // for the other members
+  std::vector<HeldPublication> held_;  // for the other members
   size_t held_bytes_ = 0;
   bool is_member_ = false;
 };

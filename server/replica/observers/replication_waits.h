@@ -51,10 +51,10 @@ class ReplicationWaits {
   Waiter* take(Number number);
 
   std::unordered_map<Number, Wait> waits_;
-  std::unordered_map<Waiter*, Number> numbers_;
-  std::set<std::tuple<size_t, raft::Index, Number>> by_need_;
+  std::unordered_map<Waiter*, Number> ticket_by_session_;
+  std::set<std::tuple<size_t, raft::Index, Number>> by_followers_and_index_;
   std::set<std::pair<uint64_t, Number>> by_deadline_;
-  Number last_ = 0;
+  Number last_ticket_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -58,7 +58,7 @@ void Watches::clear() {
   broken_ = false;
 }
 
-bool Watches::any_gone(const WatchTable::Exists& exists) const {
+bool Watches::any_key_gone(const WatchTable::Exists& exists) const {
   return std::ranges::any_of(
       keys_, [&](const Key& key) { return key.existed && !exists(key.entry->first); });
 }

@@ -60,7 +60,7 @@ class Watches {
   bool broken() const { return broken_; }
   void set_broken() { broken_ = true; }
   // True if a key that was live at WATCH is not any more. It may have expired without an event yet.
-  bool any_gone(const WatchTable::Exists& exists) const;
+  bool any_key_gone(const WatchTable::Exists& exists) const;
 
  private:
   struct Key {

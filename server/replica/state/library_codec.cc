@@ -52,7 +52,7 @@ std::string encode_functions(const lua::Functions& functions) {
   return out;
 }
 
-std::optional<lua::Functions> take_functions(std::string_view& bytes) {
+std::optional<lua::Functions> decode_functions(std::string_view& bytes) {
   Reader reader(bytes);
   lua::Functions functions;
   for (Number left = reader.number(); left > 0 && !reader.failed(); --left) {

@@ -13,6 +13,6 @@ namespace raftkv::server {
 std::string encode_functions(const lua::Functions& functions);
 // Reads what encode_functions() has written, and removes it from the front of `bytes`. Nothing if
 // the bytes are not valid.
-std::optional<lua::Functions> take_functions(std::string_view& bytes);
+std::optional<lua::Functions> decode_functions(std::string_view& bytes);
 
 }  // namespace raftkv::server

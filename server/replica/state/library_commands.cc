@@ -23,7 +23,7 @@ void load(auto& libraries, Args args, resp::ReplyWriter& reply) {
   std::optional<lua::Functions> functions;
   if (args.size() == 5) {
     std::string_view bytes = args[4];
-    functions = take_functions(bytes);
+    functions = decode_functions(bytes);
   }
   RAFTKV_CHECK(head && functions,
                "the log holds a library in a form that this version does not know; upgrade this "
@@ -42,7 +42,7 @@ void flush(auto& libraries, Args args, resp::ReplyWriter& reply) {
   reply.ok();
 }
 
-void change(auto& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
+void apply_library_change(auto& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
   if (what == Scripting::kLoadLibrary) return load(libraries, args, reply);
   if (what == Scripting::kFlushLibraries) return flush(libraries, args, reply);
   if (!libraries.remove(args[2])) return reply.error("ERR Library not found");
@@ -128,12 +128,12 @@ std::vector<std::string> load_command_for(const Library& library) {
 }
 
 void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
-  change(libraries, what, args, reply);
+  apply_library_change(libraries, what, args, reply);
 }
 
 void change_libraries(LibraryTable& libraries, Scripting what, Args args,
                       resp::ReplyWriter& reply) {
-  change(libraries, what, args, reply);
+  apply_library_change(libraries, what, args, reply);
 }
 
 void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,

@@ -35,7 +35,7 @@ LibrarySet::Callee LibrarySet::find_function(std::string_view name) const {
   return {.library = at->second, .function = &at->second->functions.find(at->first)->second};
 }
 
-const lua::Function* LibrarySet::first_taken(const Library& library) const {
+const lua::Function* LibrarySet::first_name_conflict(const Library& library) const {
   for (const auto& [key, function] : library.functions) {
     const auto at = functions_.find(key);
     if (at != functions_.end() && at->second->name != library.name) return &function;

@@ -46,7 +46,7 @@ class LibrarySet {
   // The first function of `library` whose name is already taken by a function of another library;
   // null if there is none. An old library with the name of `library` does not count, because
   // `library` replaces it.
-  const lua::Function* first_taken(const Library& library) const;
+  const lua::Function* first_name_conflict(const Library& library) const;
   // True if the limits allow this library as well. It would replace one with the same name.
   bool has_room_for(const Library& library) const;
 

@@ -38,17 +38,17 @@ void LibraryTable::clear() {
 }
 
 void LibraryTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a scan of the libraries is already running");
-  take_ = std::move(take);
-  take_(std::string_view(&kLibrariesVersion, 1));
+  RAFTKV_CHECK(scan_sink_ == nullptr, "a scan of the libraries is already running");
+  scan_sink_ = std::move(take);
+  scan_sink_(std::string_view(&kLibrariesVersion, 1));
   for (const auto& [name, library] : libraries_.all()) unscanned_.push_back(library);
 }
 
 bool LibraryTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
+  RAFTKV_CHECK(scan_sink_ != nullptr, "no scan is running");
   for (; steps > 0 && !unscanned_.empty(); --steps) {
-    take_(unscanned_.back()->sha);
-    take_(encode_functions(unscanned_.back()->functions));
+    scan_sink_(unscanned_.back()->sha);
+    scan_sink_(encode_functions(unscanned_.back()->functions));
     unscanned_.pop_back();
   }
   if (!unscanned_.empty()) return true;
@@ -57,7 +57,7 @@ bool LibraryTable::advance_scan(size_t steps) {
 }
 
 void LibraryTable::abandon_scan() {
-  take_ = nullptr;
+  scan_sink_ = nullptr;
   unscanned_.clear();
 }
 
@@ -80,7 +80,7 @@ std::expected<LibraryTable, std::string> LibraryTable::decode(
     const auto code = by_sha.find(bytes.substr(0, kShaBytes));
     if (code == by_sha.end()) return std::unexpected(std::string("the code of one is missing"));
     bytes.remove_prefix(kShaBytes);
-    auto functions = take_functions(bytes);
+    auto functions = decode_functions(bytes);
     auto head = lua::read_library_head(*code->second);
     if (!functions || !head) return std::unexpected(std::string("one of them can't be read"));
     table.libraries_.put(make_library(std::move(*head), *code->second, std::move(*functions)));

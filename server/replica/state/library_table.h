@@ -48,7 +48,7 @@ class LibraryTable final : public storage::SnapshotPart {
   LibrarySet libraries_;
   data::UndoLog* undo_ = nullptr;
   // What the snapshot scan still has to write.
-  Take take_;
+  Take scan_sink_;
   std::vector<LibraryRef> unscanned_;
 };
 

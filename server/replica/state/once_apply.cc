@@ -18,7 +18,7 @@ namespace raftkv::server {
 namespace {
 
 void open_session(OnceTable& table, Args args, uint64_t now_us, resp::ReplyWriter& reply) {
-  const std::optional<SessionOpening> opening = read_opening(args);
+  const std::optional<SessionOpenRecord> opening = parse_logged_session_open(args);
   RAFTKV_CHECK(opening,
                "the log opens a session in a form that this version does not know; "
                "upgrade this node");
@@ -60,7 +60,7 @@ void list_sessions(const OnceTable& table, uint64_t first_id, uint64_t now_us,
 }
 
 // The error if a command is not executed, or if its first reply can't be repeated.
-std::string error_for(const OnceCall& call, const OnceTable::Answer& answer) {
+std::string once_verdict_error(const OnceCall& call, const OnceTable::Answer& answer) {
   using Verdict = OnceTable::Verdict;
   switch (answer.verdict) {
     case Verdict::kReplyGone:
@@ -90,11 +90,11 @@ std::string error_for(const OnceCall& call, const OnceTable::Answer& answer) {
 
 }  // namespace
 
-void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
+void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& context) {
   const Args args = context.args;
   switch (spec.operation) {
     case StateOperation::kNone:
-      run_on_scripts(spec, context);
+      run_script_table_command(spec, context);
       if (spec.is_write()) scripts_changed_at_ = databases_.undo().position();
       return;
     case StateOperation::kChangeSettings:
@@ -103,22 +103,24 @@ void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
         RAFTKV_CHECK(settings_.set(args[i], args[i + 1]),
                      "the log holds a setting that this version does not know; upgrade this node");
       }
-      access_meter_.follow(settings_.eviction.access);
+      access_meter_.set_rules(settings_.eviction.access);
       return context.reply.ok();
     case StateOperation::kChangeUsers:
       acl::apply_change(users_, args, databases_.undo());
       return context.reply.ok();
     case StateOperation::kRecordBackup:
-      last_backup_.advance_to(stamp_.time_us - std::min(backup_done_age_us(args), stamp_.time_us),
-                              databases_.undo());
+      last_backup_.advance_to(
+          replay_inputs_.time_us - std::min(backup_done_age_us(args), replay_inputs_.time_us),
+          databases_.undo());
       return context.reply.ok();
     case StateOperation::kOpenSession:
-      return open_session(once_, args, stamp_.time_us, context.reply);
+      return open_session(once_, args, replay_inputs_.time_us, context.reply);
     case StateOperation::kCloseSession:
-      return context.reply.integer(once_.close(read_session_id(args), stamp_.time_us) ? 1 : 0);
+      return context.reply.integer(once_.close(read_session_id(args), replay_inputs_.time_us) ? 1
+                                                                                              : 0);
     case StateOperation::kListSessions:
-      return list_sessions(once_, read_session_id(args), std::max(stamp_.time_us, log_time_us_),
-                           context.reply);
+      return list_sessions(once_, read_session_id(args),
+                           std::max(replay_inputs_.time_us, log_time_us_), context.reply);
     case StateOperation::kBeginImport:
     case StateOperation::kApplyImport:
     case StateOperation::kEndImport:
@@ -128,11 +130,12 @@ void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
   }
 }
 
-bool StateMachine::is_fresh(const OnceCall& call) {
+bool StateMachine::would_execute_once(const OnceCall& call) {
   data::UndoLog& undo = databases_.undo();
   const data::UndoLog::Position savepoint = undo.savepoint();
   const OnceTable::Verdict verdict =
-      once_.arrived(call.session, call.sequence, call.lowest_needed, stamp_.time_us).verdict;
+      once_.arrived(call.session, call.sequence, call.lowest_needed, replay_inputs_.time_us)
+          .verdict;
   undo.roll_back(savepoint);
   return verdict == OnceTable::Verdict::kFresh;
 }
@@ -140,9 +143,9 @@ bool StateMachine::is_fresh(const OnceCall& call) {
 // Executes RAFT.ONCE: runs the wrapped command, or repeats its cached reply. False if the wrapped
 // command was aborted, for lack of memory or because it needs a newer cluster version.
 bool StateMachine::run_once(DataContext& context, const Caller& caller) {
-  const OnceCall call = read_once(context.args);
+  const OnceCall call = parse_once_call(context.args);
   const OnceTable::Answer answer =
-      once_.arrived(call.session, call.sequence, call.lowest_needed, stamp_.time_us);
+      once_.arrived(call.session, call.sequence, call.lowest_needed, replay_inputs_.time_us);
   if (answer.verdict == OnceTable::Verdict::kKept) {
     ++counter_.stats().once_duplicates;
     if (answer.reply.starts_with('-')) counter_.count_error(answer.reply);
@@ -151,7 +154,7 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
     return true;
   }
   if (answer.verdict != OnceTable::Verdict::kFresh) {
-    const std::string refusal = error_for(call, answer);
+    const std::string refusal = once_verdict_error(call, answer);
     counter_.count_error("-" + refusal);
     context.reply.error(refusal);
     return true;
@@ -160,10 +163,10 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   // that of the current client.
   resp::ReplyWriter reply(once_reply_, answer.protocol);
   const bool awaited = context.reply.buffer().keeps_all();
-  once_reply_.keep_at_most(
-      awaited ? SIZE_MAX
-              : std::max<size_t>(answer.reply_bytes_max, resp::ReplyBuffer::kUnreadBytes));
-  if (!run_carried(call.command, context, reply, caller)) {
+  once_reply_.keep_at_most(awaited ? SIZE_MAX
+                                   : std::max<size_t>(answer.reply_bytes_max,
+                                                      resp::ReplyBuffer::kDiscardedReplyBytesKept));
+  if (!run_wrapped_command(call.command, context, reply, caller)) {
     once_reply_.clear();
     return false;
   }
@@ -181,8 +184,8 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
 
 // Runs the command that RAFT.ONCE wraps. For a script it only repeats the logged reply: the
 // script's writes precede this command in the log.
-bool StateMachine::run_carried(const WrappedCommand& command, DataContext& context,
-                               resp::ReplyWriter& reply, const Caller& caller) {
+bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContext& context,
+                                       resp::ReplyWriter& reply, const Caller& caller) {
   const CommandSpec* spec = command.spec;
   RAFTKV_CHECK(spec != nullptr && (spec->data != nullptr || spec->runs_script()),
                "the log holds a command that this version does not know; upgrade this node");

@@ -27,7 +27,7 @@ constexpr char kVersionWithoutLimit = 1;
 constexpr uint64_t kHasOwner = 256;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
-std::unexpected<std::string> damaged(std::string_view what) {
+std::unexpected<std::string> damaged_sessions_error(std::string_view what) {
   return std::unexpected(fmt::format("the table of sessions is damaged: {}", what));
 }
 
@@ -110,26 +110,27 @@ std::string OnceTable::encode() const {
 // --- in slices ------------------------------------------------------------------------------
 
 void OnceTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a scan of the sessions is already running");
-  take_ = std::move(take);
+  RAFTKV_CHECK(scan_sink_ == nullptr, "a scan of the sessions is already running");
+  scan_sink_ = std::move(take);
   ++scans_;
   scan_last_id_ = last_id_;
   scan_cursor_ = 0;
-  take_(encode_head());
+  scan_sink_(encode_head());
 }
 
 // Writes the session to the running scan, if that has not passed it yet. Sessions that were opened
 // after the scan began have higher numbers than scan_last_id_.
-void OnceTable::before_change(Numbered& session) {
-  if (take_ == nullptr || session.first > scan_last_id_ || session.first <= scan_cursor_) return;
+void OnceTable::before_change(SessionEntry& session) {
+  if (scan_sink_ == nullptr || session.first > scan_last_id_ || session.first <= scan_cursor_)
+    return;
   if (std::exchange(session.second.last_scan, scans_) == scans_) return;
   std::string bytes;
   session.second.encode(session.first, bytes);
-  take_(bytes);
+  scan_sink_(bytes);
 }
 
 bool OnceTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
+  RAFTKV_CHECK(scan_sink_ != nullptr, "no scan is running");
   size_t done = 0;
   for (auto at = sessions_.upper_bound(scan_cursor_);
        at != sessions_.end() && at->first <= scan_last_id_; ++at) {
@@ -157,17 +158,17 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decod
   session.next = reader.number();
   if (form >= kHasOwner) session.owner = reader.number();
   if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
-    return damaged("an unknown protocol");
+    return damaged_sessions_error("an unknown protocol");
   }
   if (session.acked == 0 || session.acked > session.next || session.next > kSequenceMax + 1) {
-    return damaged("its bounds are mixed up");
+    return damaged_sessions_error("its bounds are mixed up");
   }
   uint64_t free_from = session.acked;
   for (uint64_t gaps = reader.number(); gaps > 0 && !reader.failed(); --gaps) {
     const uint64_t first = reader.number();
     const uint64_t last = reader.number();
     if (first < free_from || last < first || last >= session.next)
-      return damaged("a gap lies wrong");
+      return damaged_sessions_error("a gap lies wrong");
     session.gaps.emplace_hint(session.gaps.end(), first, last);
     free_from = last + 2;
   }
@@ -175,23 +176,23 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decod
     const uint64_t sequence = reader.number();
     const std::string_view reply = reader.bytes(reader.number());
     if (sequence < session.acked || !session.was_executed(sequence)) {
-      return damaged("a reply to what was not executed");
+      return damaged_sessions_error("a reply to what was not executed");
     }
     session.replies.push_back({sequence, std::string(reply)});
     session.reply_bytes += reply.size();
     if (!session.by_sequence.emplace(sequence, std::prev(session.replies.end())).second) {
-      return damaged("two replies to one command");
+      return damaged_sessions_error("two replies to one command");
     }
   }
   if (session.gaps.size() > kGapsMax || session.replies.size() > session.replies_max ||
       session.reply_bytes > session.reply_bytes_max) {
-    return damaged("more than the limits allow");
+    return damaged_sessions_error("more than the limits allow");
   }
   return session;
 }
 
 std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) {
-  if (bytes.empty()) return damaged("there is none");
+  if (bytes.empty()) return damaged_sessions_error("there is none");
   if (bytes.front() != kVersion && bytes.front() != kVersionWithoutLimit) {
     return std::unexpected(fmt::format(
         "the table of sessions has version {}, this program knows up to {}; upgrade this node",
@@ -202,22 +203,23 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
   table.last_id_ = reader.number();
   if (bytes.front() == kVersion) {
     table.bytes_max_ = reader.number();
-    if (table.bytes_max_ == 0 && !reader.failed()) return damaged("a limit of no bytes");
+    if (table.bytes_max_ == 0 && !reader.failed())
+      return damaged_sessions_error("a limit of no bytes");
   }
   for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
     const uint64_t id = reader.number();
     auto session = OnceSession::decode(reader);
     if (reader.failed()) break;
     if (!session) return std::unexpected(std::move(session.error()));
-    if (id == 0 || id > table.last_id_) return damaged("the number of a session");
+    if (id == 0 || id > table.last_id_) return damaged_sessions_error("the number of a session");
     const auto [at, added] = table.sessions_.try_emplace(id, *std::move(session));
-    if (!added) return damaged("a session comes twice");
+    if (!added) return damaged_sessions_error("a session comes twice");
     table.by_expiry_.insert(expiry_key_of(*at));
-    if (!at->second.replies.empty()) table.with_replies_.insert(expiry_key_of(*at));
+    if (!at->second.replies.empty()) table.sessions_with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
   }
-  if (reader.failed()) return damaged("it is cut off");
-  if (!reader.done()) return damaged("bytes after its end");
+  if (reader.failed()) return damaged_sessions_error("it is cut off");
+  if (!reader.done()) return damaged_sessions_error("bytes after its end");
   return table;
 }
 

@@ -17,13 +17,13 @@ constexpr size_t kReplyBytes = 128;
 constexpr size_t kGapBytes = 64;
 
 // How many cached replies one command may drop to make room. Dropping blocks every replica's loop.
-constexpr size_t kDroppedAtOnce = 1000;
+constexpr size_t kRepliesDroppedPerCommandMax = 1000;
 
 }  // namespace
 
 // --- sessions ------------------------------------------------------------------------------------
 
-std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t now_us) {
+std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64_t now_us) {
   if (bytes_max_ != opening.table_bytes_max) {
     data::record_undo(undo_, 0, [this, before = bytes_max_] { bytes_max_ = before; });
     bytes_max_ = opening.table_bytes_max;
@@ -37,7 +37,7 @@ std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t 
     last_id_ = last_id;
   });
   last_id_ = id;
-  Numbered& added = *sessions_.try_emplace(id).first;
+  SessionEntry& added = *sessions_.try_emplace(id).first;
   OnceSession& session = added.second;
   session.ttl_us = opening.ttl_s * 1'000'000;
   session.used_us = now_us;
@@ -71,7 +71,7 @@ void OnceTable::expire(uint64_t now_us, size_t limit) {
 
 bool OnceTable::has_expired(uint64_t now_us) const {
   if (!by_expiry_.empty() && by_expiry_.begin()->first <= now_us) return true;
-  return bytes_max_ != 0 && bytes_ > bytes_max_ && !with_replies_.empty();
+  return bytes_max_ != 0 && bytes_ > bytes_max_ && !sessions_with_replies_.empty();
 }
 
 // A session keeps its address while it is in the undo log, so earlier records may refer to it.
@@ -83,25 +83,25 @@ void OnceTable::remove(Sessions::iterator at) {
 }
 
 void OnceTable::link(Sessions::node_type node) {
-  const Numbered& session = *sessions_.insert(std::move(node)).position;
+  const SessionEntry& session = *sessions_.insert(std::move(node)).position;
   by_expiry_.insert(expiry_key_of(session));
-  if (!session.second.replies.empty()) with_replies_.insert(expiry_key_of(session));
+  if (!session.second.replies.empty()) sessions_with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
 }
 
 OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   by_expiry_.erase(expiry_key_of(*at));
-  with_replies_.erase(expiry_key_of(*at));
+  sessions_with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
   return sessions_.extract(at);
 }
 
-void OnceTable::record_numbers(Numbered& numbered) {
+void OnceTable::save_counters_for_undo(SessionEntry& numbered) {
   const OnceSession& now = numbered.second;
   data::record_undo(undo_, 0,
                     [this, &numbered, used_us = now.used_us, executed = now.executed,
                      acked = now.acked, next = now.next] {
-                      use(numbered, used_us);
+                      touch_session(numbered, used_us);
                       numbered.second.executed = executed;
                       numbered.second.acked = acked;
                       numbered.second.next = next;
@@ -114,11 +114,11 @@ OnceTable::Sessions::iterator OnceTable::find_open(uint64_t id, uint64_t now_us)
   return at != sessions_.end() && at->second.expiry_us() <= now_us ? sessions_.end() : at;
 }
 
-void OnceTable::use(Numbered& session, uint64_t now_us) {
+void OnceTable::touch_session(SessionEntry& session, uint64_t now_us) {
   if (session.second.used_us == now_us) return;
   const ExpiryKey before = expiry_key_of(session);
   session.second.used_us = now_us;
-  for (std::set<ExpiryKey>* index : {&by_expiry_, &with_replies_}) {
+  for (std::set<ExpiryKey>* index : {&by_expiry_, &sessions_with_replies_}) {
     auto node = index->extract(before);
     if (node.empty()) continue;
     node.value() = expiry_key_of(session);
@@ -136,10 +136,11 @@ bool OnceTable::make_room(size_t more) {
   if (bytes_max_ == 0 || bytes_ + more <= bytes_max_) return true;
   if (more > bytes_max_) return false;
   const size_t before = bytes_;
-  for (size_t dropped = 0; dropped < kDroppedAtOnce && !with_replies_.empty(); ++dropped) {
-    Numbered& session = *sessions_.find(with_replies_.begin()->second);
+  for (size_t dropped = 0;
+       dropped < kRepliesDroppedPerCommandMax && !sessions_with_replies_.empty(); ++dropped) {
+    SessionEntry& session = *sessions_.find(sessions_with_replies_.begin()->second);
     before_change(session);
-    drop(session, session.second.replies.begin());
+    drop_reply(session, session.second.replies.begin());
     if (bytes_ + more <= bytes_max_) return true;
   }
   // The limit was lowered, and the table shrinks step by step. It may grow only by what was dropped
@@ -161,8 +162,8 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
   if (at == sessions_.end()) return {};
   const OnceSession& session = at->second;
   before_change(*at);
-  if (now_us != session.used_us || lowest_needed > session.acked) record_numbers(*at);
-  use(*at, now_us);
+  if (now_us != session.used_us || lowest_needed > session.acked) save_counters_for_undo(*at);
+  touch_session(*at, now_us);
   acknowledge(*at, lowest_needed);
   Answer answer{.protocol = session.protocol,
                 .acked = session.acked,
@@ -190,10 +191,10 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   RAFTKV_CHECK(sequence >= session.acked && !session.was_executed(sequence),
                "a command of a session was executed twice");
   before_change(*at);
-  record_numbers(*at);
-  mark(*at, sequence);
+  save_counters_for_undo(*at);
+  mark_executed(*at, sequence);
   ++session.executed;
-  if (reply) keep(*at, sequence, *std::move(reply));
+  if (reply) cache_reply(*at, sequence, *std::move(reply));
 }
 
 bool OnceTable::OnceSession::was_executed(uint64_t sequence) const {
@@ -210,7 +211,7 @@ bool OnceTable::OnceSession::leaves_gap(uint64_t sequence) const {
   return gap->first != sequence && gap->second != sequence;
 }
 
-void OnceTable::mark(Numbered& numbered, uint64_t sequence) {
+void OnceTable::mark_executed(SessionEntry& numbered, uint64_t sequence) {
   OnceSession& session = numbered.second;
   if (sequence >= session.next) {
     if (sequence > session.next) add_gap(numbered, session.next, sequence - 1);
@@ -223,7 +224,7 @@ void OnceTable::mark(Numbered& numbered, uint64_t sequence) {
   }
 }
 
-void OnceTable::add_gap(Numbered& session, uint64_t first, uint64_t last) {
+void OnceTable::add_gap(SessionEntry& session, uint64_t first, uint64_t last) {
   session.second.gaps.emplace(first, last);
   bytes_ += kGapBytes;
   data::record_undo(undo_, 0, [this, &session, first] {
@@ -232,7 +233,7 @@ void OnceTable::add_gap(Numbered& session, uint64_t first, uint64_t last) {
   });
 }
 
-void OnceTable::remove_gap(Numbered& session, uint64_t first) {
+void OnceTable::remove_gap(SessionEntry& session, uint64_t first) {
   const uint64_t last = session.second.gaps.extract(first).mapped();
   bytes_ -= kGapBytes;
   data::record_undo(undo_, 0, [this, &session, first, last] {
@@ -243,13 +244,13 @@ void OnceTable::remove_gap(Numbered& session, uint64_t first) {
 
 // The client needs nothing below `lowest_needed` any more, so replies and gaps below that are
 // forgotten.
-void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
+void OnceTable::acknowledge(SessionEntry& numbered, uint64_t lowest_needed) {
   OnceSession& session = numbered.second;
   if (lowest_needed <= session.acked) return;
   session.acked = lowest_needed;
   session.next = std::max(session.next, lowest_needed);
   while (!session.by_sequence.empty() && session.by_sequence.begin()->first < lowest_needed) {
-    drop(numbered, session.by_sequence.begin()->second);
+    drop_reply(numbered, session.by_sequence.begin()->second);
   }
   while (!session.gaps.empty() && session.gaps.begin()->first < lowest_needed) {
     const auto [first, last] = *session.gaps.begin();
@@ -258,13 +259,13 @@ void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
   }
 }
 
-void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
+void OnceTable::cache_reply(SessionEntry& numbered, uint64_t sequence, std::string reply) {
   OnceSession& session = numbered.second;
   // A reply that can't be kept must not push out others.
   if (session.replies_max == 0 || reply.size() > session.reply_bytes_max) return;
   while (session.replies.size() >= session.replies_max ||
          session.reply_bytes + reply.size() > session.reply_bytes_max) {
-    drop(numbered, session.replies.begin());
+    drop_reply(numbered, session.replies.begin());
   }
   if (!make_room(kReplyBytes + reply.size())) return;
   insert_reply(numbered, session.replies.end(), {sequence, std::move(reply)});
@@ -273,7 +274,7 @@ void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
   });
 }
 
-void OnceTable::drop(Numbered& numbered, std::list<CachedReply>::iterator reply) {
+void OnceTable::drop_reply(SessionEntry& numbered, std::list<CachedReply>::iterator reply) {
   const auto behind = std::next(reply);
   const uint64_t next = behind == numbered.second.replies.end() ? 0 : behind->sequence;  // 0: none
   const size_t bytes = reply->reply.size();
@@ -285,17 +286,17 @@ void OnceTable::drop(Numbered& numbered, std::list<CachedReply>::iterator reply)
       });
 }
 
-void OnceTable::insert_reply(Numbered& numbered, std::list<CachedReply>::iterator before,
+void OnceTable::insert_reply(SessionEntry& numbered, std::list<CachedReply>::iterator before,
                              CachedReply reply) {
   OnceSession& session = numbered.second;
-  if (session.replies.empty()) with_replies_.insert(expiry_key_of(numbered));
+  if (session.replies.empty()) sessions_with_replies_.insert(expiry_key_of(numbered));
   bytes_ += kReplyBytes + reply.reply.size();
   session.reply_bytes += reply.reply.size();
   const auto at = session.replies.insert(before, std::move(reply));
   session.by_sequence.emplace(at->sequence, at);
 }
 
-OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered,
+OnceTable::CachedReply OnceTable::take_reply(SessionEntry& numbered,
                                              std::list<CachedReply>::iterator reply) {
   OnceSession& session = numbered.second;
   CachedReply kept = std::move(*reply);
@@ -303,7 +304,7 @@ OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered,
   session.reply_bytes -= kept.reply.size();
   session.by_sequence.erase(kept.sequence);
   session.replies.erase(reply);
-  if (session.replies.empty()) with_replies_.erase(expiry_key_of(numbered));
+  if (session.replies.empty()) sessions_with_replies_.erase(expiry_key_of(numbered));
   return kept;
 }
 

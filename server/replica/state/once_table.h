@@ -52,10 +52,10 @@ class OnceTable final : public storage::SnapshotPart {
   // table has no room for it. From now on `table_bytes_max` limits the table. Numbers grow, and are
   // at least the current time in microseconds. So the number of a session in another cluster, or
   // from before this cluster's data was wiped, is not taken for one of ours.
-  std::optional<uint64_t> open(const SessionOpening& opening, uint64_t now_us);
+  std::optional<uint64_t> open(const SessionOpenRecord& opening, uint64_t now_us);
   // False if the session was not open.
   bool close(uint64_t id, uint64_t now_us);
-  // SessionOpening::owner; nothing if there is no such session.
+  // SessionOpenRecord::owner; nothing if there is no such session.
   std::optional<uint64_t> owner_of(uint64_t id) const;
   // Removes at most `limit` expired sessions, the earliest first. The others only take memory,
   // because no client can use them. If the limit of the table was lowered, this also drops some
@@ -120,7 +120,7 @@ class OnceTable final : public storage::SnapshotPart {
   // The bytes are those of encode(), with the sessions in another order.
   void begin_scan(Take take) override;
   bool advance_scan(size_t steps) override;
-  void abandon_scan() override { take_ = nullptr; }
+  void abandon_scan() override { scan_sink_ = nullptr; }
 
   // The whole table at once. Equal tables give equal bytes.
   std::string encode() const;
@@ -162,36 +162,37 @@ class OnceTable final : public storage::SnapshotPart {
     static std::expected<OnceSession, std::string> decode(Reader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
-  using Numbered = Sessions::value_type;            // a session with its number
+  using SessionEntry = Sessions::value_type;        // a session with its number
   using ExpiryKey = std::pair<uint64_t, uint64_t>;  // expire time and id
 
-  static ExpiryKey expiry_key_of(const Numbered& session) {
+  static ExpiryKey expiry_key_of(const SessionEntry& session) {
     return {session.second.expiry_us(), session.first};
   }
   Sessions::iterator find_open(uint64_t id, uint64_t now_us);
-  void use(Numbered& session, uint64_t now_us);
+  void touch_session(SessionEntry& session, uint64_t now_us);
   void remove(Sessions::iterator at);
-  void mark(Numbered& session, uint64_t sequence);
-  void acknowledge(Numbered& session, uint64_t lowest_needed);
-  void keep(Numbered& session, uint64_t sequence, std::string reply);
-  void drop(Numbered& session, std::list<CachedReply>::iterator reply);
+  void mark_executed(SessionEntry& session, uint64_t sequence);
+  void acknowledge(SessionEntry& session, uint64_t lowest_needed);
+  void cache_reply(SessionEntry& session, uint64_t sequence, std::string reply);
+  void drop_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
   bool make_room(size_t more);
-  void add_gap(Numbered& session, uint64_t first, uint64_t last);
-  void remove_gap(Numbered& session, uint64_t first);
-  void record_numbers(Numbered& session);
+  void add_gap(SessionEntry& session, uint64_t first, uint64_t last);
+  void remove_gap(SessionEntry& session, uint64_t first);
+  void save_counters_for_undo(SessionEntry& session);
   // These four change sessions and cached replies without a record in the undo log.
   void link(Sessions::node_type session);
   Sessions::node_type unlink(Sessions::iterator at);
-  void insert_reply(Numbered& session, std::list<CachedReply>::iterator before, CachedReply reply);
-  CachedReply take_reply(Numbered& session, std::list<CachedReply>::iterator reply);
+  void insert_reply(SessionEntry& session, std::list<CachedReply>::iterator before,
+                    CachedReply reply);
+  CachedReply take_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
 
   // once_encoding.cc
-  void before_change(Numbered& session);
+  void before_change(SessionEntry& session);
   std::string encode_head() const;
 
   Sessions sessions_;
-  std::set<ExpiryKey> by_expiry_;     // of all sessions
-  std::set<ExpiryKey> with_replies_;  // of the sessions that have cached replies
+  std::set<ExpiryKey> by_expiry_;              // of all sessions
+  std::set<ExpiryKey> sessions_with_replies_;  // of the sessions that have cached replies
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
@@ -199,7 +200,7 @@ class OnceTable final : public storage::SnapshotPart {
 
   // A snapshot scan writes the sessions up to scan_last_id_, in the order of their numbers. Those
   // up to scan_cursor_ are written already.
-  Take take_;  // null: no scan is running
+  Take scan_sink_;  // null: no scan is running
   uint64_t scans_ = 0;
   uint64_t scan_last_id_ = 0;
   uint64_t scan_cursor_ = 0;

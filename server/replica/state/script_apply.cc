@@ -15,7 +15,7 @@ ScriptStats StateMachine::script_stats() const {
           .bytes = scripts_.bytes() + libraries.bytes()};
 }
 
-void StateMachine::run_on_scripts(const CommandSpec& spec, DataContext& context) {
+void StateMachine::run_script_table_command(const CommandSpec& spec, DataContext& context) {
   const Args args = context.args;
   if (spec.concerns_libraries()) {
     if (spec.is_write()) return change_libraries(libraries_, spec.scripting, args, context.reply);

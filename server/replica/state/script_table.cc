@@ -23,7 +23,7 @@ std::string_view take(std::string_view& bytes, uint64_t size) {
   return taken;
 }
 
-uint64_t take_number(std::string_view& bytes) {
+uint64_t consume_uint64(std::string_view& bytes) {
   return load_little_endian(take(bytes, sizeof(uint64_t)));
 }
 
@@ -77,23 +77,23 @@ void ScriptTable::clear() {
 
 // A scan shares the sources, because they never change.
 void ScriptTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a scan of the scripts is already running");
-  take_ = std::move(take);
+  RAFTKV_CHECK(scan_sink_ == nullptr, "a scan of the scripts is already running");
+  scan_sink_ = std::move(take);
   std::string head(1, kScriptsVersion);
   put_fixed<uint64_t>(head, last_order_);
   put_fixed<uint64_t>(head, scripts_.size());
-  take_(head);
+  scan_sink_(head);
   for (const auto& [sha, script] : scripts_) unscanned_.push_back(script);
 }
 
 bool ScriptTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
+  RAFTKV_CHECK(scan_sink_ != nullptr, "no scan is running");
   for (; steps > 0 && !unscanned_.empty(); --steps) {
     std::string head;
     put_fixed<uint64_t>(head, unscanned_.back().order);
     put_fixed<uint64_t>(head, unscanned_.back().source->size());
-    take_(head);
-    take_(*unscanned_.back().source);
+    scan_sink_(head);
+    scan_sink_(*unscanned_.back().source);
     unscanned_.pop_back();
   }
   if (!unscanned_.empty()) return true;
@@ -102,7 +102,7 @@ bool ScriptTable::advance_scan(size_t steps) {
 }
 
 void ScriptTable::abandon_scan() {
-  take_ = nullptr;
+  scan_sink_ = nullptr;
   unscanned_.clear();
 }
 
@@ -112,10 +112,10 @@ std::expected<ScriptTable, std::string> ScriptTable::decode(std::string_view byt
   }
   bytes.remove_prefix(1);
   ScriptTable table;
-  table.last_order_ = take_number(bytes);
-  for (uint64_t count = take_number(bytes); count > 0; --count) {
-    const uint64_t order = take_number(bytes);
-    const uint64_t size = take_number(bytes);
+  table.last_order_ = consume_uint64(bytes);
+  for (uint64_t count = consume_uint64(bytes); count > 0; --count) {
+    const uint64_t order = consume_uint64(bytes);
+    const uint64_t size = consume_uint64(bytes);
     if (size > bytes.size()) return std::unexpected(std::string("it is cut off"));
     if (order > table.last_order_ || (order != 0 && table.evaluated_.contains(order))) {
       return std::unexpected(std::string("the order of its scripts is mixed up"));

@@ -76,7 +76,7 @@ class ScriptTable final : public storage::SnapshotPart {
   data::UndoLog* undo_ = nullptr;
 
   // What the snapshot scan still has to write.
-  Take take_;
+  Take scan_sink_;
   std::vector<Script> unscanned_;
 };
 

@@ -8,18 +8,18 @@ namespace raftkv::server {
 
 void SharedSettings::record_change(data::UndoLog& undo, data::AccessMeter& meter) {
   if (!undo.needs_record()) return;
-  SharedValues& values = *this;
+  SharedSettingValues& values = *this;
   undo.add(
       [&values, &meter, before = values] {
         values = before;
-        meter.follow(values.eviction.access);
+        meter.set_rules(values.eviction.access);
       },
       sizeof values);
 }
 
 // One line for each setting that does not have its default: name, space, value.
 std::string SharedSettings::encode() const {
-  const SharedValues defaults;
+  const SharedSettingValues defaults;
   std::string lines;
   for (const std::string_view name : names()) {
     std::string value = text(name);

@@ -15,7 +15,7 @@
 
 namespace raftkv::server {
 
-class SharedSettings final : public storage::SnapshotPart, public SharedValues {
+class SharedSettings final : public storage::SnapshotPart, public SharedSettingValues {
  public:
   static constexpr std::string_view kName = "settings";
   std::string_view name() const override { return kName; }

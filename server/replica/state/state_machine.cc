@@ -15,7 +15,7 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "numbers in the log are little-endian");
 
-RunResult result_of(bool done, const DataContext& context) {
+RunResult to_run_result(bool done, const DataContext& context) {
   if (!done) return context.needs_upgrade ? RunResult::kNeedsUpgrade : RunResult::kStopped;
   return context.clock.unsettled ? RunResult::kUnsettled : RunResult::kDone;
 }
@@ -33,7 +33,7 @@ void StateMachine::connect_undo_log() {
   libraries_.set_undo_log(&databases_.undo());
 }
 
-std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snapshot) {
+std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnapshot snapshot) {
   LoadedState state{.databases = std::move(snapshot.databases),
                     .meta = snapshot.header.meta,
                     .once = {},
@@ -100,20 +100,20 @@ void StateMachine::restore(LoadedState state) {
   users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));
   connect_undo_log();
-  access_meter_.follow(settings_.eviction.access);
+  access_meter_.set_rules(settings_.eviction.access);
   applied_index_ = state.meta.index;
   log_time_us_ = state.meta.time_us;
   access_meter_.set_start(log_time_ms());
-  stamp_ = {.time_us = log_time_us_};
+  replay_inputs_ = {.time_us = log_time_us_};
 }
 
-std::string TermOpening::encode() const {
-  static_assert(std::has_unique_object_representations_v<TermOpening>);
+std::string LeaderNoopPayload::encode() const {
+  static_assert(std::has_unique_object_representations_v<LeaderNoopPayload>);
   return {reinterpret_cast<const char*>(this), sizeof *this};
 }
 
-TermOpening TermOpening::decode(std::string_view bytes) {
-  TermOpening opening;
+LeaderNoopPayload LeaderNoopPayload::decode(std::string_view bytes) {
+  LeaderNoopPayload opening;
   RAFTKV_CHECK(bytes.size() == sizeof opening, "a term begins in an unknown form");
   std::memcpy(&opening, bytes.data(), sizeof opening);
   return opening;
@@ -153,7 +153,7 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   log_time_us_ = entry.time_us;
   ++counter_.stats().entries_applied;
   if (entry.kind != raft::EntryKind::kNoop || !entry.payload) return;
-  const TermOpening opening = TermOpening::decode(*entry.payload);
+  const LeaderNoopPayload opening = LeaderNoopPayload::decode(*entry.payload);
   if (entry.index == 1) {
     databases_.set_hash_seed(opening.hash_seed);
     databases_.set_cluster_version(opening.cluster_version);
@@ -163,15 +163,15 @@ void StateMachine::advance_to(const raft::Entry& entry) {
 
 size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   constexpr size_t kSessionsMax = 100;
-  once_.expire(stamp_.time_us, kSessionsMax);
+  once_.expire(replay_inputs_.time_us, kSessionsMax);
   if (import_.active()) return 0;
-  const size_t keys =
-      databases_.expire_due(stamp_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
+  const size_t keys = databases_.expire_due(
+      replay_inputs_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
         if (listener) listener->on_key_event(database, EventClass::kExpired, "expired", key);
       });
   counter_.stats().expired_keys += keys;
   databases_.expire_due_fields(
-      stamp_.time_ms(), limit - keys, [&](uint32_t database, const auto& fields) {
+      replay_inputs_.time_ms(), limit - keys, [&](uint32_t database, const auto& fields) {
         counter_.stats().expired_fields += fields.count;
         if (listener == nullptr) return;
         listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
@@ -211,7 +211,7 @@ bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Call
     if (spec.wrapped_at != nullptr) {
       done = run_once(context, caller);
     } else {
-      run_own(spec, context);
+      run_internal_command(spec, context);
     }
   } else if (caller.ceiling != nullptr) {
     done = caller.ceiling->guard([&] { spec.data(context); });
@@ -243,10 +243,11 @@ bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Call
 
 RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t database,
                                   resp::ReplyWriter& reply, const Caller& caller) {
-  const data::TimeMs now = stamp_.time_ms();
+  const data::TimeMs now = replay_inputs_.time_ms();
   DataContext context{databases_, database, {std::min(log_time_ms(), now), now}, args, reply};
   context.clock.imported = import_.active();
-  context.random_state = DataContext::random_state_at(stamp_.seed, stamp_.writes + 1);
+  context.random_state =
+      DataContext::random_state_at(replay_inputs_.seed, replay_inputs_.writes + 1);
   // For a write, only the keys that it changes count as accessed.
   const data::AccessScope uses(access_meter_, now, false);
   data::UndoLog& undo = databases_.undo();
@@ -256,15 +257,15 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
   databases_.run_write([&] {
     done = run(spec, context, {caller.client, events.listener(), caller.ceiling, caller.recorder});
   });
-  if (!done) return result_of(done, context);
+  if (!done) return to_run_result(done, context);
   // Some writes send events although they change nothing, such as LTRIM 0 -1. They are logged, so
   // that the subscribers of all nodes get the same events.
   if (events.detected() && undo.recording() && undo.position() == before) undo.add([] {}, 0);
   if (!undo.recording() || undo.position() != before) {
-    ++stamp_.writes;
+    ++replay_inputs_.writes;
     ++counter_.stats().commands_applied;
   }
-  return result_of(done, context);
+  return to_run_result(done, context);
 }
 
 RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t database,
@@ -274,7 +275,7 @@ RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t da
   context.random_state = DataContext::random_state_at(read_seed_, ++reads_);
   const bool touches = caller.client == nullptr || !caller.client->no_touch;
   const data::AccessScope uses(access_meter_, clock.now, touches);
-  return result_of(run(spec, context, caller), context);
+  return to_run_result(run(spec, context, caller), context);
 }
 
 }  // namespace raftkv::server

@@ -45,7 +45,7 @@ struct LoadedState {
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
-std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snapshot);
+std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnapshot snapshot);
 
 class WriteRecorder;
 
@@ -68,7 +68,7 @@ enum class RunResult : uint8_t {
 };
 
 // The payload of the no-op entry that begins a leader's term. Each release must be able to read it.
-struct TermOpening {
+struct LeaderNoopPayload {
   // Only the seed of the cluster's first leader counts. So all replicas hash alike, and a SCAN
   // can go on after a change of leaders.
   uint64_t hash_seed = 0;
@@ -77,7 +77,7 @@ struct TermOpening {
 
   std::string encode() const;
   // Aborts the process if the bytes are malformed.
-  static TermOpening decode(std::string_view bytes);
+  static LeaderNoopPayload decode(std::string_view bytes);
 };
 
 class StateMachine {
@@ -87,16 +87,16 @@ class StateMachine {
   StateMachine(uint64_t random_seed, Stats& stats, uint64_t (*precise_clock_ns)());
 
   // Call this for each committed entry, in order. For an entry that this node has not executed
-  // before, set the stamp and run its records afterwards.
+  // before, set the replay inputs and run its records afterwards.
   void advance_to(const raft::Entry& entry);
 
-  // The time and random seed with which writes run. Each write increments Stamp::writes, unless the
-  // undo log shows that it has changed nothing.
-  const Stamp& stamp() const { return stamp_; }
-  void set_stamp(const Stamp& stamp) { stamp_ = stamp; }
+  // The time and random seed with which writes run. Each write increments ReplayInputs::writes,
+  // unless the undo log shows that it has changed nothing.
+  const ReplayInputs& replay_inputs() const { return replay_inputs_; }
+  void set_replay_inputs(const ReplayInputs& replay_inputs) { replay_inputs_ = replay_inputs; }
   // Call this instead of run_write() for a poison command. Later commands keep the random numbers
   // with which their clients were answered.
-  void skip_write() { ++stamp_.writes; }
+  void skip_write() { ++replay_inputs_.writes; }
 
   RunResult run_write(const CommandSpec& spec, Args args, uint32_t database,
                       resp::ReplyWriter& reply, const Caller& caller = {});
@@ -106,7 +106,7 @@ class StateMachine {
   // sessions. Returns the number of keys.
   size_t expire(size_t limit, KeyListener* listener = nullptr);
   // True if RAFT.ONCE would execute the command that it carries. The undo log must be recording.
-  bool is_fresh(const OnceCall& call);
+  bool would_execute_once(const OnceCall& call);
 
   raft::Index applied_index() const { return applied_index_; }
   // Time of the last applied entry.
@@ -164,11 +164,11 @@ class StateMachine {
   bool run(const CommandSpec& spec, DataContext& context, const Caller& caller);
   bool run_recorded(const CommandSpec& spec, DataContext& context, const Caller& caller);
   // once_apply.cc: commands of the state machine itself
-  void run_own(const CommandSpec& spec, DataContext& context);
+  void run_internal_command(const CommandSpec& spec, DataContext& context);
   bool run_once(DataContext& context, const Caller& caller);
-  bool run_carried(const WrappedCommand& command, DataContext& context, resp::ReplyWriter& reply,
-                   const Caller& caller);
-  void run_on_scripts(const CommandSpec& spec, DataContext& context);  // script_apply.cc
+  bool run_wrapped_command(const WrappedCommand& command, DataContext& context,
+                           resp::ReplyWriter& reply, const Caller& caller);
+  void run_script_table_command(const CommandSpec& spec, DataContext& context);  // script_apply.cc
 
   data::Databases databases_;
   OnceTable once_;
@@ -185,7 +185,7 @@ class StateMachine {
   uint64_t (*precise_clock_ns_)();
   raft::Index applied_index_ = 0;
   uint64_t log_time_us_ = 0;
-  Stamp stamp_;
+  ReplayInputs replay_inputs_;
   data::UndoLog::Position scripts_changed_at_ = 0;
   const uint64_t read_seed_;
   uint64_t reads_ = 0;

@@ -26,60 +26,60 @@ class GroupCommitDelay {
   using LastWritePeriod = uint64_t;
 
   // `longest_us`: no batch waits longer. 0: no batch waits.
-  explicit GroupCommitDelay(uint64_t longest_us) : longest_us_(longest_us) {}
+  explicit GroupCommitDelay(uint64_t longest_us) : delay_us_max_(longest_us) {}
 
   // A client has sent its first write in a batch.
-  void record_write(LastWritePeriod& wrote, uint64_t now) {
-    roll(now);
+  void record_write(LastWritePeriod& last_write_period, uint64_t now) {
+    advance_period(now);
     ++writes_;
-    if (wrote != period_) ++writers_;
-    wrote = period_;
+    if (last_write_period != period_) ++writers_;
+    last_write_period = period_;
   }
 
   void proposed(uint64_t now) { proposed_us_ = now; }
   // Records the latency of a batch that was alone in flight.
   void record_commit_latency(uint64_t us) {
-    us = std::min(us, longest_us_);  // a stall says nothing about the next commit
-    commit_us_ = commit_us_ == 0 ? us : (commit_us_ * (kWeight - 1) + us) / kWeight;
+    us = std::min(us, delay_us_max_);  // a stall says nothing about the next commit
+    commit_us_ = commit_us_ == 0 ? us : (commit_us_ * (kAverageWeight - 1) + us) / kAverageWeight;
   }
 
   // Whether the batch should wait now, for the next write or until_us(). `waiting`: how many
   // clients have writes that are not answered.
   bool waits(uint64_t now, size_t waiting) {
-    roll(now);
-    return now < until_us() && waiting * kShareThatWaits < writers() &&
-           writes_before_ * pause_us() >= kWorthwhile * kPeriodUs;
+    advance_period(now);
+    return now < until_us() && waiting * kWaitingShareDivisor < writers() &&
+           previous_period_writes_ * pause_us() >= kExpectedWritesMin * kPeriodUs;
   }
   uint64_t until_us() const { return proposed_us_ + pause_us(); }
   // How many clients have written lately.
-  uint64_t writers() const { return std::max(writers_, writers_before_); }
+  uint64_t writers() const { return std::max(writers_, previous_period_writers_); }
 
  private:
-  static constexpr uint64_t kPeriodUs = 10'000;   // clients that wrote in one will soon write again
-  static constexpr uint64_t kShareThatWaits = 3;  // a third
-  static constexpr uint64_t kWeight = 8;          // a new commit is 1/kWeight of the average
-  static constexpr uint64_t kWorthwhile = 4;      // expected writes that justify a delay
+  static constexpr uint64_t kPeriodUs = 10'000;  // clients that wrote in one will soon write again
+  static constexpr uint64_t kWaitingShareDivisor = 3;  // a third
+  static constexpr uint64_t kAverageWeight = 8;        // a new commit is 1/kWeight of the average
+  static constexpr uint64_t kExpectedWritesMin = 4;    // expected writes that justify a delay
 
-  uint64_t pause_us() const { return std::min(longest_us_, 2 * commit_us_); }
+  uint64_t pause_us() const { return std::min(delay_us_max_, 2 * commit_us_); }
 
-  void roll(uint64_t now) {
+  void advance_period(uint64_t now) {
     const uint64_t period = now / kPeriodUs + 1;
     if (period == period_) return;
     if (period != period_ + 1) writers_ = writes_ = 0;  // the counts are from an older period
-    writers_before_ = writers_;
-    writes_before_ = writes_;
+    previous_period_writers_ = writers_;
+    previous_period_writes_ = writes_;
     writers_ = writes_ = 0;
     period_ = period;
   }
 
-  const uint64_t longest_us_;
+  const uint64_t delay_us_max_;
   uint64_t period_ = 0;  // counted from 1
   // For this period and the one before it: how many clients wrote, and the sum over all batches of
   // the clients that wrote to each.
   uint64_t writers_ = 0;
   uint64_t writes_ = 0;
-  uint64_t writers_before_ = 0;
-  uint64_t writes_before_ = 0;
+  uint64_t previous_period_writers_ = 0;
+  uint64_t previous_period_writes_ = 0;
 
   uint64_t proposed_us_ = 0;
   uint64_t commit_us_ = 0;  // average of the last commits

@@ -21,9 +21,9 @@ uint64_t ReturningClients::window_us() const {
 bool ReturningClients::record_write(BatchNumber previous, bool was_prompt, uint64_t now) {
   const Commit& commit = recent_commits_[previous % recent_commits_.size()];
   if (previous == 0 || commit.batch != previous || now >= commit.at_us + window_us()) return false;
-  if (was_prompt && expected_ != 0) {
-    --expected_;
-    ns_per_return_ = (now - wait_began_us_) * 1000 / ++returned_;
+  if (was_prompt && expected_clients_ != 0) {
+    --expected_clients_;
+    ns_per_return_ = (now - wait_began_us_) * 1000 / ++returned_clients_;
   }
   return true;
 }
@@ -32,11 +32,11 @@ bool ReturningClients::record_write(BatchNumber previous, bool was_prompt, uint6
 void ReturningClients::record_commit(BatchNumber batch, size_t prompt_clients, uint64_t now) {
   recent_commits_[batch % recent_commits_.size()] = {.batch = batch, .at_us = now};
   if (now >= expected_until_us()) {
-    expected_ = returned_ = 0;
+    expected_clients_ = returned_clients_ = 0;
     wait_began_us_ = now;
     expected_until_us_ = now + window_us();
   }
-  expected_ += prompt_clients;
+  expected_clients_ += prompt_clients;
 }
 
 void ReturningClients::record_latency(uint64_t commit_us, uint64_t sync_us) {

@@ -34,7 +34,7 @@ class ReturningClients {
   void record_latency(uint64_t commit_us, uint64_t sync_us);
 
   // Until when the next batch should wait for clients; 0 if nobody is expected.
-  uint64_t expected_until_us() const { return expected_ != 0 ? expected_until_us_ : 0; }
+  uint64_t expected_until_us() const { return expected_clients_ != 0 ? expected_until_us_ : 0; }
   // How long after its proposal a batch with prompt clients should hold back the next one, while
   // `writers` clients write; 0: not at all.
   uint64_t merge_timeout_us(size_t writers) const;
@@ -50,8 +50,8 @@ class ReturningClients {
 
   const uint64_t delay_us_max_;
   std::array<Commit, 16> recent_commits_{};  // by batch number, modulo the size
-  size_t expected_ = 0;
-  size_t returned_ = 0;  // since the wait began
+  size_t expected_clients_ = 0;
+  size_t returned_clients_ = 0;  // since the wait began
   uint64_t wait_began_us_ = 0;
   uint64_t expected_until_us_ = 0;
   uint64_t ns_per_return_ = 0;  // in the last wait

@@ -11,9 +11,10 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kReservedBytesMax = size_t{64} << 10;
-// Beyond `entries_inflight_max`, further entries are proposed at this interval, up to kPacedFactor
-// times as many. Otherwise a write between distant nodes would take two round trips.
-constexpr uint64_t kPaceUs = 2'000;
+// Beyond `entries_inflight_max`, further entries are proposed at this interval, up to
+// kSlowCommitInflightFactor times as many. Otherwise a write between distant nodes would take two
+// round trips.
+constexpr uint64_t kExtraProposalIntervalUs = 2'000;
 // A large batch gets its transfer time at this rate, 16 MB/s, before it counts as stalled.
 constexpr size_t kSlowBytesPerUs = 16;
 
@@ -28,23 +29,24 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
       delay_(consensus.options().commit_delay_us_max),
       returning_(consensus.options().commit_delay_us_max) {}
 
-BatchNumber WriteBatches::add(const Stamp& stamp, std::string_view records,
+BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_view records,
                               data::UndoLog::Position begin, Writer* writer) {
   Batch& batch = open_batch(begin);
   const size_t before = batch.payload.size();
-  if (before == 0 || batch.time_us != stamp.time_us) append_stamp(batch.payload, stamp);
-  batch.time_us = stamp.time_us;
+  if (before == 0 || batch.time_us != replay_inputs.time_us)
+    append_replay_inputs(batch.payload, replay_inputs);
+  batch.time_us = replay_inputs.time_us;
   batch.payload.append(records);
   batch.end = undo_.savepoint();
   unproposed_bytes_ += batch.payload.size() - before;
   if (writer != nullptr && writer->last_batch != batch.number) record_writer(*writer, batch);
-  if (batch.payload.size() >= consensus_.options().batch_bytes) close(batch);
+  if (batch.payload.size() >= consensus_.options().batch_bytes) seal(batch);
   return batch.number;
 }
 
 void WriteBatches::record_writer(Writer& writer, Batch& batch) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  delay_.record_write(writer.wrote, now);
+  delay_.record_write(writer.last_write_period, now);
   // A client that pipelines is not expected back after its earlier batch: it waits for this one.
   const BatchNumber oldest = batches_.front().number;
   if (writer.prompt && writer.last_batch >= oldest) {
@@ -57,27 +59,27 @@ void WriteBatches::record_writer(Writer& writer, Batch& batch) {
 }
 
 void WriteBatches::begin_flush(Flush flush, data::UndoLog::Position begin) {
-  if (has_open()) close(batches_.back());
+  if (has_open()) seal(batches_.back());
   open_batch(begin).flush = std::move(flush);
 }
 
-BatchNumber WriteBatches::add_time(const Stamp& stamp) {
-  if (!batches_.empty() && batches_.back().time_us >= stamp.time_us) return newest_;
-  return add(stamp, {}, undo_.savepoint(), nullptr);
+BatchNumber WriteBatches::add_time(const ReplayInputs& replay_inputs) {
+  if (!batches_.empty() && batches_.back().time_us >= replay_inputs.time_us) return newest_;
+  return add(replay_inputs, {}, undo_.savepoint(), nullptr);
 }
 
 WriteBatches::Batch& WriteBatches::open_batch(data::UndoLog::Position begin) {
   if (!has_open()) {
     batches_.push_back({.number = ++newest_, .begin = begin});
     // Reserves the size of the last batch, to avoid reallocations while the payload grows.
-    batches_.back().payload.reserve(std::min(last_bytes_, kReservedBytesMax));
+    batches_.back().payload.reserve(std::min(last_sealed_bytes_, kReservedBytesMax));
   }
   return batches_.back();
 }
 
-void WriteBatches::close(Batch& batch) {
-  last_bytes_ = batch.payload.size();
-  batch.sealed = std::make_shared<const std::string>(std::move(batch.payload));
+void WriteBatches::seal(Batch& batch) {
+  last_sealed_bytes_ = batch.payload.size();
+  batch.sealed_payload = std::make_shared<const std::string>(std::move(batch.payload));
 }
 
 BatchNumber WriteBatches::batch_of(data::UndoLog::Position position) const {
@@ -95,15 +97,16 @@ void WriteBatches::propose() {
     batches_.front().synced_us = consensus_.monotonic_us();
   }
   const size_t usual = consensus_.options().entries_inflight_max;
-  while (in_flight_ < std::min(batches_.size(), usual * kPacedFactor)) {
+  while (in_flight_ < std::min(batches_.size(), usual * kSlowCommitInflightFactor)) {
     if (in_flight_ >= usual) {
-      const raft::MonotonicUs next_us = batches_[in_flight_ - 1].proposed_us + kPaceUs;
+      const raft::MonotonicUs next_us =
+          batches_[in_flight_ - 1].proposed_us + kExtraProposalIntervalUs;
       if (consensus_.monotonic_us() < next_us) {
         delay_until_ = next_us;
         return;
       }
     }
-    if (batches_[in_flight_].sealed == nullptr && should_delay()) return;
+    if (batches_[in_flight_].sealed_payload == nullptr && should_delay()) return;
     if (!propose_next()) return;
   }
 }
@@ -136,17 +139,17 @@ bool WriteBatches::should_delay() {
 // False if the log has no room now, or this node does not lead any more.
 bool WriteBatches::propose_next() {
   Batch& batch = batches_[in_flight_];
-  if (batch.sealed == nullptr) close(batch);
+  if (batch.sealed_payload == nullptr) seal(batch);
   barrier_.start_round();
-  const auto index = consensus_.node().propose(batch.sealed, batch.time_us);
+  const auto index = consensus_.node().propose(batch.sealed_payload, batch.time_us);
   if (!index) return false;
   batch.index = *index;
   consensus_.read_clock();  // the batch's last item may have taken long
   batch.proposed_us = consensus_.monotonic_us();
-  batch.alone = in_flight_ == 0;
+  batch.alone_in_flight = in_flight_ == 0;
   batch.round = barrier_.last_started();
   ++in_flight_;
-  unproposed_bytes_ -= batch.sealed->size();
+  unproposed_bytes_ -= batch.sealed_payload->size();
   delay_.proposed(batch.proposed_us);
   gates_.proposed(batch.number);
   return true;
@@ -163,7 +166,7 @@ std::optional<Flush> WriteBatches::commit_oldest() {
   Batch& batch = batches_.front();
   std::optional<Flush> flush = std::move(batch.flush);
   committed_us_ = consensus_.monotonic_us();
-  if (batch.alone) {
+  if (batch.alone_in_flight) {
     const uint64_t commit_us = committed_us_ - batch.proposed_us;
     delay_.record_commit_latency(commit_us);
     returning_.record_latency(
@@ -183,7 +186,7 @@ bool WriteBatches::is_stalled(BatchNumber last) const {
   const Batch& batch = batches_.front();
   // Measures from the last commit if that is later: the batch may have waited behind a large one.
   return consensus_.monotonic_us() - std::max(batch.proposed_us, committed_us_) >=
-         consensus_.options().commit_stall_us + batch.sealed->size() / kSlowBytesPerUs;
+         consensus_.options().commit_stall_us + batch.sealed_payload->size() / kSlowBytesPerUs;
 }
 
 void WriteBatches::roll_back() {

@@ -24,27 +24,27 @@ namespace raftkv::server {
 // What the batches remember of a client that writes.
 struct Writer {
   BatchNumber last_batch = 0;
-  GroupCommitDelay::LastWritePeriod wrote = 0;
+  GroupCommitDelay::LastWritePeriod last_write_period = 0;
   bool prompt = false;  // see ReturningClients
 };
 
 class WriteBatches {
  public:
   // While commits are slow, up to this multiple of entries_inflight_max may be in flight.
-  static constexpr size_t kPacedFactor = 16;
+  static constexpr size_t kSlowCommitInflightFactor = 16;
 
   WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates, ReadBarrier& barrier);
 
-  // Adds the log records of a command, transaction or script that has just run at `stamp`, and
-  // whose undo records start at `begin`. `writer` is null for expiry and eviction. Returns the
+  // Adds the log records of a command, transaction or script that has just run at `replay_inputs`,
+  // and whose undo records start at `begin`. `writer` is null for expiry and eviction. Returns the
   // batch.
-  BatchNumber add(const Stamp& stamp, std::string_view records, data::UndoLog::Position begin,
-                  Writer* writer);
+  BatchNumber add(const ReplayInputs& replay_inputs, std::string_view records,
+                  data::UndoLog::Position begin, Writer* writer);
   // Call this before add() for FLUSHALL or FLUSHDB. It begins a new batch, so that the state before
   // that log entry has every earlier write.
   void begin_flush(Flush flush, data::UndoLog::Position begin);
-  // Returns a batch whose commit moves the log's time to that of `stamp`.
-  BatchNumber add_time(const Stamp& stamp);
+  // Returns a batch whose commit moves the log's time to that of `replay_inputs`.
+  BatchNumber add_time(const ReplayInputs& replay_inputs);
 
   // The batch that has the change at this position of the undo log; 0 if that is committed.
   BatchNumber batch_of(data::UndoLog::Position position) const;
@@ -53,7 +53,7 @@ class WriteBatches {
   bool empty() const { return batches_.empty(); }
   size_t in_flight() const { return in_flight_; }
   // True if the newest batch takes more writes.
-  bool has_open() const { return !batches_.empty() && batches_.back().sealed == nullptr; }
+  bool has_open() const { return !batches_.empty() && batches_.back().sealed_payload == nullptr; }
   size_t unproposed_bytes() const { return unproposed_bytes_; }
 
   // Proposes the batches for which there is room, unless the open one should wait for more writes.
@@ -80,7 +80,7 @@ class WriteBatches {
     data::UndoLog::Position end = 0;
     uint64_t time_us = 0;  // of its last stamp
     std::string payload{};
-    raft::Payload sealed{};  // the payload, once the batch is closed
+    raft::Payload sealed_payload{};  // the payload, once the batch is sealed
     size_t writers = 0;
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};
@@ -88,12 +88,12 @@ class WriteBatches {
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;
     raft::MonotonicUs synced_us = 0;  // on this node; 0: not yet
-    bool alone = false;               // no other batch was in flight
+    bool alone_in_flight = false;     // no other batch was in flight
     ReadRound round = 0;  // its commit proves that this node led after this round was requested
   };
 
   Batch& open_batch(data::UndoLog::Position begin);
-  void close(Batch& batch);
+  void seal(Batch& batch);
   void record_writer(Writer& writer, Batch& batch);
   bool should_delay();
   bool propose_next();
@@ -109,7 +109,7 @@ class WriteBatches {
   BatchNumber newest_ = 0;
   raft::MonotonicUs committed_us_ = 0;  // of the last commit
   size_t unproposed_bytes_ = 0;
-  size_t last_bytes_ = 0;  // of the last batch that was closed
+  size_t last_sealed_bytes_ = 0;  // of the last batch that was sealed
   std::optional<raft::MonotonicUs> delay_until_;
 };
 

@@ -118,13 +118,13 @@ void BTree::replace(const Cursor& at, const Record& record) {
 
 void BTree::apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces) {
   RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
-  const MemoryCeiling::NoStop whole(record.key.size() + record.value.size());
+  const MemoryCeiling::UninterruptibleScope whole(record.key.size() + record.value.size());
   if (Journal* journal = Journal::of(*this)) {
     replaces ? journal->replacing(*this, at) : journal->inserting(*this, at, record.key);
   }
   const Form form = root_->form();
   Page* right = change_page(root_, {record, probe, at.path_, at.position_, replaces});
-  if (right == nullptr) return lower_root();
+  if (right == nullptr) return collapse_root();
   RAFTKV_CHECK(root_->level + 1u < Cursor::kLevelsMax, "a tree is not so high");
   InnerPage* root = InnerPage::create(root_->level + 1u, form, 2);
   root = InnerPage::insert(root, 0, root_);
@@ -144,7 +144,7 @@ void BTree::erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free) {
 }
 
 void BTree::erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free) {
-  const MemoryCeiling::NoStop whole(0);
+  const MemoryCeiling::UninterruptibleScope whole(0);
   if (Journal* journal = Journal::of(*this)) journal->erasing(*this, first, number);
   if (number == size()) {
     BTree none(form());
@@ -152,7 +152,7 @@ void BTree::erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free
     return none.free_lazily(lazy_free);
   }
   erase_records(root_, first.rank(), number, lazy_free);
-  lower_root();
+  collapse_root();
 }
 
 void BTree::order_by_hash() {
@@ -163,7 +163,7 @@ void BTree::order_by_hash() {
 }
 
 // Replaces the root by its child for as long as it has only one.
-void BTree::lower_root() {
+void BTree::collapse_root() {
   while (root_->level != 0 && root_->count == 1) {
     Page* only = add_ref(as_inner(*root_).children()[0].page);
     release(std::exchange(root_, only));

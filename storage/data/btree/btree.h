@@ -86,7 +86,7 @@ class BTree {
   explicit BTree(Page* root) : root_(root) {}
   void apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces);
   void erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free);
-  void lower_root();
+  void collapse_root();
 
   Page* root_ = nullptr;
 };

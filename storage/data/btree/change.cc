@@ -22,7 +22,7 @@ Page* split_leaf(Page*& page, unsigned at) {
 
 // Splits an inner page in half and returns the right part. At either end of the tree it splits off
 // only one child, so that sequential inserts leave full pages.
-Page* split_inner(Page*& page, Edges edges, unsigned changed) {
+Page* split_inner(Page*& page, LevelEdges edges, unsigned changed) {
   InnerPage& left = as_inner(*page);
   unsigned at = left.count / 2u;
   if (edges.last && changed + 2u >= left.count) at = left.count - 1u;
@@ -45,7 +45,7 @@ bool is_small(const Page& page) {
                          : page.count <= kJoinedChildrenMax / 2;
 }
 
-bool fit_together(const Page& a, const Page& b) {
+bool fit_in_one_page(const Page& a, const Page& b) {
   return a.level == 0 ? as_leaf(a).size() + as_leaf(b).size() <= kJoinedSizeMax
                       : size_t{a.count} + b.count <= kJoinedChildrenMax;
 }
@@ -69,9 +69,9 @@ void join_children(InnerPage& page, unsigned left) {
 void join_if_small(InnerPage& page, unsigned at) {
   const InnerPage::Child* const children = page.children();
   if (at >= page.count || !is_small(*children[at].page)) return;
-  if (at + 1u < page.count && fit_together(*children[at].page, *children[at + 1].page)) {
+  if (at + 1u < page.count && fit_in_one_page(*children[at].page, *children[at + 1].page)) {
     join_children(page, at);
-  } else if (at > 0 && fit_together(*children[at - 1].page, *children[at].page)) {
+  } else if (at > 0 && fit_in_one_page(*children[at - 1].page, *children[at].page)) {
     join_children(page, at - 1);
   }
 }
@@ -83,7 +83,7 @@ Page* single_record(const Change& change, Form form) {
   return LeafPage::insert(page, page->first(), change.record, change.probe.tag());
 }
 
-Page* change_leaf(Page*& page, const Change& change, Edges edges) {
+Page* change_leaf(Page*& page, const Change& change, LevelEdges edges) {
   LeafPage* leaf = &as_leaf(*page);
   const LeafPage::Position at = change.position;
   if (change.replaces) {
@@ -102,7 +102,7 @@ Page* change_leaf(Page*& page, const Change& change, Edges edges) {
   return split_leaf(page, leaf->middle());
 }
 
-Page* change_inner(Page*& page, const Change& change, Edges edges) {
+Page* change_inner(Page*& page, const Change& change, LevelEdges edges) {
   InnerPage* inner = &as_inner(*page);
   const unsigned at = change.path[inner->level];
   InnerPage::Child& child = inner->children()[at];
@@ -122,7 +122,7 @@ Page* change_inner(Page*& page, const Change& change, Edges edges) {
 
 }  // namespace
 
-Page* change_page(Page*& page, const Change& change, Edges edges) {
+Page* change_page(Page*& page, const Change& change, LevelEdges edges) {
   unshare(page);
   return page->level == 0 ? change_leaf(page, change, edges) : change_inner(page, change, edges);
 }

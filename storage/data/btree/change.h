@@ -21,14 +21,14 @@ struct Change {
 };
 
 // Whether `page` is the first or last one of its level in the tree.
-struct Edges {
+struct LevelEdges {
   bool first = true;
   bool last = true;
 };
 
 // Stores the record in the subtree of `page`. If `page` splits, returns its new right sibling, else
 // null.
-[[nodiscard]] Page* change_page(Page*& page, const Change& change, Edges edges = {});
+[[nodiscard]] Page* change_page(Page*& page, const Change& change, LevelEdges edges = {});
 
 // Erases records below `page`, but never all of them.
 void erase_records(Page*& page, uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free);

@@ -29,18 +29,18 @@ struct Range {
   uint64_t high = std::numeric_limits<uint64_t>::max();
 
   // The part of the range that is before `key_hint`, from 0 to less than 1.
-  double share_before(uint64_t key_hint) const {
+  double fraction_before(uint64_t key_hint) const {
     return static_cast<double>(key_hint - low) / (static_cast<double>(high - low) * 1.000001 + 1);
   }
 };
 
 // The last child whose key hint is at most `key_hint`, or else the first one.
-unsigned last_not_above(const InnerPage& page, uint64_t key_hint, const Range& range) {
+unsigned last_child_not_above(const InnerPage& page, uint64_t key_hint, const Range& range) {
   const InnerPage::Child* const children = page.children();
   unsigned at = 0;
   if (page.form().order == Order::kHash) {
     // Interpolation costs one cache miss. A binary search costs several, one after the other.
-    at = static_cast<unsigned>(range.share_before(key_hint) * page.count);
+    at = static_cast<unsigned>(range.fraction_before(key_hint) * page.count);
     while (at > 0 && children[at].key_hint > key_hint) --at;
     while (at + 1u < page.count && children[at + 1].key_hint <= key_hint) ++at;
     return at;
@@ -57,7 +57,7 @@ unsigned last_not_above(const InnerPage& page, uint64_t key_hint, const Range& r
 // one.
 unsigned child_for(const InnerPage& page, const Probe& probe, Range& range) {
   const InnerPage::Child* const children = page.children();
-  unsigned at = last_not_above(page, probe.key_hint, range);
+  unsigned at = last_child_not_above(page, probe.key_hint, range);
   // Several children may have the same key hint (hash or key prefix): binary-search their full
   // keys.
   unsigned first = at;
@@ -77,7 +77,7 @@ unsigned child_for(const InnerPage& page, const Probe& probe, Range& range) {
 
 // Prefetches the cache lines of a leaf that a search will need: its hash tags, and the record's
 // estimated position, which is `share` (0 to 1) of the way through the records.
-void fetch_ahead(const InnerPage::Child& leaf, Form form, double share) {
+void prefetch_ahead(const InnerPage::Child& leaf, Form form, double share) {
   constexpr size_t kLine = 64;
   const char* const begin = reinterpret_cast<const char*>(leaf.page);
   const size_t records = LeafPage::begin_of_records(form, leaf.records);
@@ -129,7 +129,8 @@ void Cursor::go_to_leaf_of(const Probe& probe) {
     const unsigned at = child_for(parent, probe, range);
     path_[page->level] = static_cast<uint8_t>(at);
     child = &parent.children()[at];
-    if (page->level == 1) fetch_ahead(*child, parent.form(), range.share_before(probe.key_hint));
+    if (page->level == 1)
+      prefetch_ahead(*child, parent.form(), range.fraction_before(probe.key_hint));
   }
   leaf_ = &as_leaf(*page);
 }

@@ -9,11 +9,11 @@
 namespace raftkv::data {
 namespace {
 
-bool goes_by_rank(const BTree& tree) {
+bool is_addressed_by_rank(const BTree& tree) {
   return tree.form().order == Order::kRank || tree.form().order == Order::kInserted;
 }
 
-size_t memory_of_all(const Trees& trees) {
+size_t memory_of_trees(const Trees& trees) {
   size_t bytes = 0;
   for (const BTree& tree : trees) bytes += tree.memory();
   return bytes;
@@ -35,7 +35,7 @@ void OldRecords::restore(Trees& trees) {
 }
 
 void OldRecords::undo(const UndoEntry& entry, const Record& record, BTree& tree) {
-  const bool by_rank = goes_by_rank(tree);
+  const bool by_rank = is_addressed_by_rank(tree);
   if (entry.kind == UndoEntry::Kind::kInserted) {
     tree.erase(by_rank ? tree.at(entry.rank) : tree.find(record.key));
   } else if (!by_rank) {
@@ -72,10 +72,10 @@ Journal* Journal::search(const BTree& tree) {
 // Once the trees are shared copy-on-write, counts only the pages dropped or copied since then.
 size_t Journal::bytes() const {
   if (!old_.shared_) return old_.entries_.capacity();
-  const size_t shared = memory_of_all(*old_.shared_);
+  const size_t shared = memory_of_trees(*old_.shared_);
   const size_t at_most = shared + (bytes_allocated() - allocated_at_share_);
   return old_.entries_.capacity() +
-         std::min(shared, at_most - std::min(at_most, memory_of_all(trees_)));
+         std::min(shared, at_most - std::min(at_most, memory_of_trees(trees_)));
 }
 
 void Journal::share_trees() {
@@ -93,7 +93,7 @@ bool Journal::log_change(UndoEntry::Kind kind, const BTree& tree, const Cursor& 
     share_trees();
     return false;
   }
-  const UndoEntry entry{.rank = goes_by_rank(tree) ? at.rank() : 0,
+  const UndoEntry entry{.rank = is_addressed_by_rank(tree) ? at.rank() : 0,
                         .key_bytes = static_cast<uint16_t>(record.key.size()),
                         .value_bytes = static_cast<uint16_t>(record.value.size()),
                         .tree = static_cast<uint8_t>(&tree - trees_.data()),
@@ -106,7 +106,7 @@ bool Journal::log_change(UndoEntry::Kind kind, const BTree& tree, const Cursor& 
 }
 
 void Journal::inserting(const BTree& tree, const Cursor& at, std::string_view key) {
-  log_change(UndoEntry::Kind::kInserted, tree, at, {goes_by_rank(tree) ? "" : key});
+  log_change(UndoEntry::Kind::kInserted, tree, at, {is_addressed_by_rank(tree) ? "" : key});
 }
 
 void Journal::replacing(const BTree& tree, const Cursor& at) {

@@ -53,8 +53,9 @@ class Journal {
   size_t bytes() const;
   OldRecords take() { return std::move(old_); }
 
-  // --- for BTree, which calls these right before a change, within a MemoryCeiling::NoStop
-  // Null if no journal needs to know about changes of this tree.
+  // --- for BTree, which calls these right before a change, within a
+  // MemoryCeiling::UninterruptibleScope Null if no journal needs to know about changes of this
+  // tree.
   static Journal* of(const BTree& tree) { return newest_ == nullptr ? nullptr : search(tree); }
   void inserting(const BTree& tree, const Cursor& at, std::string_view key);
   void replacing(const BTree& tree, const Cursor& at);

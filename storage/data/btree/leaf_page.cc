@@ -56,7 +56,7 @@ bool fits(std::string_view value, ValueForm form) {
     case ValueForm::kNoneWithIntegerKey:
       return value.empty();
     case ValueForm::kNumber:
-      return !value.empty() && value.size() == PackedNumber::size_by(value.back());
+      return !value.empty() && value.size() == PackedNumber::size_from_last_byte(value.back());
     case ValueForm::kAny:
       return true;
   }
@@ -85,7 +85,7 @@ size_t bytes_in_leaf(const Record& record, Form form) {
 
 Record unpack_record(std::string_view packed, Form form) {
   if (form.value == ValueForm::kNumber) {
-    const size_t key_size = packed.size() - PackedNumber::size_by(packed.back());
+    const size_t key_size = packed.size() - PackedNumber::size_from_last_byte(packed.back());
     return {packed.substr(0, key_size), packed.substr(key_size)};
   }
   size_t key_size = 0;
@@ -107,27 +107,27 @@ LeafPage* LeafPage::create(Form form, size_t size) {
   return page;
 }
 
-LeafPage* LeafPage::create(Form form, unsigned count, size_t size, uint32_t outside_units) {
-  const size_t capacity = good_size(size_with_footer(size, outside_units));
+LeafPage* LeafPage::create(Form form, unsigned count, size_t size, uint32_t outside_memory_units) {
+  const size_t capacity = good_size(size_with_footer(size, outside_memory_units));
   auto* page = new (allocate(capacity)) LeafPage(form);
   page->count = count & (kLeafSizeLimit - 1);
-  page->set_size(size, {outside_units, static_cast<uint32_t>(capacity)});
+  page->set_size(size, {outside_memory_units, static_cast<uint32_t>(capacity)});
   return page;
 }
 
 LeafPage* LeafPage::copy(const LeafPage& from, unsigned first, unsigned number) {
   const Position begin = from.at(first);
   const size_t size = begin_of_records(from.form(), number) + from.length_of(first, first + number);
-  LeafPage* page = create(from.form(), number, size, from.share_outside(begin, number));
+  LeafPage* page = create(from.form(), number, size, from.share_outside_records(begin, number));
   page->fill(page->first(), from, begin, number);
   return page;
 }
 
 LeafPage* LeafPage::join(const LeafPage& left, const LeafPage& right) {
-  const uint32_t outside_units = left.share_outside(left.first(), left.count) +
-                                 right.share_outside(right.first(), right.count);
+  const uint32_t outside_memory_units = left.share_outside_records(left.first(), left.count) +
+                                        right.share_outside_records(right.first(), right.count);
   LeafPage* page = create(left.form(), left.count + right.count,
-                          left.size() + right.size() - sizeof(LeafPage), outside_units);
+                          left.size() + right.size() - sizeof(LeafPage), outside_memory_units);
   page->fill(page->first(), left, left.first(), left.count);
   // Not at(), which may add the lengths of records that are not there yet.
   page->fill(page->forward(page->first(), left.count), right, right.first(), right.count);
@@ -135,7 +135,7 @@ LeafPage* LeafPage::join(const LeafPage& left, const LeafPage& right) {
 }
 
 void LeafPage::destroy(LeafPage* page) {
-  page->give_up_outside(page->first(), page->count);
+  page->release_outside_records(page->first(), page->count);
   deallocate(page, page->footer().capacity);
 }
 
@@ -161,15 +161,16 @@ LeafPage::Footer LeafPage::footer() const {
 void LeafPage::set_size(size_t size, Footer footer) {
   static_assert(kSizeMax + kRecordBytesMax + index_bytes({Order::kHash, {}}) < kLeafSizeLimit);
   size_ = size & (kLeafSizeLimit - 1);
-  has_outside_ = footer.outside_units != 0 ? 1 : 0;
+  has_outside_ = footer.outside_memory_units != 0 ? 1 : 0;
   has_footer_ = has_outside_ || footer.capacity != good_size(size) ? 1 : 0;
   if (has_footer_) std::memcpy(data() + size, &footer, sizeof(footer));
 }
 
-LeafPage* LeafPage::resize(LeafPage* page, size_t size, uint32_t outside_units) {
+LeafPage* LeafPage::resize(LeafPage* page, size_t size, uint32_t outside_memory_units) {
   constexpr size_t kSlack = 64;
-  const size_t needed = size_with_footer(size, outside_units);
-  if (!page->has_footer_ && outside_units == 0 && good_size(size) == good_size(page->size_)) {
+  const size_t needed = size_with_footer(size, outside_memory_units);
+  if (!page->has_footer_ && outside_memory_units == 0 &&
+      good_size(size) == good_size(page->size_)) {
     page->size_ = size & (kLeafSizeLimit - 1);
     return page;
   }
@@ -178,14 +179,14 @@ LeafPage* LeafPage::resize(LeafPage* page, size_t size, uint32_t outside_units) 
     page = static_cast<LeafPage*>(reallocate(page, capacity, good_size(needed)));
     capacity = good_size(needed);
   }
-  page->set_size(size, {outside_units, static_cast<uint32_t>(capacity)});
+  page->set_size(size, {outside_memory_units, static_cast<uint32_t>(capacity)});
   return page;
 }
 
 // --- records outside ---------------------------------------------------------------------------
 
 template <typename Visit>
-uint32_t LeafPage::visit_outside(Position first, unsigned number, Visit visit) const {
+uint32_t LeafPage::visit_outside_records(Position first, unsigned number, Visit visit) const {
   if (!has_outside_) return 0;
   uint32_t units = 0;
   for (Position at = first; at.index != first.index + number; at = next(at)) {
@@ -197,13 +198,14 @@ uint32_t LeafPage::visit_outside(Position first, unsigned number, Visit visit) c
   return units;
 }
 
-uint32_t LeafPage::share_outside(Position first, unsigned number) const {
-  return visit_outside(first, number, [](OutsideRecord* record) { record->references.add(); });
+uint32_t LeafPage::share_outside_records(Position first, unsigned number) const {
+  return visit_outside_records(first, number,
+                               [](OutsideRecord* record) { record->references.add(); });
 }
 
-uint32_t LeafPage::give_up_outside(Position first, unsigned number) {
-  return visit_outside(first, number, [](OutsideRecord* record) {
-    if (record->references.drop()) deallocate(record, kOutsideUnit * record->units);
+uint32_t LeafPage::release_outside_records(Position first, unsigned number) {
+  return visit_outside_records(first, number, [](OutsideRecord* record) {
+    if (record->references.drop()) deallocate(record, kOutsideMemoryUnitBytes * record->units);
   });
 }
 
@@ -242,7 +244,7 @@ LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, ui
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);
   const size_t old_size = page->size();
   page = resize(page, old_size + index_bytes(form) + bytes,
-                page->outside_units() + (outside == nullptr ? 0 : outside->units));
+                page->outside_memory_units() + (outside == nullptr ? 0 : outside->units));
   page->write(page->open(at, old_size, bytes, tag), record, packed, outside);
   return page;
 }
@@ -256,7 +258,7 @@ LeafPage* LeafPage::replace(LeafPage* page, Position at, const Record& record) {
   const size_t old_bytes = page->length(at.index);
   const size_t old_size = page->size();
   const size_t size = old_size + bytes - old_bytes;
-  const uint32_t units = page->outside_units() - page->give_up_outside(at, 1) +
+  const uint32_t units = page->outside_memory_units() - page->release_outside_records(at, 1) +
                          (outside == nullptr ? 0 : outside->units);
   if (bytes > old_bytes) page = resize(page, size, units);
   if (bytes != old_bytes) {
@@ -271,7 +273,8 @@ LeafPage* LeafPage::erase(LeafPage* page, unsigned first, unsigned number) {
   const Position begin = page->at(first);
   const Position end = page->forward(begin, number);
   const size_t old_size = page->size();
-  const uint32_t units = page->outside_units() - page->give_up_outside(begin, number);
+  const uint32_t units =
+      page->outside_memory_units() - page->release_outside_records(begin, number);
   const size_t records = page->first().begin;
   const size_t freed = number * index_bytes(page->form());
   const unsigned rest = page->count - end.index;

@@ -107,30 +107,31 @@ class LeafPage : public Page {
   size_t memory() const {
     if (!has_footer_) return good_size(size_);
     const Footer last = footer();
-    return last.capacity + kOutsideUnit * last.outside_units;
+    return last.capacity + kOutsideMemoryUnitBytes * last.outside_memory_units;
   }
 
  private:
   static constexpr uint8_t kOutside = 255;  // as a length: the record is a pointer
-  static constexpr size_t kOutsideUnit = 64;
+  static constexpr size_t kOutsideMemoryUnitBytes = 64;
 
   // Comes after the records. Most pages need no footer: no record is outside, and the allocation is
   // good_size(size()).
   struct Footer {
-    uint32_t outside_units;  // memory of the records outside, in units of kOutsideUnit
-    uint32_t capacity;       // bytes of the allocation
+    uint32_t
+        outside_memory_units;  // memory of the records outside, in units of kOutsideMemoryUnitBytes
+    uint32_t capacity;         // bytes of the allocation
   };
 
   explicit LeafPage(Form form) : Page(form) {}
-  static constexpr size_t size_with_footer(size_t size, uint32_t outside_units) {
-    return size + (outside_units == 0 ? 0 : sizeof(Footer));
+  static constexpr size_t size_with_footer(size_t size, uint32_t outside_memory_units) {
+    return size + (outside_memory_units == 0 ? 0 : sizeof(Footer));
   }
   // A page whose records are still to be filled in.
-  static LeafPage* create(Form form, unsigned count, size_t size, uint32_t outside_units);
+  static LeafPage* create(Form form, unsigned count, size_t size, uint32_t outside_memory_units);
   // Gives the page another size. Call this before the records grow, or after they have shrunk.
-  static LeafPage* resize(LeafPage* page, size_t size, uint32_t outside_units);
+  static LeafPage* resize(LeafPage* page, size_t size, uint32_t outside_memory_units);
   Footer footer() const;
-  uint32_t outside_units() const { return has_outside_ ? footer().outside_units : 0; }
+  uint32_t outside_memory_units() const { return has_outside_ ? footer().outside_memory_units : 0; }
   void set_size(size_t size, Footer footer);
 
   char* data() { return reinterpret_cast<char*>(this); }
@@ -145,11 +146,11 @@ class LeafPage : public Page {
   std::string_view packed_outside(const Position& at) const;
   OutsideRecord* outside(Position at) const;
   // Visit, add a reference to, or release the OutsideRecords among `number` records from `first`
-  // on. Each returns their memory, in units of kOutsideUnit.
+  // on. Each returns their memory, in units of kOutsideMemoryUnitBytes.
   template <typename Visit>
-  uint32_t visit_outside(Position first, unsigned number, Visit visit) const;
-  uint32_t share_outside(Position first, unsigned number) const;
-  uint32_t give_up_outside(Position first, unsigned number);
+  uint32_t visit_outside_records(Position first, unsigned number, Visit visit) const;
+  uint32_t share_outside_records(Position first, unsigned number) const;
+  uint32_t release_outside_records(Position first, unsigned number);
 
   // Makes a gap of `bytes` for a new record. The page had `old_size` before resize().
   Position open(Position at, size_t old_size, size_t bytes, uint8_t tag);

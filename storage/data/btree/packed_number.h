@@ -34,22 +34,22 @@ class PackedNumber {
       return;
     }
     std::memcpy(bytes_, &number, sizeof(number));
-    bytes_[sizeof(number)] = static_cast<char>(kLong | (sizeof(number) - 1));
+    bytes_[sizeof(number)] = static_cast<char>(kLongFormTag | (sizeof(number) - 1));
     size_ = sizeof(number) + 1;
   }
   std::string_view view() const { return {bytes_, size_}; }
 
   // The size of the number that ends with this byte.
-  static size_t size_by(char last) {
+  static size_t size_from_last_byte(char last) {
     const auto form = static_cast<uint8_t>(last);
-    return form < kLong ? 1u + (form >= 0x80) + (form >= 0xc0) : 2u + (form & 7u);
+    return form < kLongFormTag ? 1u + (form >= 0x80) + (form >= 0xc0) : 2u + (form & 7u);
   }
   static double read(std::string_view packed) {
     const auto form = static_cast<uint8_t>(packed.back());
     if (form < 0x80) return integer(form);
     const uint64_t first = byte(packed, 0);
     if (form < 0xc0) return integer((form & 0x3fu) << 8 | first);
-    if (form < kLong) return integer((form & 0x1fu) << 16 | byte(packed, 1) << 8 | first);
+    if (form < kLongFormTag) return integer((form & 0x1fu) << 16 | byte(packed, 1) << 8 | first);
     uint64_t bits = 0;
     for (size_t i = 0; i + 1 < packed.size(); ++i) bits |= byte(packed, i) << (8 * i);
     if (packed.size() == sizeof(bits) + 1) return std::bit_cast<double>(bits);
@@ -57,7 +57,7 @@ class PackedNumber {
   }
 
  private:
-  static constexpr uint8_t kLong = 0xe0;
+  static constexpr uint8_t kLongFormTag = 0xe0;
   static constexpr unsigned kDecimalsMax = 3;
   static constexpr double kPowers[kDecimalsMax + 1] = {1, 10, 100, 1000};
   // A double can represent all integers up to this one.
@@ -81,7 +81,7 @@ class PackedNumber {
       bits |= uint64_t{size_ == 3 ? 0xc00000u : size_ == 2 ? 0x8000u : 0u};
     } else {
       const unsigned before = width <= 8 ? 1 : (width + 7) / 8;
-      bits |= uint64_t{kLong | decimals << 3 | (before - 1)} << (8 * before);
+      bits |= uint64_t{kLongFormTag | decimals << 3 | (before - 1)} << (8 * before);
       size_ = before + 1;
     }
     static_assert(std::endian::native == std::endian::little);

@@ -45,7 +45,7 @@ LazyFreeQueue::~LazyFreeQueue() {
 size_t LazyFreeQueue::take(Page* page) {
   if (!page->references.drop()) return 0;
   if (page->level != 0) {
-    const MemoryCeiling::NoStop whole;
+    const MemoryCeiling::UninterruptibleScope whole;
     pages_.push_back(page);
     return 0;
   }

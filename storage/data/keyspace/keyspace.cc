@@ -94,22 +94,22 @@ std::optional<int64_t> integer_of(const Entry& entry) {
 
 void Keyspace::set_string(std::string_view key, std::string_view value, TimeMs expiry) {
   if (const auto integer = canonical_integer(value)) return set_integer(key, *integer, expiry);
-  const MemoryCeiling::NoStop whole(key.size() + value.size());
+  const MemoryCeiling::UninterruptibleScope whole(key.size() + value.size());
   impl_->assign(key, Entry::room_for_string(key.size(), value.size()), expiry,
                 [&](Entry& entry) { entry.set_string(value); });
 }
 
 void Keyspace::set_integer(std::string_view key, int64_t value, TimeMs expiry) {
-  const MemoryCeiling::NoStop whole(key.size());
+  const MemoryCeiling::UninterruptibleScope whole(key.size());
   impl_->assign(key, Entry::kIntegerRoom, expiry, [&](Entry& entry) { entry.set_integer(value); });
 }
 
 void Keyspace::replace_integer(std::string_view key, int64_t value) {
-  const MemoryCeiling::NoStop whole(key.size());
+  const MemoryCeiling::UninterruptibleScope whole(key.size());
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->must_find(key, hash);
   impl_->before_change(**slot, hash);
-  Entry* entry = impl_->with_room(slot, hash, Entry::kIntegerRoom, false);
+  Entry* entry = impl_->ensure_entry_room(slot, hash, Entry::kIntegerRoom, false);
   impl_->change(entry, [&](Entry& changed) { changed.set_integer(value); });
 }
 
@@ -119,7 +119,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->live->table.find(key, hash);
   if (slot == nullptr) {
-    const MemoryCeiling::NoStop whole(key.size() + end);
+    const MemoryCeiling::UninterruptibleScope whole(key.size() + end);
     Entry* fresh = Entry::create(key, Entry::room_for_string(key.size(), end), false);
     fresh->write_range(offset, bytes);
     Impl::mark_new(*fresh);
@@ -130,8 +130,8 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   const size_t old_length = (*slot)->string_length();
   const bool in_place = old_length > Entry::kEmbeddedMax && !(*slot)->copies_string(end) &&
                         !impl_->scan_needs(**slot, hash);
-  const MemoryCeiling::NoStop whole(key.size() +
-                                    (in_place ? bytes.size() : (*slot)->capacity_for(end)));
+  const MemoryCeiling::UninterruptibleScope whole(
+      key.size() + (in_place ? bytes.size() : (*slot)->capacity_for(end)));
   if (in_place) {
     if (impl_->must_record(key, hash)) impl_->record_range(**slot, hash, offset, bytes.size());
     impl_->before_partial_change(**slot, hash);
@@ -146,7 +146,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   }
   // An integer becomes text in the entry first, even if the result goes to a buffer.
   if ((*slot)->integer()) room = std::max(room, old_length);
-  Entry* entry = impl_->with_room(slot, hash, room, false);
+  Entry* entry = impl_->ensure_entry_room(slot, hash, room, false);
   impl_->change(entry, [&](Entry& changed) {
     changed.make_text();
     changed.write_range(offset, bytes);
@@ -163,10 +163,10 @@ std::span<const BTree> trees_of(const Entry* entry, Type type) {
   return entry->trees();
 }
 
-Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
+Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type type)
     : impl_(*keyspace.impl_), hash_(impl_.look_up(key)) {
-  notify_watcher<&EditWatcher::edit_begins>(key);
-  const MemoryCeiling::NoStop whole(key.size());
+  notify_watcher<&EditWatcher::on_edit_begin>(key);
+  const MemoryCeiling::UninterruptibleScope whole(key.size());
   Entry** slot = impl_.live->table.find(key, hash_);
   created_ = slot == nullptr;
   if (created_) {
@@ -185,15 +185,15 @@ Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
 
 // Puts the trees back into the entry. Also runs if the memory ceiling interrupted the edit: the
 // container may then be inconsistent until the rollback.
-Keyspace::Edited::~Edited() {
-  const MemoryCeiling::NoStop whole;
+Keyspace::EditScope::~EditScope() {
+  const MemoryCeiling::UninterruptibleScope whole;
   if (journal_) impl_.record_edit(*entry_, hash_, *journal_);
   journal_.reset();
   const Type type = entry_->type();
   const bool gone = trees_.front().size() == 0 && !traits_of(type).may_be_empty;
   const size_t room = Entry::room_for_container(entry_->key().size(), type, trees_);
   if (room > entry_->room()) [[unlikely]] {
-    entry_ = impl_.with_room(impl_.must_find(entry_->key(), hash_), hash_, room, false);
+    entry_ = impl_.ensure_entry_room(impl_.must_find(entry_->key(), hash_), hash_, room, false);
   }
   impl_.change(entry_, [&](Entry& entry) { entry.swap_trees(trees_); });
   if (!created_) {
@@ -205,7 +205,7 @@ Keyspace::Edited::~Edited() {
   }
 }
 
-LazyFreeQueue& Keyspace::Edited::lazy_free() {
+LazyFreeQueue& Keyspace::EditScope::lazy_free() {
   return impl_.lazy_free;
 }
 
@@ -214,14 +214,14 @@ LazyFreeQueue& Keyspace::Edited::lazy_free() {
 void Keyspace::set_value(std::string_view key, ValueRef value, TimeMs expiry) {
   const Type type = value.type();
   if (type == Type::kString) return set_string(key, value.string(), expiry);
-  const MemoryCeiling::NoStop whole(key.size());
+  const MemoryCeiling::UninterruptibleScope whole(key.size());
   const size_t room = Entry::room_for_container(key.size(), type, value.trees());
   impl_->assign(key, room, expiry,
                 [&](Entry& entry) { entry.set_container(type, value.take_trees()); });
 }
 
 bool Keyspace::erase(std::string_view key) {
-  const MemoryCeiling::NoStop whole(0);
+  const MemoryCeiling::UninterruptibleScope whole(0);
   return impl_->erase(key, impl_->look_up(key));
 }
 
@@ -232,20 +232,20 @@ bool Keyspace::erase_if_due(std::string_view key, TimeMs now) {
 }
 
 bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
-  const MemoryCeiling::NoStop whole(key.size());
+  const MemoryCeiling::UninterruptibleScope whole(key.size());
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->live->table.find(key, hash);
   if (slot == nullptr) return false;
   impl_->before_partial_change(**slot, hash);
   if (expiry == kNoExpiry && (*slot)->expiry() == kNoExpiry) return true;
   if (impl_->must_record(key, hash)) impl_->record_expiry(**slot, hash);
-  impl_->change_expiry(impl_->with_room(slot, hash, 0, expiry != kNoExpiry), hash, expiry);
+  impl_->change_expiry(impl_->ensure_entry_room(slot, hash, 0, expiry != kNoExpiry), hash, expiry);
   return true;
 }
 
 void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to) {
   if (from == to && &into == this) return;
-  const MemoryCeiling::NoStop whole(from.size() + to.size());
+  const MemoryCeiling::UninterruptibleScope whole(from.size() + to.size());
   const uint64_t hash = impl_->look_up(from);
   Entry* old = impl_->unlink(from, hash);
   RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
@@ -255,16 +255,16 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
   Impl::mark_used(*old);
   const uint64_t to_hash = into.impl_->look_up(to);
   into.impl_->erase(to, to_hash);
-  into.impl_->add(
-      Entry::create_from(*old, to, old->room_needed_under(to.size()), old->expiry() != kNoExpiry),
-      to_hash);
+  into.impl_->add(Entry::create_from(*old, to, old->room_needed_with_key_length(to.size()),
+                                     old->expiry() != kNoExpiry),
+                  to_hash);
   Entry::destroy(old);
 }
 
 void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) {
   const Entry* old = *impl_->must_find(from, impl_->look_up(from));
   if (from == to && &into == this) return;
-  const MemoryCeiling::NoStop whole(to.size());
+  const MemoryCeiling::UninterruptibleScope whole(to.size());
   Entry* copied = Entry::create_copy(*old, to);
   Impl::mark_new(*copied);
   const uint64_t to_hash = into.impl_->look_up(to);
@@ -273,7 +273,7 @@ void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) 
 }
 
 void Keyspace::clear() {
-  const MemoryCeiling::NoStop whole(0);
+  const MemoryCeiling::UninterruptibleScope whole(0);
   auto old = std::exchange(impl_->live, std::make_unique<Impl::Contents>(impl_->seed));
   impl_->records() ? impl_->record_contents(std::move(old)) : impl_->retire(std::move(old));
 }
@@ -405,7 +405,7 @@ void Keyspace::abandon_scan(ScanKind kind) {
 }
 
 bool Keyspace::scan_active(ScanKind kind) const {
-  return impl_->scan(kind).runs();
+  return impl_->scan(kind).is_running();
 }
 bool Keyspace::can_begin_scan(ScanKind kind) const {
   return impl_->scan(kind).idle();
@@ -413,14 +413,15 @@ bool Keyspace::can_begin_scan(ScanKind kind) const {
 
 bool Keyspace::work_slice(size_t steps) {
   for (SnapshotScan& walk : impl_->scans) {
-    while (walk.cleans() && steps != 0) {
+    while (walk.is_clearing_marks() && steps != 0) {
       --steps;
       walk.advance(Impl::kEntriesPerStep);
     }
   }
   const bool more = impl_->free_cleared(steps);
-  return more ||
-         std::ranges::any_of(impl_->scans, [](const SnapshotScan& walk) { return walk.cleans(); });
+  return more || std::ranges::any_of(impl_->scans, [](const SnapshotScan& walk) {
+           return walk.is_clearing_marks();
+         });
 }
 
 size_t Keyspace::free_garbage(size_t bytes) {

@@ -20,7 +20,8 @@
 
 namespace raftkv::data {
 
-// Nothing here is exception safe: whoever changes the contents has a MemoryCeiling::NoStop.
+// Nothing here is exception safe: whoever changes the contents has a
+// MemoryCeiling::UninterruptibleScope.
 class Keyspace::Impl {
  public:
   struct Contents {
@@ -55,11 +56,12 @@ class Keyspace::Impl {
 
   static void mark_used(const Entry& entry) {
     const AccessContext& scope = AccessScope::current();
-    if (scope.meter != nullptr) entry.set_access(scope.meter->of_used(entry.access(), scope.now));
+    if (scope.meter != nullptr)
+      entry.set_access(scope.meter->bits_after_access(entry.access(), scope.now));
   }
   static void mark_new(const Entry& entry) {
     const AccessContext& scope = AccessScope::current();
-    if (scope.meter != nullptr) entry.set_access(scope.meter->of_new(scope.now));
+    if (scope.meter != nullptr) entry.set_access(scope.meter->bits_for_new_key(scope.now));
   }
 
   // --- changes. All go through these functions: table, index and byte count agree.
@@ -86,7 +88,7 @@ class Keyspace::Impl {
     live->entry_bytes += entry->memory();
     live->expiry.add(entry->expiry(), entry, hash);
     index_fields(entry);
-    if (watched) [[unlikely]]
+    if (has_running_scan) [[unlikely]]
       notify_scans_of_insert(*entry, hash);
     live->table.insert(entry, hash);
   }
@@ -157,7 +159,7 @@ class Keyspace::Impl {
 
   // The entry in `slot` if it has `room` bytes, and an expiry slot if needed. Otherwise a
   // new entry replaces it, with the same value.
-  Entry* with_room(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
+  Entry* ensure_entry_room(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
     Entry* old = *slot;
     const bool has_slot = old->has_expiry_slot() || !with_expiry;
     if (old->room() >= room && has_slot) return old;
@@ -179,7 +181,8 @@ class Keyspace::Impl {
     Entry** slot = live->table.find(key, hash);
     const bool with_expiry = expiry != kNoExpiry;
     if (slot != nullptr) before_change(**slot, hash);
-    if (slot != nullptr && (*slot)->suits(room) && ((*slot)->has_expiry_slot() || !with_expiry)) {
+    if (slot != nullptr && (*slot)->room_is_suitable(room) &&
+        ((*slot)->has_expiry_slot() || !with_expiry)) {
       change(*slot, [&](Entry& entry) {
         if (entry.type() != Type::kString) entry.free_value_lazily(lazy_free);
         set_value(entry);
@@ -234,15 +237,15 @@ class Keyspace::Impl {
   // --- scans
   SnapshotScan& scan(ScanKind kind) { return scans[static_cast<size_t>(kind)]; }
   void notify_scans_of_change(Entry& entry, uint64_t hash) {
-    if (!watched) [[likely]]
+    if (!has_running_scan) [[likely]]
       return;
     for (SnapshotScan& c : scans) {
       if (c.watches(live->table)) c.before_change(entry, hash);
     }
   }
   bool scan_needs(const Entry& entry, uint64_t hash) const {
-    return watched && std::ranges::any_of(scans, [&](const SnapshotScan& c) {
-             return c.watches(live->table) && c.awaits(entry, hash);
+    return has_running_scan && std::ranges::any_of(scans, [&](const SnapshotScan& c) {
+             return c.watches(live->table) && c.has_yet_to_visit(entry, hash);
            });
   }
   void notify_scans_of_insert(Entry& entry, uint64_t hash) {
@@ -256,21 +259,21 @@ class Keyspace::Impl {
   }
   // Call this after each step of a scan, and when `live` points to other contents.
   void update_scan_state() {
-    watched =
+    has_running_scan =
         std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.watches(live->table); });
     // An abandoned scan need not remove its marks from flushed contents, which will be freed. It
     // must go on if they are still in the undo log, because a rollback may restore them.
     for (SnapshotScan& c : scans) {
       const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
-      if (c.cleans() && std::ranges::any_of(cleared, walked)) c.forget_table();
+      if (c.is_clearing_marks() && std::ranges::any_of(cleared, walked)) c.forget_table();
     }
   }
 
   // --- the undo log (keyspace_undo.cc). Each function records the state before a change.
-  class WholeRecord;
+  class WholeKeyRecord;
   class AbsentRecord;
   class EntryRecord;
-  class PartRecord;
+  class PartialEntryRecord;
   class ExpiryRecord;
   class RangeRecord;
   class EditRecord;
@@ -279,9 +282,9 @@ class Keyspace::Impl {
   // True if this change of `key` needs an undo record. False if the undo log is off, or has saved
   // the whole key already; then the change is only counted. Call once per change.
   bool must_record(std::string_view key, uint64_t hash) {
-    return records() && !count_if_saved(key, hash);
+    return records() && !count_change_if_key_saved(key, hash);
   }
-  bool count_if_saved(std::string_view key, uint64_t hash);
+  bool count_change_if_key_saved(std::string_view key, uint64_t hash);
   void record_absent(std::string_view key, uint64_t hash);
   // Hands the entry `old` to the undo log. `bytes`: the memory that this keeps alive.
   void record_entry(Entry* old, uint64_t hash, size_t bytes);
@@ -300,7 +303,7 @@ class Keyspace::Impl {
                                     SnapshotScan(ScanKind::kDigest)};
   UndoLog* const undo;
   // True if a scan of `live` runs. A single flag, because every write checks it.
-  bool watched = false;
+  bool has_running_scan = false;
 };
 
 }  // namespace raftkv::data

@@ -11,10 +11,10 @@
 namespace raftkv::data {
 
 // Restores a key, whatever has happened to it since.
-class Keyspace::Impl::WholeRecord : public UndoLog::Record {
+class Keyspace::Impl::WholeKeyRecord : public UndoLog::Record {
  public:
-  explicit WholeRecord(Impl& impl) : impl_(impl) {}
-  bool is_of(const Impl& impl, std::string_view other) const {
+  explicit WholeKeyRecord(Impl& impl) : impl_(impl) {}
+  bool is_for_key(const Impl& impl, std::string_view other) const {
     return &impl == &impl_ && other == key();
   }
 
@@ -31,9 +31,9 @@ class Keyspace::Impl::WholeRecord : public UndoLog::Record {
 };
 
 // Undoes the creation of a key by deleting it.
-class Keyspace::Impl::AbsentRecord final : public WholeRecord {
+class Keyspace::Impl::AbsentRecord final : public WholeKeyRecord {
  public:
-  AbsentRecord(Impl& impl, std::string_view key) : WholeRecord(impl), key_(key) {}
+  AbsentRecord(Impl& impl, std::string_view key) : WholeKeyRecord(impl), key_(key) {}
   void undo() override { remove_current(); }
 
  private:
@@ -43,9 +43,9 @@ class Keyspace::Impl::AbsentRecord final : public WholeRecord {
 };
 
 // Undoes an overwrite or a deletion by putting the old entry back.
-class Keyspace::Impl::EntryRecord final : public WholeRecord {
+class Keyspace::Impl::EntryRecord final : public WholeKeyRecord {
  public:
-  EntryRecord(Impl& impl, Entry* old) : WholeRecord(impl), old_(old) { old->set_marks(0); }
+  EntryRecord(Impl& impl, Entry* old) : WholeKeyRecord(impl), old_(old) { old->set_marks(0); }
   ~EntryRecord() override {
     if (old_ != nullptr) Entry::destroy(old_);
   }
@@ -63,9 +63,9 @@ class Keyspace::Impl::EntryRecord final : public WholeRecord {
 
 // Base of the undo records that restore only a part of an entry. Also restores the entry's layout,
 // if the change has reallocated it.
-class Keyspace::Impl::PartRecord : public UndoLog::Record {
+class Keyspace::Impl::PartialEntryRecord : public UndoLog::Record {
  public:
-  PartRecord(Impl& impl, const Entry& entry)
+  PartialEntryRecord(Impl& impl, const Entry& entry)
       : impl_(impl),
         key_(entry.key()),
         room_(static_cast<uint32_t>(entry.room())),
@@ -90,9 +90,10 @@ class Keyspace::Impl::PartRecord : public UndoLog::Record {
   const bool has_expiry_slot_;
 };
 
-class Keyspace::Impl::ExpiryRecord final : public PartRecord {
+class Keyspace::Impl::ExpiryRecord final : public PartialEntryRecord {
  public:
-  ExpiryRecord(Impl& impl, const Entry& entry) : PartRecord(impl, entry), expiry_(entry.expiry()) {}
+  ExpiryRecord(Impl& impl, const Entry& entry)
+      : PartialEntryRecord(impl, entry), expiry_(entry.expiry()) {}
 
  private:
   void restore(Entry& entry, uint64_t hash) override { impl_.change_expiry(&entry, hash, expiry_); }
@@ -102,10 +103,13 @@ class Keyspace::Impl::ExpiryRecord final : public PartRecord {
 
 // Undoes a write into a long string from a copy of the overwritten bytes. Sharing the string
 // copy-on-write instead would make each write copy all of it.
-class Keyspace::Impl::RangeRecord final : public PartRecord {
+class Keyspace::Impl::RangeRecord final : public PartialEntryRecord {
  public:
   RangeRecord(Impl& impl, const Entry& entry, size_t offset, std::string_view bytes)
-      : PartRecord(impl, entry), offset_(offset), length_(entry.string_length()), bytes_(bytes) {}
+      : PartialEntryRecord(impl, entry),
+        offset_(offset),
+        length_(entry.string_length()),
+        bytes_(bytes) {}
 
  private:
   void restore(Entry& entry, uint64_t) override {
@@ -117,10 +121,10 @@ class Keyspace::Impl::RangeRecord final : public PartRecord {
   const std::string bytes_;
 };
 
-class Keyspace::Impl::EditRecord final : public PartRecord {
+class Keyspace::Impl::EditRecord final : public PartialEntryRecord {
  public:
   EditRecord(Impl& impl, const Entry& entry, OldRecords old)
-      : PartRecord(impl, entry), old_(std::move(old)) {}
+      : PartialEntryRecord(impl, entry), old_(std::move(old)) {}
   void commit() override { old_.free_lazily(impl_.lazy_free); }
 
  private:
@@ -151,9 +155,9 @@ class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
   std::unique_ptr<Contents> old_;
 };
 
-bool Keyspace::Impl::count_if_saved(std::string_view key, uint64_t hash) {
-  const auto* saved = static_cast<const WholeRecord*>(undo->saved_key(hash));
-  if (saved == nullptr || !saved->is_of(*this, key)) return false;
+bool Keyspace::Impl::count_change_if_key_saved(std::string_view key, uint64_t hash) {
+  const auto* saved = static_cast<const WholeKeyRecord*>(undo->saved_key(hash));
+  if (saved == nullptr || !saved->is_for_key(*this, key)) return false;
   undo->saved_key_changed(hash);
   return true;
 }
@@ -187,7 +191,7 @@ void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& jou
   const size_t bytes = entry.key().size() + journal.bytes();
   OldRecords old = journal.take();
   if (old.empty()) return;
-  if (count_if_saved(entry.key(), hash)) return old.free_lazily(lazy_free);
+  if (count_change_if_key_saved(entry.key(), hash)) return old.free_lazily(lazy_free);
   undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
   undo->key_changed(hash);
 }

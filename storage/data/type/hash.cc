@@ -79,7 +79,7 @@ uint64_t LiveHash::count_hidden() const {
 }
 
 bool Hash::Editor::set(std::string_view field, std::string_view value) {
-  notify_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::on_element_change>(field);
   if (!fields_.exists()) fields_ = BTree(kSmallHash, {field, value});
   if (field.size() > kSmallBytesMax || value.size() > kSmallBytesMax) make_large();
   const bool added = fields_.put({field, value});
@@ -95,7 +95,7 @@ void Hash::Editor::make_large() {
 bool Hash::Editor::erase(std::string_view field) {
   const Cursor at = find(field);
   if (!at) return false;
-  notify_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::on_element_change>(field);
   fields_.erase(at);
   persist(field);
   return true;
@@ -106,7 +106,7 @@ bool Hash::Editor::erase(std::string_view field) {
 void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
   const TimeMs old = this->expiry(field);
   if (old == expiry) return;
-  notify_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::on_element_change>(field);
   make_large();
   const std::string key = key_by_expiry(expiry, field);
   if (!ttls_.exists()) ttls_ = BTree(kFieldTtls, {key});
@@ -118,7 +118,7 @@ void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
 bool Hash::Editor::erase_expiry(std::string_view field) {
   const Cursor at = ttls_.find(key_by_field(field));
   if (!at) return false;
-  notify_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::on_element_change>(field);
   if (size_with_expiry() == 1) {
     ttls_ = BTree();
     return true;

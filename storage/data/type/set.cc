@@ -34,7 +34,7 @@ uint64_t Set::Editor::rank_of(int64_t number) const {
 }
 
 bool Set::Editor::add(std::string_view member) {
-  notify_watcher<&EditWatcher::element_changes>(member);
+  notify_watcher<&EditWatcher::on_element_change>(member);
   if (encoding() == Encoding::kHashtable) return members_.put({member});
   const auto number = encoding() == Encoding::kIntset ? canonical_integer(member) : std::nullopt;
   if (!members_.exists()) members_ = BTree(number ? kIntsetForm : kListpackForm, {member});
@@ -63,7 +63,7 @@ bool Set::Editor::erase(std::string_view member) {
 
 void Set::Editor::erase(const Cursor& at) {
   if (EditWatcher::current != nullptr) [[unlikely]]
-    EditWatcher::current->element_changes(at.key());
+    EditWatcher::current->on_element_change(at.key());
   members_.erase(at);
 }
 

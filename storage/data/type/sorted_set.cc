@@ -84,7 +84,7 @@ void SortedSet::Editor::put(std::string_view member, double score) {
 
 void SortedSet::Editor::set(std::string_view member, double score) {
   RAFTKV_CHECK(!std::isnan(score), "a score is a number");
-  notify_watcher<&EditWatcher::element_changes>(member);
+  notify_watcher<&EditWatcher::on_element_change>(member);
   score += 0.0;  // turns -0 into 0
   if (!members_.exists()) members_ = BTree(kSmallSortedSet, {member, PackedNumber(score).view()});
   if (const auto old = this->score(member)) {
@@ -121,7 +121,7 @@ void SortedSet::Editor::erase_from_order(std::string_view member, double score) 
 bool SortedSet::Editor::erase(std::string_view member) {
   const auto old = score(member);
   if (!old) return false;
-  notify_watcher<&EditWatcher::element_changes>(member);
+  notify_watcher<&EditWatcher::on_element_change>(member);
   erase_from_order(member, *old);
   if (!is_small()) members_.erase(members_.find(member));
   return true;
@@ -131,7 +131,7 @@ void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
   if (EditWatcher::current != nullptr) [[unlikely]] {
     Iterator it = at(rank);
     for (uint64_t i = 0; i < number; ++i, it.next()) {
-      EditWatcher::current->element_changes(it.member());
+      EditWatcher::current->on_element_change(it.member());
     }
   }
   if (is_small()) return members_.erase(rank, number, lazy_free_);

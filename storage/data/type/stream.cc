@@ -28,14 +28,14 @@ StreamId Stream::Iterator::id() const {
 }
 
 Stream::Head Stream::head() const {
-  const Cursor at = rest_.find(record_key(StreamRecord::kHead));
+  const Cursor at = metadata_tree_.find(record_key(StreamRecord::kHead));
   if (!at) return {};
   std::string_view bytes = at.value();
   return take_plain<Head>(bytes);
 }
 
 std::string_view Stream::names() const {
-  const Cursor at = rest_.find(record_key(StreamRecord::kNames));
+  const Cursor at = metadata_tree_.find(record_key(StreamRecord::kNames));
   return at ? at.value() : std::string_view();
 }
 
@@ -82,15 +82,15 @@ bool NewEntry::fits(size_t names, std::string_view next) {
 }
 
 void NewEntry::add(const Stream::Field& field) {
-  if (defines_) {
-    if (shared_ == fields_ && fits(defined_.size(), field.name)) {
-      append_text(defined_, field.name);
+  if (defines_shared_names_) {
+    if (shared_ == fields_ && fits(new_shared_names_.size(), field.name)) {
+      append_text(new_shared_names_, field.name);
       ++shared_;
     }
-  } else if (shared_ == fields_ && compared_ < names_.size()) {
-    std::string_view rest = names_.substr(compared_);
+  } else if (shared_ == fields_ && matched_name_bytes_ < names_.size()) {
+    std::string_view rest = names_.substr(matched_name_bytes_);
     if (take_text(rest) == field.name) {
-      compared_ = names_.size() - rest.size();
+      matched_name_bytes_ = names_.size() - rest.size();
       ++shared_;
     }
   }
@@ -100,9 +100,9 @@ void NewEntry::add(const Stream::Field& field) {
 }
 
 void NewEntry::add_value(std::string_view value) {
-  std::string_view rest = names_.substr(compared_);
+  std::string_view rest = names_.substr(matched_name_bytes_);
   take_text(rest);
-  compared_ = names_.size() - rest.size();
+  matched_name_bytes_ = names_.size() - rest.size();
   append_text(body_, value);
   ++shared_;
   ++fields_;
@@ -117,24 +117,24 @@ std::string NewEntry::packed() const {
 }
 
 Stream::Editor::Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free)
-    : Stream(trees), entries_(trees[0]), rest_(trees[1]), lazy_free_(lazy_free) {
+    : Stream(trees), entries_(trees[0]), metadata_tree_(trees[1]), lazy_free_(lazy_free) {
   if (entries_.exists()) return;
   entries_ = BTree(kStreamForm);
-  rest_ = BTree(kStreamForm);
+  metadata_tree_ = BTree(kStreamForm);
   set_head({});
 }
 
 void Stream::Editor::set_head(const Head& head) {
   std::string value;
   append_plain(value, head);
-  rest_.put({record_key(StreamRecord::kHead), value});
+  metadata_tree_.put({record_key(StreamRecord::kHead), value});
 }
 
 void Stream::Editor::add(StreamId id, const NewEntry& entry) {
   const std::string key = id_key(id);
   RAFTKV_CHECK(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
   notify_watcher<&EditWatcher::entry_added>(id);
-  if (size() == 0) rest_.put({record_key(StreamRecord::kNames), entry.names()});
+  if (size() == 0) metadata_tree_.put({record_key(StreamRecord::kNames), entry.names()});
   entries_.put({key, entry.packed()});
 }
 
@@ -154,7 +154,8 @@ void Stream::Editor::erase_oldest(uint64_t count) {
 
 void Stream::Editor::forget_names_if_empty() {
   if (size() != 0) return;
-  if (const Cursor names = rest_.find(record_key(StreamRecord::kNames))) rest_.erase(names);
+  if (const Cursor names = metadata_tree_.find(record_key(StreamRecord::kNames)))
+    metadata_tree_.erase(names);
 }
 
 }  // namespace raftkv::data

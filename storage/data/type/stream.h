@@ -87,7 +87,7 @@ class Stream {
     std::string_view names_;
   };
 
-  explicit Stream(std::span<const BTree> trees) : entries_(trees[0]), rest_(trees[1]) {}
+  explicit Stream(std::span<const BTree> trees) : entries_(trees[0]), metadata_tree_(trees[1]) {}
 
   uint64_t size() const { return entries_.size(); }
   Head head() const;
@@ -101,19 +101,20 @@ class Stream {
   Extent extent() const { return {head(), size(), first_id()}; }
   // The field names that are stored once, one text after the other (packing.h).
   std::string_view names() const;
-  StreamGroups groups() const { return StreamGroups(rest_); }
-  StreamProducers producers() const { return StreamProducers(rest_); }
+  StreamGroups groups() const { return StreamGroups(metadata_tree_); }
+  StreamProducers producers() const { return StreamProducers(metadata_tree_); }
 
  private:
   const BTree& entries_;
-  const BTree& rest_;
+  const BTree& metadata_tree_;
 };
 
 // The fields of a new entry, given one after the other. The stream must not change before the entry
 // is added.
 class NewEntry {
  public:
-  explicit NewEntry(const Stream& stream) : names_(stream.names()), defines_(stream.size() == 0) {}
+  explicit NewEntry(const Stream& stream)
+      : names_(stream.names()), defines_shared_names_(stream.size() == 0) {}
   // If the stream is empty, `names` become its shared field names, instead of the entry's own.
   NewEntry(const Stream& stream, std::string_view names);
 
@@ -124,14 +125,15 @@ class NewEntry {
  private:
   friend class Stream::Editor;
   std::string packed() const;
-  std::string_view names() const { return defines_ ? defined_ : names_; }
+  std::string_view names() const { return defines_shared_names_ ? new_shared_names_ : names_; }
   static bool fits(size_t names, std::string_view next);
 
   std::string_view names_;  // the stream's shared field names
-  bool defines_ = false;    // the first entry: defined_ collects the names to share
-  std::string defined_;
-  size_t compared_ = 0;  // how many bytes of names_ agree with the fields so far
-  uint64_t shared_ = 0;  // how many leading fields use the shared names
+  bool defines_shared_names_ =
+      false;  // the first entry: new_shared_names_ collects the names to share
+  std::string new_shared_names_;
+  size_t matched_name_bytes_ = 0;  // how many bytes of names_ agree with the fields so far
+  uint64_t shared_ = 0;            // how many leading fields use the shared names
   uint64_t fields_ = 0;
   std::string body_;
 };
@@ -146,14 +148,14 @@ class Stream::Editor : public Stream {
   bool erase(StreamId id);
   void erase_oldest(uint64_t count);
   void set_head(const Head& head);
-  StreamGroups::Editor groups() { return {rest_, lazy_free_}; }
-  StreamProducers::Editor producers() { return {rest_, lazy_free_}; }
+  StreamGroups::Editor groups() { return {metadata_tree_, lazy_free_}; }
+  StreamProducers::Editor producers() { return {metadata_tree_, lazy_free_}; }
 
  private:
   void forget_names_if_empty();
 
   BTree& entries_;
-  BTree& rest_;
+  BTree& metadata_tree_;
   LazyFreeQueue& lazy_free_;
 };
 

@@ -38,12 +38,12 @@ void for_each(const BTree& pages, std::string_view prefix, Visit visit) {
 }
 
 template <typename T>
-std::vector<StreamGroups::Named<T>> by_name(std::vector<StreamGroups::Named<T>> all) {
+std::vector<StreamGroups::NamedInfo<T>> by_name(std::vector<StreamGroups::NamedInfo<T>> all) {
   std::ranges::sort(all, {}, [](const auto& named) { return named.name; });
   return all;
 }
 
-uint64_t last_number_of(std::string_view key) {
+uint64_t trailing_number_of(std::string_view key) {
   std::string_view number = key.substr(key.size() - sizeof(uint64_t));
   return take_plain<uint64_t>(number);
 }
@@ -91,7 +91,7 @@ void unlink(BTree& rest, uint64_t group, StreamId id, const StreamGroups::Delive
 // --- pending entries, one after the other ------------------------------------------------------
 
 StreamGroups::Pending::Pending(const BTree& rest, uint64_t group, std::string prefix, StreamId from)
-    : rest_(&rest),
+    : metadata_tree_(&rest),
       group_(group),
       prefix_(std::move(prefix)),
       at_(rest.find_from(id_key(from, prefix_))) {
@@ -99,7 +99,7 @@ StreamGroups::Pending::Pending(const BTree& rest, uint64_t group, std::string pr
 }
 
 void StreamGroups::Pending::stop_after_prefix() {
-  if (at_ && !at_.key().starts_with(prefix_)) at_ = rest_->at(rest_->size());
+  if (at_ && !at_.key().starts_with(prefix_)) at_ = metadata_tree_->at(metadata_tree_->size());
 }
 
 StreamId StreamGroups::Pending::id() const {
@@ -114,7 +114,7 @@ StreamId StreamGroups::Pending::id() const {
 StreamGroups::Delivery StreamGroups::Pending::delivery() const {
   // The indexes by time and by consumer store no value: look the delivery up by its ID.
   const std::string_view value = at_.value();
-  return value.empty() ? *StreamGroups(*rest_).delivery(group_, id()) : delivery_in(value);
+  return value.empty() ? *StreamGroups(*metadata_tree_).delivery(group_, id()) : delivery_in(value);
 }
 
 void StreamGroups::Pending::next() {
@@ -126,7 +126,7 @@ void StreamGroups::Pending::next() {
 
 std::optional<StreamGroups::Group> StreamGroups::find(std::string_view name) const {
   const uint64_t number = number_of(name);
-  const Cursor at = rest_.find(record_key(Kind::kGroup, number));
+  const Cursor at = metadata_tree_.find(record_key(Kind::kGroup, number));
   if (!at) return std::nullopt;
   std::string_view value = at.value();
   const Group group = group_in(number, value);
@@ -136,7 +136,7 @@ std::optional<StreamGroups::Group> StreamGroups::find(std::string_view name) con
 std::optional<StreamGroups::Consumer> StreamGroups::find_consumer(uint64_t group,
                                                                   std::string_view name) const {
   const uint64_t number = number_of(name);
-  const Cursor at = rest_.find(record_key(Kind::kConsumer, group, number));
+  const Cursor at = metadata_tree_.find(record_key(Kind::kConsumer, group, number));
   if (!at) return std::nullopt;
   std::string_view value = at.value();
   const Consumer consumer = consumer_in(number, value);
@@ -144,86 +144,88 @@ std::optional<StreamGroups::Consumer> StreamGroups::find_consumer(uint64_t group
 }
 
 bool StreamGroups::is_collision_free(std::string_view name) const {
-  return !rest_.find(record_key(Kind::kGroup, number_of(name))) || find(name);
+  return !metadata_tree_.find(record_key(Kind::kGroup, number_of(name))) || find(name);
 }
 
 bool StreamGroups::is_collision_free(uint64_t group, std::string_view consumer) const {
-  return !rest_.find(record_key(Kind::kConsumer, group, number_of(consumer))) ||
+  return !metadata_tree_.find(record_key(Kind::kConsumer, group, number_of(consumer))) ||
          find_consumer(group, consumer);
 }
 
 uint64_t StreamGroups::size() const {
-  return records_of(rest_, record_key(Kind::kGroup)).size;
+  return records_of(metadata_tree_, record_key(Kind::kGroup)).size;
 }
 
 uint64_t StreamGroups::consumer_count(uint64_t group) const {
-  return records_of(rest_, record_key(Kind::kConsumer, group)).size;
+  return records_of(metadata_tree_, record_key(Kind::kConsumer, group)).size;
 }
 
-std::vector<StreamGroups::Named<StreamGroups::Group>> StreamGroups::all() const {
-  std::vector<Named<Group>> groups;
-  for_each(rest_, record_key(Kind::kGroup), [&](std::string_view key, std::string_view value) {
-    const Group group = group_in(last_number_of(key), value);
-    groups.push_back({value, group});
-  });
+std::vector<StreamGroups::NamedInfo<StreamGroups::Group>> StreamGroups::all() const {
+  std::vector<NamedInfo<Group>> groups;
+  for_each(metadata_tree_, record_key(Kind::kGroup),
+           [&](std::string_view key, std::string_view value) {
+             const Group group = group_in(trailing_number_of(key), value);
+             groups.push_back({value, group});
+           });
   return by_name(std::move(groups));
 }
 
-std::vector<StreamGroups::Named<StreamGroups::Consumer>> StreamGroups::consumers(
+std::vector<StreamGroups::NamedInfo<StreamGroups::Consumer>> StreamGroups::consumers(
     uint64_t group) const {
-  std::vector<Named<Consumer>> consumers;
-  for_each(rest_, record_key(Kind::kConsumer, group),
+  std::vector<NamedInfo<Consumer>> consumers;
+  for_each(metadata_tree_, record_key(Kind::kConsumer, group),
            [&](std::string_view key, std::string_view value) {
-             const Consumer consumer = consumer_in(last_number_of(key), value);
+             const Consumer consumer = consumer_in(trailing_number_of(key), value);
              consumers.push_back({value, consumer});
            });
   return by_name(std::move(consumers));
 }
 
 std::string_view StreamGroups::name_of(uint64_t group) const {
-  const Cursor at = rest_.find(record_key(Kind::kGroup, group));
+  const Cursor at = metadata_tree_.find(record_key(Kind::kGroup, group));
   RAFTKV_CHECK(static_cast<bool>(at), "the number is that of a group");
   return at.value().substr(sizeof(GroupState));
 }
 
 std::string_view StreamGroups::consumer_name(uint64_t group, uint64_t consumer) const {
   if (consumer == kReleased) return "";
-  const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
+  const Cursor at = metadata_tree_.find(record_key(Kind::kConsumer, group, consumer));
   RAFTKV_CHECK(static_cast<bool>(at), "what is pending has a consumer");
   return at.value().substr(sizeof(ConsumerState));
 }
 
 std::optional<StreamGroups::Delivery> StreamGroups::delivery(uint64_t group, StreamId id) const {
-  const Cursor at = rest_.find(id_key(id, record_key(Kind::kPending, group)));
+  const Cursor at = metadata_tree_.find(id_key(id, record_key(Kind::kPending, group)));
   return at ? std::optional(delivery_in(at.value())) : std::nullopt;
 }
 
 uint64_t StreamGroups::pending_count(uint64_t group) const {
-  return records_of(rest_, record_key(Kind::kPending, group)).size;
+  return records_of(metadata_tree_, record_key(Kind::kPending, group)).size;
 }
 
 uint64_t StreamGroups::pending_count(uint64_t group, uint64_t consumer) const {
-  return records_of(rest_, record_key(Kind::kOwned, group, consumer)).size;
+  return records_of(metadata_tree_, record_key(Kind::kOwned, group, consumer)).size;
 }
 
 StreamGroups::Pending StreamGroups::pending(uint64_t group, StreamId from) const {
-  return {rest_, group, record_key(Kind::kPending, group), from};
+  return {metadata_tree_, group, record_key(Kind::kPending, group), from};
 }
 
 StreamGroups::Pending StreamGroups::pending(uint64_t group, uint64_t consumer,
                                             StreamId from) const {
-  return {rest_, group, record_key(Kind::kOwned, group, consumer), from};
+  return {metadata_tree_, group, record_key(Kind::kOwned, group, consumer), from};
 }
 
 StreamGroups::Pending StreamGroups::pending_by_time(uint64_t group) const {
-  return {rest_, group, record_key(Kind::kByTime, group), {}};
+  return {metadata_tree_, group, record_key(Kind::kByTime, group), {}};
 }
 
 std::optional<StreamId> StreamGroups::last_pending(uint64_t group) const {
   const std::string prefix = record_key(Kind::kPending, group);
-  const RecordSpan records = records_of(rest_, prefix);
+  const RecordSpan records = records_of(metadata_tree_, prefix);
   if (records.size == 0) return std::nullopt;
-  std::string_view key = rest_.at(records.first + records.size - 1).key().substr(prefix.size());
+  std::string_view key =
+      metadata_tree_.at(records.first + records.size - 1).key().substr(prefix.size());
   return take_id(key);
 }
 
@@ -234,22 +236,22 @@ uint64_t StreamGroups::Editor::create(std::string_view name, StreamId last_id,
   const uint64_t number = number_of(name);
   std::string value;
   append_plain(value, GroupState{last_id, entries_read});
-  rest_.put({record_key(Kind::kGroup, number), value.append(name)});
+  metadata_tree_.put({record_key(Kind::kGroup, number), value.append(name)});
   return number;
 }
 
 void StreamGroups::Editor::set(const Group& group) {
-  notify_watcher<&EditWatcher::group_moves>(group.number);
-  const Cursor at = rest_.find(record_key(Kind::kGroup, group.number));
+  notify_watcher<&EditWatcher::on_group_position_change>(group.number);
+  const Cursor at = metadata_tree_.find(record_key(Kind::kGroup, group.number));
   std::string value;
   append_plain(value, GroupState{group.last_id, group.entries_read});
   value.append(at.value().substr(sizeof(GroupState)));
-  rest_.put({record_key(Kind::kGroup, group.number), value});
+  metadata_tree_.put({record_key(Kind::kGroup, group.number), value});
 }
 
 void StreamGroups::Editor::erase_all(std::string_view prefix) {
-  const RecordSpan records = records_of(rest_, prefix);
-  rest_.erase(records.first, records.size, lazy_free_);
+  const RecordSpan records = records_of(metadata_tree_, prefix);
+  metadata_tree_.erase(records.first, records.size, lazy_free_);
 }
 
 void StreamGroups::Editor::destroy(uint64_t group) {
@@ -265,16 +267,16 @@ uint64_t StreamGroups::Editor::touch_consumer(uint64_t group, std::string_view n
   if (!known) notify_watcher<&EditWatcher::consumer_added>(group, name);
   Consumer consumer = known.value_or(Consumer{.number = number_of(name)});
   consumer.seen_ms = now_ms;
-  put_consumer(rest_, group, consumer, name);
+  put_consumer(metadata_tree_, group, consumer, name);
   return consumer.number;
 }
 
 void StreamGroups::Editor::set_active(uint64_t group, uint64_t consumer, int64_t active_ms) {
-  const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
+  const Cursor at = metadata_tree_.find(record_key(Kind::kConsumer, group, consumer));
   std::string_view value = at.value();
   Consumer changed = consumer_in(consumer, value);
   changed.active_ms = active_ms;
-  put_consumer(rest_, group, changed, value);
+  put_consumer(metadata_tree_, group, changed, value);
 }
 
 uint64_t StreamGroups::Editor::erase_consumer(uint64_t group, uint64_t consumer) {
@@ -282,29 +284,29 @@ uint64_t StreamGroups::Editor::erase_consumer(uint64_t group, uint64_t consumer)
   for (Pending at = pending(group, consumer, {}); at; at = pending(group, consumer, {}), ++lost) {
     acknowledge(group, at.id());
   }
-  rest_.erase(rest_.find(record_key(Kind::kConsumer, group, consumer)));
+  metadata_tree_.erase(metadata_tree_.find(record_key(Kind::kConsumer, group, consumer)));
   return lost;
 }
 
 void StreamGroups::Editor::deliver(uint64_t group, StreamId id, const Delivery& delivery) {
-  notify_watcher<&EditWatcher::pending_changes>(group, id);
-  if (const auto before = this->delivery(group, id)) unlink(rest_, group, id, *before);
+  notify_watcher<&EditWatcher::on_pending_entry_change>(group, id);
+  if (const auto before = this->delivery(group, id)) unlink(metadata_tree_, group, id, *before);
   std::string value;
   append_plain(value, delivery.consumer);
   append_ordered(value, static_cast<uint64_t>(delivery.time_ms));
   append_ordered(value, delivery.count);
-  rest_.put({id_key(id, record_key(Kind::kPending, group)), value});
-  rest_.put({id_key(id, record_key(Kind::kOwned, group, delivery.consumer)), ""});
-  rest_.put({key_by_time(group, id, delivery), ""});
+  metadata_tree_.put({id_key(id, record_key(Kind::kPending, group)), value});
+  metadata_tree_.put({id_key(id, record_key(Kind::kOwned, group, delivery.consumer)), ""});
+  metadata_tree_.put({key_by_time(group, id, delivery), ""});
 }
 
 bool StreamGroups::Editor::acknowledge(uint64_t group, StreamId id) {
-  const Cursor at = rest_.find(id_key(id, record_key(Kind::kPending, group)));
+  const Cursor at = metadata_tree_.find(id_key(id, record_key(Kind::kPending, group)));
   if (!at) return false;
-  notify_watcher<&EditWatcher::pending_changes>(group, id);
+  notify_watcher<&EditWatcher::on_pending_entry_change>(group, id);
   const Delivery delivery = delivery_in(at.value());
-  rest_.erase(at);
-  unlink(rest_, group, id, delivery);
+  metadata_tree_.erase(at);
+  unlink(metadata_tree_, group, id, delivery);
   return true;
 }
 

@@ -46,7 +46,7 @@ class StreamGroups {
     bool released() const { return consumer == kReleased; }
   };
   template <typename T>
-  struct Named {
+  struct NamedInfo {
     std::string_view name;
     T info;
   };
@@ -65,13 +65,13 @@ class StreamGroups {
     Pending(const BTree& rest, uint64_t group, std::string prefix, StreamId from);
     void stop_after_prefix();
 
-    const BTree* rest_;
+    const BTree* metadata_tree_;
     uint64_t group_;
     std::string prefix_;  // that the keys of all these records have
     Cursor at_;
   };
 
-  explicit StreamGroups(const BTree& rest) : rest_(rest) {}
+  explicit StreamGroups(const BTree& rest) : metadata_tree_(rest) {}
 
   // Look up a group or a consumer by name. Another name with the same hash does not match.
   std::optional<Group> find(std::string_view name) const;
@@ -83,8 +83,8 @@ class StreamGroups {
   uint64_t size() const;
   uint64_t consumer_count(uint64_t group) const;
   // In the order of their names. The names are valid until the groups change.
-  std::vector<Named<Group>> all() const;
-  std::vector<Named<Consumer>> consumers(uint64_t group) const;
+  std::vector<NamedInfo<Group>> all() const;
+  std::vector<NamedInfo<Consumer>> consumers(uint64_t group) const;
   std::string_view name_of(uint64_t group) const;
   std::string_view consumer_name(uint64_t group, uint64_t consumer) const;
 
@@ -99,13 +99,13 @@ class StreamGroups {
   std::optional<StreamId> last_pending(uint64_t group) const;
 
  private:
-  const BTree& rest_;
+  const BTree& metadata_tree_;
 };
 
 class StreamGroups::Editor : public StreamGroups {
  public:
   Editor(BTree& rest, LazyFreeQueue& lazy_free)
-      : StreamGroups(rest), rest_(rest), lazy_free_(lazy_free) {}
+      : StreamGroups(rest), metadata_tree_(rest), lazy_free_(lazy_free) {}
 
   // Returns the group's number, which all other methods take. The name must be new, and
   // is_collision_free().
@@ -127,7 +127,7 @@ class StreamGroups::Editor : public StreamGroups {
  private:
   void erase_all(std::string_view prefix);
 
-  BTree& rest_;
+  BTree& metadata_tree_;
   LazyFreeQueue& lazy_free_;
 };
 

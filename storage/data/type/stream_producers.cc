@@ -29,7 +29,7 @@ StreamProducers::Message message_in(std::string_view key) {
 
 }  // namespace
 
-std::string StreamProducers::name_by_content(std::span<const std::string_view> fields) {
+std::string StreamProducers::idempotent_id_from_content(std::span<const std::string_view> fields) {
   XXH128_hash_t sum{};
   for (size_t i = 0; i + 1 < fields.size(); i += 2) {
     const uint64_t seed = key_hint_of(Order::kHash, fields[i]);
@@ -44,7 +44,7 @@ std::string StreamProducers::name_by_content(std::span<const std::string_view> f
 }
 
 StreamProducers::State StreamProducers::state() const {
-  const Cursor at = rest_.find(record_key(StreamRecord::kProducers));
+  const Cursor at = metadata_tree_.find(record_key(StreamRecord::kProducers));
   if (!at) return {};
   std::string_view bytes = at.value();
   return take_plain<State>(bytes);
@@ -52,23 +52,23 @@ StreamProducers::State StreamProducers::state() const {
 
 std::optional<StreamId> StreamProducers::find(std::string_view producer,
                                               std::string_view name) const {
-  const Cursor at = rest_.find(key_by_name(producer, name));
+  const Cursor at = metadata_tree_.find(key_by_name(producer, name));
   if (!at) return std::nullopt;
   std::string_view bytes = at.value();
   return take_id(bytes);
 }
 
 uint64_t StreamProducers::size() const {
-  return records_of(rest_, record_key(StreamRecord::kProduced)).size;
+  return records_of(metadata_tree_, record_key(StreamRecord::kProduced)).size;
 }
 
 uint64_t StreamProducers::count(std::string_view producer) const {
-  return records_of(rest_, producer_key(StreamRecord::kProduced, producer)).size;
+  return records_of(metadata_tree_, producer_key(StreamRecord::kProduced, producer)).size;
 }
 
 StreamProducers::Message StreamProducers::at(uint64_t rank) const {
-  const uint64_t first = rest_.find_from(record_key(StreamRecord::kProduced)).rank();
-  return message_in(rest_.at(first + rank).key());
+  const uint64_t first = metadata_tree_.find_from(record_key(StreamRecord::kProduced)).rank();
+  return message_in(metadata_tree_.at(first + rank).key());
 }
 
 // A default state is stored as no record, so that a replica that loads a snapshot has the same
@@ -78,9 +78,9 @@ void StreamProducers::Editor::set_state(const State& state) {
   if (state != State{}) {
     std::string value;
     append_plain(value, state);
-    rest_.put({key, value});
-  } else if (const Cursor at = rest_.find(key)) {
-    rest_.erase(at);
+    metadata_tree_.put({key, value});
+  } else if (const Cursor at = metadata_tree_.find(key)) {
+    metadata_tree_.erase(at);
   }
 }
 
@@ -88,24 +88,24 @@ void StreamProducers::Editor::add(const Message& message) {
   if (const auto id = find(message.producer, message.name)) {
     erase({message.producer, message.name, *id});
   } else if (count(message.producer) >= state().messages_max) {
-    erase(
-        message_in(rest_.find_from(producer_key(StreamRecord::kProduced, message.producer)).key()));
+    erase(message_in(
+        metadata_tree_.find_from(producer_key(StreamRecord::kProduced, message.producer)).key()));
   }
-  rest_.put({key_by_name(message.producer, message.name), id_key(message.id)});
-  rest_.put({key_by_age(message), ""});
+  metadata_tree_.put({key_by_name(message.producer, message.name), id_key(message.id)});
+  metadata_tree_.put({key_by_age(message), ""});
 }
 
 void StreamProducers::Editor::erase(const Message& message) {
   for (const std::string& key :
        {key_by_name(message.producer, message.name), key_by_age(message)}) {
-    rest_.erase(rest_.find(key));
+    metadata_tree_.erase(metadata_tree_.find(key));
   }
 }
 
 void StreamProducers::Editor::clear() {
   for (const StreamRecord kind : {StreamRecord::kMessage, StreamRecord::kProduced}) {
-    const RecordSpan records = records_of(rest_, record_key(kind));
-    rest_.erase(records.first, records.size, lazy_free_);
+    const RecordSpan records = records_of(metadata_tree_, record_key(kind));
+    metadata_tree_.erase(records.first, records.size, lazy_free_);
   }
 }
 

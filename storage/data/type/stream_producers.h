@@ -35,9 +35,9 @@ class StreamProducers {
   };
 
   // Derives the idempotent ID for XADD IDMPAUTO: a hash of the field-value pairs, in any order.
-  static std::string name_by_content(std::span<const std::string_view> fields);
+  static std::string idempotent_id_from_content(std::span<const std::string_view> fields);
 
-  explicit StreamProducers(const BTree& rest) : rest_(rest) {}
+  explicit StreamProducers(const BTree& rest) : metadata_tree_(rest) {}
 
   State state() const;
   bool used() const { return state() != State{} || size() != 0; }
@@ -49,13 +49,13 @@ class StreamProducers {
   Message at(uint64_t rank) const;
 
  private:
-  const BTree& rest_;
+  const BTree& metadata_tree_;
 };
 
 class StreamProducers::Editor : public StreamProducers {
  public:
   Editor(BTree& rest, LazyFreeQueue& lazy_free)
-      : StreamProducers(rest), rest_(rest), lazy_free_(lazy_free) {}
+      : StreamProducers(rest), metadata_tree_(rest), lazy_free_(lazy_free) {}
 
   void set_state(const State& state);
   // Remembers a message, replacing one with the same producer and name. Else, if the producer has
@@ -66,7 +66,7 @@ class StreamProducers::Editor : public StreamProducers {
   void clear();
 
  private:
-  BTree& rest_;
+  BTree& metadata_tree_;
   LazyFreeQueue& lazy_free_;
 };
 

@@ -30,7 +30,7 @@ DamagedDatabase::~DamagedDatabase() {
   fs::remove_all(directory_, ignored);
 }
 
-std::expected<void, Error> DamagedDatabase::open(const std::string& path, By by) {
+std::expected<void, Error> DamagedDatabase::open(const std::string& path, FileDiscovery by) {
   database_.reset();
   auto done = link_files(path);
   if (done) done = open_links(by);
@@ -42,7 +42,7 @@ std::expected<void, Error> DamagedDatabase::open(const std::string& path, By by)
         database_->db().Flush(rocksdb::FlushOptions(), database_->families());
     if (!flushed.ok()) done = status_error(flushed);
   }
-  if (done && by == By::kManifest) {
+  if (done && by == FileDiscovery::kManifest) {
     done = check_no_table_file_is_later(path, last_write(), rocksdb::Env::Default());
   }
   if (done) return {};
@@ -69,8 +69,8 @@ std::expected<void, Error> DamagedDatabase::link_files(const std::string& path) 
   return {};
 }
 
-std::expected<void, Error> DamagedDatabase::open_links(By by) {
-  if (by == By::kAllFiles) {
+std::expected<void, Error> DamagedDatabase::open_links(FileDiscovery by) {
+  if (by == FileDiscovery::kAllFiles) {
     const rocksdb::Status repaired = rocksdb::RepairDB(
         directory_, log_db_options(guard_tables(*rocksdb::Env::Default()).get()),
         {{rocksdb::kDefaultColumnFamilyName, meta_family_options(kRepairMemtableBytes)},
@@ -100,7 +100,7 @@ std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
     if (!*more) return {};
     const auto position = position_in(record, database_->meta()->GetID());
     if (!position || position->write_number <= last_write()) continue;
-    if (reader->searched() && !may_follow(*position, last_)) continue;
+    if (reader->searched() && !may_be_from_same_store(*position, last_)) continue;
     last_ = *position;
     rocksdb::WriteBatch batch(record);
     const rocksdb::Status written = database_->db().Write(options, &batch);
@@ -112,8 +112,8 @@ std::expected<LogDamage, Error> assess_damaged_database(const std::string& path,
                                                         const LogExtent& extent,
                                                         const std::string& what) {
   DamagedDatabase wreck(path + ".wreck");
-  auto opened = wreck.open(path, DamagedDatabase::By::kManifest);
-  if (!opened) opened = wreck.open(path, DamagedDatabase::By::kAllFiles);
+  auto opened = wreck.open(path, DamagedDatabase::FileDiscovery::kManifest);
+  if (!opened) opened = wreck.open(path, DamagedDatabase::FileDiscovery::kAllFiles);
   if (opened) return assess_damage(wreck.database(), extent, what);
   return make_error(
       opened.error().code,

@@ -22,7 +22,7 @@ class DamagedDatabase {
  public:
   // How the database's files are found. A damaged manifest may not name all of them. Without the
   // manifest, entries that were compacted or truncated may reappear.
-  enum class By : uint8_t { kManifest, kAllFiles };
+  enum class FileDiscovery : uint8_t { kManifest, kAllFiles };
 
   // Creates `directory`, and removes it at the end.
   explicit DamagedDatabase(std::string directory) : directory_(std::move(directory)) {}
@@ -32,12 +32,12 @@ class DamagedDatabase {
 
   // Opens hard links to the database at `path`, replays its WAL and flushes, so that all readable
   // entries are in table files. May be called once more after an error. The error is one line.
-  std::expected<void, Error> open(const std::string& path, By by);
+  std::expected<void, Error> open(const std::string& path, FileDiscovery by);
   const RocksDatabase& database() const { return *database_; }
 
  private:
   std::expected<void, Error> link_files(const std::string& path);
-  std::expected<void, Error> open_links(By by);
+  std::expected<void, Error> open_links(FileDiscovery by);
   std::expected<void, Error> replay(const std::filesystem::path& log);
 
   uint64_t last_write() const { return last_ ? last_->write_number : 0; }

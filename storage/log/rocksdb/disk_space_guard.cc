@@ -12,7 +12,7 @@ constexpr uint64_t kRefreshAfterBytes = uint64_t{1} << 20;
 constexpr uint64_t kRefreshAfterMs = 200;
 constexpr size_t kSmallWriteBytes = size_t{64} << 10;
 // Each byte is written to the write-ahead log and to a table file.
-constexpr uint64_t kCopies = 2;
+constexpr uint64_t kDiskCopiesPerByte = 2;
 
 uint64_t now_ms() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
@@ -26,16 +26,16 @@ DiskSpaceGuard::DiskSpaceGuard(rocksdb::Env* env, std::string path, const DiskRo
 
 bool DiskSpaceGuard::allows(size_t bytes) {
   const uint64_t now = now_ms();
-  written_since_refresh_ += kCopies * bytes;
+  written_since_refresh_ += kDiskCopiesPerByte * bytes;
   const bool small = bytes <= kSmallWriteBytes;
   const uint64_t floor = small ? limits_.reserve_bytes / 2 : limits_.reserve_bytes;
   const bool look_again = !refreshed_ || written_since_refresh_ >= kRefreshAfterBytes ||
-                          now - refreshed_at_ms_ >= kRefreshAfterMs || running_out();
+                          now - refreshed_at_ms_ >= kRefreshAfterMs || is_low_on_space();
   if (look_again) {
     refresh();
     refreshed_ = true;
     refreshed_at_ms_ = now;
-    written_since_refresh_ = kCopies * bytes;
+    written_since_refresh_ = kDiskCopiesPerByte * bytes;
   }
   return free_.load(std::memory_order_relaxed) >= floor + written_since_refresh_;
 }
@@ -44,9 +44,9 @@ void DiskSpaceGuard::refresh() {
   const uint64_t free = free_bytes();
   free_.store(free, std::memory_order_relaxed);
   const uint64_t low = limits_.reserve_bytes + limits_.slack_bytes;
-  // Once running_out() is true, it becomes false only when there is clearly more room.
-  const uint64_t enough = running_out() ? low + limits_.slack_bytes / 4 : low;
-  running_out_.store(free < enough, std::memory_order_relaxed);
+  // Once is_low_on_space() is true, it becomes false only when there is clearly more room.
+  const uint64_t enough = is_low_on_space() ? low + limits_.slack_bytes / 4 : low;
+  low_on_space_.store(free < enough, std::memory_order_relaxed);
 }
 
 // Returns the disk's free space, or a huge value if the query fails: a full disk then shows as a

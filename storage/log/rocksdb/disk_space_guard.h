@@ -17,7 +17,7 @@ struct DiskRoomLimits {
   // Nothing is written while the disk has less than this. Very small writes (a vote, a leader's
   // first entry) may use half of it.
   uint64_t reserve_bytes = 0;
-  // running_out() is true below reserve_bytes + slack_bytes of free space, so that entries that
+  // is_low_on_space() is true below reserve_bytes + slack_bytes of free space, so that entries that
   // were already accepted can still be written.
   uint64_t slack_bytes = 0;
 };
@@ -32,7 +32,7 @@ class DiskSpaceGuard {
   // Queries the free space. Any thread.
   void refresh();
   // True if free space is so low that no new entries should be accepted. Any thread.
-  bool running_out() const { return running_out_.load(std::memory_order_relaxed); }
+  bool is_low_on_space() const { return low_on_space_.load(std::memory_order_relaxed); }
 
  private:
   uint64_t free_bytes() const;
@@ -42,7 +42,7 @@ class DiskSpaceGuard {
   const DiskRoomLimits limits_;
 
   std::atomic<uint64_t> free_ = 0;
-  std::atomic<bool> running_out_ = false;
+  std::atomic<bool> low_on_space_ = false;
 
   // For the writing thread only.
   uint64_t written_since_refresh_ = 0;

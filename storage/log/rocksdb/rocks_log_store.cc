@@ -36,12 +36,12 @@
 namespace raftkv::storage {
 namespace {
 
-constexpr char kWhatToDo[] =
+constexpr char kReplaceNodeAdvice[] =
     "; this node's vote and log can't be trusted: remove the node from the cluster (raftkv-cli "
     "members replace) and add it with an empty directory; if no other voter is left, see what "
     "--force_new_cluster can save of this one";
 
-constexpr char kStartAgain[] =
+constexpr char kRestartNodeAdvice[] =
     "; start this node again: it gets its log back from the other voters, if there are any";
 
 rocksdb::Slice slice(const EntryKey& key) {
@@ -83,16 +83,16 @@ class RocksLogStore::Impl {
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const;
   LogStoreStats stats() const;
-  bool disk_full() const { return room_.running_out(); }
+  bool disk_full() const { return space_guard_.is_low_on_space(); }
   const std::optional<LogDamage>& damage() const { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const {
-    return found_ ? found_->snapshots : state_.snapshots();
+    return recovered_metadata_ ? recovered_metadata_->snapshots : state_.snapshots();
   }
 
  private:
   // The WriteBatch of one group commit, and the store's state after it. That state is adopted only
   // once the batch is durable.
-  struct Draft {
+  struct PendingWriteBatch {
     rocksdb::WriteBatch updates;
     LogState state;
     raft::HardState hard_state;
@@ -110,21 +110,21 @@ class RocksLogStore::Impl {
   std::expected<LogMetadata, Error> recover_metadata() const;
 
   // Writing.
-  Draft begin_draft() const;
-  void stage(const raft::DiskWrite& persist, Draft& draft) const;
-  void stage_entries(const std::vector<raft::Entry>& entries, Draft& draft) const;
-  void stage_deletions(raft::Index first, raft::Index last, Draft& draft) const;
-  void stage_metadata(uint64_t write_number, Draft& draft) const;
-  std::expected<void, Error> commit(Draft& draft, bool sync);
-  void take_over(Draft& draft);
+  PendingWriteBatch begin_write_batch() const;
+  void stage(const raft::DiskWrite& persist, PendingWriteBatch& draft) const;
+  void stage_entries(const std::vector<raft::Entry>& entries, PendingWriteBatch& draft) const;
+  void stage_deletions(raft::Index first, raft::Index last, PendingWriteBatch& draft) const;
+  void stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const;
+  std::expected<void, Error> commit(PendingWriteBatch& draft, bool sync);
+  void adopt_batch_state(PendingWriteBatch& draft);
 
-  void flush_first(size_t bytes);
+  void start_first_flush_if_due(size_t bytes);
   void sweep();
 
   const std::string path_;
   const RocksLogOptions options_;
   rocksdb::Env* const base_env_;
-  DiskSpaceGuard room_;
+  DiskSpaceGuard space_guard_;
   LogSweeper sweeper_;
   const std::shared_ptr<LogListener> listener_;
   std::shared_ptr<WalPreallocator> wal_preallocator_;
@@ -139,7 +139,8 @@ class RocksLogStore::Impl {
   WalAudit audit_;
   std::string unreadable_;  // why there is no database, although its metadata can be read
   std::optional<LogDamage> damage_;
-  std::optional<LogMetadata> found_;  // the result of recover(), until something is written
+  std::optional<LogMetadata>
+      recovered_metadata_;  // the result of recover(), until something is written
   bool recovered_ = false;
 
   // For the writing thread only.
@@ -149,12 +150,12 @@ class RocksLogStore::Impl {
   uint64_t origin_ = 0;             // see Position
   bool commit_hint_dirty_ = false;  // hard_state_.commit is ahead of the disk
   bool hit_disk_full_ = false;      // RocksDB met a full disk, and refuses to go on
-  size_t first_flush_after_;        // bytes to write before the first flush; 0: it was begun
+  size_t bytes_until_first_flush_;  // bytes to write before the first flush; 0: it was begun
   std::string failure_;             // of the first write that failed; nothing is written after it
 
   std::atomic<raft::Index> first_index_ = 1;  // for other threads: only what is durable
   std::atomic<raft::Index> last_index_ = 0;
-  std::atomic<bool> may_drop_kept_ = false;  // repair is over: delete the kept damaged log
+  std::atomic<bool> may_delete_damaged_log_ = false;  // repair is over: delete the kept damaged log
 };
 
 // --- opening ----------------------------------------------------------------------------------
@@ -163,13 +164,13 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
     : path_(std::move(path)),
       options_(std::move(options)),
       base_env_(options_.env != nullptr ? options_.env : rocksdb::Env::Default()),
-      room_(base_env_, path_,
-            {.reserve_bytes = options_.disk_reserve_bytes != 0 ? options_.disk_reserve_bytes
-                                                               : 7 * options_.memtable_bytes,
-             .slack_bytes = options_.disk_slack_bytes}),
-      sweeper_([this] { sweep(); }, [this] { room_.refresh(); }),
+      space_guard_(base_env_, path_,
+                   {.reserve_bytes = options_.disk_reserve_bytes != 0 ? options_.disk_reserve_bytes
+                                                                      : 7 * options_.memtable_bytes,
+                    .slack_bytes = options_.disk_slack_bytes}),
+      sweeper_([this] { sweep(); }, [this] { space_guard_.refresh(); }),
       listener_(std::make_shared<LogListener>(sweeper_)),
-      first_flush_after_(options_.first_flush_bytes) {}
+      bytes_until_first_flush_(options_.first_flush_bytes) {}
 
 std::expected<void, Error> RocksLogStore::Impl::open() {
   const auto fail = [this](const Error& error, std::string_view advice = "") {
@@ -183,12 +184,12 @@ std::expected<void, Error> RocksLogStore::Impl::open() {
   const bool exists = base_env_->FileExists(path_ + "/CURRENT").ok();
   if (!exists) {
     if (auto none = check_holds_no_write(path_, base_env_); !none) {
-      return fail(none.error(), kWhatToDo);
+      return fail(none.error(), kReplaceNodeAdvice);
     }
   }
   if (exists) {
     auto audit = audit_wal(path_, base_env_);
-    if (!audit) return fail(audit.error(), kWhatToDo);
+    if (!audit) return fail(audit.error(), kReplaceNodeAdvice);
     audit_ = *audit;
   }
   if (auto made = make_wal_preallocator(); !made) return fail(made.error());
@@ -196,7 +197,7 @@ std::expected<void, Error> RocksLogStore::Impl::open() {
   if (status.ok()) return {};
   const Error error = status_error(status).error();
   if (!exists || error.code != ErrorCode::kCorruption) return fail(error);
-  if (!only_the_log_is_damaged()) return fail(error, kWhatToDo);
+  if (!only_the_log_is_damaged()) return fail(error, kReplaceNodeAdvice);
   unreadable_ =
       fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
   // Stops the WAL preallocator, so that no file is created or deleted while recover() assesses the
@@ -243,7 +244,7 @@ void RocksLogStore::Impl::close() {
   // synced, because the next start puts it into a table file, which must not be ahead of the
   // write-ahead log (wal_audit.h).
   if (commit_hint_dirty_ && failure_.empty() && !read_only_ && !hit_disk_full_) {
-    Draft draft = begin_draft();
+    PendingWriteBatch draft = begin_write_batch();
     const auto kept = commit(draft, /*sync=*/true);
     if (!kept) failure_ = kept.error().text;
   }
@@ -286,7 +287,8 @@ std::expected<void, Error> RocksLogStore::Impl::reopen() {
 // compaction stay. RocksDB's next flush or compaction leads to another try.
 void RocksLogStore::Impl::sweep() {
   // If this fails, the next start tries again.
-  if (may_drop_kept_.exchange(false)) remove_kept(path_, env_.get()).PermitUncheckedError();
+  if (may_delete_damaged_log_.exchange(false))
+    remove_kept(path_, env_.get()).PermitUncheckedError();
   const std::shared_lock lock(database_mutex_);
   const raft::Index first_index = first_index_;
   if (!database_ || read_only_ || first_index <= 1) return;
@@ -307,7 +309,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   auto metadata = recover_metadata();
   if (!metadata) {
     return make_error(metadata.error().code,
-                      fmt::format("{} in {}{}", metadata.error().text, path_, kWhatToDo));
+                      fmt::format("{} in {}{}", metadata.error().text, path_, kReplaceNodeAdvice));
   }
   const std::optional<Position>& position = metadata->position;
   LogExtent extent = position ? position->extent : LogExtent{};
@@ -318,7 +320,8 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   RestoredLog log(extent);
   if (!database_) {
     auto assessed = assess_damaged_database(path_, extent, unreadable_);
-    if (!assessed) return make_error(assessed.error().code, assessed.error().text + kWhatToDo);
+    if (!assessed)
+      return make_error(assessed.error().code, assessed.error().text + kReplaceNodeAdvice);
     damage_ = *std::move(assessed);
   } else if (auto walked = walk_log(*database_, extent, options_.progress, log); !walked) {
     const std::string what = fmt::format("{} in {}", walked.error().text, path_);
@@ -327,10 +330,10 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   }
   if (damage_ && !position) {
     const std::string what = std::exchange(damage_, {})->text + ", and no position is there";
-    return make_error(ErrorCode::kCorruption, what + kWhatToDo);
+    return make_error(ErrorCode::kCorruption, what + kReplaceNodeAdvice);
   }
-  found_ = *metadata;
-  if (position) found_->position->extent = extent;
+  recovered_metadata_ = *metadata;
+  if (position) recovered_metadata_->position->extent = extent;
   if (damage_) return make_error(ErrorCode::kCorruption, damage_->text);
   write_number_ = position ? position->write_number : 0;
   origin_ = position && position->origin != 0 ? position->origin : random_origin();
@@ -338,7 +341,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   state_ = LogState(extent, log.terms(), std::move(metadata->snapshots));
   first_index_ = extent.first_index;
   last_index_ = extent.last_index;
-  may_drop_kept_ = extent.repair_until == 0;
+  may_delete_damaged_log_ = extent.repair_until == 0;
   recovered_ = true;
   sweeper_.start();
   sweeper_.request();
@@ -368,13 +371,13 @@ std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_metadata() const 
 }
 
 std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
-  if (!found_) die("discard_log() belongs between recover() and the first write");
-  LogMetadata metadata = *std::exchange(found_, std::nullopt);
+  if (!recovered_metadata_) die("discard_log() belongs between recover() and the first write");
+  LogMetadata metadata = *std::exchange(recovered_metadata_, std::nullopt);
   if (what == Discard::kAll) metadata.snapshots.clear();
   const LogExtent lost = metadata.position ? metadata.position->extent : LogExtent{};
   const raft::SnapshotMeta base =
       metadata.snapshots.empty() ? raft::SnapshotMeta{} : metadata.snapshots.front();
-  const LogExtent extent = emptied(lost, base);
+  const LogExtent extent = extent_after_discard(lost, base);
   metadata.position = Position{.write_number = 1, .extent = extent, .snapshot_index = base.index};
   metadata.hard_state.commit = std::min(metadata.hard_state.commit, extent.last_index);
 
@@ -404,8 +407,8 @@ std::expected<void, Error> RocksLogStore::Impl::write(
   if (!failure_.empty()) {
     return fatal("nothing is written after a write that failed: " + failure_);
   }
-  found_.reset();
-  Draft draft = begin_draft();
+  recovered_metadata_.reset();
+  PendingWriteBatch draft = begin_write_batch();
   for (const raft::DiskWrite* persist : batch) stage(*persist, draft);
   if (draft.needs_sync) return commit(draft, /*sync=*/true);
   commit_hint_dirty_ = commit_hint_dirty_ || draft.hard_state != hard_state_;
@@ -413,14 +416,14 @@ std::expected<void, Error> RocksLogStore::Impl::write(
   return {};
 }
 
-RocksLogStore::Impl::Draft RocksLogStore::Impl::begin_draft() const {
-  Draft draft;
+RocksLogStore::Impl::PendingWriteBatch RocksLogStore::Impl::begin_write_batch() const {
+  PendingWriteBatch draft;
   draft.state = state_;
   draft.hard_state = hard_state_;
   return draft;
 }
 
-void RocksLogStore::Impl::stage(const raft::DiskWrite& persist, Draft& draft) const {
+void RocksLogStore::Impl::stage(const raft::DiskWrite& persist, PendingWriteBatch& draft) const {
   const raft::Index last_before = draft.state.extent().last_index;
   draft.state.apply(persist);
   if (needs_sync(persist, draft.hard_state)) draft.needs_sync = true;
@@ -436,7 +439,7 @@ void RocksLogStore::Impl::stage(const raft::DiskWrite& persist, Draft& draft) co
 }
 
 void RocksLogStore::Impl::stage_entries(const std::vector<raft::Entry>& entries,
-                                        Draft& draft) const {
+                                        PendingWriteBatch& draft) const {
   for (const raft::Entry& entry : entries) {
     const EntryKey key = entry_key(entry.index);
     const EntryHeader header = entry_header(entry);
@@ -452,14 +455,15 @@ void RocksLogStore::Impl::stage_entries(const std::vector<raft::Entry>& entries,
 
 // Deletes the entries `first` to `last` key by key: a truncated tail is short, and a range
 // tombstone would slow down every later read.
-void RocksLogStore::Impl::stage_deletions(raft::Index first, raft::Index last, Draft& draft) const {
+void RocksLogStore::Impl::stage_deletions(raft::Index first, raft::Index last,
+                                          PendingWriteBatch& draft) const {
   for (raft::Index index = first; index <= last; ++index) {
     const EntryKey key = entry_key(index);
     check_put(draft.updates.Delete(database_->log(), slice(key)), "a deletion");
   }
 }
 
-void RocksLogStore::Impl::stage_metadata(uint64_t write_number, Draft& draft) const {
+void RocksLogStore::Impl::stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const {
   rocksdb::ColumnFamilyHandle* meta = database_->meta();
   if (commit_hint_dirty_ || draft.hard_state != hard_state_) {
     check_put(draft.updates.Put(meta, kHardStateKey, encode_hard_state(draft.hard_state)),
@@ -476,8 +480,8 @@ void RocksLogStore::Impl::stage_metadata(uint64_t write_number, Draft& draft) co
   check_put(draft.updates.Put(meta, kPositionKey, encode_position(position)), "the position");
 }
 
-std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) {
-  if (!room_.allows(draft.updates.GetDataSize())) {
+std::expected<void, Error> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
+  if (!space_guard_.allows(draft.updates.GetDataSize())) {
     return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
   }
   if (hit_disk_full_ || listener_->background_full()) {
@@ -501,23 +505,23 @@ std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) 
     return fatal(failure_);
   }
   write_number_ = write_number;
-  if (first_flush_after_ != 0) flush_first(draft.updates.GetDataSize());
-  take_over(draft);
+  if (bytes_until_first_flush_ != 0) start_first_flush_if_due(draft.updates.GetDataSize());
+  adopt_batch_state(draft);
   return {};
 }
 
 // Counts `bytes` towards RocksLogOptions::first_flush_bytes, and starts a background memtable flush
 // when that is reached.
-void RocksLogStore::Impl::flush_first(size_t bytes) {
-  first_flush_after_ -= std::min(bytes, first_flush_after_);
-  if (first_flush_after_ != 0) return;
+void RocksLogStore::Impl::start_first_flush_if_due(size_t bytes) {
+  bytes_until_first_flush_ -= std::min(bytes, bytes_until_first_flush_);
+  if (bytes_until_first_flush_ != 0) return;
   rocksdb::FlushOptions flush;
   flush.wait = false;
   // If this fails, RocksDB's next write reports it.
   database_->db().Flush(flush, database_->families()).PermitUncheckedError();
 }
 
-void RocksLogStore::Impl::take_over(Draft& draft) {
+void RocksLogStore::Impl::adopt_batch_state(PendingWriteBatch& draft) {
   const bool compacted = draft.state.extent().first_index != state_.extent().first_index;
   const bool repaired = draft.state.extent().repair_until == 0 && state_.extent().repair_until != 0;
   state_ = std::move(draft.state);
@@ -525,7 +529,7 @@ void RocksLogStore::Impl::take_over(Draft& draft) {
   commit_hint_dirty_ = false;
   first_index_ = state_.extent().first_index;
   last_index_ = state_.extent().last_index;
-  if (repaired) may_drop_kept_ = true;
+  if (repaired) may_delete_damaged_log_ = true;
   if (compacted || repaired) sweeper_.request();
 }
 
@@ -557,7 +561,7 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
     auto entry = decode_entry_record(index, view(it->value()));
     if (!entry) {
       die(fmt::format("log entry {} in {} is damaged: {}{}", index, path_, entry.error().text,
-                      kStartAgain));
+                      kRestartNodeAdvice));
     }
     if (index > first && bytes + entry->bytes() > bytes_limit) return;
     bytes += entry->bytes();
@@ -565,11 +569,11 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
   }
   if (!it->status().ok()) {
     die(fmt::format("log entry {} in {} can't be read: {}{}", index, path_, it->status().ToString(),
-                    kStartAgain));
+                    kRestartNodeAdvice));
   }
   if (index <= last) {
     die(fmt::format("log entry {} is missing in {}, which was asked for {} to {}{}", index, path_,
-                    first, last, kStartAgain));
+                    first, last, kRestartNodeAdvice));
   }
 }
 

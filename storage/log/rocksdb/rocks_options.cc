@@ -22,7 +22,7 @@ constexpr size_t kMiB = size_t{1} << 20;
 // memtable over a quarter of a second. The limiter refills often, to avoid bursts.
 constexpr int64_t kFlushBytesPerSecond = 128 * kMiB;
 constexpr int64_t kRefillUs = 10'000;
-constexpr int32_t kFairness = 10;  // RocksDB's default, between priorities
+constexpr int32_t kRateLimiterFairness = 10;  // RocksDB's default, between priorities
 
 rocksdb::BlockBasedTableOptions table_options() {
   rocksdb::BlockBasedTableOptions table;
@@ -89,8 +89,9 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   options.bytes_per_sync = kMiB;
   // The speed of flushes is limited, too. A memtable that is written as fast as the disk takes it
   // makes each log sync take ten times as long.
-  options.rate_limiter.reset(rocksdb::NewGenericRateLimiter(
-      kFlushBytesPerSecond, kRefillUs, kFairness, rocksdb::RateLimiter::Mode::kWritesOnly));
+  options.rate_limiter.reset(
+      rocksdb::NewGenericRateLimiter(kFlushBytesPerSecond, kRefillUs, kRateLimiterFairness,
+                                     rocksdb::RateLimiter::Mode::kWritesOnly));
   options.use_fsync = false;
   options.allow_mmap_reads = false;
   options.allow_mmap_writes = false;

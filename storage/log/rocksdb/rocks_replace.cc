@@ -38,7 +38,7 @@ rocksdb::Status remove_directory(const std::string& path, rocksdb::Env* env) {
   return status;
 }
 
-rocksdb::Status keep_replaced(const std::string& path, rocksdb::Env* env) {
+rocksdb::Status retain_replaced_database(const std::string& path, rocksdb::Env* env) {
   if (!exists(env, replaced_path(path))) return {};
   if (exists(env, kept_path(path))) return remove_directory(replaced_path(path), env);
   return env->RenameFile(replaced_path(path), kept_path(path));
@@ -50,12 +50,12 @@ rocksdb::Status move_into_place(const std::string& path, rocksdb::Env* env) {
   if (exists(env, path)) status = env->RenameFile(path, replaced_path(path));
   if (status.ok()) status = env->RenameFile(fresh_path(path), path);
   if (status.ok()) status = sync_parent(path, env);
-  if (status.ok()) status = keep_replaced(path, env);
+  if (status.ok()) status = retain_replaced_database(path, env);
   return status;
 }
 
-rocksdb::Status make_fresh(const std::string& path, const LogMetadata& metadata,
-                           size_t memtable_bytes, rocksdb::Env* env) {
+rocksdb::Status create_fresh_database(const std::string& path, const LogMetadata& metadata,
+                                      size_t memtable_bytes, rocksdb::Env* env) {
   const auto database = RocksDatabase::open(fresh_path(path), RocksDatabase::Mode::kReadWrite,
                                             {.memtable_bytes = memtable_bytes, .env = env});
   if (!database) return database.error();
@@ -84,11 +84,11 @@ rocksdb::Status remove_kept(const std::string& path, rocksdb::Env* env) {
 
 std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
                                             size_t memtable_bytes, rocksdb::Env* env) {
-  const rocksdb::Status status = make_fresh(path, metadata, memtable_bytes, env);
-  return status.ok() ? put_in_place(path, env) : to_result(path, status);
+  const rocksdb::Status status = create_fresh_database(path, metadata, memtable_bytes, env);
+  return status.ok() ? install_fresh_database(path, env) : to_result(path, status);
 }
 
-std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env) {
+std::expected<void, Error> install_fresh_database(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status = sync_parent(path, env);
   if (status.ok()) status = move_into_place(path, env);
   return to_result(path, status);
@@ -111,7 +111,7 @@ std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::
                                   path, other));
   }
   if (exists(env, fresh_path(path))) status = remove_directory(fresh_path(path), env);
-  if (status.ok()) status = keep_replaced(path, env);
+  if (status.ok()) status = retain_replaced_database(path, env);
   return to_result(path, status);
 }
 

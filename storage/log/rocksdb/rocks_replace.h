@@ -27,7 +27,7 @@ std::expected<void, Error> replace_database(const std::string& path, const LogMe
 
 // Moves the finished database at fresh_path() to `path`, and keeps the old one as
 // replace_database() does.
-std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env);
+std::expected<void, Error> install_fresh_database(const std::string& path, rocksdb::Env* env);
 
 // Completes or reverts a replace_database() that a crash interrupted. Call this before anything
 // reads the database at `path`.

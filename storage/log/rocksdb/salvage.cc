@@ -42,19 +42,19 @@ class NewLog {
   void add(raft::Entry entry) {
     const raft::Index gap = last_.index + 1;
     if (entry.index > gap) lost_.push_back({.first = gap, .last = entry.index - 1});
-    while (last_.index + 1 < entry.index) put(in_place_of_next());
+    while (last_.index + 1 < entry.index) put(placeholder_for_next_entry());
     // Once an entry is lost, replaces kInternal entries by no-ops. The data now differ from the old
     // cluster's, so its verdicts on state digests must not be replayed (server/replica/digests.cc).
     if (entry.kind == raft::EntryKind::kInternal && !lost_.empty()) {
       last_.time_us = entry.time_us;
       last_.term = entry.term;
-      entry = in_place_of_next();
+      entry = placeholder_for_next_entry();
     }
     put(std::move(entry));
   }
 
   // `known_end`: the last entry that there was, according to the sources; 0: not known.
-  std::expected<Salvaged, Error> finish(raft::Index known_end, raft::Term term) {
+  std::expected<SalvageResult, Error> finish(raft::Index known_end, raft::Term term) {
     write();
     if (status_.ok()) {
       status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
@@ -71,11 +71,12 @@ class NewLog {
     if (status_.ok()) status_ = database_.write_metadata(metadata);
     if (!status_.ok()) return status_error(status_);
     if (known_end > last_.index) lost_.push_back({.first = last_.index + 1, .last = known_end});
-    return Salvaged{.lost = std::move(lost_), .open_end = known_end == 0 ? last_.index : 0};
+    return SalvageResult{.lost = std::move(lost_),
+                         .uncertain_last_index = known_end == 0 ? last_.index : 0};
   }
 
  private:
-  raft::Entry in_place_of_next() const {
+  raft::Entry placeholder_for_next_entry() const {
     return {.term = last_.term,
             .index = last_.index + 1,
             .time_us = last_.time_us,
@@ -123,9 +124,11 @@ class PartReader {
       : part_(part), log_(log), source_(directory), all_files_(directory + ".all") {}
 
   std::expected<void, Error> read() {
-    if (auto opened = source_.open(part_.path, DamagedDatabase::By::kManifest); !opened) {
+    if (auto opened = source_.open(part_.path, DamagedDatabase::FileDiscovery::kManifest);
+        !opened) {
       tried_all_files_ = true;
-      if (opened = source_.open(part_.path, DamagedDatabase::By::kAllFiles); !opened) return opened;
+      if (opened = source_.open(part_.path, DamagedDatabase::FileDiscovery::kAllFiles); !opened)
+        return opened;
     }
     LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
                         .base_term = log_.last_term(),
@@ -165,9 +168,10 @@ class PartReader {
   // Takes none above `term`, the term of the entry after the gap.
   void fill_gap(raft::Index last, raft::Term term) {
     if (!std::exchange(tried_all_files_, true)) {
-      has_all_ = all_files_.open(part_.path, DamagedDatabase::By::kAllFiles).has_value();
+      all_files_opened_ =
+          all_files_.open(part_.path, DamagedDatabase::FileDiscovery::kAllFiles).has_value();
     }
-    if (!has_all_) return;
+    if (!all_files_opened_) return;
     const LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
                               .base_term = log_.last_term(),
                               .last_index = last};
@@ -181,7 +185,7 @@ class PartReader {
   DamagedDatabase source_;
   DamagedDatabase all_files_;     // opened when something is missing
   bool tried_all_files_ = false;  // opening all_files_ was tried, or source_ has all files
-  bool has_all_ = false;
+  bool all_files_opened_ = false;
   raft::Index known_end_ = 0;
   raft::Term term_ = 0;
   std::string error_;
@@ -189,9 +193,9 @@ class PartReader {
 
 }  // namespace
 
-std::expected<Salvaged, Error> salvage_log(const std::vector<LogPart>& parts,
-                                           const raft::SnapshotMeta& base,
-                                           const std::string& into) {
+std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
+                                                const raft::SnapshotMeta& base,
+                                                const std::string& into) {
   const auto made = RocksDatabase::open(into, RocksDatabase::Mode::kReadWrite,
                                         {.memtable_bytes = kSalvageMemtableBytes});
   if (!made) {
@@ -220,7 +224,7 @@ std::expected<void, Error> adopt_salvaged(const std::string& path, const std::st
   // Moves away the damaged log that an earlier repair kept, if any, to free kept_path() for the log
   // that is replaced now.
   fs::rename(kept_path(path), old_path + ".damaged", error);
-  if (auto placed = put_in_place(path, rocksdb::Env::Default()); !placed) return placed;
+  if (auto placed = install_fresh_database(path, rocksdb::Env::Default()); !placed) return placed;
   fs::rename(kept_path(path), old_path, error);
   if (!error) return {};
   return make_error(ErrorCode::kIo,

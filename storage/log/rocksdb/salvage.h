@@ -19,18 +19,19 @@ struct LogPart {
   raft::Index last = std::numeric_limits<raft::Index>::max() - 1;  // or the last one that exists
 };
 
-struct Salvaged {
+struct SalvageResult {
   // The ranges of lost entries. The new log has no-ops in their place, except at its end.
   std::vector<LostEntries> lost;
   // Not 0: the last entry that was found. It is not known whether there were more.
-  raft::Index open_end = 0;
+  raft::Index uncertain_last_index = 0;
 };
 
 // Makes a log in `into`, which must not exist yet. It has all intact entries of `parts` after the
 // snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. The error
 // is one line.
-std::expected<Salvaged, Error> salvage_log(const std::vector<LogPart>& parts,
-                                           const raft::SnapshotMeta& base, const std::string& into);
+std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
+                                                const raft::SnapshotMeta& base,
+                                                const std::string& into);
 
 // Where to make a log that will replace the one at `path`.
 std::string salvaged_path(const std::string& path);

@@ -30,7 +30,7 @@ rocksdb::IOStatus SlowUnlink::DeleteFile(const std::string& name, const rocksdb:
   rocksdb::IOStatus deleted = FileSystemWrapper::DeleteFile(name, options, debug);
   if (fd < 0) return deleted;
   if (deleted.ok()) {
-    remover_.take_unnamed(fd, std::filesystem::path(name).parent_path().string());
+    remover_.remove_unlinked(fd, std::filesystem::path(name).parent_path().string());
   } else {
     ::close(fd);
   }

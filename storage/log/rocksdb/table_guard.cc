@@ -27,8 +27,8 @@ constexpr std::string_view kPropertiesName = "rocksdb.properties";
 
 // `end` is the end of a file, from the offset `from` on. Reads a block handle, and returns the
 // block there if it is intact.
-std::optional<std::string_view> take_block(WireReader& handle, std::string_view end,
-                                           uint64_t from) {
+std::optional<std::string_view> read_table_block(WireReader& handle, std::string_view end,
+                                                 uint64_t from) {
   const uint64_t offset = handle.varint("the offset");
   const uint64_t size = handle.varint("the size");
   if (handle.failed() || offset < from || offset - from > end.size()) return std::nullopt;
@@ -49,13 +49,13 @@ bool is_safe_to_open(std::string_view end, uint64_t from) {
       load_fixed<uint32_t>(&footer[kFooterVersionAt]) != kTableFormatVersion)
     return false;
   WireReader handles(footer.substr(1));
-  const auto directory = take_block(handles, end, from);
+  const auto directory = read_table_block(handles, end, from);
   handles.varint("the offset of the index");
   if (!directory || handles.varint("the size of the index") > from + end.size()) return false;
   const size_t name_at = directory->find(kPropertiesName);
   if (name_at == std::string_view::npos) return false;
   WireReader handle(directory->substr(name_at + kPropertiesName.size()));
-  return take_block(handle, end, from).has_value();
+  return read_table_block(handle, end, from).has_value();
 }
 
 class TableGuard : public rocksdb::FileSystemWrapper {

@@ -21,7 +21,7 @@ constexpr size_t kBlockTrailerBytes = 5;
 constexpr size_t kHashRoundsMax = 16;
 
 // Takes a row from the front of `rest`, and returns its value. The value of a deletion is empty.
-std::optional<std::string_view> take_row(std::string_view& rest) {
+std::optional<std::string_view> consume_row(std::string_view& rest) {
   if (rest.size() < 2 + kSizeBytesMax) return std::nullopt;
   const auto byte = [&rest](size_t at) -> size_t { return static_cast<uint8_t>(rest[at]); };
   if (byte(0) + byte(1) != kRowKeyBytes) return std::nullopt;
@@ -59,7 +59,7 @@ void search_rows(std::string_view rest, raft::Index first, raft::Index last,
   while (!rest.empty() && hashed_bytes <= hashed_bytes_max) {
     std::string_view after = rest;
     rest.remove_prefix(1);
-    const auto record = take_row(after);
+    const auto record = consume_row(after);
     if (!record) continue;
     const raft::Index index = claimed_index(*record);
     if (index < first || index > last) continue;
@@ -78,7 +78,7 @@ std::map<raft::Index, std::string_view> scan_table(std::string_view table, raft:
   for (raft::Index index = first; index <= last; ++index) {
     skip_block_end(table);
     std::string_view after = table;
-    const auto record = take_row(after);
+    const auto record = consume_row(after);
     if (!record || !is_intact_entry_record(*record)) {
       // The entry `index` is damaged or deleted. Whatever claims to be this entry is client data.
       search_rows(table, index + 1, last, records);

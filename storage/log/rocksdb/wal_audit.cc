@@ -137,8 +137,9 @@ std::expected<std::vector<std::string>, Error> find_files(const std::string& pat
 
 // Follows the write numbers through one file. `last` is the last write so far, and is moved on to
 // the last one in the file. Files that were flushed but not yet deleted repeat older numbers.
-std::expected<void, Error> follow_writes(const std::string& file, rocksdb::Env* env,
-                                         uint32_t meta_family_id, std::optional<Position>& last) {
+std::expected<void, Error> check_write_sequence(const std::string& file, rocksdb::Env* env,
+                                                uint32_t meta_family_id,
+                                                std::optional<Position>& last) {
   auto reader = WalReader::open(env, file);
   if (!reader) return std::unexpected(reader.error());
   std::string record;
@@ -147,7 +148,7 @@ std::expected<void, Error> follow_writes(const std::string& file, rocksdb::Env* 
     if (!more) return std::unexpected(more.error());
     if (!*more) return {};
     const auto position = position_in(record, meta_family_id);
-    if (reader->searched() && !(position && may_follow(*position, last))) continue;
+    if (reader->searched() && !(position && may_be_from_same_store(*position, last))) continue;
     if (!position) {
       return make_error(
           ErrorCode::kCorruption,
@@ -192,7 +193,7 @@ std::expected<Position, std::string> position_in(const std::string& record,
   return decode_position(finder.found());
 }
 
-bool may_follow(const Position& position, const std::optional<Position>& last) {
+bool may_be_from_same_store(const Position& position, const std::optional<Position>& last) {
   return !last || last->origin == 0 || position.origin == last->origin;
 }
 
@@ -221,7 +222,7 @@ std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* 
   const auto files = find_files(path, ".log", env);
   if (!files) return std::unexpected(files.error());
   for (const std::string& file : *files) {
-    const auto followed = follow_writes(file, env, tables->meta_family_id, audit.last);
+    const auto followed = check_write_sequence(file, env, tables->meta_family_id, audit.last);
     if (!followed) return std::unexpected(followed.error());
   }
   const uint64_t last_number = audit.last ? audit.last->write_number : 0;

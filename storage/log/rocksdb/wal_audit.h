@@ -42,7 +42,7 @@ std::expected<Position, std::string> position_in(const std::string& record,
 
 // True if `position`, found by searching the WAL after damage, may be of the same store as the last
 // write `last` (Position::origin). If not, it is client data that looks like a write.
-bool may_follow(const Position& position, const std::optional<Position>& last);
+bool may_be_from_same_store(const Position& position, const std::optional<Position>& last);
 
 // Fails if a table file has a later write than `last_number`, the last one that was found: then the
 // manifest does not name all table files. The error is one line.

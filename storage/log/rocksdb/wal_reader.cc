@@ -50,7 +50,7 @@ std::expected<bool, Error> WalReader::next(std::string& record) {
   bool in_record = false;
   while (true) {
     Fragment fragment;
-    if (!take_fragment(fragment)) {
+    if (!read_fragment(fragment)) {
       const auto more = read_block();
       if (!more) return std::unexpected(more.error());
       if (!*more) return false;
@@ -81,7 +81,7 @@ std::expected<bool, Error> WalReader::read_block() {
 
 // Takes the next intact fragment from the rest of the block, wherever it begins. False if there is
 // none.
-bool WalReader::take_fragment(Fragment& fragment) {
+bool WalReader::read_fragment(Fragment& fragment) {
   for (; block_.size() >= kHeaderBytes; block_.remove_prefix(1), in_gap_ = searching_ = true) {
     const auto type = static_cast<uint8_t>(block_[6]);
     if (type < kFull || type > kLast) continue;

@@ -45,7 +45,7 @@ class WalReader {
 
   explicit WalReader(std::unique_ptr<rocksdb::SequentialFile> file);
   std::expected<bool, Error> read_block();
-  bool take_fragment(Fragment& fragment);
+  bool read_fragment(Fragment& fragment);
 
   std::unique_ptr<rocksdb::SequentialFile> file_;
   std::string buffer_;      // holds one block

@@ -179,7 +179,7 @@ ListpackReader::ListpackReader(std::string_view bytes) {
   if (damaged_) return;
   const auto size = load_fixed<uint32_t>(bytes.data());
   damaged_ = size != bytes.size();
-  announced_ = load_fixed<uint16_t>(bytes.data() + sizeof(size));
+  count_in_header_ = load_fixed<uint16_t>(bytes.data() + sizeof(size));
   if (!damaged_) rest_ = bytes.substr(kListpackHeaderBytes, size - kListpackHeaderBytes - 1);
 }
 
@@ -202,8 +202,9 @@ bool ListpackReader::next(std::string_view& element) {
   return true;
 }
 
-bool ListpackReader::is_whole() const {
-  return !damaged_ && rest_.empty() && (announced_ == kCountUnknown || announced_ == count_);
+bool ListpackReader::ended_intact() const {
+  return !damaged_ && rest_.empty() &&
+         (count_in_header_ == kCountUnknown || count_in_header_ == count_);
 }
 
 bool read_listpack(std::string_view bytes, const PackedVisitor& visit) {
@@ -212,7 +213,7 @@ bool read_listpack(std::string_view bytes, const PackedVisitor& visit) {
   while (reader.next(element)) {
     if (!visit(element)) return false;
   }
-  return reader.is_whole();
+  return reader.ended_intact();
 }
 
 }  // namespace raftkv::storage

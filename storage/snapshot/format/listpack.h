@@ -49,12 +49,12 @@ class ListpackReader {
   // the bytes are not a listpack.
   [[nodiscard]] bool next(std::string_view& element);
   // True if next() has reached the end without finding damage.
-  bool is_whole() const;
+  bool ended_intact() const;
 
  private:
   std::string_view rest_;
   bool damaged_ = false;
-  size_t announced_ = 0;
+  size_t count_in_header_ = 0;
   size_t count_ = 0;
   char digits_[24];  // of an integer
 };

@@ -45,11 +45,11 @@ enum Opcode : uint8_t {
 inline constexpr uint8_t kTypeString = 0;
 
 // The first byte of a length.
-inline constexpr uint8_t kLengthForm = 0xc0;  // these bits tell the form:
-inline constexpr uint8_t kLength6 = 0x00;     // the other six bits are the length
-inline constexpr uint8_t kLength14 = 0x40;    // the other six bits and the next byte are the length
-inline constexpr uint8_t kLength32 = 0x80;    // this whole byte; the length is in the next four
-inline constexpr uint8_t kLength64 = 0x81;    // this whole byte; the length is in the next eight
+inline constexpr uint8_t kLengthFormMask = 0xc0;  // these bits tell the form:
+inline constexpr uint8_t kLength6 = 0x00;         // the other six bits are the length
+inline constexpr uint8_t kLength14 = 0x40;  // the other six bits and the next byte are the length
+inline constexpr uint8_t kLength32 = 0x80;  // this whole byte; the length is in the next four
+inline constexpr uint8_t kLength64 = 0x81;  // this whole byte; the length is in the next eight
 inline constexpr uint8_t kSpecialForm = 0xc0;  // a special string; the other six bits tell which:
 inline constexpr uint8_t kInt8 = 0;
 inline constexpr uint8_t kInt16 = 1;

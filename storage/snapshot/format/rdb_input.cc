@@ -14,7 +14,7 @@ namespace raftkv::storage {
 namespace {
 
 constexpr size_t kBufferBytes = size_t{256} << 10;
-static_assert(RdbInput::kTakeMax <= kBufferBytes);
+static_assert(RdbInput::kRawReadBytesMax <= kBufferBytes);
 // A string larger than the buffer gets its memory in steps of at least this size as its bytes
 // arrive, so that a forged length can't cause a huge allocation.
 constexpr size_t kStepBytes = size_t{4} << 20;
@@ -25,8 +25,8 @@ RdbInput::RdbInput(ByteSource& source, uint64_t string_bytes_max)
     : source_(source),
       string_bytes_max_(string_bytes_max),
       // A short input (a single value) needs no larger buffer than its own size.
-      capacity_(
-          std::clamp<size_t>(source.remaining().value_or(kBufferBytes), kTakeMax, kBufferBytes)),
+      capacity_(std::clamp<size_t>(source.remaining().value_or(kBufferBytes), kRawReadBytesMax,
+                                   kBufferBytes)),
       buffer_(capacity_) {}
 
 // --- the buffer --------------------------------------------------------------------------------
@@ -129,18 +129,18 @@ bool RdbInput::integer(uint64_t& value, size_t bytes, const char* what) {
 
 bool RdbInput::length(uint64_t& value, const char* what) {
   uint8_t first = 0;
-  return byte(first, what) && first_of_length(first, value, what);
+  return byte(first, what) && length_from_first_byte(first, value, what);
 }
 
-bool RdbInput::first_of_length(uint8_t first, uint64_t& value, const char* what) {
+bool RdbInput::length_from_first_byte(uint8_t first, uint64_t& value, const char* what) {
   const uint64_t at = offset() - 1;
-  const uint8_t rest = first & static_cast<uint8_t>(~rdb::kLengthForm);
+  const uint8_t rest = first & static_cast<uint8_t>(~rdb::kLengthFormMask);
   std::string_view bytes;
-  if ((first & rdb::kLengthForm) == rdb::kLength6) {
+  if ((first & rdb::kLengthFormMask) == rdb::kLength6) {
     value = rest;
     return true;
   }
-  if ((first & rdb::kLengthForm) == rdb::kLength14) {
+  if ((first & rdb::kLengthFormMask) == rdb::kLength14) {
     if (!take(bytes, 1, what)) return false;
     value = uint64_t{rest} << 8 | static_cast<uint8_t>(bytes[0]);
     return true;
@@ -174,12 +174,12 @@ bool RdbInput::string(std::string_view& value, std::string& memory, const char* 
   const uint64_t at = offset();
   uint8_t first = 0;
   if (!byte(first, what)) return false;
-  if ((first & rdb::kLengthForm) != rdb::kSpecialForm) {
+  if ((first & rdb::kLengthFormMask) != rdb::kSpecialForm) {
     uint64_t length = 0;
-    return first_of_length(first, length, what) && fits(length, at, what) &&
+    return length_from_first_byte(first, length, what) && fits(length, at, what) &&
            raw(length, value, memory, what);
   }
-  switch (first & static_cast<uint8_t>(~rdb::kLengthForm)) {
+  switch (first & static_cast<uint8_t>(~rdb::kLengthFormMask)) {
     case rdb::kInt8:
       return integer_text(1, value, what);
     case rdb::kInt16:

@@ -33,12 +33,12 @@ class RdbInput {
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
   // Skips a string of any form, without decompressing it.
   [[nodiscard]] bool skip_string(const char* what);
-  // Consumes `bytes` (at most kTakeMax) and returns true if the input continues with them.
+  // Consumes `bytes` (at most kRawReadBytesMax) and returns true if the input continues with them.
   // Otherwise consumes nothing and returns false, which is not an error.
   [[nodiscard]] bool skip_if(std::string_view bytes);
-  // Reads `bytes` raw bytes, at most kTakeMax. Valid until the next call.
+  // Reads `bytes` raw bytes, at most kRawReadBytesMax. Valid until the next call.
   [[nodiscard]] bool take(std::string_view& value, size_t bytes, const char* what);
-  static constexpr size_t kTakeMax = 64;
+  static constexpr size_t kRawReadBytesMax = 64;
 
   // True at the end of the source; false before it, and when reading fails.
   bool at_end();
@@ -61,7 +61,7 @@ class RdbInput {
   bool refill(size_t bytes, const char* what);
   void make_room();
   bool fetch();  // reads once from the source; false if nothing came
-  bool first_of_length(uint8_t first, uint64_t& value, const char* what);
+  bool length_from_first_byte(uint8_t first, uint64_t& value, const char* what);
   bool raw(uint64_t length, std::string_view& value, std::string& memory, const char* what);
   bool integer_text(uint8_t form, std::string_view& value, const char* what);
   bool compressed(std::string_view& value, std::string& memory, const char* what);

@@ -29,14 +29,14 @@ constexpr uint64_t elements_of_entry(bool same_names, uint64_t fields) {
   return same_names ? 3 + fields : 4 + 2 * fields;
 }
 
-uint64_t count_texts(std::string_view texts) {
+uint64_t count_packed_names(std::string_view texts) {
   uint64_t count = 0;
   for (; !texts.empty(); ++count) data::take_text(texts);
   return count;
 }
 
 // Returns how many leading names are equal in two lists of length-prefixed names.
-uint64_t count_same(std::string_view a, std::string_view b) {
+uint64_t count_equal_leading_names(std::string_view a, std::string_view b) {
   uint64_t count = 0;
   for (; !a.empty() && !b.empty() && data::take_text(a) == data::take_text(b);) ++count;
   return count;
@@ -54,7 +54,7 @@ bool has_names(Stream::Fields fields, std::string_view names) {
 // --- writing -----------------------------------------------------------------------------------
 
 StreamNodeWriter::StreamNodeWriter(StreamId id, std::string_view names)
-    : id_(id), names_(names), name_count_(count_texts(names)) {
+    : id_(id), names_(names), name_count_(count_packed_names(names)) {
   append(0);  // the number of entries: finish() fills it in
   append(0);
   append(name_count_);
@@ -137,8 +137,8 @@ bool StreamNodeReader::read_head() {
 
 bool StreamNodeReader::read_entries(Stream::Editor& stream) {
   const uint64_t before = stream.size();
-  names_kept_ = before == 0 ? 0 : count_same(stream.names(), names_);
-  while (!elements_.is_whole()) {
+  shared_name_count_ = before == 0 ? 0 : count_equal_leading_names(stream.names(), names_);
+  while (!elements_.ended_intact()) {
     if (!read_entry(stream) || stream.size() - before > entries_) return false;
   }
   return stream.size() - before == entries_;
@@ -165,7 +165,7 @@ bool StreamNodeReader::read_entry(Stream::Editor& stream) {
   id = {id_.ms + id.ms, id_.seq + id.seq};
   if (stream.size() != 0 && stream.at(stream.size() - 1).id() >= id) return false;
   stream.add(id, *entry);
-  if (stream.size() == 1) names_kept_ = count_same(stream.names(), names_);
+  if (stream.size() == 1) shared_name_count_ = count_equal_leading_names(stream.names(), names_);
   return true;
 }
 
@@ -183,7 +183,7 @@ bool StreamNodeReader::read_fields(bool same_names, uint64_t fields, data::NewEn
     const std::string_view field = same_names ? data::take_text(names) : name;
     bytes += field.size() + text.size() + 2 * Stream::kFieldBytes;
     if (bytes > Stream::kEntryBytesMax) return false;
-    if (same_names && i < names_kept_) {
+    if (same_names && i < shared_name_count_) {
       // The name is known to be a shared one. add() would compare it again, which is slow for many
       // short entries with long names.
       entry.add_value(text);

@@ -57,7 +57,7 @@ class StreamNodeReader {
   uint64_t entries_ = 0;  // that are not deleted
   uint64_t name_count_ = 0;
   std::string names_;
-  uint64_t names_kept_ = 0;  // how many leading names equal the stream's shared names
+  uint64_t shared_name_count_ = 0;  // how many leading names equal the stream's shared names
 };
 
 }  // namespace raftkv::storage

@@ -16,21 +16,21 @@ namespace {
 
 using data::Hash;
 
-constexpr uint8_t kFields = 4;
+constexpr uint8_t kTypeHashPlain = 4;
 constexpr uint8_t kZipmap = 9;
 constexpr uint8_t kHashZiplist = 13;
 constexpr uint8_t kHashListpack = 16;
 // The two RDB types with field TTLs begin with the earliest expiry. Redis may keep using them after
 // the last TTL is gone.
-constexpr uint8_t kFieldsWithTtls = 24;
+constexpr uint8_t kTypeHashWithTtls = 24;
 constexpr uint8_t kListpackWithTtls = 25;
-constexpr uint8_t kHashCodes[] = {kFields,          kZipmap,           kHashZiplist,
-                                  kHashListpack,    kTypeHashOfValkey, kFieldsWithTtls,
+constexpr uint8_t kHashCodes[] = {kTypeHashPlain,   kZipmap,           kHashZiplist,
+                                  kHashListpack,    kTypeHashOfValkey, kTypeHashWithTtls,
                                   kListpackWithTtls};
 
 uint8_t hash_code(const data::ValueRef& value) {
-  if (has_field_ttls(value)) return kFieldsWithTtls;
-  return data::view_of<Hash>(value).is_small() ? kHashListpack : kFields;
+  if (has_field_ttls(value)) return kTypeHashWithTtls;
+  return data::view_of<Hash>(value).is_small() ? kHashListpack : kTypeHashPlain;
 }
 
 void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
@@ -84,7 +84,7 @@ bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, st
   RdbInput& in = input.bytes;
   uint64_t time = 0;
   field.expiry_unix_ms.reset();
-  if (input.code == kFieldsWithTtls) {
+  if (input.code == kTypeHashWithTtls) {
     if (!in.length(time, kTtl)) return false;
     if (time != 0) field.expiry_unix_ms = earliest_ms + time - 1;
   }
@@ -141,14 +141,15 @@ bool decode_packed(ValueInput& input, Hash::Editor& hash) {
 bool decode_hash(ValueInput& input, data::ValueRef& value) {
   const uint8_t code = input.code;
   uint64_t earliest_ms = 0;
-  if ((code == kFieldsWithTtls || code == kListpackWithTtls) &&
+  if ((code == kTypeHashWithTtls || code == kListpackWithTtls) &&
       !input.bytes.integer(earliest_ms, 8, "the TTL of a field")) {
     return false;
   }
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   Hash::Editor hash(trees, lazy_free);
-  const bool packed = code != kFields && code != kFieldsWithTtls && code != kTypeHashOfValkey;
+  const bool packed =
+      code != kTypeHashPlain && code != kTypeHashWithTtls && code != kTypeHashOfValkey;
   if (!(packed ? decode_packed(input, hash) : decode_fields(input, earliest_ms, hash)))
     return false;
   if (hash.size() == 0) return input.accept_empty("a hash has no fields");

@@ -12,18 +12,19 @@ namespace {
 using data::List;
 using data::ListEnd;
 
-constexpr uint8_t kElements = 1;
+constexpr uint8_t kTypeListPlain = 1;
 constexpr uint8_t kListZiplist = 10;
-constexpr uint8_t kZiplists = 14;
-constexpr uint8_t kListpacks = 18;
-constexpr uint8_t kListCodes[] = {kElements, kListZiplist, kZiplists, kListpacks};
+constexpr uint8_t kTypeListQuicklist = 14;
+constexpr uint8_t kTypeListQuicklist2 = 18;
+constexpr uint8_t kListCodes[] = {kTypeListPlain, kListZiplist, kTypeListQuicklist,
+                                  kTypeListQuicklist2};
 
 // How a part of a list is stored: a very long element alone, or several elements packed.
 constexpr uint64_t kPlain = 1;
 constexpr uint64_t kPacked = 2;
 
 uint8_t list_code(const data::ValueRef&) {
-  return kListpacks;
+  return kTypeListQuicklist2;
 }
 
 // Calls visit(form, bytes) for the parts that Redis would make by pushing all elements to the tail.
@@ -65,7 +66,8 @@ void encode_list(const data::ValueRef& value, RdbEncoder& out) {
 
 bool decode_part(ValueInput& input, List::Editor& list) {
   uint64_t form = kPacked;
-  if (input.code == kListpacks && !input.bytes.length(form, "the form of a part")) return false;
+  if (input.code == kTypeListQuicklist2 && !input.bytes.length(form, "the form of a part"))
+    return false;
   if (form != kPlain && form != kPacked) return input.refuse("a part of a list has no known form");
   std::string memory;
   std::string_view part;
@@ -74,9 +76,9 @@ bool decode_part(ValueInput& input, List::Editor& list) {
     list.push(ListEnd::kTail, element);
     return true;
   };
-  if (form == kPlain || input.code == kElements) return visit(part);
+  if (form == kPlain || input.code == kTypeListPlain) return visit(part);
   const bool whole =
-      input.code == kListpacks ? read_listpack(part, visit) : read_ziplist(part, visit);
+      input.code == kTypeListQuicklist2 ? read_listpack(part, visit) : read_ziplist(part, visit);
   return whole || input.refuse("a part of a list is damaged");
 }
 

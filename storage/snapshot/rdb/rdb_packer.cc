@@ -40,7 +40,7 @@ class RdbPacker::Pieces {
 
 void RdbPacker::pack(const RdbBlock& block, std::string& out, const OnPiece& on_piece) {
   out.reserve(out.size() + block.bytes.size());
-  Rest rest{.block = block};
+  PackProgress rest{.block = block};
   Pieces pieces(on_piece);
   for (const RdbBlock::SharedValue& shared : block.shared_values) {
     pack_up_to(shared.offset, rest, out);
@@ -51,7 +51,7 @@ void RdbPacker::pack(const RdbBlock& block, std::string& out, const OnPiece& on_
   if (buffer_.size() > kBufferKept) buffer_ = {};
 }
 
-void RdbPacker::pack_up_to(size_t end, Rest& rest, std::string& out) {
+void RdbPacker::pack_up_to(size_t end, PackProgress& rest, std::string& out) {
   const std::string_view bytes = rest.block.bytes;
   const auto copy_up_to = [&](size_t next) {
     out += bytes.substr(rest.done, next - rest.done);
@@ -74,7 +74,7 @@ void RdbPacker::pack_value(const data::ValueRef& value, data::TimeMs unix_epoch,
   RdbBlock piece;
   piece.unix_epoch = unix_epoch;
   const auto pack_piece = [&] {
-    Rest rest{.block = piece};
+    PackProgress rest{.block = piece};
     pack_up_to(piece.bytes.size(), rest, out);
     const size_t packed = piece.bytes.size();
     piece.bytes.clear();

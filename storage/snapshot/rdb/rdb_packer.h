@@ -33,12 +33,12 @@ class RdbPacker {
 
  private:
   // How far the packing of a block has come.
-  struct Rest {
+  struct PackProgress {
     const RdbBlock& block;
     size_t done = 0;          // bytes of block.bytes packed so far
     size_t long_strings = 0;  // elements of block.long_strings packed so far
   };
-  void pack_up_to(size_t end, Rest& rest, std::string& out);
+  void pack_up_to(size_t end, PackProgress& rest, std::string& out);
   // Counts the packed bytes of large values, and calls OnPiece when there are enough.
   class Pieces;
   void pack_value(const data::ValueRef& value, data::TimeMs unix_epoch, std::string& out,
@@ -53,7 +53,7 @@ class RdbPacker {
     bool next() { return score_ != 0 || ++skipped_ % kSampleInterval == 0; }
     void tried(bool shorter) {
       if (shorter) {
-        score_ = std::min(score_ + kSuccess, kScoreMax);
+        score_ = std::min(score_ + kScorePerSuccess, kScoreMax);
       } else if (score_ != 0) {
         --score_;
       }
@@ -62,7 +62,7 @@ class RdbPacker {
    private:
     // A successful compression offsets this many failed ones. So as long as one string in five
     // shrinks, all are tried.
-    static constexpr unsigned kSuccess = 4;
+    static constexpr unsigned kScorePerSuccess = 4;
     // After this many failed compressions in a row, only one string in kSampleInterval is tried.
     static constexpr unsigned kScoreMax = 64;
     static constexpr unsigned kSampleInterval = 16;

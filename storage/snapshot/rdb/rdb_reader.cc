@@ -103,7 +103,7 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       found = Item::kLibrary;
       return input_.string(value_, value_memory_, "a library of functions");
     case rdb::kFunctionPreGa:
-      return old_library();
+      return read_old_format_library();
     case rdb::kSlotInfo:  // a slot's number, its keys, and those with a TTL
       return input_.length(ignored, "a slot") && input_.length(ignored, "a slot") &&
              input_.length(ignored, "a slot");
@@ -119,7 +119,7 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       found = Item::kEnd;
       return end();
     default:
-      return key_of_type(opcode, "", found);
+      return read_key_of_type(opcode, "", found);
   }
 }
 
@@ -151,12 +151,13 @@ bool RdbReader::resize(std::optional<Item>& found) {
 bool RdbReader::key_with_metadata(std::optional<Item>& found) {
   uint8_t type = 0;
   return skip_key_metadata(input_) && input_.byte(type, "a type") &&
-         key_of_type(type, kWithKeyMetadata, found);
+         read_key_of_type(type, kWithKeyMetadata, found);
 }
 
 // Reads a key and its value of RDB type `type`. `unsupported` is not empty if module metadata came
 // before the type, so that RaftKV can't hold the key.
-bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found) {
+bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
+                                 std::optional<Item>& found) {
   constexpr uint8_t kTypeMax = 0x7f;  // types count up from 0, other records down from 0xff
   const uint64_t at = input_.offset() - 1;
   const auto unknown = [&](const std::string& what) {
@@ -197,7 +198,7 @@ bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional
 
 // Refuses a function library in the format of Redis 7.0's release candidates. Reads only its name,
 // for the error.
-bool RdbReader::old_library() {
+bool RdbReader::read_old_format_library() {
   const uint64_t at = input_.offset() - 1;
   std::string_view name;
   if (!input_.string(name, value_memory_, "a library of functions")) return false;

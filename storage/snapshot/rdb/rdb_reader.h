@@ -79,8 +79,8 @@ class RdbReader {
   bool select_database();
   bool resize(std::optional<Item>& found);
   bool key_with_metadata(std::optional<Item>& found);
-  bool key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
-  bool old_library();
+  bool read_key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
+  bool read_old_format_library();
   bool module_data();
   bool end();
 

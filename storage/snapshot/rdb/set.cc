@@ -21,15 +21,16 @@ namespace {
 
 using data::Set;
 
-constexpr uint8_t kMembers = 2;
-constexpr uint8_t kIntegers = 11;
+constexpr uint8_t kTypeSetPlain = 2;
+constexpr uint8_t kTypeSetIntset = 11;
 constexpr uint8_t kSetListpack = 20;  // since Redis 7.2
-constexpr uint8_t kSetCodes[] = {kMembers, kIntegers, kSetListpack};
+constexpr uint8_t kSetCodes[] = {kTypeSetPlain, kTypeSetIntset, kSetListpack};
 
 constexpr uint64_t kLongLengthBytes = 5;
 
 uint8_t set_code(const data::ValueRef& value) {
-  return data::view_of<Set>(value).encoding() == Set::Encoding::kIntset ? kIntegers : kMembers;
+  return data::view_of<Set>(value).encoding() == Set::Encoding::kIntset ? kTypeSetIntset
+                                                                        : kTypeSetPlain;
 }
 
 size_t width_of(int64_t value) {
@@ -105,7 +106,7 @@ bool decode_packed(ValueInput& input, Set::Editor& set) {
   if (input.code == kSetListpack) set.convert_to(Set::Encoding::kListpack);
   const auto visit = [&](std::string_view member) { return set.add(member); };
   const bool whole =
-      input.code == kIntegers ? read_integers(packed, visit) : read_listpack(packed, visit);
+      input.code == kTypeSetIntset ? read_integers(packed, visit) : read_listpack(packed, visit);
   return whole || input.refuse("a packed set is damaged");
 }
 
@@ -113,7 +114,7 @@ bool decode_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   Set::Editor set(trees, lazy_free);
-  if (!(input.code == kMembers ? decode_members(input, set) : decode_packed(input, set))) {
+  if (!(input.code == kTypeSetPlain ? decode_members(input, set) : decode_packed(input, set))) {
     return false;
   }
   if (set.size() == 0) return input.accept_empty("a set has no members");

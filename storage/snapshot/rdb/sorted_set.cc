@@ -71,7 +71,7 @@ bool read_text_score(ValueInput& input, double& score) {
   std::string digits;
   while (length != 0) {
     std::string_view part;
-    const auto size = std::min<size_t>(length, RdbInput::kTakeMax);
+    const auto size = std::min<size_t>(length, RdbInput::kRawReadBytesMax);
     if (!input.bytes.take(part, size, "a score")) return false;
     digits += part;
     length = static_cast<uint8_t>(length - size);

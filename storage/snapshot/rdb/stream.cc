@@ -29,23 +29,27 @@ using data::StreamGroups;
 using data::StreamId;
 using data::StreamProducers;
 
-constexpr uint8_t kFirst = 15;
-constexpr uint8_t kWithCounts = 19;
-constexpr uint8_t kWithActiveTimes = 21;
-constexpr uint8_t kWithProducers = 26;  // the IDs by which XADD IDMP notices a repeated entry
-constexpr uint8_t kWithReleased = 27;   // pending entries that XNACK has taken from their consumer
-constexpr uint8_t kStreamCodes[] = {kFirst, kWithCounts, kWithActiveTimes, kWithProducers,
-                                    kWithReleased};
+constexpr uint8_t kTypeStreamV1 = 15;
+constexpr uint8_t kTypeStreamWithCounts = 19;
+constexpr uint8_t kTypeStreamWithActiveTimes = 21;
+constexpr uint8_t kTypeStreamWithProducers =
+    26;  // the IDs by which XADD IDMP notices a repeated entry
+constexpr uint8_t kTypeStreamWithReleased =
+    27;  // pending entries that XNACK has taken from their consumer
+constexpr uint8_t kStreamCodes[] = {kTypeStreamV1, kTypeStreamWithCounts,
+                                    kTypeStreamWithActiveTimes, kTypeStreamWithProducers,
+                                    kTypeStreamWithReleased};
 
 // The opcode of an AUX field, and its name as a string.
 constexpr std::string_view kActiveTimesField = "\xfa\x0draftkv-active";
-constexpr size_t kTimesOfFieldMax = 1024;
+constexpr size_t kTimesPerAuxFieldMax = 1024;
 constexpr size_t kTimeBytes = 8;
 constexpr uint64_t kNeverInFile = ~uint64_t{0};
 
 uint8_t stream_code(const data::ValueRef& value) {
-  if (has_released_entries(value)) return kWithReleased;
-  return data::view_of<Stream>(value).producers().used() ? kWithProducers : kWithCounts;
+  if (has_released_entries(value)) return kTypeStreamWithReleased;
+  return data::view_of<Stream>(value).producers().used() ? kTypeStreamWithProducers
+                                                         : kTypeStreamWithCounts;
 }
 
 // --- writing -----------------------------------------------------------------------------------
@@ -60,7 +64,7 @@ void write_lengths(StreamId id, RdbEncoder& out) {
   out.length(id.seq);
 }
 
-std::string names_of(Stream::Fields fields) {
+std::string packed_field_names(Stream::Fields fields) {
   std::string names;
   while (fields.left() != 0) data::append_text(names, fields.next().name);
   return names;
@@ -78,7 +82,7 @@ void for_each_node(const Stream& stream, Visit visit) {
       entry.next();
     } while (entry && !node.is_full_for(entry));
     visit(id, node.finish());
-    if (entry) names = names_of(entry.fields());
+    if (entry) names = packed_field_names(entry.fields());
   }
 }
 
@@ -101,11 +105,11 @@ void write_consumers(const StreamGroups& groups, uint64_t group, uint8_t code, R
   for (const auto& [name, consumer] : consumers) {
     out.string(name);
     out.time(consumer.seen_ms);
-    if (code >= kWithActiveTimes) write_active_time(consumer.active_ms, out);
+    if (code >= kTypeStreamWithActiveTimes) write_active_time(consumer.active_ms, out);
     write_ids(groups.pending(group, consumer.number, {}),
               groups.pending_count(group, consumer.number), out);
   }
-  if (code < kWithReleased) return;
+  if (code < kTypeStreamWithReleased) return;
   write_ids(groups.pending_by_time(group), groups.pending_count(group, StreamGroups::kReleased),
             out);
 }
@@ -139,10 +143,10 @@ void write_active_times(const StreamGroups& groups, RdbEncoder& out) {
     }
   }
   for (size_t i = 0; needed && i < times.size(); ++i) {
-    if (i % kTimesOfFieldMax == 0) {
+    if (i % kTimesPerAuxFieldMax == 0) {
       out.pause();
       for (const char byte : kActiveTimesField) out.little_endian(static_cast<uint8_t>(byte), 1);
-      out.length(std::min(times.size() - i, kTimesOfFieldMax) * kTimeBytes);
+      out.length(std::min(times.size() - i, kTimesPerAuxFieldMax) * kTimeBytes);
     }
     write_active_time(times[i], out);
   }
@@ -190,7 +194,7 @@ void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out
   write_lengths(head.max_deleted_id, out);
   out.length(head.entries_added);
   write_groups(stream.groups(), code, out);
-  if (code == kWithCounts) return write_active_times(stream.groups(), out);
+  if (code == kTypeStreamWithCounts) return write_active_times(stream.groups(), out);
   write_producers(stream.producers(), out);
 }
 
@@ -239,7 +243,7 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
     return input.refuse("a stream has another number of entries");
   }
   entries = head.entries_added = stream.size();
-  if (input.code != kFirst) {
+  if (input.code != kTypeStreamV1) {
     StreamId first_id;  // not needed: the entries tell it
     if (!read_lengths(in, first_id) || !read_lengths(in, head.max_deleted_id) ||
         !in.length(head.entries_added, "the number of all entries")) {
@@ -281,7 +285,7 @@ bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
 
 // Reads a list of IDs, which are among the pending entries of the group, and calls visit(entry).
 template <typename Visit>
-bool take_pending(ValueInput& input, std::vector<PendingEntry>& pending, Visit visit) {
+bool read_pending_ids(ValueInput& input, std::vector<PendingEntry>& pending, Visit visit) {
   uint64_t left = 0;
   if (!input.bytes.length(left, "the number of a consumer's entries")) return false;
   for (; left != 0; --left) {
@@ -314,7 +318,8 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
     const std::string name(text);
     if (!in.integer(seen_ms, 8, "the time of a consumer")) return false;
     uint64_t active_ms = seen_ms;
-    if (input.code >= kWithActiveTimes && !in.integer(active_ms, 8, "the time of a consumer")) {
+    if (input.code >= kTypeStreamWithActiveTimes &&
+        !in.integer(active_ms, 8, "the time of a consumer")) {
       return false;
     }
     if (groups.find_consumer(group, name) || !groups.is_collision_free(group, name)) {
@@ -326,12 +331,13 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
       entry.delivery.consumer = consumer;
       groups.deliver(group, entry.id, entry.delivery);
     };
-    if (!take_pending(input, pending, deliver)) return false;
+    if (!read_pending_ids(input, pending, deliver)) return false;
   }
   const auto release = [&](PendingEntry& entry) {
     groups.deliver(group, entry.id, entry.delivery);
   };
-  if (input.code >= kWithReleased && !take_pending(input, pending, release)) return false;
+  if (input.code >= kTypeStreamWithReleased && !read_pending_ids(input, pending, release))
+    return false;
   return std::ranges::all_of(pending, &PendingEntry::taken) ||
          input.refuse("a pending entry has no consumer");
 }
@@ -352,7 +358,7 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
     StreamId last_id;
     uint64_t entries_read = 0;
     if (!read_lengths(in, last_id)) return false;
-    if (input.code == kFirst) {
+    if (input.code == kTypeStreamV1) {
       entries_read = static_cast<uint64_t>(stream.extent().entries_added_at(last_id));
     } else if (!in.length(entries_read, "the number of entries that were read")) {
       return false;
@@ -442,7 +448,8 @@ bool decode_stream(ValueInput& input, data::ValueRef& value) {
       !read_groups(input, stream)) {
     return false;
   }
-  if (input.code >= kWithProducers && !read_producers(input, stream.producers())) return false;
+  if (input.code >= kTypeStreamWithProducers && !read_producers(input, stream.producers()))
+    return false;
   if (!read_active_times(input, stream.groups())) return false;
   value = data::ValueRef(Stream::kType, std::move(trees));
   return true;
@@ -469,12 +476,12 @@ bool has_unportable_text(const data::ValueRef& value) {
 
 void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out) {
-  out.begin_entry(key, kWithCounts, expiry_ms);
-  encode_stream_as(kWithCounts, value, out);
+  out.begin_entry(key, kTypeStreamWithCounts, expiry_ms);
+  encode_stream_as(kTypeStreamWithCounts, value, out);
 }
 
 bool has_newer_stream_state(const data::ValueRef& value) {
-  return value.type() == Stream::kType && stream_code(value) != kWithCounts;
+  return value.type() == Stream::kType && stream_code(value) != kTypeStreamWithCounts;
 }
 
 const TypeCodec kStreamCodec = {.type = Stream::kType,

@@ -38,13 +38,13 @@ class PsyncRun {
       const Start start = feed.link.start();
       if (start == Start::kForbidden)
         return Interruption{.reason = feed.link.end()->reason, .psync_forbidden = true};
-      if (start == Start::kFailed) return end_of(feed);
+      if (start == Start::kFailed) return interruption_of(feed);
       if (start == Start::kCopy) ++copies;
     }
     if (copies == 0) {
       progress_.trouble.clear();
       migration_.reporter().result("goes on where the migration has stopped");
-      return follow();
+      return follow_stream();
     }
     if (!may_copy) {
       return std::unexpected(
@@ -68,10 +68,10 @@ class PsyncRun {
     std::string name;
     ReplicationLink link;
     std::optional<StreamApplier> applier;
-    uint64_t probe = 0;  // an offset that had been received at probed_
+    uint64_t probe = 0;  // an offset that had been received at lag_probed_at_
   };
 
-  OrError<Interruption> end_of(const Feed& feed) {
+  OrError<Interruption> interruption_of(const Feed& feed) {
     const ReplicationLink::End end = *feed.link.end();
     if (end.fatal) return std::unexpected(end.reason);
     return migration_.interrupt(end.reason);
@@ -84,7 +84,7 @@ class PsyncRun {
   }
 
   OrError<Interruption> copy_and_follow() {
-    const auto begun = migration_.begin_copy(false, keys_in(shards_));
+    const auto begun = migration_.begin_copy(false, key_count(shards_));
     if (!begun) return std::unexpected(begun.error());
     // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms
     // the operator.
@@ -93,7 +93,7 @@ class PsyncRun {
       const auto loaded = load(feed.link.rdb());
       if (loaded) continue;
       const bool cut_off = feed.link.end() && feed.link.rdb().unread() == 0;
-      if (cut_off && migration_.writer().status()) return end_of(feed);
+      if (cut_off && migration_.writer().status()) return interruption_of(feed);
       return std::unexpected(loaded.error());
     }
     for (const Feed& feed : feeds_) {
@@ -101,7 +101,7 @@ class PsyncRun {
       progress_.positions[feed.name] = {.id = position.id, .offset = position.offset};
     }
     if (const auto ended = migration_.end_copy(); !ended) return std::unexpected(ended.error());
-    return follow();
+    return follow_stream();
   }
 
   // Sends the keys of the source's RDB file to the cluster. Expired keys are sent, too, because a
@@ -124,12 +124,12 @@ class PsyncRun {
       }
       if (*item != storage::RdbReader::Item::kKey) continue;
       ++progress_.keys_copied;
-      emit_key(key_at(reader), emit);
+      emit_key(current_rdb_key(reader), emit);
       if (auto status = migration_.writer().status(); !status) return status;
     }
   }
 
-  OrError<Interruption> follow() {
+  OrError<Interruption> follow_stream() {
     for (Feed& feed : feeds_) {
       feed.applier.emplace(migration_, progress_.positions[feed.name], feeds_.size() > 1);
     }
@@ -142,7 +142,7 @@ class PsyncRun {
         if (const std::string& name = feed.applier->unsupported_command(); !name.empty()) {
           return start_over(name + " at one primary needs a new copy");
         }
-        if (ended && !*read) return end_of(feed);
+        if (ended && !*read) return interruption_of(feed);
         moved |= *read;
       }
       unsent |= moved;
@@ -164,7 +164,7 @@ class PsyncRun {
     if (feed.link.stream().unread() == 0) return false;
     const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
     if (!bytes) return std::unexpected(bytes.error().text);
-    const auto taken = feed.applier->take({buffer_.data(), *bytes});
+    const auto taken = feed.applier->apply_bytes({buffer_.data(), *bytes});
     if (!taken) return std::unexpected(taken.error());
     return true;
   }
@@ -180,10 +180,10 @@ class PsyncRun {
       reached &= offset >= feed.probe;
     }
     const auto waited_ms =
-        static_cast<uint64_t>((Clock::now() - probed_) / std::chrono::milliseconds(1));
+        static_cast<uint64_t>((Clock::now() - lag_probed_at_) / std::chrono::milliseconds(1));
     progress_.lag_ms = reached ? waited_ms : std::max(progress_.lag_ms, waited_ms);
     if (!reached) return;
-    probed_ = Clock::now();
+    lag_probed_at_ = Clock::now();
     for (Feed& feed : feeds_) feed.probe = feed.link.received_offset();
   }
 
@@ -192,7 +192,7 @@ class PsyncRun {
   Shards& shards_;
   std::deque<Feed> feeds_;
   std::string buffer_ = std::string(size_t{64} << 10, '\0');
-  Clock::time_point probed_ = Clock::now();
+  Clock::time_point lag_probed_at_ = Clock::now();
 };
 
 }  // namespace

@@ -26,7 +26,7 @@ class ScanRun {
       : migration_(migration), shards_(shards), changes_(shards.size()) {}
 
   OrError<Interruption> run() {
-    const auto begun = migration_.begin_copy(true, keys_in(shards_));
+    const auto begun = migration_.begin_copy(true, key_count(shards_));
     if (!begun) return std::unexpected(begun.error());
     migration_.progress().has_written = true;
     for (size_t i = 0; i < shards_.size(); ++i) {
@@ -34,10 +34,11 @@ class ScanRun {
       const auto started = changes_[i].start(shards_[i].server.options());
       if (!started) return std::unexpected(started.error());
     }
-    OrError<> done = compare_all(shards_, migration_.target(), [this](const Compared& compared) {
-      migration_.progress().keys_copied += compared.count;
-      return repair(compared);
-    });
+    OrError<> done =
+        compare_all(shards_, migration_.target(), [this](const BatchComparison& compared) {
+          migration_.progress().keys_copied += compared.count;
+          return repair(compared);
+        });
     if (done) done = migration_.end_copy();
     if (!done) return std::unexpected(done.error());
     while (done) done = copy_changes();
@@ -46,19 +47,21 @@ class ScanRun {
   }
 
  private:
-  OrError<> repair(const Compared& compared) { return repaired_ = migration_.repair(compared); }
+  OrError<> repair(const BatchComparison& compared) {
+    return repaired_ = migration_.repair(compared);
+  }
 
   OrError<> copy_changes() {
     const Clock::time_point begun = Clock::now();
     bool any = false;
     for (size_t i = 0; i < shards_.size(); ++i) {
-      const auto changed = changes_[i].take();
+      const auto changed = changes_[i].take_changed_keys();
       if (!changed) return std::unexpected(changed.error());
       for (const auto& [database, keys] : *changed) {
         any = true;
-        auto done = compare_keys(shards_[i].server, migration_.target(), database,
-                                 std::vector(keys.begin(), keys.end()),
-                                 [this](const Compared& compared) { return repair(compared); });
+        auto done = compare_keys(
+            shards_[i].server, migration_.target(), database, std::vector(keys.begin(), keys.end()),
+            [this](const BatchComparison& compared) { return repair(compared); });
         if (!done) return done;
       }
     }

@@ -14,12 +14,13 @@ namespace {
 struct CutoverPlan {
   int64_t wait_ms = 3000;
   bool writers_stopped = false;
-  Reverse reverse;
+  ReverseReplication reverse;
 };
 
 class Cutover {
  public:
-  Cutover(CutoverPlan& plan, Shards& shards, Target& target, Import import, Reporter& reporter)
+  Cutover(CutoverPlan& plan, Shards& shards, Target& target, ImportStatus import,
+          Reporter& reporter)
       : plan_(plan),
         shards_(shards),
         target_(target),
@@ -95,7 +96,7 @@ class Cutover {
   // Reports a failed cutover. Lets the source take writes again only if the cluster is still in
   // import mode: after another cutover has succeeded, both would take writes.
   int give_up(const std::string& error) {
-    if (!fenced_ && fence_.was_up()) {
+    if (!fenced_ && fence_.was_already_raised()) {
       return reporter_.fail(fmt::format(
           "{}\nAnother cutover has fenced the source. If that has failed, undo it by: {}", error,
           fence_.undo_command()));
@@ -139,7 +140,7 @@ class Cutover {
     migration.hide_progress();
     uint64_t keys = 0;
     uint64_t repaired = 0;
-    const auto repair = [&](const Compared& compared) {
+    const auto repair = [&](const BatchComparison& compared) {
       reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
       repaired += compared.differences.size();
       return migration.repair(compared);
@@ -184,7 +185,7 @@ class Cutover {
   CutoverPlan& plan_;
   Shards& shards_;
   Target& target_;
-  Import import_;
+  ImportStatus import_;
   Reporter& reporter_;
   Fence fence_;
   bool paused_ = false;

@@ -35,14 +35,14 @@ class MigrateCommand : public CliCommand {
     if (!running) return reporter.fail(running.error());
     // A --from that differs from the running migration's may only resume by partial resync, as
     // after a failover. It must not start a full copy.
-    may_copy_ = !*running || (*running)->source == source_name(*source);
+    allows_full_copy_ = !*running || (*running)->source == source_name(*source);
     Migration migration(target, reporter);
     const auto begun =
         migration.begin(*running ? (*running)->source : source_name(*source), *running);
     if (!begun) return reporter.fail(begun.error());
     OrError<> done = prepare(migration, *shards);
-    if (done) done = follow(migration, *std::move(shards));
-    return conclude(migration, done.error());
+    if (done) done = replicate_source(migration, *std::move(shards));
+    return report_migration_end(migration, done.error());
   }
 
  private:
@@ -58,7 +58,7 @@ class MigrateCommand : public CliCommand {
       progress.users.merge(*names);
     }
     OrError<> done = migration.commit();
-    if (!may_copy_) return done;
+    if (!allows_full_copy_) return done;
     if (done && !skip_users_)
       done = copy_users(shards, target, progress.users, migration.reporter());
     if (done && !skip_functions_) done = copy_functions(shards, target);
@@ -67,16 +67,17 @@ class MigrateCommand : public CliCommand {
 
   // Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
   // after a cutover or an abort that is NOIMPORT.
-  OrError<> follow(Migration& migration, Shards shards) const {
+  OrError<> replicate_source(Migration& migration, Shards shards) const {
     Reporter& reporter = migration.reporter();
     // Each full sync makes the source fork, so the retries are limited.
     constexpr int kFailedCopiesMax = 5;
     int failed_copies = 0;
     for (bool by_scan = false;;) {
-      const auto ended = by_scan ? follow_by_scan(migration, shards)
-                                 : follow_by_psync(migration, shards, spool_dir_, may_copy_);
+      const auto ended = by_scan
+                             ? follow_by_scan(migration, shards)
+                             : follow_by_psync(migration, shards, spool_dir_, allows_full_copy_);
       if (!ended) return std::unexpected(ended.error());
-      if (ended->psync_forbidden && !may_copy_) return std::unexpected(ended->reason);
+      if (ended->psync_forbidden && !allows_full_copy_) return std::unexpected(ended->reason);
       if (ended->psync_forbidden) {
         by_scan = true;
         reporter.warn(ended->reason +
@@ -111,7 +112,7 @@ class MigrateCommand : public CliCommand {
     }
   }
 
-  static int conclude(Migration& migration, const std::string& error) {
+  static int report_migration_end(Migration& migration, const std::string& error) {
     if (!error.contains("NOIMPORT")) {
       return migration.reporter().fail(
           error +
@@ -127,7 +128,7 @@ class MigrateCommand : public CliCommand {
   std::string spool_dir_ = "/var/tmp";
   bool skip_users_ = false;
   bool skip_functions_ = false;
-  bool may_copy_ = true;
+  bool allows_full_copy_ = true;
 };
 
 class MigrateStatusCommand : public CliCommand {

@@ -16,7 +16,8 @@ namespace {
 
 using Dump = RedisSource::Dump;
 
-OrError<std::vector<Dump>> dump_here(Target& target, uint32_t database, RedisSource::Keys keys) {
+OrError<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
+                                            RedisSource::Keys keys) {
   std::vector<Command> questions;
   for (const std::string& key : keys) {
     questions.push_back({.args = {"DUMP", key}, .retry = Retry::kRead});
@@ -35,7 +36,7 @@ OrError<std::vector<Dump>> dump_here(Target& target, uint32_t database, RedisSou
 }
 
 OrError<> compare_database(RedisSource& server, Target& target, uint32_t database,
-                           const OnCompared& visit) {
+                           const OnBatchComparison& visit) {
   // Check that the cluster has this database: a ClusterClient would retry SELECT until its timeout.
   if (const auto there = target.clone().call({"SELECT", std::to_string(database)}); !there) {
     return server.error(fmt::format("has keys in database {}: {} (raise --databases of the nodes)",
@@ -52,7 +53,7 @@ OrError<> compare_database(RedisSource& server, Target& target, uint32_t databas
 }
 
 OrError<> compare_if_absent(RedisSource& server, Target& target, uint32_t database,
-                            RedisSource::Keys keys, const OnCompared& visit) {
+                            RedisSource::Keys keys, const OnBatchComparison& visit) {
   if (auto selected = server.select(database); !selected) return selected;
   const auto exist = server.call_for_each({"EXISTS"}, keys);
   if (!exist) return std::unexpected(exist.error());
@@ -63,7 +64,8 @@ OrError<> compare_if_absent(RedisSource& server, Target& target, uint32_t databa
   return compare_keys(server, target, database, absent, visit);
 }
 
-OrError<> find_surplus(Shards& shards, Target& target, uint32_t database, const OnCompared& visit) {
+OrError<> find_target_only_keys(Shards& shards, Target& target, uint32_t database,
+                                const OnBatchComparison& visit) {
   std::string cursor = "0";
   do {
     auto page = target.call({"SCAN", cursor, "COUNT", "1000"}, database);
@@ -83,14 +85,14 @@ OrError<> find_surplus(Shards& shards, Target& target, uint32_t database, const 
 
 class Verifier {
  public:
-  static constexpr size_t kNamedMax = 10;
+  static constexpr size_t kDifferencesListedMax = 10;
 
   Verifier(Shards& shards, Target& target, bool migrating)
       : shards_(shards), target_(target), migrating_(migrating) {}
 
   // Records the differences in `result`. During a migration a key must differ in kAttempts
   // comparisons: a hot key can look unchanged at the source between two, but hardly between all.
-  OrError<> check_differences(Compared compared) {
+  OrError<> check_differences(BatchComparison compared) {
     constexpr int kAttempts = 6;
     result.keys += compared.count;
     for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty();
@@ -103,7 +105,7 @@ class Verifier {
           compared.differences, [](const Difference& one) { return is_late_ttl(one.what); });
     }
     for (const Difference& one : compared.differences) {
-      if (result.differences.size() == kNamedMax) break;
+      if (result.differences.size() == kDifferencesListedMax) break;
       result.differences.push_back(key_in_database(one.key, compared.database) + " " + one.what);
     }
     return {};
@@ -114,7 +116,7 @@ class Verifier {
  private:
   // Lets the migration catch up, and compares the differing keys again. Keeps those that still
   // differ although the source has not changed them.
-  OrError<> compare_again(Compared& compared) {
+  OrError<> compare_again(BatchComparison& compared) {
     if (auto caught = target_.catch_up(shards_, compared.server.options().timeout); !caught) {
       return std::unexpected(caught.error());
     }
@@ -125,7 +127,7 @@ class Verifier {
       before[one.key] = std::move(one.theirs);
     }
     RedisSource& server = compared.server;
-    return compare_keys(server, target_, compared.database, keys, [&](Compared again) {
+    return compare_keys(server, target_, compared.database, keys, [&](BatchComparison again) {
       for (Difference& one : again.differences) {
         const Dump& earlier = before[one.key];
         const int64_t moved = earlier.expiry_ms.value_or(0) - one.theirs.expiry_ms.value_or(0);
@@ -147,15 +149,15 @@ class Verifier {
 }  // namespace
 
 OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
-                       RedisSource::Keys keys, const OnCompared& visit) {
+                       RedisSource::Keys keys, const OnBatchComparison& visit) {
   if (auto selected = server.select(database); !selected) return selected;
   while (!keys.empty()) {
     auto theirs = server.dump_some(keys);
     if (!theirs) return std::unexpected(theirs.error());
-    const auto ours = dump_here(target, database, keys.first(theirs->size()));
+    const auto ours = dump_from_target(target, database, keys.first(theirs->size()));
     if (!ours) return std::unexpected(ours.error());
     const int64_t now_ms = unix_now_ms();
-    Compared compared{.server = server, .database = database, .differences = {}};
+    BatchComparison compared{.server = server, .database = database, .differences = {}};
     for (size_t i = 0; i < ours->size(); ++i) {
       Dump& dump = (*theirs)[i];
       if (!dump.payload.empty()) ++compared.count;
@@ -169,7 +171,7 @@ OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
   return {};
 }
 
-OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit) {
+OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit) {
   for (Shard& shard : shards) {
     const auto info = shard.server.call({"INFO", "keyspace"});
     if (!info) return std::unexpected(info.error());
@@ -182,7 +184,7 @@ OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit) {
   const auto info = target.call({"INFO", "keyspace"});
   if (!info) return std::unexpected(info.error());
   for (const uint32_t database : databases_in(InfoText(info->text))) {
-    if (auto done = find_surplus(shards, target, database, visit); !done) return done;
+    if (auto done = find_target_only_keys(shards, target, database, visit); !done) return done;
   }
   return {};
 }
@@ -209,8 +211,10 @@ OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter)
     return std::unexpected("the migration is still copying: compare when it follows the source");
   }
   Verifier verifier(shards, target, import->has_value());
-  const auto has_enough = [&] { return verifier.result.differences.size() == Verifier::kNamedMax; };
-  const auto done = compare_all(shards, target, [&](Compared compared) -> OrError<> {
+  const auto has_enough = [&] {
+    return verifier.result.differences.size() == Verifier::kDifferencesListedMax;
+  };
+  const auto done = compare_all(shards, target, [&](BatchComparison compared) -> OrError<> {
     auto checked = verifier.check_differences(std::move(compared));
     reporter.progress(fmt::format("comparing  {} keys", verifier.result.keys));
     return has_enough() ? std::unexpected("") : checked;

@@ -18,20 +18,20 @@ struct Difference {
 };
 
 // A few megabytes of keys from one database of one shard.
-struct Compared {
+struct BatchComparison {
   RedisSource& server;
   uint32_t database = 0;
   size_t count = 0;  // of the keys that the source has
   std::vector<Difference> differences;
 };
 // Called with the result for each batch of keys. If it returns an error, the comparison ends.
-using OnCompared = std::function<OrError<>(Compared)>;
+using OnBatchComparison = std::function<OrError<>(BatchComparison)>;
 
 OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
-                       RedisSource::Keys keys, const OnCompared& visit);
+                       RedisSource::Keys keys, const OnBatchComparison& visit);
 // Compares all keys of the source, then those that only the cluster has. `visit` may get a key
 // twice, as SCAN may return it twice.
-OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit);
+OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit);
 
 struct Verification {
   uint64_t keys = 0;

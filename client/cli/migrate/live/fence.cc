@@ -14,7 +14,7 @@ bool is_fence(std::string_view value) {
   return info_number(value).value_or(0) >= kUnreachableReplicas;
 }
 
-OrError<std::string> setting_of(RedisSource& server, const std::string& name) {
+OrError<std::string> config_get_value(RedisSource& server, const std::string& name) {
   const auto reply = server.call({"CONFIG", "GET", name});
   if (!reply) return std::unexpected(reply.error());
   if (reply->elements.size() != 2) return server.error("has no setting " + name);
@@ -42,18 +42,18 @@ Fence::Fence(Shards& shards)
 OrError<> Fence::prepare() {
   for (Shard& shard : shards_) {
     if (auto none = refuse_unfenced_scripts(shard.server); !none) return none;
-    const auto lag = setting_of(shard.server, "min-replicas-max-lag");
+    const auto lag = config_get_value(shard.server, "min-replicas-max-lag");
     if (!lag) return std::unexpected(lag.error());
     if (*lag == "0") return shard.server.error("can't be fenced while min-replicas-max-lag is 0");
-    const auto value = setting_of(shard.server, kFenceSetting);
+    const auto value = config_get_value(shard.server, kFenceSetting);
     if (!value) return std::unexpected(value.error());
     // Test that CONFIG SET is allowed, by setting a value to itself. Not min-replicas-to-write:
     // that could undo the fence of a concurrent cutover.
     const auto allowed = shard.server.call({"CONFIG", "SET", "min-replicas-max-lag", *lag});
     if (!allowed) return without_value(allowed);
     // An interrupted cutover may have left its fence.
-    before_.push_back(is_fence(*value) ? "0" : *value);
-    was_up_ |= is_fence(*value);
+    original_values_.push_back(is_fence(*value) ? "0" : *value);
+    was_already_raised_ |= is_fence(*value);
   }
   return {};
 }
@@ -67,7 +67,7 @@ OrError<> Fence::raise() {
 
 OrError<> Fence::check() {
   for (Shard& shard : shards_) {
-    const auto value = setting_of(shard.server, kFenceSetting);
+    const auto value = config_get_value(shard.server, kFenceSetting);
     if (!value) return without_value(value);
     if (*value != value_) return shard.server.error("has had its fence changed by someone else");
     const auto info = shard.server.call({"INFO", "replication"});
@@ -84,10 +84,10 @@ OrError<> Fence::lower() {
   const auto lower_at = [this](size_t i) -> OrError<> {
     auto server = RedisSource::open(shards_[i].server.options());
     if (!server) return without_value(server);
-    const auto value = setting_of(*server, kFenceSetting);
+    const auto value = config_get_value(*server, kFenceSetting);
     if (!value || !is_fence(*value)) return without_value(value);
     if (*value != value_) return server->error("has the fence of another cutover");
-    return set_fence(*server, before_[i]);
+    return set_fence(*server, original_values_[i]);
   };
   OrError<> all;
   for (size_t i = 0; i < shards_.size(); ++i) {
@@ -107,7 +107,8 @@ OrError<> Fence::persist() {
 }
 
 std::string Fence::undo_command() const {
-  return fmt::format("CONFIG SET {} {}, and CONFIG REWRITE", kFenceSetting, before_.front());
+  return fmt::format("CONFIG SET {} {}, and CONFIG REWRITE", kFenceSetting,
+                     original_values_.front());
 }
 
 }  // namespace raftkv::client

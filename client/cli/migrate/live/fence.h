@@ -24,7 +24,7 @@ class Fence {
   // cutover has fenced it.
   OrError<> lower();
   // True if prepare() has found the fence of another cutover.
-  bool was_up() const { return was_up_; }
+  bool was_already_raised() const { return was_already_raised_; }
   // Writes the settings to the configuration files, so that they survive a restart.
   OrError<> persist();
   // Returns the command that removes the fence from a primary.
@@ -32,9 +32,9 @@ class Fence {
 
  private:
   Shards& shards_;
-  const std::string value_;          // random, so that each cutover knows its own fence
-  std::vector<std::string> before_;  // for each shard
-  bool was_up_ = false;
+  const std::string value_;                   // random, so that each cutover knows its own fence
+  std::vector<std::string> original_values_;  // for each shard
+  bool was_already_raised_ = false;
 };
 
 }  // namespace raftkv::client

@@ -6,17 +6,17 @@
 
 namespace raftkv::client {
 
-OrError<> Migration::begin(const std::string& source, const std::optional<Import>& running) {
+OrError<> Migration::begin(const std::string& source, const std::optional<ImportStatus>& running) {
   source_ = source;
   if (running) token_ = running->token;
-  if (auto taken = take_token(); !taken) return taken;
+  if (auto taken = acquire_import_token(); !taken) return taken;
   // The earlier writer may have committed batches since `running` was read.
   const auto now = target_.running_import();
   if (now) progress_ = now->progress;
   return without_value(now);
 }
 
-OrError<> Migration::take_token() {
+OrError<> Migration::acquire_import_token() {
   const auto token = target_.begin(source_, token_);
   if (!token) return std::unexpected(token.error());
   token_ = *token;
@@ -33,7 +33,7 @@ OrError<> Migration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.keys_expected = keys_expected;
   reporter_.progress(progress_.text(), /*at_once=*/true);
   if (auto committed = commit(); !committed) return committed;
-  return take_token();
+  return acquire_import_token();
 }
 
 OrError<> Migration::end_copy() {
@@ -49,7 +49,7 @@ void Migration::add_and_send(uint32_t database, Words command) {
   if (writer_->is_full()) send();
 }
 
-OrError<> Migration::repair(const Compared& compared) {
+OrError<> Migration::repair(const BatchComparison& compared) {
   const Emit emit = [&](Words command) { add_and_send(compared.database, command); };
   for (const auto& [key, what, theirs] : compared.differences) {
     if (theirs.payload.empty()) {
@@ -65,11 +65,12 @@ OrError<> Migration::repair(const Compared& compared) {
 }
 
 void Migration::send() {
-  sent_ = Clock::now();
-  if (const std::chrono::duration<double> span = sent_ - counted_since_; span.count() >= 1) {
+  last_sent_at_ = Clock::now();
+  if (const std::chrono::duration<double> span = last_sent_at_ - counted_since_;
+      span.count() >= 1) {
     progress_.writes_per_s =
         static_cast<uint64_t>(static_cast<double>(std::exchange(writes_, 0)) / span.count());
-    counted_since_ = sent_;
+    counted_since_ = last_sent_at_;
   }
   writer_->send(progress_);
   if (shows_progress_) reporter_.progress(progress_.text());
@@ -88,7 +89,7 @@ OrError<Interruption> Migration::interrupt(std::string reason) {
 }
 
 void Migration::keep_alive() {
-  if (Clock::now() - sent_ >= std::chrono::seconds(1)) send();
+  if (Clock::now() - last_sent_at_ >= std::chrono::seconds(1)) send();
 }
 
 }  // namespace raftkv::client

@@ -24,7 +24,7 @@ class Migration {
   Migration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
 
   // Takes over the running import, or begins one. The new token fences off any earlier writer.
-  OrError<> begin(const std::string& source, const std::optional<Import>& running);
+  OrError<> begin(const std::string& source, const std::optional<ImportStatus>& running);
   // Call this before the cluster's keys stop being a complete copy. It changes the token, so that a
   // cutover that has seen the complete copy fails.
   OrError<> begin_copy(bool by_scan, uint64_t keys_expected);
@@ -34,7 +34,7 @@ class Migration {
   // Like add(), and sends the batch if it is full.
   void add_and_send(uint32_t database, Words command);
   // Copies the keys that differ.
-  OrError<> repair(const Compared& compared);
+  OrError<> repair(const BatchComparison& compared);
   // Sends the batch with the current progress, and prints the progress.
   void send();
   // Like send(), and waits for the commit.
@@ -54,7 +54,7 @@ class Migration {
   Reporter& reporter() { return reporter_; }
 
  private:
-  OrError<> take_token();
+  OrError<> acquire_import_token();
 
   Target& target_;
   Reporter& reporter_;
@@ -62,7 +62,7 @@ class Migration {
   std::string token_;
   Progress progress_;
   std::unique_ptr<BatchWriter> writer_;
-  Clock::time_point sent_;
+  Clock::time_point last_sent_at_;
   Clock::time_point counted_since_ = Clock::now();
   uint64_t writes_ = 0;
   bool shows_progress_ = true;

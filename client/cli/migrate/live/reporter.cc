@@ -8,8 +8,8 @@ namespace raftkv::client {
 
 void Reporter::progress(const std::string& text, bool at_once) {
   const std::chrono::milliseconds interval(console_.err_is_terminal ? 200 : 10'000);
-  if (!at_once && Clock::now() - shown_ < interval) return;
-  shown_ = Clock::now();
+  if (!at_once && Clock::now() - last_shown_at_ < interval) return;
+  last_shown_at_ = Clock::now();
   clear_line();
   line_open_ = console_.err_is_terminal;
   console_.err(line_open_ ? text : text + "\n");

@@ -28,7 +28,7 @@ class Reporter {
 
   const Console& console_;
   const std::string command_;
-  Clock::time_point shown_ = Clock::now();
+  Clock::time_point last_shown_at_ = Clock::now();
   bool line_open_ = false;
   std::set<std::string> warned_;
 };

@@ -8,7 +8,7 @@
 
 namespace raftkv::client {
 
-void Reverse::declare(Flags& flags) {
+void ReverseReplication::declare(Flags& flags) {
   flags.toggle("reverse", &wanted_,
                "compare all keys first, and afterwards make the old server a replica of the\n"
                "      cluster. That replaces its data");
@@ -18,7 +18,7 @@ void Reverse::declare(Flags& flags) {
              "a file whose first line is the password for that. The old server stores it");
 }
 
-OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& common) {
+OrError<> ReverseReplication::prepare(Shards& shards, Target& target, const CommonFlags& common) {
   if (!shards[0].slots.empty()) {
     return std::unexpected("--reverse: a Redis Cluster can't become the replica of another server");
   }
@@ -45,7 +45,7 @@ OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& co
       "--reverse_password_file");
 }
 
-OrError<> Reverse::start(RedisSource& server) const {
+OrError<> ReverseReplication::start(RedisSource& server) const {
   std::vector<std::vector<std::string>> commands = {{"CONFIG", "SET", "masterauth", password_},
                                                     {"CONFIG", "SET", "masteruser", user_},
                                                     {"CONFIG", "SET", "replica-read-only", "yes"}};
@@ -60,7 +60,7 @@ OrError<> Reverse::start(RedisSource& server) const {
   return {};
 }
 
-OrError<> Reverse::wait_for_link(RedisSource& server) const {
+OrError<> ReverseReplication::wait_for_link(RedisSource& server) const {
   for (Deadline deadline = Clock::now() + server.options().timeout; Clock::now() < deadline;) {
     const auto reply = server.call({"INFO", "replication"});
     if (!reply) return std::unexpected(reply.error());

@@ -8,7 +8,7 @@
 
 namespace raftkv::client {
 
-class Reverse {
+class ReverseReplication {
  public:
   void declare(Flags& flags);
   bool wanted() const { return wanted_; }

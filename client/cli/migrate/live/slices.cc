@@ -21,9 +21,9 @@ namespace {
 constexpr size_t kSliceBytes = size_t{256} << 10;
 
 // Fills commands such as RPUSH with elements.
-class Elements {
+class ElementBatcher {
  public:
-  Elements(std::string_view command, std::string_view key, const Emit& emit)
+  ElementBatcher(std::string_view command, std::string_view key, const Emit& emit)
       : words_{std::string(command), std::string(key)}, emit_(emit) {}
 
   void add(std::initializer_list<std::string_view> element) {
@@ -60,13 +60,13 @@ void emit_string_slices(Words write, const Emit& emit) {
 
 void emit_keys_of(data::Cursor at, std::string_view command, std::string_view key,
                   const Emit& emit) {
-  Elements elements(command, key, emit);
+  ElementBatcher elements(command, key, emit);
   for (; at; at.next()) elements.add({at.key()});
   elements.finish();
 }
 
 void emit_hash(const data::Hash& hash, std::string_view key, const Emit& emit) {
-  Elements fields("HSET", key, emit);
+  ElementBatcher fields("HSET", key, emit);
   for (data::Cursor at = hash.first(); at; at.next()) fields.add({at.key(), at.value()});
   fields.finish();
   if (hash.size_with_expiry() == 0) return;
@@ -78,7 +78,7 @@ void emit_hash(const data::Hash& hash, std::string_view key, const Emit& emit) {
 }
 
 void emit_sorted_set(const data::SortedSet& set, std::string_view key, const Emit& emit) {
-  Elements members("ZADD", key, emit);
+  ElementBatcher members("ZADD", key, emit);
   for (auto at = set.at(0); at; at.next()) members.add({fmt::to_string(at.score()), at.member()});
   members.finish();
 }

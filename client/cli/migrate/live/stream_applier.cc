@@ -31,7 +31,7 @@ bool concerns_other_shards(std::string_view name) {
 
 }  // namespace
 
-OrError<> StreamApplier::take(std::string_view bytes) {
+OrError<> StreamApplier::apply_bytes(std::string_view bytes) {
   input_ += bytes;
   std::string_view rest = input_;
   while (unsupported_command_.empty()) {
@@ -44,19 +44,20 @@ OrError<> StreamApplier::take(std::string_view bytes) {
     unit_bytes_ += parser_.consumed();
     if (status == resp::ParseStatus::kRequest) {
       const std::vector<std::string_view>& args = parser_.args();
-      unit_.emplace_back(args.begin(), args.end());
-      if (of_several_ && concerns_other_shards(args[0])) unsupported_command_ = args[0];
+      atomic_unit_.emplace_back(args.begin(), args.end());
+      if (is_one_of_several_shards_ && concerns_other_shards(args[0]))
+        unsupported_command_ = args[0];
     }
-    const bool open =
-        !unit_.empty() && is_word(unit_.front()[0], "MULTI") && !is_word(unit_.back()[0], "EXEC");
+    const bool open = !atomic_unit_.empty() && is_word(atomic_unit_.front()[0], "MULTI") &&
+                      !is_word(atomic_unit_.back()[0], "EXEC");
     if (open || !unsupported_command_.empty()) continue;
-    if (auto applied = apply_unit(); !applied) return applied;
+    if (auto applied = apply_atomic_unit(); !applied) return applied;
   }
   input_.erase(0, input_.size() - rest.size());
   return {};
 }
 
-OrError<> StreamApplier::apply_unit() {
+OrError<> StreamApplier::apply_atomic_unit() {
   uint32_t database = position_.database;
   uint64_t emitted = 0;
   const Emit emit = [&](Words command) {
@@ -65,7 +66,7 @@ OrError<> StreamApplier::apply_unit() {
     migration_.add(database, command);
     if (unit_bytes_ > kAtomicUnitBytesMax && migration_.writer().is_full()) migration_.send();
   };
-  for (const std::vector<std::string>& command : unit_) {
+  for (const std::vector<std::string>& command : atomic_unit_) {
     if (is_word(command[0], "SELECT")) {
       database = static_cast<uint32_t>(info_number(command.back()).value_or(UINT32_MAX));
     } else if (!changes_no_key(command[0])) {
@@ -77,7 +78,7 @@ OrError<> StreamApplier::apply_unit() {
   position_.offset += unit_bytes_;
   position_.database = database;
   position_.commands_done = 0;
-  unit_.clear();
+  atomic_unit_.clear();
   unit_bytes_ = 0;
   if (migration_.writer().is_full()) migration_.send();
   return {};

@@ -25,7 +25,7 @@ OrError<Positions> current_positions(Shards& shards) {
 }
 
 // Why the migration has not reached `goal`; empty if it has.
-std::string what_is_missing(const Progress& progress, const Positions& goal, uint64_t rounds) {
+std::string catch_up_gap_text(const Progress& progress, const Positions& goal, uint64_t rounds) {
   if (!progress.following) return "the copy is not complete";
   if (progress.by_scan) return progress.rounds >= rounds ? "" : "it is copying changed keys";
   uint64_t behind = 0;
@@ -59,20 +59,20 @@ OrError<Reply> Target::call(std::vector<std::string> args, uint32_t database) {
   return *std::move(result);
 }
 
-OrError<std::optional<Import>> Target::import() {
+OrError<std::optional<ImportStatus>> Target::import() {
   const Result state = client().command({"RAFT.IMPORT", "STATE"}, Retry::kRead);
   if (!state) return std::unexpected(state.error().text);
   const std::vector<Reply>& fields = state->elements;
   if (fields.size() < 4) return std::nullopt;
   auto progress = Progress::decode(fields[2].text);
   if (!progress) return std::unexpected(progress.error());
-  return Import{.token = fields[0].text,
-                .source = fields[1].text,
-                .progress = *std::move(progress),
-                .idle = std::chrono::milliseconds(fields[3].integer)};
+  return ImportStatus{.token = fields[0].text,
+                      .source = fields[1].text,
+                      .progress = *std::move(progress),
+                      .idle = std::chrono::milliseconds(fields[3].integer)};
 }
 
-OrError<Import> Target::running_import() {
+OrError<ImportStatus> Target::running_import() {
   auto found = import();
   if (!found) return std::unexpected(found.error());
   if (!*found) return std::unexpected("no migration runs: the cluster is not in import mode");
@@ -88,7 +88,7 @@ OrError<std::string> Target::begin(const std::string& source, const std::string&
   return token;
 }
 
-OrError<Import> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {
+OrError<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {
   const Deadline deadline = Clock::now() + limit;
   const auto first = running_import();
   if (!first) return first;
@@ -100,7 +100,7 @@ OrError<Import> Target::catch_up(Shards& shards, std::chrono::milliseconds limit
   for (;;) {
     auto found = running_import();
     if (!found) return found;
-    const std::string missing = what_is_missing(found->progress, *goal, rounds);
+    const std::string missing = catch_up_gap_text(found->progress, *goal, rounds);
     if (missing.empty()) return found;
     if (Clock::now() >= deadline) {
       return std::unexpected(

@@ -14,7 +14,7 @@
 
 namespace raftkv::client {
 
-struct Import {
+struct ImportStatus {
   std::string token;  // only its holder can write
   std::string source;
   Progress progress;
@@ -37,15 +37,15 @@ class Target {
   OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
 
   // Nothing if the cluster is not in import mode.
-  OrError<std::optional<Import>> import();
+  OrError<std::optional<ImportStatus>> import();
   // Like import(), but it is an error if no import runs.
-  OrError<Import> running_import();
+  OrError<ImportStatus> running_import();
   // Sends RAFT.IMPORT BEGIN, and returns the new token, which permits writes in import mode.
   // `previous`: the token of the import to take over; empty to begin a new import.
   OrError<std::string> begin(const std::string& source, const std::string& previous);
   // Waits until the cluster has all that the shards had written at the time of this call. By SCAN
   // that is only what the notifications have named.
-  OrError<Import> catch_up(Shards& shards, std::chrono::milliseconds limit);
+  OrError<ImportStatus> catch_up(Shards& shards, std::chrono::milliseconds limit);
 
  private:
   std::vector<Address> nodes_;

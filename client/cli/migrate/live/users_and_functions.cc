@@ -17,7 +17,7 @@ namespace {
 using Definitions = std::map<std::string, std::string>;
 
 // Reads a reply to FUNCTION LIST WITHCODE.
-Definitions libraries_of(const Reply& listed) {
+Definitions parse_function_list(const Reply& listed) {
   Definitions libraries;
   for (const Reply& library : listed.elements) {
     if (library.elements.size() < 2) continue;
@@ -27,7 +27,7 @@ Definitions libraries_of(const Reply& listed) {
 }
 
 // Reads a reply to ACL LIST, and leaves out words that have no effect.
-Definitions users_of(const Reply& listed) {
+Definitions parse_acl_list(const Reply& listed) {
   Definitions users;
   for (const Reply& line : listed.elements) {
     std::istringstream words(line.text);
@@ -61,15 +61,15 @@ OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::str
   return all;
 }
 
-OrError<Definitions> users_there(Shards& shards) {
+OrError<Definitions> source_users(Shards& shards) {
   if (!shards[0].server.is_at_least(6, 0)) return Definitions();
-  return read_definitions(shards, {"ACL", "LIST"}, users_of, "users");
+  return read_definitions(shards, {"ACL", "LIST"}, parse_acl_list, "users");
 }
 
-OrError<Definitions> users_here(Target& target) {
+OrError<Definitions> target_users(Target& target) {
   const auto listed = target.call({"ACL", "LIST"});
   if (!listed) return std::unexpected(listed.error());
-  return users_of(*listed);
+  return parse_acl_list(*listed);
 }
 
 OrError<> set_user(Target& target, const std::string& name, const std::string& rules) {
@@ -87,11 +87,11 @@ OrError<> set_user(Target& target, const std::string& name, const std::string& r
 OrError<> copy_functions(Shards& shards, Target& target) {
   if (!shards[0].server.is_at_least(7, 0)) return {};
   const std::vector<std::string> list = {"FUNCTION", "LIST", "WITHCODE"};
-  const auto theirs = read_definitions(shards, list, libraries_of, "functions");
+  const auto theirs = read_definitions(shards, list, parse_function_list, "functions");
   if (!theirs) return std::unexpected(theirs.error());
   const auto ours = target.call(list);
   if (!ours) return std::unexpected(ours.error());
-  if (libraries_of(*ours) == *theirs) return {};
+  if (parse_function_list(*ours) == *theirs) return {};
   // Flush first: if a function has moved to another library, FUNCTION LOAD would find its name
   // taken.
   if (const auto done = target.call({"FUNCTION", "FLUSH"}); !done) {
@@ -108,8 +108,8 @@ OrError<> copy_functions(Shards& shards, Target& target) {
 }
 
 OrError<std::set<std::string>> new_users(Shards& shards, Target& target) {
-  const auto theirs = users_there(shards);
-  const auto ours = users_here(target);
+  const auto theirs = source_users(shards);
+  const auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
   std::set<std::string> names;
   for (const auto& [name, rules] : *theirs) {
@@ -120,8 +120,8 @@ OrError<std::set<std::string>> new_users(Shards& shards, Target& target) {
 
 OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
                      Reporter& reporter) {
-  const auto theirs = users_there(shards);
-  auto ours = users_here(target);
+  const auto theirs = source_users(shards);
+  auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
   const auto self = target.call({"ACL", "WHOAMI"});
   if (!self) return std::unexpected(self.error());

@@ -46,7 +46,7 @@ OrError<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) 
   return {};
 }
 
-OrError<ChangedKeys::ByDatabase> ChangedKeys::take() {
+OrError<ChangedKeys::ByDatabase> ChangedKeys::take_changed_keys() {
   const std::lock_guard lock(mutex_);
   if (!error_.empty()) return std::unexpected(error_);
   bytes_ = 0;

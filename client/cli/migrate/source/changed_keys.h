@@ -20,7 +20,7 @@ class ChangedKeys {
   // Subscribes. Changes after its return are collected.
   OrError<> start(const RedisSource::Options& source);
   // The keys since the last call. After an error, changes have been missed.
-  OrError<ByDatabase> take();
+  OrError<ByDatabase> take_changed_keys();
 
  private:
   OrError<> listen(RedisSource& server, const std::stop_token& stop);

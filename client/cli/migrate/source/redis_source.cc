@@ -180,7 +180,7 @@ std::vector<uint32_t> databases_in(const InfoText& info) {
   return numbers;
 }
 
-uint64_t keys_in(const InfoText& info) {
+uint64_t key_count(const InfoText& info) {
   uint64_t keys = 0;
   for (const uint32_t database : databases_in(info)) {
     keys += info_number(info_part(info.text(fmt::format("db{}", database)), "keys")).value_or(0);

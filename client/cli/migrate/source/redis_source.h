@@ -88,6 +88,6 @@ class RedisSource {
 
 // The databases that have keys, by a reply to INFO.
 std::vector<uint32_t> databases_in(const InfoText& info);
-uint64_t keys_in(const InfoText& info);
+uint64_t key_count(const InfoText& info);
 
 }  // namespace raftkv::client

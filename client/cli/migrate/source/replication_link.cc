@@ -54,7 +54,7 @@ void ReplicationLink::run() {
   OrError<> done = rdb_.open(spool_dir_);
   if (done) done = stream_.open(spool_dir_);
   spool_failed_ = !done;
-  const OrError<Start> start = done ? ask() : std::unexpected(done.error());
+  const OrError<Start> start = done ? request_psync() : std::unexpected(done.error());
   if (!start || *start == Start::kForbidden) {
     done = std::unexpected(start ? refusal_ : start.error());
   } else {
@@ -77,7 +77,7 @@ void ReplicationLink::run() {
 }
 
 // Connects, and asks for the stream after received_.
-OrError<ReplicationLink::Start> ReplicationLink::ask() {
+OrError<ReplicationLink::Start> ReplicationLink::request_psync() {
   auto opened = RedisSource::open(options_);
   if (!opened) return std::unexpected(opened.error());
   server_ = *std::move(opened);
@@ -154,7 +154,7 @@ OrError<> ReplicationLink::receive_stream() {
 bool ReplicationLink::reconnect() {
   const Deadline deadline = Clock::now() + kReconnectTime;
   while (!spool_failed_ && !stop_.stop_requested() && Clock::now() < deadline) {
-    if (const auto start = ask()) return *start == Start::kContinue;
+    if (const auto start = request_psync()) return *start == Start::kContinue;
     // Backoff between attempts, until the deadline.
     std::this_thread::sleep_for(kLinkTick);
   }

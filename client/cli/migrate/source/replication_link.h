@@ -48,7 +48,7 @@ class ReplicationLink {
 
  private:
   void run();
-  OrError<Start> ask();
+  OrError<Start> request_psync();
   OrError<> receive_rdb();
   OrError<> receive_stream();
   bool reconnect();

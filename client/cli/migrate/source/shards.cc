@@ -97,9 +97,9 @@ OrError<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
   return sorted;
 }
 
-uint64_t keys_in(const Shards& shards) {
+uint64_t key_count(const Shards& shards) {
   uint64_t keys = 0;
-  for (const Shard& shard : shards) keys += keys_in(shard.server.info());
+  for (const Shard& shard : shards) keys += key_count(shard.server.info());
   return keys;
 }
 

@@ -31,6 +31,6 @@ OrError<Shards> open_primaries(const RedisSource::Options& options);
 // For each shard, those of `keys` that belong to it.
 OrError<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
                                                              std::vector<std::string> keys);
-uint64_t keys_in(const Shards& shards);
+uint64_t key_count(const Shards& shards);
 
 }  // namespace raftkv::client

@@ -19,7 +19,7 @@ void SourceFlags::declare(Flags& flags, bool required) {
              "a file whose first line is the password of that Redis. Without it the environment\n"
              "      variable RAFTKV_FROM_PASSWORD is used");
   tls_.declare(flags);
-  flags.number("patience_s", &patience_s_, 1, 3600,
+  flags.number("patience_s", &timeout_s_, 1, 3600,
                "for how many seconds that Redis or the cluster may be silent");
 }
 
@@ -38,7 +38,7 @@ OrError<RedisSource::Options> SourceFlags::options(const std::string& default_fr
                               .tls = *std::move(tls),
                               .user = url->user.empty() ? user_ : url->user,
                               .password = url->password.empty() ? *password : url->password,
-                              .timeout = std::chrono::seconds(patience_s_)};
+                              .timeout = std::chrono::seconds(timeout_s_)};
 }
 
 std::string source_name(const RedisSource::Options& options) {

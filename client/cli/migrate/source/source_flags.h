@@ -21,7 +21,7 @@ class SourceFlags {
   std::string user_;
   std::string password_file_;
   TlsFlags tls_{"from_"};
-  int64_t patience_s_ = 60;
+  int64_t timeout_s_ = 60;
 };
 
 // A value for --from, without the login.

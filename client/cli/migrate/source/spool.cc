@@ -45,11 +45,11 @@ std::expected<size_t, Error> Spool::read(char* to, size_t size) {
   lock.unlock();
   const ssize_t count = pread(file_.get(), to, size, static_cast<off_t>(read_));
   if (count < 0) return make_error(ErrorCode::kIo, failure().error());
-  if (read_ - freed_ >= kFreedAtOnce) {
+  if (read_ - freed_bytes_ >= kFreedAtOnce) {
     // On a file system without holes the file just grows.
     static_cast<void>(fallocate(file_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                                static_cast<off_t>(freed_), kFreedAtOnce));
-    freed_ += kFreedAtOnce;
+                                static_cast<off_t>(freed_bytes_), kFreedAtOnce));
+    freed_bytes_ += kFreedAtOnce;
   }
   lock.lock();
   read_ += static_cast<uint64_t>(count);

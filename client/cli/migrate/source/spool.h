@@ -37,7 +37,7 @@ class Spool final : public storage::ByteSource {
   std::condition_variable changed_;
   uint64_t written_ = 0;
   uint64_t read_ = 0;
-  uint64_t freed_ = 0;
+  uint64_t freed_bytes_ = 0;
   bool closed_ = false;
 };
 

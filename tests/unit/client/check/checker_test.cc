@@ -249,7 +249,7 @@ TEST(Checker, WhatIsShownIsAViolationAndMinimal) {
           kept = kept || (i != freed && shown.core[i].operation == entry.operation);
         }
         if (!kept) {
-          entry.call = kAlways;
+          entry.call = kBeginningOfTime;
           entry.returned = kNever;
           entry.optional = true;
           entry.check_reply = false;

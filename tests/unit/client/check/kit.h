@@ -13,7 +13,7 @@ namespace raftkv::client::check {
 
 inline std::unique_ptr<History> history_of(const std::string& text) {
   std::istringstream in(text);
-  ReadHistory read = read_history(in);
+  ParsedHistory read = read_history(in);
   for (const InputError& error : read.errors) {
     ADD_FAILURE() << "line " << error.line << ": " << error.what << "\n" << text;
   }

@@ -12,7 +12,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-ReadHistory read(const std::string& text) {
+ParsedHistory read(const std::string& text) {
   std::istringstream in(text);
   return read_history(in);
 }
@@ -50,7 +50,7 @@ TEST(Reader, EachMalformedLineIsReportedWithItsNumberAndWhatIsWrong) {
        "op 1 of the txn"},
   };
   for (const auto& [text, what] : cases) {
-    const ReadHistory got = read("\n" + std::string(text) + "\n");
+    const ParsedHistory got = read("\n" + std::string(text) + "\n");
     ASSERT_EQ(got.error_count, 1) << text;
     EXPECT_EQ(got.errors[0].line, 2) << text;
     EXPECT_THAT(got.errors[0].what, HasSubstr(what)) << text;
@@ -61,7 +61,7 @@ TEST(Reader, EachMalformedLineIsReportedWithItsNumberAndWhatIsWrong) {
 TEST(Reader, AHugeLineIsRefusedAndTheNextOneRead) {
   const std::string good =
       R"({"op":"set","client":1,"key":"k","value":1,"call":1,"return":1,"ok":true})";
-  const ReadHistory got = read(std::string(kLineBytesMax + 10, ' ') + "\n" + good);
+  const ParsedHistory got = read(std::string(kLineBytesMax + 10, ' ') + "\n" + good);
   EXPECT_EQ(got.error_count, 1);
   EXPECT_THAT(got.errors[0].what, HasSubstr("longer than"));
   EXPECT_EQ(got.history->operations.size(), 1);
@@ -82,7 +82,7 @@ TEST(Reader, AReadErrorIsNotTheEndOfTheFile) {
   };
   FailingBuffer bytes("{\"op\":\"init\",\"key\":\"k\",\"value\":[\"a\"]}\n");
   std::istream in(&bytes);
-  const ReadHistory result = read_history(in);
+  const ParsedHistory result = read_history(in);
   ASSERT_EQ(result.error_count, 1);
   EXPECT_THAT(result.errors[0].what, HasSubstr("can't be read"));
 }

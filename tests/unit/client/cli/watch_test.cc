@@ -69,10 +69,10 @@ TEST(WatchView, ShowsAsManyEventsAsThereIsRoomForTheNewestFirst) {
 TEST(WatchView, ABlockHasOnlyWhatIsNew) {
   WatchView view;
   view.update(cluster({event(1, "one")}));
-  EXPECT_THAT(view.block(), HasSubstr("one\n"));
+  EXPECT_THAT(view.render_plain_text(), HasSubstr("one\n"));
   view.update(cluster({event(2, "two")}));
-  EXPECT_THAT(view.block(), HasSubstr("two\n"));
-  EXPECT_THAT(view.block(), Not(HasSubstr("one\n")));
+  EXPECT_THAT(view.render_plain_text(), HasSubstr("two\n"));
+  EXPECT_THAT(view.render_plain_text(), Not(HasSubstr("one\n")));
 }
 
 TEST(WatchView, SaysSoIfNobodyAnswers) {

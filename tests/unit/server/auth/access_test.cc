@@ -46,7 +46,7 @@ TEST_F(Logins, RequirepassReplacesNopass) {
 }
 
 TEST_F(Logins, TheOperatorNeedsItsFileAndTheLoopbackInterface) {
-  access.set_passwords({.of_operator = {hash_password("way in")}});
+  access.set_passwords({.operator_hashes = {hash_password("way in")}});
   EXPECT_FALSE(logs_in("operator", "way in"));
   world.client.from_loopback = true;
   EXPECT_FALSE(logs_in("operator", ""));

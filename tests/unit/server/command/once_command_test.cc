@@ -109,24 +109,26 @@ TEST(OnceOpening, StandsInTheLogWithTheLeadersLimits) {
   const server::OnceLimits limits{
       .ttl_s = 1, .replies_max = 2, .reply_bytes_max = 3, .sessions_max = 4, .table_bytes_max = 5};
   const auto opening = [&](server::Args args, resp::Protocol protocol) {
-    const std::vector<std::string> words = server::opening_for_log(args, limits, protocol, 0);
-    return server::read_opening(std::vector<std::string_view>(words.begin(), words.end())).value();
+    const std::vector<std::string> words = server::session_open_for_log(args, limits, protocol, 0);
+    return server::parse_logged_session_open(
+               std::vector<std::string_view>(words.begin(), words.end()))
+        .value();
   };
   EXPECT_EQ(opening(plain, resp::Protocol::kResp2).ttl_s, 1u);
-  const server::SessionOpening read = opening(given, resp::Protocol::kResp3);
+  const server::SessionOpenRecord read = opening(given, resp::Protocol::kResp3);
   EXPECT_EQ(read.ttl_s, 60u);
   EXPECT_EQ(read.protocol, resp::Protocol::kResp3);
   EXPECT_EQ(read.replies_max, 2u);
   EXPECT_EQ(read.reply_bytes_max, 3u);
   EXPECT_EQ(read.sessions_max, 4u);
   EXPECT_EQ(read.table_bytes_max, 5u);
-  EXPECT_EQ(server::read_opening(plain), std::nullopt);
-  EXPECT_EQ(server::read_opening(given), std::nullopt);
+  EXPECT_EQ(server::parse_logged_session_open(plain), std::nullopt);
+  EXPECT_EQ(server::parse_logged_session_open(given), std::nullopt);
 }
 
 TEST(OnceOpening, OfALogThatKnewNoLimitOfBytesHasNone) {
   const std::vector<std::string_view> old = {"RAFT.SESSION", "OPEN", "60", "2", "3", "4", "5"};
-  const auto read = server::read_opening(old);
+  const auto read = server::parse_logged_session_open(old);
   ASSERT_TRUE(read.has_value());
   EXPECT_EQ(read->sessions_max, 5u);
   EXPECT_EQ(read->table_bytes_max, 0u);
@@ -137,7 +139,7 @@ TEST(OnceOutcome, OfAScriptHasItsReplyAndNoKeys) {
   const auto outcome = server::outcome_of_eval(":1\r\n");
   const std::string_view words[] = {"RAFT.ONCE", "17", "5", outcome[0], outcome[1], "1", "key"};
   const server::Args args = server::Args(words).first(3 + outcome.size());
-  const server::OnceCall call = server::read_once(args);
+  const server::OnceCall call = server::parse_once_call(args);
   ASSERT_EQ(call.command.spec, CommandTable::instance().find("eval"));
   EXPECT_EQ(server::reply_of_outcome(call.command.args), ":1\r\n");
   const CommandSpec& once = *CommandTable::instance().resolve(args);

@@ -84,7 +84,7 @@ TEST_F(LeaderPriority, RepeatedHandOversBecomeRareUntilAnHourHasPassedWithoutOne
   for (const uint64_t seconds : {10, 20, 40, 80, 160, 320, 640, 640}) {
     EXPECT_EQ(next_choice(), Choice(3, seconds));
   }
-  now_us_ += PreferredLeader::kForgetUs;
+  now_us_ += PreferredLeader::kBackoffResetUs;
   EXPECT_EQ(next_choice(), Choice(3, 10));
 }
 

@@ -47,14 +47,15 @@ class Machine {
         .self = {.id = id(), .client_port = listen_port},
         .members = {},
         .known = {},
-        .on_known = {},
+        .on_known_peer_changed = {},
         .run = ++runs,
         .listed = flags.listed,
         .on_founded =
             [this, flags](const Founders& founders, const std::string& cluster_id) {
-              stored = as_founder(stored, {flags.listed, cluster_id}, founders);
+              stored = founder_identity(stored, {flags.listed, cluster_id}, founders);
             },
-        .on_joined = [this](const Founders& founders) { stored = as_joined(stored, founders); },
+        .on_joined =
+            [this](const Founders& founders) { stored = joined_identity(stored, founders); },
         .on_claimed = [this](uint64_t by) { claimed_by = by; }});
     registry->restore(stored);
   }
@@ -138,7 +139,7 @@ TEST_F(Founding, AllFoundersNeedTheSameFile) {
   connect(one_, three_);
   ASSERT_TRUE(one_.stored.import_pending);
   // It was counted as a founder, but has not stored that.
-  one_.registry->left(2);
+  one_.registry->on_disconnected(2);
   give(two_, "B");
   EXPECT_THAT(two_.dials(one_), HasSubstr("node 2 has B, and node 1 has A"));
   EXPECT_FALSE(two_.stored.has_cluster());
@@ -168,7 +169,7 @@ TEST_F(Founding, ANodeThatCrashedInTheMiddleLearnsTheResultFromAnyFounder) {
 
 TEST_F(Founding, ANodeThatHasLeftMustAnswerAgain) {
   connect(one_, two_);
-  one_.registry->left(2);
+  one_.registry->on_disconnected(2);
   connect(one_, three_);
   EXPECT_TRUE(one_.registry->awaits(2));
   Machine wiped(2, flags_);
@@ -269,7 +270,7 @@ TEST_F(AddressHints, TheLogAndTheListTakeTurnsAndAnAddressCountsOnceItAnswers) {
 
 TEST_F(AddressHints, ANodeThatHasMovedAloneTellsTheOthers) {
   found();
-  one_.registry->left(2);
+  one_.registry->on_disconnected(2);
   two_.restart({.listed = {flags_.listed[0], list_of({2}, "new")[0]}});
   ASSERT_EQ(two_.dials(one_), "");
   one_.registry->try_other_address(2);
@@ -290,7 +291,7 @@ TEST_F(AddressHints, AListedClientPortCountsOnlyIfTheNodeListensOnIt) {
   ClusterFlags edited = flags_;
   edited.listed[1].client_port = 7002;
   for (const uint16_t port : {uint16_t{7002}, uint16_t{7001}}) {
-    one_.registry->left(2);
+    one_.registry->on_disconnected(2);
     two_.listen_port = port;
     two_.restart(edited);
     connect(one_, two_);
@@ -314,7 +315,7 @@ TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
     one_.registry->on_pong(two_.hello_to(one_));
   }
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
-  one_.registry->left(2);
+  one_.registry->on_disconnected(2);
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal)) << "its log is out of date";
   two_.restart(flags_);
   EXPECT_EQ(two_.dials(one_), "");
@@ -323,7 +324,7 @@ TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
 TEST_F(Copies, TheProcessAtTheStoredAddressIsPreferredToOneThatComesFirst) {
   found();
   one_.restart(flags_);
-  two_.registry->left(1);
+  two_.registry->on_disconnected(1);
   Machine copy(two_.stored, {.listed = list_of({1, 2, 3}, "new")});
   const Hello hello = copy.hello_to(one_);
   const Hello original = two_.hello_to(one_);
@@ -346,7 +347,7 @@ TEST_F(Copies, ARestartOnlyWaitsForTheOldConnectionToEnd) {
   two_.restart(flags_);
   EXPECT_THAT(two_.dials(one_), HasSubstr("connected already"));
   one_.registry->on_pong(before_crash);
-  one_.registry->left(2);
+  one_.registry->on_disconnected(2);
   for (int pongs = 0; pongs < 2; ++pongs) one_.registry->on_pong(two_.hello_to(one_));
   EXPECT_EQ(two_.dials(one_), "");
 }

@@ -69,7 +69,7 @@ TEST_F(PeerMembersTest, ANewMemberIsDialledAndHeard) {
 
 TEST_F(PeerMembersTest, AGoneMemberGetsWhatWasQueuedAndIsThenRefused) {
   PeerOptions patient = options(1);
-  patient.leave_ms = 2000;  // a busy machine may stop this process for long
+  patient.removed_peer_linger_ms = 2000;  // a busy machine may stop this process for long
   const auto one = start(std::move(patient));
   const auto three = start(3);
   ASSERT_TRUE(until([&] { return linked(*one, 3) && linked(*three, 1); }));
@@ -118,7 +118,7 @@ TEST_F(PeerMembersTest, AChangedAddressIsDialledAndTheOldOneGetsWhatWasQueued) {
   // The queue may take long on a busy machine, so the connection must not end because of silence.
   const auto patient = [this](uint64_t id) {
     PeerOptions with = options(id);
-    with.leave_ms = with.drain_ms = with.silence_max_ms = kPatienceMs;
+    with.removed_peer_linger_ms = with.drain_ms = with.silence_max_ms = kPatienceMs;
     return with;
   };
   const auto one = start(patient(1));
@@ -257,7 +257,7 @@ TEST_F(PeerMembersTest, NodesThatAreNoMembersAreBounded) {
 TEST_F(PeerMembersTest, StrangersAreNotRememberedBeforeTheyAreMembers) {
   std::map<uint64_t, uint64_t> learnt;
   PeerOptions keeping = options(2);
-  keeping.on_known = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
+  keeping.on_known_peer_changed = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
     if (peer) learnt[id] = peer->incarnation;
   };
   const auto two = start(std::move(keeping));
@@ -272,7 +272,7 @@ TEST_F(PeerMembersTest, AWipedNodeIsToldWhatToDoAndComesBackOnceItsOldSelfIsForg
   std::vector<uint64_t> forgotten;
   PeerOptions remembering = options(1);
   remembering.known = {{2, {1002}}};
-  remembering.on_known = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
+  remembering.on_known_peer_changed = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
     if (!peer) forgotten.push_back(id);
   };
   const auto one = start(std::move(remembering));

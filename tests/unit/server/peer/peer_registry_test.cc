@@ -38,16 +38,17 @@ class BookKeeper {
  public:
   explicit BookKeeper(uint64_t id, std::vector<Member> founders = {member(1), member(2), member(3)},
                       uint64_t incarnation = 0)
-      : registry({.cluster_id = "alpha",
-                  .incarnation = incarnation != 0 ? incarnation : 1000 + id,
-                  .self = member(id),
-                  .joining = founders.empty(),
-                  .members = std::move(founders),
-                  .known = {},
-                  .on_known = [this](uint64_t peer, const std::optional<KnownPeer>& known) {
-                    peer_file.erase(peer);
-                    if (known) peer_file[peer] = *known;
-                  }}) {}
+      : registry(
+            {.cluster_id = "alpha",
+             .incarnation = incarnation != 0 ? incarnation : 1000 + id,
+             .self = member(id),
+             .joining = founders.empty(),
+             .members = std::move(founders),
+             .known = {},
+             .on_known_peer_changed = [this](uint64_t peer, const std::optional<KnownPeer>& known) {
+               peer_file.erase(peer);
+               if (known) peer_file[peer] = *known;
+             }}) {}
   BookKeeper(const BookKeeper&) = delete;
   BookKeeper& operator=(const BookKeeper&) = delete;
 
@@ -329,7 +330,7 @@ TEST(PeerRegistry, TheAddressesOfTheLogAndOfTheHelloTakeTurns) {
     three.registry.try_other_address(2);
     EXPECT_EQ(three.port_of(2), port);
   }
-  three.registry.left(2);
+  three.registry.on_disconnected(2);
   three.registry.try_other_address(2);
   EXPECT_EQ(three.port_of(2), 99);
 }
@@ -353,7 +354,7 @@ TEST(PeerRegistry, ALeavingMemberStaysConnectedAsLongAsNeeded) {
   one.registry.set_members({member(1), member(2)}, at(5));
   EXPECT_EQ(one.state(3), PeerState::kLeaving);
   EXPECT_EQ(one.registry.reachable_member(3), nullptr);
-  one.registry.left(3);
+  one.registry.on_disconnected(3);
   EXPECT_TRUE(one.talks_to(3));
   one.registry.drop_peer(3);
   EXPECT_FALSE(one.talks_to(3));
@@ -365,7 +366,7 @@ TEST(PeerRegistry, ARemovedNodeOnlyAnswersPeersThatContactIt) {
   three.registry.set_members({member(1), member(2)}, at(5));
   EXPECT_TRUE(three.talks_to(1));
   EXPECT_FALSE(three.talks_to(2));
-  three.registry.left(1);
+  three.registry.on_disconnected(1);
   EXPECT_FALSE(three.talks_to(1));
   three.registry.set_members({member(1), member(2), member(3, "1.6")}, at(7));
   EXPECT_TRUE(three.talks_to(2));
@@ -383,7 +384,7 @@ TEST(PeerRegistry, AGuestGetsMessagesWhileItSendsAny) {
   one.registry.drop_peer(5);
   one.registry.set_members({member(1), member(2)}, at(6));
   one.hears(five);
-  one.registry.left(5);
+  one.registry.on_disconnected(5);
   EXPECT_FALSE(one.talks_to(5));
 }
 

@@ -208,7 +208,7 @@ TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
 TEST_F(PeerTransportTest, IncarnationsAreReportedOnceForStoring) {
   std::vector<std::pair<uint64_t, uint64_t>> learnt;
   PeerOptions keeping = options(1);
-  keeping.on_known = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
+  keeping.on_known_peer_changed = [&](uint64_t id, const std::optional<KnownPeer>& peer) {
     learnt.emplace_back(id, peer->incarnation);
   };
   const auto one = start(std::move(keeping));
@@ -405,7 +405,9 @@ TEST_F(PeerSecretTest, AStrangerLearnsNothingAndDoesNothing) {
   std::vector<uint64_t> learnt;
   PeerOptions wary = knowing(1, {secret_});
   wary.known = {{2, {1002}}};
-  wary.on_known = [&](uint64_t id, const std::optional<KnownPeer>&) { learnt.push_back(id); };
+  wary.on_known_peer_changed = [&](uint64_t id, const std::optional<KnownPeer>&) {
+    learnt.push_back(id);
+  };
   const auto one = start(std::move(wary));
   Hello guess = hello_from(2, 1);
   guess.incarnation = 1;

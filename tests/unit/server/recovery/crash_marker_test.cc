@@ -23,7 +23,7 @@ class TwoEntries final : public raft::LogReader {
     const std::vector<std::string_view> set = {"SET", "k", "v"};
     const std::vector<std::string_view> append = {"append", "k", "v"};
     append_command(payload, set, 0);
-    append_stamp(payload, {.time_us = 1});
+    append_replay_inputs(payload, {.time_us = 1});
     append_command(payload, set, 0);
     append_expiry(payload, 1);
     append_command(payload, append, 0);

@@ -77,7 +77,7 @@ class ImportRdb : public testing::Test {
     ASSERT_EQ(refusal(), "");
     ASSERT_FALSE(identity().has_cluster());
     ASSERT_TRUE(storage::rewrite_identity(
-        options_.data_dir, as_founder(identity(), options_.flags, {{4, 44}, {5, 55}})));
+        options_.data_dir, founder_identity(identity(), options_.flags, {{4, 44}, {5, 55}})));
   }
 
   test::TempDir folder_;
@@ -103,7 +103,7 @@ TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
     }
   }
   ASSERT_EQ(refusal(), "");
-  const auto state = state_from(load(start().snapshot));
+  const auto state = decode_loaded_state(load(start().snapshot));
   ASSERT_TRUE(state.has_value()) << state.error();
   const LibrarySet::Callee callee = state->libraries.libraries().find_function("F");
   ASSERT_NE(callee.library, nullptr);

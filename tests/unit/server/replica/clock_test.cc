@@ -179,7 +179,7 @@ TEST_F(ClusterTime, IsTheEarlierOfTwoClocksIfTheThirdStaysSilent) {
   cold_start(1000);
   report(2);
   pass_ms(2100);
-  ASSERT_TRUE(node.replica().executor().is_current());
+  ASSERT_TRUE(node.replica().executor().is_ready_leader());
   EXPECT_EQ(call("GET lock"), "$2\r\nme\r\n");
 }
 

@@ -80,7 +80,7 @@ TEST(Members, TheListOfUsedIdsIsBoundedAndForgetsNoId) {
   raft::Membership membership;
   std::string& context = membership.contexts[1] = "a:1@a:2;used=0;later";
   for (raft::NodeId id = 100; id < 900; id += 2) {
-    context = server::removal_of(id, membership).back().context;
+    context = server::changes_to_remove(id, membership).back().context;
   }
   EXPECT_THAT(context, StartsWith("a:1@a:2;later;used=770,772,"));
   const server::UsedIds used(membership);

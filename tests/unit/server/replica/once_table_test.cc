@@ -16,11 +16,11 @@ constexpr uint64_t kSecondUs = 1'000'000;
 
 class Once : public testing::Test {
  protected:
-  SessionOpening opening{.ttl_s = 10,
-                         .protocol = resp::Protocol::kResp2,
-                         .replies_max = 3,
-                         .reply_bytes_max = 100,
-                         .sessions_max = 2};
+  SessionOpenRecord opening{.ttl_s = 10,
+                            .protocol = resp::Protocol::kResp2,
+                            .replies_max = 3,
+                            .reply_bytes_max = 100,
+                            .sessions_max = 2};
   OnceTable table;
   uint64_t now = 1'700'000'000 * kSecondUs;
 
@@ -504,7 +504,7 @@ struct Model {
     }
     return Verdict::kReplyGone;
   }
-  void done(uint64_t sequence, const std::string& reply, const SessionOpening& limits) {
+  void done(uint64_t sequence, const std::string& reply, const SessionOpenRecord& limits) {
     executed.insert(sequence);
     if (reply.size() > limits.reply_bytes_max) return;
     kept.emplace_back(sequence, reply);

@@ -87,7 +87,7 @@ TEST(Stagger, ConsecutiveIdsLieApart) {
   for (size_t nodes = 1; nodes <= 8; ++nodes) {
     for (raft::NodeId first = 1; first <= 100; ++first) {
       std::vector<uint64_t> parts;
-      for (size_t i = 0; i < nodes; ++i) parts.push_back(staggered(first + i, kWhole));
+      for (size_t i = 0; i < nodes; ++i) parts.push_back(per_node_offset(first + i, kWhole));
       std::ranges::sort(parts);
       EXPECT_LT(parts.back(), kWhole);
       parts.push_back(parts.front() + kWhole);
@@ -99,8 +99,8 @@ TEST(Stagger, ConsecutiveIdsLieApart) {
 }
 
 TEST(Stagger, WorksAtTheBoundaries) {
-  EXPECT_EQ(staggered(1, 0), 0u);
-  EXPECT_LT(staggered(~raft::NodeId{0}, ~uint64_t{0}), ~uint64_t{0});
+  EXPECT_EQ(per_node_offset(1, 0), 0u);
+  EXPECT_LT(per_node_offset(~raft::NodeId{0}, ~uint64_t{0}), ~uint64_t{0});
 }
 
 TEST(SnapshotTrigger, ShortEntriesThatTookLongMakeASnapshotDue) {

@@ -146,7 +146,7 @@ TEST_F(TablesUndo, SettingsAndTheMeterThatFollowsThem) {
   data::AccessMeter meter;
   settings.record_change(undo, meter);
   ASSERT_TRUE(settings.set("maxmemory-policy", "allkeys-lfu"));
-  meter.follow(settings.eviction.access);
+  meter.set_rules(settings.eviction.access);
   undo.roll_back(0);
   EXPECT_EQ(settings.digest(), SharedSettings().digest());
   EXPECT_FALSE(meter.rules().frequency);

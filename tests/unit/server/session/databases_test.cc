@@ -204,7 +204,7 @@ TEST(Database, TheirNumberIsThatOfTheNodeWhichLeads) {
   EXPECT_EQ(client.call("MOVE k 31"), ":1\r\n");
   node.depose();
   node.follow_entry(1'800'000'000'000'000,
-                    server::TermOpening{.hash_seed = 99, .databases = 8}.encode(),
+                    server::LeaderNoopPayload{.hash_seed = 99, .databases = 8}.encode(),
                     raft::EntryKind::kNoop);
   node.settle();
   EXPECT_EQ(node.replica().state().databases().count(), 8u);

@@ -196,7 +196,7 @@ TEST_F(LongScripts, HoldUpAWatchOnlyUntilTheNodeIsBusy) {
   EXPECT_TRUE(other.may_resume_called());
   EXPECT_TRUE(other.send("WATCH unrelated"));
   EXPECT_EQ(other.take(), "+OK\r\n");
-  EXPECT_TRUE(other.session().watch_broken());
+  EXPECT_TRUE(other.session().watched_key_changed());
   kill();
 }
 
@@ -307,7 +307,7 @@ TEST_F(LongScripts, ThatAreKilledSendNoEventAndServeNoBlockedClient) {
   EXPECT_THAT(heard, testing::HasSubstr("unrelated"));
   EXPECT_THAT(heard, testing::Not(testing::ContainsRegex("rpush|news")));
   EXPECT_TRUE(blocked.session().awaits_element());
-  EXPECT_FALSE(watcher.session().watch_broken());
+  EXPECT_FALSE(watcher.session().watched_key_changed());
 }
 
 TEST_F(LongScripts, ThatAreKilledUseUpNoNumberOfTheirSession) {

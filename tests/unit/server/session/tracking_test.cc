@@ -135,7 +135,7 @@ TEST(TrackingPrefixes, TheTreeAgreesWithASet) {
     for (const std::string& one : set) {
       if (key.starts_with(one)) lengths.push_back(one.size());
     }
-    ASSERT_EQ(tree.lengths_in(key), lengths) << key;
+    ASSERT_EQ(tree.matching_prefix_lengths(key), lengths) << key;
   }
 }
 

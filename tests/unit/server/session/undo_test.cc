@@ -315,14 +315,14 @@ class StoppedItem : public Undo {
 TEST_F(StoppedItem, SendsNoEventBreaksNoWatchAndRestoresItsConnection) {
   other.call("WATCH a");
   expect_untouched = [this] {
-    EXPECT_FALSE(other.session().watch_broken());
+    EXPECT_FALSE(other.session().watched_key_changed());
     EXPECT_EQ(client.session().state().database, 0u);
     EXPECT_EQ(client.session().state().name, "");
   };
   EXPECT_EQ(stop_everywhere({"MULTI", "SET a 1", "PUBLISH c m", "SELECT 1", "CLIENT SETNAME n",
                              "HSET h f v", "EXEC"}),
             "*5\r\n+OK\r\n:1\r\n+OK\r\n+OK\r\n:1\r\n");
-  EXPECT_TRUE(other.session().watch_broken());
+  EXPECT_TRUE(other.session().watched_key_changed());
   EXPECT_THAT(listener.take(), HasSubstr("hset"));
 }
 

@@ -331,7 +331,7 @@ void expect_packed(double number, size_t bytes) {
   const PackedNumber packed(number);
   // What stands in front belongs to the key.
   const std::string record = "key" + std::string(packed.view());
-  ASSERT_EQ(PackedNumber::size_by(record.back()), packed.view().size()) << number;
+  ASSERT_EQ(PackedNumber::size_from_last_byte(record.back()), packed.view().size()) << number;
   EXPECT_EQ(PackedNumber::read(std::string_view(record).substr(3)), number);
   EXPECT_EQ(packed.view().size(), bytes) << number;
 }

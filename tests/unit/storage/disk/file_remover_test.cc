@@ -105,7 +105,7 @@ TEST(FileRemover, AFileThatLostItsNameElsewhereGoesStepByStep) {
   ASSERT_GE(fd, 0);
   fs::remove(path);
   FileRemover remover;
-  remover.take_unnamed(fd, dir.path());
+  remover.remove_unlinked(fd, dir.path());
   wait_until([&] { return size_of_unnamed(path).value_or(0) < bytes; });
   EXPECT_TRUE(size_of_unnamed(path)) << "it went at once";
 }
