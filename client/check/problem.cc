@@ -39,7 +39,8 @@ bool replies_name_cells(const Problem& problem) {
   return problem.keys.size() == 1 &&
          std::all_of(problem.entries.begin(), problem.entries.end(), [&](const Entry& entry) {
            const auto actions = problem.history->actions_of(*entry.operation);
-           return actions.size() == 1 && reply_names_cell(actions[0], entry.check_reply);
+           return actions.size() == 1 &&
+                  reply_determines_prior_value(actions[0], entry.check_reply);
          });
 }
 

@@ -178,7 +178,7 @@ CellId produced_cell(const Action& action, bool check_reply, CellTable& cells) {
   }
 }
 
-bool reply_names_cell(const Action& action, bool check_reply) {
+bool reply_determines_prior_value(const Action& action, bool check_reply) {
   switch (action.kind) {
     case ActionKind::kGet:
     case ActionKind::kLrange:

@@ -26,6 +26,6 @@ CellId produced_cell(const Action& action, bool check_reply, CellTable& cells);
 
 // True if the reply, if there is one, is possible only with the value required_cell(). False for
 // example for a cas that did not swap: many values explain its reply.
-bool reply_names_cell(const Action& action, bool check_reply);
+bool reply_determines_prior_value(const Action& action, bool check_reply);
 
 }  // namespace raftkv::client::check

@@ -31,7 +31,7 @@ uint64_t since_parameter(const HttpRequest& request) {
 // the connection does not come from loopback. Else empty.
 std::string forwarded_by(const HttpRequest& request) {
   const std::string name(host_name(request.host));
-  return !request.from_loopback && names_loopback(name) ? name : "";
+  return !request.from_loopback && is_loopback_name(name) ? name : "";
 }
 
 }  // namespace

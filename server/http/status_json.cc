@@ -43,7 +43,7 @@ std::string status_page_url(const MemberStatus& member, const std::string& forwa
   const auto client = parse_endpoint(member.address);
   if (!http || !client) return "";
   const bool everywhere = http->host == "0.0.0.0" || http->host == "::";
-  if (names_loopback(http->host) && !names_loopback(client->host)) return "";
+  if (is_loopback_name(http->host) && !is_loopback_name(client->host)) return "";
   const std::string& reachable = forwarded_by.empty() ? client->host : forwarded_by;
   return fmt::format("http://{}/",
                      format_host_port(everywhere ? reachable : http->host, http->port));

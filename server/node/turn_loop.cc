@@ -6,7 +6,7 @@ namespace raftkv::server {
 
 TurnLoop::TurnLoop(uv_loop_t* loop, std::function<uint64_t()> now_us,
                    std::function<NextTurn()> turn)
-    : loop_(loop), now_us_(std::move(now_us)), turn_(std::move(turn)) {
+    : loop_(loop), clock_us_(std::move(now_us)), turn_(std::move(turn)) {
   after_poll_.data = timer_.data = this;
   uv_check_init(loop, &after_poll_);
   uv_check_start(&after_poll_,
@@ -22,7 +22,7 @@ void TurnLoop::request_turn() {
 void TurnLoop::after_poll() {
   const NextTurn next = turn_();
   if (closed_) return;
-  const uint64_t now = now_us_();
+  const uint64_t now = clock_us_();
   if (next.more || next.deadline_us <= now) return request_turn();
   uv_idle_stop(&idle_);
   wake_at(next.deadline_us, now);

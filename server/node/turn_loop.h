@@ -33,7 +33,7 @@ class TurnLoop {
   void wake_at(uint64_t deadline_us, uint64_t now_us);
 
   uv_loop_t* loop_;
-  std::function<uint64_t()> now_us_;
+  std::function<uint64_t()> clock_us_;
   std::function<NextTurn()> turn_;
   bool closed_ = false;
   uint64_t timer_deadline_us_ = 0;  // the deadline for which timer_ was set last

@@ -62,7 +62,7 @@ bool is_usable_hint(const Member& hint) {
 
 // True if the sender's own --cluster flag gives it a usable peer address other than the one in the
 // log. `known` is the sender's entry in the membership, or null.
-bool names_other_address(const Hello& hello, const Member* known) {
+bool has_other_address(const Hello& hello, const Member* known) {
   const auto hint = parse_address(hello.node_id, hello.listed_address);
   return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
 }
@@ -305,7 +305,7 @@ std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hel
     return refusal(second_process_text(hello.node_id));
   }
   if (probe.pending && found->second.run != hello.run &&
-      names_other_address(hello, member(hello.node_id))) {
+      has_other_address(hello, member(hello.node_id))) {
     return refusal(fmt::format("node {} has a new address, and {}", hello.node_id, kProbeRefusal));
   }
   return {};

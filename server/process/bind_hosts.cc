@@ -55,7 +55,7 @@ std::string describe(const std::string& given, const std::string& bound, uint16_
 // Advice for a listen host that resolves to loopback. The cause may be /etc/hosts: Debian, for one,
 // writes "127.0.1.1 NAME" there on a machine called NAME.
 std::string loopback_bind_advice(const std::string& given) {
-  if (names_loopback(given)) return kLoopbackAdvice;
+  if (is_loopback_name(given)) return kLoopbackAdvice;
   return fmt::format("{}, or correct the line for {} in /etc/hosts", kLoopbackAdvice, given);
 }
 
@@ -82,7 +82,7 @@ std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
 std::expected<void, std::string> check_members_can_connect(const Config& config,
                                                            const BindHosts& bound,
                                                            const std::vector<Member>& members) {
-  if (!names_loopback(bound.peer)) return {};
+  if (!is_loopback_name(bound.peer)) return {};
   const Member* const remote = find_remote_member(config.node_id, members);
   if (remote == nullptr) return {};
   return std::unexpected(fmt::format(
@@ -112,7 +112,7 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
                                                       {config.sentinel_host, bound.sentinel},
                                                       {config.peer_host, bound.peer}};
   for (const auto& [name, address] : by_name) {
-    if (names_loopback(name) || !names_loopback(address)) continue;
+    if (is_loopback_name(name) || !is_loopback_name(address)) continue;
     LOG(WARNING) << name << " is the loopback address " << address
                  << " here. Other machines can't connect. " << loopback_bind_advice(name);
   }

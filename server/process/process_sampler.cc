@@ -67,8 +67,8 @@ void ProcessSampler::sample() {
     process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur, proxies);
   }
   const bool in_network =
-      !names_loopback(config_.listen_host) ||
-      (!config_.standalone_host.empty() && !names_loopback(config_.standalone_host));
+      !is_loopback_name(config_.listen_host) ||
+      (!config_.standalone_host.empty() && !is_loopback_name(config_.standalone_host));
   process_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
                              !replica_->access().password_required();
   process_.admits_operator = authentication_.admits_operator();

@@ -52,9 +52,9 @@ Server::Server(Config config)
       membership_(config_, replica_, peers_, enrollment_, shutdown_, watch_, events_),
       sampler_(config_, &loop_, replica_, storage_, peers_, client_ports_, authentication_, events_,
                process_),
-      replica_host_(config_, &loop_, peer_loop_, replica_, storage_, persistence_, peers_,
-                    client_ports_, authentication_, status_, bootstrap_, membership_, watch_,
-                    events_),
+      replica_environment_(config_, &loop_, peer_loop_, replica_, storage_, persistence_, peers_,
+                           client_ports_, authentication_, status_, bootstrap_, membership_, watch_,
+                           events_),
       turn_runner_(config_, peer_loop_, replica_, storage_, persistence_, peers_, client_ports_,
                    authentication_, status_, shutdown_, watch_, process_),
       host_{.cluster = peers_,
@@ -146,7 +146,7 @@ std::expected<void, std::string> Server::start_replica() {
   const auto restored = storage_.recover();
   if (!restored) return std::unexpected(restored.error());
   if (auto known = peers_.restore(); !known) return known;
-  replica_ = storage_.create_replica(*restored, stats_, replica_host_);
+  replica_ = storage_.create_replica(*restored, stats_, replica_environment_);
   services_.tracking().set_keys_max(config_.clients.tracked_keys_max);
   storage_.start_snapshots(peers_.transport());
   return {};

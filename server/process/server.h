@@ -31,7 +31,7 @@
 #include "server/process/node_storage.h"
 #include "server/process/peer_network.h"
 #include "server/process/process_sampler.h"
-#include "server/process/replica_host.h"
+#include "server/process/replica_environment.h"
 #include "server/process/runtime_settings.h"
 #include "server/process/service_manager.h"
 #include "server/process/status_service.h"
@@ -129,7 +129,7 @@ class Server final : private NodeControl {
   GracefulShutdown shutdown_;
   MembershipWatch membership_;
   ProcessSampler sampler_;
-  ReplicaHost replica_host_;
+  ReplicaEnvironment replica_environment_;
   TurnRunner turn_runner_;
   Host host_;
 };

@@ -92,7 +92,7 @@ bool Sentinel::on_side_message(uint64_t from, std::string_view bytes) {
 void Sentinel::update_peer(const Member& member, const SentinelMessage& message) {
   // Ignores a member on another machine whose standalone port is on loopback: at that address, this
   // node's clients would reach their own machine.
-  if (message.on_loopback && !names_loopback(member.client_host)) return;
+  if (message.on_loopback && !is_loopback_name(member.client_host)) return;
   const auto [place, is_new] = other_nodes_.try_emplace(member.id, SentinelNode{});
   SentinelNode& node = place->second;
   node = {.id = member.id,

@@ -158,7 +158,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   config.sentinel_port = listen->port;
   options.sentinel = *sentinel;
   options.standalone = *standalone;
-  options.on_loopback = texts.standalone_announce.empty() && names_loopback(standalone->host);
+  options.on_loopback = texts.standalone_announce.empty() && is_loopback_name(standalone->host);
   // Must be longer than an election takes. Connections to the standalone port wait for a leader for
   // the same time.
   options.down_after_ms =

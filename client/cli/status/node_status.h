@@ -13,7 +13,7 @@
 #include "client/cli/info_text.h"
 #include "client/cli/status/event.h"
 #include "client/cli/status/finding.h"
-#include "client/cli/status/member_finder.h"
+#include "client/cli/status/member_address_matcher.h"
 #include "client/cli/status/members_view.h"
 #include "client/connection.h"
 
@@ -93,7 +93,7 @@ class ClusterProbe {
   const std::vector<Address> nodes_;
   const Events events_;
   std::map<std::string, ProbedNode> contacts_;  // by address
-  MemberFinder finder_;
+  MemberAddressMatcher finder_;
   // The time of the last event of each process, by its run id. Within one process the times of
   // events only grow. After a restart they may not, because the clock may have been set back.
   std::map<std::string, int64_t> seen_us_;

@@ -72,7 +72,7 @@ std::expected<void, Error> DamagedDatabase::link_files(const std::string& path) 
 std::expected<void, Error> DamagedDatabase::open_links(FileDiscovery by) {
   if (by == FileDiscovery::kAllFiles) {
     const rocksdb::Status repaired = rocksdb::RepairDB(
-        directory_, log_db_options(guard_tables(*rocksdb::Env::Default()).get()),
+        directory_, log_db_options(make_table_checking_env(*rocksdb::Env::Default()).get()),
         {{rocksdb::kDefaultColumnFamilyName, meta_family_options(kRepairMemtableBytes)},
          {kLogFamily, log_family_options(kRepairMemtableBytes)},
          {kMetaFamily, meta_family_options(kRepairMemtableBytes)}});

@@ -40,7 +40,7 @@ std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::op
 
   std::unique_ptr<RocksDatabase> opened(new RocksDatabase());
   opened->plain_env_ = db_options.env;
-  opened->guarded_env_ = guard_tables(*db_options.env);
+  opened->guarded_env_ = make_table_checking_env(*db_options.env);
   db_options.env = opened->guarded_env_.get();
   rocksdb::DB* db = nullptr;
   const rocksdb::Status status =

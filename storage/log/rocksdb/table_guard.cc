@@ -83,7 +83,7 @@ class TableGuard : public rocksdb::FileSystemWrapper {
 
 }  // namespace
 
-std::unique_ptr<rocksdb::Env> guard_tables(const rocksdb::Env& base) {
+std::unique_ptr<rocksdb::Env> make_table_checking_env(const rocksdb::Env& base) {
   return rocksdb::NewCompositeEnv(std::make_shared<TableGuard>(base.GetFileSystem()));
 }
 

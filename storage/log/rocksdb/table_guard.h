@@ -13,6 +13,6 @@ namespace raftkv::storage {
 inline constexpr uint32_t kTableFormatVersion = 5;
 
 // Like `base`, but opening a table file with such damage fails with the status Corruption.
-std::unique_ptr<rocksdb::Env> guard_tables(const rocksdb::Env& base);
+std::unique_ptr<rocksdb::Env> make_table_checking_env(const rocksdb::Env& base);
 
 }  // namespace raftkv::storage

@@ -202,7 +202,7 @@ std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
   const auto files = find_files(path, ".sst", env);
   if (!files) return std::unexpected(files.error());
   for (const std::string& file : *files) {
-    const auto position = position_in_table_file(file, guard_tables(*env).get());
+    const auto position = position_in_table_file(file, make_table_checking_env(*env).get());
     if (position && position->write_number > last_number) {
       return make_error(ErrorCode::kCorruption,
                         fmt::format("{} holds write {}, but the files that the manifest names end "
@@ -214,7 +214,7 @@ std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
 }
 
 std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env) {
-  const auto tables = inspect_table_files(path, guard_tables(*env).get());
+  const auto tables = inspect_table_files(path, make_table_checking_env(*env).get());
   if (!tables) return std::unexpected(tables.error());
   if (!tables->complete) return WalAudit{};
 

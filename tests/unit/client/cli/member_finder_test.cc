@@ -1,4 +1,4 @@
-#include "client/cli/status/member_finder.h"
+#include "client/cli/status/member_address_matcher.h"
 
 #include <gtest/gtest.h>
 
@@ -17,7 +17,7 @@ struct MemberFinderTest : testing::Test {
   }
 
   MembersView view;
-  MemberFinder finder;
+  MemberAddressMatcher finder;
 };
 
 TEST_F(MemberFinderTest, KnowsAMachineByAllItsAddresses) {

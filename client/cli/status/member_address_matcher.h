@@ -11,7 +11,7 @@
 
 namespace raftkv::client {
 
-class MemberFinder {
+class MemberAddressMatcher {
  public:
   // Null if no member fits, or more than one. May block while the system's resolver looks up a host
   // name, which happens once for each name.

@@ -1,4 +1,4 @@
-#include "client/cli/status/member_finder.h"
+#include "client/cli/status/member_address_matcher.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
@@ -57,7 +57,8 @@ bool have_common_ip(const std::set<std::string>& some, const std::set<std::strin
 
 }  // namespace
 
-const MemberFinder::ResolvedHost& MemberFinder::resolve_host(const std::string& host) {
+const MemberAddressMatcher::ResolvedHost& MemberAddressMatcher::resolve_host(
+    const std::string& host) {
   const auto known = hosts_.find(host);
   if (known != hosts_.end()) return known->second;
   ResolvedHost resolved{.ips = resolve_ips(host)};
@@ -68,7 +69,7 @@ const MemberFinder::ResolvedHost& MemberFinder::resolve_host(const std::string& 
   return hosts_.emplace(host, std::move(resolved)).first->second;
 }
 
-const MemberView* MemberFinder::find(const MembersView& view, const Address& address) {
+const MemberView* MemberAddressMatcher::find(const MembersView& view, const Address& address) {
   const auto only = [&](const std::function<bool(const Address&)>& is_meant) {
     const MemberView* found = nullptr;
     for (const MemberView& member : view.members) {

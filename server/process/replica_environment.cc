@@ -1,4 +1,4 @@
-#include "server/process/replica_host.h"
+#include "server/process/replica_environment.h"
 
 #include <fmt/format.h>
 #include <glog/logging.h>
@@ -10,12 +10,14 @@
 
 namespace raftkv::server {
 
-ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
-                         const ReplicaSlot& replica, NodeStorage& storage,
-                         NodePersistence& persistence, PeerNetwork& peers,
-                         ClientPorts& client_ports, const Authentication& authentication,
-                         StatusService& status, const ClusterBootstrap& bootstrap,
-                         MembershipWatch& membership, EventWatch& watch, EventReporter& events)
+ReplicaEnvironment::ReplicaEnvironment(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                                       const ReplicaSlot& replica, NodeStorage& storage,
+                                       NodePersistence& persistence, PeerNetwork& peers,
+                                       ClientPorts& client_ports,
+                                       const Authentication& authentication, StatusService& status,
+                                       const ClusterBootstrap& bootstrap,
+                                       MembershipWatch& membership, EventWatch& watch,
+                                       EventReporter& events)
     : config_(config),
       loop_(loop),
       peer_loop_(peer_loop),
@@ -31,21 +33,21 @@ ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
       watch_(watch),
       events_(events) {}
 
-bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view message,
-                                     uint64_t waited_us) {
+bool ReplicaEnvironment::on_process_message(raft::NodeId from, std::string_view message,
+                                            uint64_t waited_us) {
   if (status_.monitor().on_side_message(from, message, waited_us)) return true;
   auto& sentinel = client_ports_.sentinel();
   return sentinel && sentinel->on_side_message(from, message);
 }
 
-void ReplicaHost::leadership_changed(const raft::Status& status) {
+void ReplicaEnvironment::leadership_changed(const raft::Status& status) {
   LOG(INFO) << "term " << status.term << ": " << raft::role_name(status.role)
             << (status.leader == 0 ? std::string(", no leader known")
                                    : fmt::format(", leader {}", status.leader))
             << ", last index " << status.last << ", commit " << status.commit;
 }
 
-void ReplicaHost::digests_undecided(raft::Index index) {
+void ReplicaEnvironment::digests_undecided(raft::Index index) {
   const DigestStatus& own = replica_->digests().status();
   events_.report(
       Severity::kError, "data",
@@ -56,7 +58,7 @@ void ReplicaHost::digests_undecided(raft::Index index) {
                   index, own.last_index == index ? digest_text(own.last_value) : "not known"));
 }
 
-void ReplicaHost::cluster_is_newer(uint32_t version) {
+void ReplicaEnvironment::cluster_is_newer(uint32_t version) {
   exit_because(fmt::format("the cluster has version {}, but this node supports only up to {}, so "
                            "it exits. Its data are unharmed: start it with the release that the "
                            "other nodes run",
@@ -64,7 +66,7 @@ void ReplicaHost::cluster_is_newer(uint32_t version) {
                EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
 
-void ReplicaHost::flush_applied(const Flush& flush) {
+void ReplicaEnvironment::flush_applied(const Flush& flush) {
   persistence_.flushes().on_flush(flush);
   // Only the leader reports a flush, so that it appears once, and not when it is replayed at
   // startup.
@@ -74,15 +76,15 @@ void ReplicaHost::flush_applied(const Flush& flush) {
   }
 }
 
-void ReplicaHost::log_poison_recovery(const std::string& what) {
+void ReplicaEnvironment::log_poison_recovery(const std::string& what) {
   events_.report(Severity::kWarning, "data", what);
 }
 
-void ReplicaHost::log_external_replica(bool warning, const std::string& what) {
+void ReplicaEnvironment::log_external_replica(bool warning, const std::string& what) {
   events_.report(warning ? Severity::kWarning : Severity::kNote, "replicas", what);
 }
 
-void ReplicaHost::messages_lost(raft::NodeId from, size_t subscribers) {
+void ReplicaEnvironment::messages_lost(raft::NodeId from, size_t subscribers) {
   events_.report(
       Severity::kWarning, "members",
       fmt::format("messages that were published on node {} did not arrive, so this node has "
@@ -90,7 +92,7 @@ void ReplicaHost::messages_lost(raft::NodeId from, size_t subscribers) {
                   from, subscribers));
 }
 
-void ReplicaHost::log_script_message(int level, std::string_view text) {
+void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;
   constexpr int kNotice = 2;

@@ -27,14 +27,15 @@
 
 namespace raftkv::server {
 
-class ReplicaHost final : public ReplicaPorts {
+class ReplicaEnvironment final : public ReplicaPorts {
  public:
   // The references must outlive this object.
-  ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
-              const ReplicaSlot& replica, NodeStorage& storage, NodePersistence& persistence,
-              PeerNetwork& peers, ClientPorts& client_ports, const Authentication& authentication,
-              StatusService& status, const ClusterBootstrap& bootstrap, MembershipWatch& membership,
-              EventWatch& watch, EventReporter& events);
+  ReplicaEnvironment(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                     const ReplicaSlot& replica, NodeStorage& storage, NodePersistence& persistence,
+                     PeerNetwork& peers, ClientPorts& client_ports,
+                     const Authentication& authentication, StatusService& status,
+                     const ClusterBootstrap& bootstrap, MembershipWatch& membership,
+                     EventWatch& watch, EventReporter& events);
 
   std::mutex& consensus_lock() const override { return peer_loop_.lock(); }
   raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
