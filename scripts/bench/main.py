@@ -32,6 +32,14 @@ def program(name):
     return os.path.abspath(path)
 
 
+def output_file(path):
+    """Checked before the measurement, whose figures would otherwise be lost."""
+    existing = path if os.path.exists(path) else os.path.dirname(path) or "."
+    if os.path.isdir(path) or not os.access(existing, os.W_OK):
+        raise argparse.ArgumentTypeError(f"'{path}' can't be written")
+    return path
+
+
 def positive(kind):
     def number(text):
         if kind(text) <= 0:
@@ -62,9 +70,9 @@ OPTIONS = {
     "keys": (positive(int), "N", "how many different keys there are"),
     "peer": (program, "PROGRAM", "the server to compare with; default: Valkey if it is installed, else Debian's Redis"),
     "baseline": (program, "SERVER", "the raftkv-server of another build, which takes turns with this one"),
-    "json": (str, "FILE", "also save the figures of all runs"),
+    "json": (output_file, "FILE", "also save the figures of all runs"),
     "saved": (str, "FILE", "measure nothing, and use the figures of an earlier --json"),
-    "chart": (str, "FILE", "also draw the ratios as SVG"),
+    "chart": (output_file, "FILE", "also draw the ratios as SVG"),
     "archive_in": (str, "FOLDER", "where the archive goes; default: the disk of the nodes"),
     "rest_s": (float, "S", "the idle time before each measurement"),
     "round_trip_ms": (positive(int), "MS", "between two nodes; an even number"),
@@ -101,7 +109,10 @@ def main():
     options = vars(parser_of(name).parse_args(words[:end]))
     os.environ["RAFTKV_TEST_DIR"] = os.path.abspath(options.pop("dir"))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwinds, so that the servers end
-    COMMANDS[name](words[end + 1 :], **options)
+    try:
+        COMMANDS[name](words[end + 1 :], **options)
+    except KeyboardInterrupt:
+        sys.exit(130)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import functools
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -68,7 +69,9 @@ class Peer:
             stdout=subprocess.DEVNULL,
             preexec_fn=die_with_parent,
         )
-        until(lambda: redis_answers(self.port()), 120, f"{self.program} answers", pause=0.005)
+        until(lambda: self.process.poll() is not None or redis_answers(self.port()), 120, f"{self.program} answers", pause=0.005)
+        if self.process.returncode is not None:
+            raise SystemExit(f"{self.program} ended at its start, with exit code {self.process.returncode}")
 
     def kill(self):
         self.process.kill()
@@ -97,6 +100,10 @@ class RaftKV(Cluster):
         super().__init__(nodes, flags, single=single)
         self.launcher = ["/usr/bin/env", *(f"{key}={value}" for key, value in (environment or {}).items()), program]
         self.nodes = [BenchNode(self, node.id, node.port, node.home) for node in self.nodes]
+
+    def close(self, keep=False):
+        """The data and the logs stay after a failure of the cluster, but not after an interruption."""
+        super().close(keep=keep and not isinstance(sys.exception(), (KeyboardInterrupt, SystemExit)))
 
     def port(self):
         return self.wait_leader().port

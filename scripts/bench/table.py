@@ -113,7 +113,7 @@ def run(
     Valkey is looked for on the PATH, and where scripts/dev/newer_servers.sh puts it. The programs of build/ are built
     first, unless RAFTKV_SKIP_BUILD=1 is set, or RAFTKV_BUILD_DIR names another build."""
     if saved:
-        results = json_format.loads(Path(saved).read_text())
+        results = read_saved(saved)
     else:
         selected = chosen(LOADS, loads)
         results = {"machine": machine(), "nodes": nodes, "flags": flags, "rounds": rounds, "seconds": seconds, "disks": {}}
@@ -127,6 +127,16 @@ def run(
     if json:
         Path(json).write_text(json_format.dumps(results, indent=1) + "\n")
     show(results, chart)
+
+
+def read_saved(path):
+    try:
+        results = json_format.loads(Path(path).read_text())
+    except (OSError, ValueError) as error:
+        raise SystemExit(f"'{path}' can't be read: {error}")
+    if not isinstance(results, dict) or "disks" not in results:
+        raise SystemExit(f"'{path}' was not written by --json")
+    return results
 
 
 def show(results, chart):
