@@ -73,7 +73,7 @@ TEST_F(Command, DocsDescribeArguments) {
   use_resp3();
   EXPECT_EQ(run("COMMAND DOCS getex"),
             "{'getex': {"
-            "'summary': 'Returns the string of a key and sets or removes its deadline.', "
+            "'summary': 'Returns the string of a key and sets or removes its TTL.', "
             "'since': '6.2.0', 'group': 'string', 'complexity': 'O(1)', "
             "'arguments': [{'name': 'key', 'type': 'key', 'key_spec_index': 0}, "
             "{'name': 'expiration', 'type': 'oneof', 'flags': (optional), 'arguments': ["
