@@ -1,4 +1,5 @@
 #include "server/process/cluster_bootstrap.h"
+#include "server/command/info/process_memory.h"
 
 #include <fmt/format.h>
 #include <glog/logging.h>
@@ -59,6 +60,8 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
                                  .cluster_version = config_.replica.cluster_version_max};
   const auto report = import_rdb(options);
   if (!report) return std::unexpected(report.error());
+  // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
+  if (report->keys != 0) release_free_memory();
   if (report->ignored && config_.named() && !report->has_cluster) {
     check_dump_for_founding(options);
   } else if (report->ignored) {

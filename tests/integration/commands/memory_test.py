@@ -1,6 +1,8 @@
 """Memory is short. The leader must only let commands into the log whose results fit into every node's memory."""
 
+import os
 import resource
+import tempfile
 import unittest
 
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
@@ -63,15 +65,15 @@ class Memory(unittest.TestCase):
             self.assertIn("argument must be a memory value", str(refused))
 
 
+def peak_kb(node):
+    with open(f"/proc/{node.process.pid}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:"))
+
+
 @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer keeps memory that was freed")
 class PeakMemory(unittest.TestCase):
     def growth_mb(self, cluster, nodes, *command):
         """How far the command raises the resident memory of these nodes, at its peak."""
-
-        def peak_kb(node):
-            with open(f"/proc/{node.process.pid}/status") as status:
-                return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:"))
-
         for node in nodes:
             cluster.wait_caught_up(node)
             with open(f"/proc/{node.process.pid}/clear_refs", "w") as file:
@@ -95,6 +97,17 @@ class PeakMemory(unittest.TestCase):
             for key in "ab":
                 cluster.call("SADD", key, *(f"{key}{i:0200}" for i in range(5000)))
             self.assertLess(self.growth_mb(cluster, cluster.nodes, "EVAL", script, 0), 100)
+
+    def test_an_import_does_not_hold_the_data_twice(self):
+        dump = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
+        fill = "for i = 1, 20000 do redis.call('SET', ARGV[1] .. i, string.rep('x', 1000)) end"
+        with Cluster(1) as old:
+            for prefix in "abcdefghij":
+                old.call("EVAL", fill, 0, prefix)
+            self.assertEqual(old.run_cli("export", "--out", dump).returncode, 0)
+        with Cluster(1, [f"--import_rdb={dump}"]) as cluster:
+            self.assertEqual(cluster.call("DBSIZE"), 200_000)
+            self.assertLess(peak_kb(cluster.nodes[0]) // 1024, 350)  # the data takes 210 MiB
 
 
 if __name__ == "__main__":
