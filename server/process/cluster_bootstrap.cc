@@ -1,5 +1,4 @@
 #include "server/process/cluster_bootstrap.h"
-#include "server/command/info/process_memory.h"
 
 #include <fmt/format.h>
 #include <glog/logging.h>
@@ -10,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "server/command/info/process_memory.h"
 #include "server/node/system_clocks.h"
 #include "server/process/restart_process.h"
 #include "server/recovery/dump_reader.h"
