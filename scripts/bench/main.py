@@ -113,6 +113,10 @@ def main():
         COMMANDS[name](words[end + 1 :], **options)
     except KeyboardInterrupt:
         sys.exit(130)
+    except AssertionError as failure:  # how the harness reports a server that does not start or answer
+        if not str(failure):
+            raise
+        sys.exit(f"error: {failure}")
 
 
 if __name__ == "__main__":

@@ -30,11 +30,11 @@ class Bench(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.dict(os.environ, RAFTKV_BUILD_DIR=BUILD_DIR, RAFTKV_TEST_DIR=str(self.folder)))
 
-    def bench(self, *words):
+    def bench(self, *words, code=0):
         command = [os.path.join(SCRIPTS, "bench", "bench.sh"), *map(str, words)]
         result = subprocess.run(command, capture_output=True, text=True, timeout=100 * TIME_FACTOR)
-        self.assertEqual(result.returncode, 0, result.stderr)
-        return result.stdout
+        self.assertEqual(result.returncode, code, result.stderr)
+        return result.stderr if code else result.stdout
 
     def test_each_command_explains_itself(self):
         for name in COMMANDS:
@@ -54,6 +54,11 @@ class Bench(unittest.TestCase):
             self.assertEqual((len(ours), peer, baseline), (2, ours, ours))
         self.assertEqual(self.bench("--saved", saved, "--chart", chart), table)
         self.assertLessEqual(set(rows), set(ElementTree.parse(chart).getroot().itertext()))
+
+    def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
+        said = self.bench("--delays_ms", 0, "--dir", self.folder, "--", "--bogus", code=1)
+        self.assertIn("there is no flag --bogus", said)
+        self.assertNotIn("Traceback", said)
 
     def test_each_get_finds_its_key(self):
         for server in (RaftKV(1, []), Peer()):
