@@ -44,6 +44,10 @@ constexpr FixedSetting kFixedSettings[] = {
     {"client-query-buffer-limit", "1073741824"},
 };
 
+// Differs between nodes on purpose. The standalone port would set it on the current leader instead
+// of the node that the client means, so that port neither lists it nor sets it.
+constexpr char kPerNodeSetting[] = "leader_priority";
+
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
 std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
   const std::vector<Setting> settings = all_settings(host);
@@ -82,6 +86,7 @@ void config_get(LocalContext& context) {
   std::vector<Setting> settings = all_settings(context.host);
   if (context.client.standalone) {
     std::ranges::find(settings, "cluster-enabled", &Setting::name)->value = "no";
+    std::erase_if(settings, [](const Setting& setting) { return setting.name == kPerNodeSetting; });
   }
   std::map<size_t, const Setting&> found;  // by index in `settings`
   for (const Glob& glob : *globs) {
@@ -99,12 +104,11 @@ void config_get(LocalContext& context) {
 void config_set(LocalContext& context) {
   const Args pairs = context.args.subspan(2);
   if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  // Refuse leader_priority at the standalone port: it is per node, and that port would set it on
-  // the current leader instead of the node that the client means.
-  const auto is_priority = [](std::string_view word) { return same_word(word, "leader_priority"); };
-  if (std::ranges::any_of(pairs, is_priority) &&
-      refuse_at_standalone_port(context, "leader_priority"))
+  const auto is_per_node = [](std::string_view word) { return same_word(word, kPerNodeSetting); };
+  if (std::ranges::any_of(pairs, is_per_node) &&
+      refuse_at_standalone_port(context, kPerNodeSetting)) {
     return;
+  }
   const std::string error = change_node_settings(context.host, pairs);
   if (!error.empty()) return context.reply.error(error);
   context.reply.ok();

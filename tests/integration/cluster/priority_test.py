@@ -13,6 +13,9 @@ class Priority(unittest.TestCase):
             preferred = cluster.followers()[0]
             with Connection((HOST, preferred.single_port)) as proxied:
                 self.assertIn("is for one node", proxied.call("CONFIG", "SET", "leader_priority", "100"))
+                # Tools write back what they have read.
+                self.assertNotIn(b"leader_priority", proxied.call("CONFIG", "GET", "*"))
+            self.assertEqual(preferred.call("CONFIG", "GET", "leader_priority"), [b"leader_priority", b"50"])
             with Load(cluster) as load:
                 load.wait_acknowledged_after(0, seconds=10)
                 self.assertEqual(preferred.call("CONFIG", "SET", "leader_priority", "100"), "OK")

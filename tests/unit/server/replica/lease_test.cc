@@ -84,6 +84,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   // Whether this node would vote for member 3 now.
   bool would_elect_another() {
     sent_.clear();
+    replica_->consensus().begin_turn();
     replica_->step({.from = 3,
                     .to = 1,
                     .term = 9,
