@@ -35,6 +35,8 @@ jobs:
             run: scripts/dev/mutants.sh
           - name: chaos
             run: scripts/dev/chaos.sh --minutes 30
+          - name: upgrade
+            run: git config --global --add safe.directory "$PWD" && scripts/dev/upgrade.sh --minutes 10
           - name: fuzz
             run: scripts/dev/fuzz.sh 900
           - name: redis-suite
@@ -45,5 +47,7 @@ jobs:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade test builds an older commit
       - run: scripts/bootstrap.sh build run test
       - run: ${{ matrix.run }}

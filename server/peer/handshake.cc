@@ -7,8 +7,8 @@
 #include <openssl/rand.h>
 
 #include <algorithm>
-#include <initializer_list>
 #include <utility>
+#include <vector>
 
 #include "base/check.h"
 #include "base/wire.h"
@@ -35,9 +35,12 @@ std::string new_nonce() {
   return nonce;
 }
 
-// Returns the HMAC-SHA256 of `parts` under `secret`. Each part is prefixed with its length, so that
-// different lists of parts never give the same input.
-std::string prove(std::string_view secret, std::initializer_list<std::string_view> parts) {
+// Returns the HMAC-SHA256 of `parts` and `channel` under `secret`. Each is prefixed with its
+// length, so that different lists never give the same input. An empty channel is left out, so that
+// the proofs in plain text are those of a release without TLS.
+std::string prove(std::string_view secret, std::string_view channel,
+                  std::vector<std::string_view> parts) {
+  if (!channel.empty()) parts.insert(parts.begin() + 1, channel);  // after the label
   std::string said;
   for (const std::string_view part : parts) {
     put_fixed<uint64_t>(said, part.size());
@@ -72,7 +75,7 @@ OutgoingHandshake::OutgoingHandshake(Hello hello, const std::vector<std::string>
 std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChallenge && challenge_.empty() && !frame.payload.empty()) {
     challenge_ = frame.payload;
-    return Step{.proof = prove(secret_, {kDiallerProofLabel, channel_, hello_, challenge_})};
+    return Step{.proof = prove(secret_, channel_, {kDiallerProofLabel, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
     if (frame.payload.empty())
@@ -98,7 +101,7 @@ std::expected<std::string_view, std::string> OutgoingHandshake::proved(
   const std::string_view proof = payload.substr(0, kProofBytes);
   const std::string_view said = payload.substr(proof.size());
   if (!challenge_.empty() &&
-      equal(proof, prove(secret_, {role, channel_, hello_, challenge_, said}))) {
+      equal(proof, prove(secret_, channel_, {role, hello_, challenge_, said}))) {
     return said;
   }
   return fault("it does not know the cluster's secret: somebody else answers at this address");
@@ -119,7 +122,7 @@ const std::string& IncomingHandshake::challenge(std::string_view hello) {
 
 std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proof) {
   const auto known = std::ranges::find_if(secrets_, [&](const std::string& secret) {
-    return equal(proof, prove(secret, {kDiallerProofLabel, channel_, hello_, challenge_}));
+    return equal(proof, prove(secret, channel_, {kDiallerProofLabel, hello_, challenge_}));
   });
   if (known == secrets_.end()) {
     return fault(
@@ -133,12 +136,12 @@ std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proo
 std::string IncomingHandshake::welcome(const Hello& own) const {
   std::string said;
   encode_hello(own, said);
-  return prove(secret_, {kWelcomeProofLabel, channel_, hello_, challenge_, said}) + said;
+  return prove(secret_, channel_, {kWelcomeProofLabel, hello_, challenge_, said}) + said;
 }
 
 std::string IncomingHandshake::refusal(std::string_view reason) const {
   const std::string said = printable(reason);
-  return prove(secret_, {kRefusalProofLabel, channel_, hello_, challenge_, said}) + said;
+  return prove(secret_, channel_, {kRefusalProofLabel, hello_, challenge_, said}) + said;
 }
 
 }  // namespace raftkv::server

@@ -1,12 +1,15 @@
-// The greeting between two nodes, without a network.
+// The handshake between two nodes, without a network.
 #include "server/peer/handshake.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <openssl/hmac.h>
 
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "base/wire.h"
 
 namespace raftkv::server {
 namespace {
@@ -47,6 +50,49 @@ TEST(Handshake, PeersThatShareASecretAuthenticateEachOther) {
   ASSERT_TRUE(step) << step.error();
   EXPECT_EQ(step->welcome->node_id, 2u);
   EXPECT_EQ(step->welcome->incarnation, 1002u);
+}
+
+// The proofs as a release without TLS computes them. A rolling upgrade from it depends on these.
+std::string proof_before_tls(const std::vector<std::string>& parts) {
+  std::string input;
+  for (const std::string& part : parts) {
+    put_fixed<uint64_t>(input, part.size());
+    input += part;
+  }
+  std::string proof(32, '\0');
+  HMAC(EVP_sha256(), kNew.data(), static_cast<int>(kNew.size()),
+       reinterpret_cast<const unsigned char*>(input.data()), input.size(),
+       reinterpret_cast<unsigned char*>(proof.data()), nullptr);
+  return proof;
+}
+
+TEST(Handshake, InPlainTextTheProofsAreThoseOfAReleaseWithoutTls) {
+  Meeting meeting({kNew}, {kNew});
+  const std::string hello = meeting.dialler.hello();
+  const std::string challenge = meeting.acceptor.challenge(hello);
+  const std::string proof = proof_before_tls({"dialler", hello, challenge});
+  EXPECT_EQ(meeting.dialler.on_frame({FrameType::kChallenge, challenge})->proof, proof);
+  ASSERT_TRUE(meeting.acceptor.check(proof));
+  const std::string refusal = proof_before_tls({"refusal", hello, challenge, "no"}) + "no";
+  EXPECT_EQ(meeting.acceptor.refusal("no"), refusal);
+  std::string own;
+  encode_hello(hello_of(2, 1), own);
+  const std::string welcome = proof_before_tls({"welcome", hello, challenge, own}) + own;
+  EXPECT_EQ(meeting.acceptor.welcome(hello_of(2, 1)), welcome);
+  EXPECT_TRUE(meeting.dialler.on_frame({FrameType::kWelcome, welcome}));
+}
+
+TEST(Handshake, AProofHoldsOnlyOnItsOwnChannel) {
+  const std::vector<std::string> channels = {"", "one", "two"};
+  for (const std::string& of_dialler : channels) {
+    for (const std::string& of_acceptor : channels) {
+      OutgoingHandshake dialler(hello_of(1, 2), {kNew}, of_dialler);
+      IncomingHandshake acceptor({kNew}, of_acceptor);
+      const auto step =
+          dialler.on_frame({FrameType::kChallenge, acceptor.challenge(dialler.hello())});
+      EXPECT_EQ(acceptor.check(step->proof).has_value(), of_dialler == of_acceptor);
+    }
+  }
 }
 
 // While a secret is being changed, the nodes have different lists of secrets.
