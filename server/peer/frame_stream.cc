@@ -40,7 +40,10 @@ void FrameStream::on_connected(int status) {
 
 void FrameStream::on_input_waiting() {
   const auto done = stream_.step_handshake();
-  if (!done) return close("no TLS (" + done.error() + "); does that node have --peer_tls=off?");
+  if (!done) {
+    return close("no TLS (" + done.error() +
+                 "); does that node have --peer_tls=off, or a release without TLS?");
+  }
   if (*done) on_connected(0);
 }
 

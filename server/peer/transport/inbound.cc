@@ -60,8 +60,9 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
   if (options_.tls == PeerTls::kRequire && !stream_.has_tls()) {
     refuse(
         fmt::format("node {} requires TLS, and node {} dials without: give that one "
-                    "--peer_tls=require or prefer",
-                    registry_.self_id(), hello.node_id));
+                    "--peer_tls=require or prefer. If its release has no TLS, give node {} "
+                    "--peer_tls=allow",
+                    registry_.self_id(), hello.node_id, registry_.self_id()));
     return {};
   }
   if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
