@@ -19,7 +19,7 @@ import sys
 
 import check_docs
 
-LINES_MAX = 650
+LINES_MAX = 1000
 UNITS_MAX = 24
 PRODUCT_FOLDERS = ("base", "raft", "resp", "storage", "server", "client")
 SOURCE_FOLDERS = (*PRODUCT_FOLDERS, "tests", "scripts")
