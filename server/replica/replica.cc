@@ -30,10 +30,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
       poison_recovery_(consensus_, state_, dataset_, members_, leadership_, poison_vote_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, poison_vote_,
-               recovered.last_index),
-      turn_(pause_, consensus_, state_, clock_sync_, dataset_, members_, versions_, leadership_,
-            gates_, read_barrier_, batches_, pub_sub_, observers_, feed_, executor_, digests_,
-            poison_recovery_, applier_, turn_waits_, replication_waits_) {
+               recovered.last_index) {
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
@@ -41,7 +38,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
 
 // Stops leading to end any paused script, which would otherwise keep its session alive.
 Replica::~Replica() {
-  if (consensus_.leading()) turn_.stop_leading();
+  if (consensus_.leading()) stop_leading();
 }
 
 void Replica::step(raft::Message message) {
@@ -59,7 +56,7 @@ void Replica::visit_core() {
   stats().standby_turns += inbox.standby_turns;
   // Starts leading at once, so that the commands in the rest of this turn are executed. There is no
   // other leader to redirect them to.
-  if (node().is_leader() && node().term() != consensus_.leading_term()) turn_.sync_role_with_core();
+  if (node().is_leader() && node().term() != consensus_.leading_term()) sync_role_with_core();
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
   }
@@ -115,7 +112,7 @@ bool Replica::install(LoadedState state) {
   dataset_.snapshots().abandon();
   if (!consensus_.node().restore(state.meta)) return false;
   // Leadership may have been lost in this turn.
-  turn_.sync_role_with_core();
+  sync_role_with_core();
   digests_.forget();
   applier_.forget();
   dataset_.install(std::move(state));
@@ -134,7 +131,7 @@ void Replica::set_client_limits(const ClientLimits& limits) {
 }
 
 raft::MonotonicUs Replica::next_deadline() const {
-  return std::min({node().next_deadline(), leadership_.next_deadline(turn_.is_drained()),
+  return std::min({node().next_deadline(), leadership_.next_deadline(is_drained()),
                    read_barrier_.next_deadline(), dataset_.next_deadline(),
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),

@@ -2,8 +2,8 @@
 // RocksDB. Its host passes in messages, completions and time, and does the I/O that the replica
 // asks for (replica_ports.h). So the simulator runs the same code as the server.
 //
-// This class only wires the parts together. A turn is any number of inputs and commands of
-// sessions, then one end_turn(). Single-threaded: the loop's thread.
+// This class owns the parts, and runs them in order (turn.cc). A turn is any number of inputs and
+// commands of sessions, then one end_turn(). Single-threaded: the loop's thread.
 #pragma once
 
 #include <algorithm>
@@ -22,7 +22,6 @@
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
-#include "server/replica/turn.h"
 
 namespace raftkv::server {
 
@@ -51,7 +50,7 @@ class Replica {
   // must not remove the file: it may be one of the replica's own, and old files are removed later.
   bool install(LoadedState state);
   // Proposes, sends, persists, applies and answers. True: call it again at once.
-  bool end_turn() { return turn_.end(); }
+  bool end_turn();
   // When end_turn() must be called even if no input comes, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;
 
@@ -59,6 +58,11 @@ class Replica {
 
   // True if this node leads, as far as it knows, and takes commands.
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
+  // True if the leader may promote the member to a voter: it is known to support the cluster
+  // version at the end of the log.
+  bool may_become_voter(raft::NodeId id) const {
+    return executor_.has_applied_barriers() && versions_.is_up_to_date(id);
+  }
   // How many sessions have a command that waits for other clients, or for the end of a pause.
   size_t blocked_count() const;
   // The fields of ReplicaOptions that set_client_limits() changes while the replica runs.
@@ -108,6 +112,23 @@ class Replica {
 
  private:
   void on_side_message(const SharedCore::ReceivedSideMessage& arrived);
+  // True if no write is being executed or in flight. Batches that only carry a time for reads don't
+  // count: there may always be one.
+  bool is_drained() const {
+    return state_.databases().undo().empty() && !executor_.scripts().paused();
+  }
+
+  // turn.cc
+  void sync_role_with_core();
+  void begin_leading(raft::Term term);
+  void stop_leading();
+  void lead();
+  void promote_learner();
+  void propose();
+  bool work_in_background();
+  bool process_ready();
+  void resume_waiting();
+  std::vector<Waiter*> end_replication_waits();
 
   // Each part uses only parts that are declared before it.
   ReplicaOptions options_;
@@ -135,7 +156,6 @@ class Replica {
   Applier applier_;
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;
-  Turn turn_;
 };
 
 }  // namespace raftkv::server

@@ -1,17 +1,15 @@
 // What a replica does at the end of each turn, phase by phase.
-#include "server/replica/turn.h"
-
 #include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <utility>
 #include <vector>
 
-#include "base/check.h"
+#include "server/replica/replica.h"
 
 namespace raftkv::server {
 
-bool Turn::end() {
+bool Replica::end_turn() {
   consensus_.begin_turn();
   // Messages that were read in this turn may have waited while the process was stopped. Leases must
   // be checked against a later time than theirs, so the clock is read again.
@@ -48,7 +46,7 @@ bool Turn::end() {
 }
 
 // Adopts the core's membership and role.
-void Turn::sync_role_with_core() {
+void Replica::sync_role_with_core() {
   members_.sync_with_core();
   const raft::Term term = node().is_leader() ? node().term() : 0;
   if (term == consensus_.leading_term()) return;
@@ -57,19 +55,20 @@ void Turn::sync_role_with_core() {
   consensus_.ports().leadership_changed(node().status());
 }
 
-void Turn::begin_leading(raft::Term term) {
+void Replica::begin_leading(raft::Term term) {
   leadership_.begin(term);
   clock_sync_.begin_leading();
   executor_.begin_leading();
 }
 
-void Turn::stop_leading() {
+// Undoes the writes that are not committed, and ends a paused script.
+void Replica::stop_leading() {
   leadership_.end();
   executor_.roll_back();
 }
 
 // Runs the leader's periodic work.
-void Turn::lead() {
+void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
   executor_.advance(/*may_evict=*/!pause_.holds_writes(monotonic_us()));
@@ -77,21 +76,21 @@ void Turn::lead() {
 
 // Promotes a learner that has caught up, if it supports the cluster version. Otherwise it would
 // stop at the upgrade's entry, and count for the quorum without ever answering.
-void Turn::promote_learner() {
+void Replica::promote_learner() {
   const raft::NodeId learner = members_.learner_to_promote();
-  if (learner == 0 || !may_become_voter(learner, executor_, versions_)) return;
+  if (learner == 0 || !may_become_voter(learner)) return;
   // If another change is in progress, a later turn tries again.
   (void)members_.change({.kind = raft::MemberChange::Kind::kPromote, .id = learner});
 }
 
-void Turn::propose() {
+void Replica::propose() {
   if (!dataset_.diverged()) batches_.propose();
   leadership_.advance_transfer(is_drained());
 }
 
 // Does a slice of the snapshot, of the digest and of freeing memory, and compacts the log. True if
 // there is more to do at once.
-bool Turn::work_in_background() {
+bool Replica::work_in_background() {
   // The steps of lazy free per turn: some hundred keys left by FLUSHALL or an installed snapshot.
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
@@ -102,7 +101,7 @@ bool Turn::work_in_background() {
 }
 
 // Processes the core's raft::Ready. False if there is none.
-bool Turn::process_ready() {
+bool Replica::process_ready() {
   if (!consensus_.node().has_ready(applier_.accepts_entries())) return false;
   raft::Ready ready = consensus_.node().take_ready(applier_.accepts_entries());
   applier_.enqueue_committed(std::move(ready.apply));
@@ -115,13 +114,13 @@ bool Turn::process_ready() {
   return true;
 }
 
-void Turn::resume_waiting() {
+void Replica::resume_waiting() {
   for (Waiter* waiter : end_replication_waits()) waiter->resume();
   if (turn_waits_.empty()) return;
   for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
 }
 
-std::vector<Waiter*> Turn::end_replication_waits() {
+std::vector<Waiter*> Replica::end_replication_waits() {
   if (replication_waits_.empty()) return {};
   if (!consensus_.node().is_leader()) return replication_waits_.take_all();
   std::vector<raft::Index> matches;

@@ -247,7 +247,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
           fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
     }
   }
-  if (promote && !force && !may_become_voter(*id, replica.executor(), replica.versions())) {
+  if (promote && !force && !replica.may_become_voter(*id)) {
     return admin_error(
         fmt::format("TRYAGAIN node {} has not said lately that it supports cluster version {}; "
                     "start it with a release that does",

@@ -33,7 +33,8 @@ class Consensus {
   ReplicaPorts& ports() const { return ports_; }
 
   // The term in which the main thread acts as leader; 0 if it does not. Lags behind the Raft core
-  // until Turn::sync_role_with_core(), because a change of role must answer all waiting commands.
+  // until Replica adopts the core's role, because a change of role must answer all waiting
+  // commands.
   raft::Term leading_term() const { return leading_term_; }
   bool leading() const { return leading_term_ != 0; }
   void set_leading_term(raft::Term term);
