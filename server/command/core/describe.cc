@@ -229,6 +229,9 @@ constexpr GroupCategory kGroupCategories[] = {{"set", "@set"},
 
 std::vector<std::string_view> category_names(const CommandSpec& spec) {
   const std::string_view group = spec.group;
+  // ACL rules that were written for Redis know nothing of our own administrative commands. So the
+  // other flags of these commands, which say how they run, must not grant them.
+  if (group == "raft" && (spec.flags & kAdmin) != 0) return {"@admin", "@slow", "@dangerous"};
   // A container without a handler is never called without a subcommand, which has its own
   // categories.
   const bool by_group =

@@ -378,7 +378,7 @@ std::span<const CommandSpec> generic_commands() {
            "IDLETIME or FREQ counts if maxmemory-policy uses it, and on the node that answers."},
       {.name = "restore-asking",
        .arity = -4,
-       .flags = kWrite | kDenyOom | kDangerousCategory,
+       .flags = kWrite | kDenyOom | kKeyspaceCategory | kDangerousCategory,
        .keys = one_key(kKeyOw | kKeyUpdate),
        .data = generic::restore,
        .group = "server",

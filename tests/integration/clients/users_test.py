@@ -90,6 +90,19 @@ class AccessControl(ClusterTestCase):
             self.assertEqual(self.leader.call("ACL", "DELUSER", "app"), 1)
             self.assertTrue(all(connection.closed_within(20 * TIME_FACTOR) for connection in [*connections, sentinel]))
 
+    def test_only_the_administrative_categories_grant_our_own_commands(self):
+        for_applications = {b"raft.once", b"raft.session|open", b"raft.session|close"}
+        for category in set(self.leader.call("ACL", "CAT")) - {b"admin", b"dangerous", b"slow"}:
+            granted = {name for name in self.leader.call("ACL", "CAT", category) if name.startswith(b"raft.")}
+            self.assertLessEqual(granted, for_applications, category)
+        own = {name for name in self.leader.call("COMMAND", "LIST") if name.startswith(b"raft.")}
+        containers = {name.partition(b"|")[0] for name in own if b"|" in name}
+        administrative = {name for name in own - containers - for_applications if not name.endswith(b"|help")}
+        for category in ("admin", "dangerous"):
+            self.assertLessEqual(administrative, set(self.leader.call("ACL", "CAT", category)))
+        with login(self.leader.address, *self.set_user("worker", "~jobs:*", "+@list", "+@blocking", "+@connection")) as worker:
+            self.assertRegex(worker.call("RAFT.MEMBERS", "REMOVE", self.follower.id), "^NOPERM")
+
     def test_a_subscriber_gets_no_message_from_after_its_deletion(self):
         leader = self.cluster.wait_leader(agreed=True)
         leader.call("ACL", "SETUSER", "reader", "on", ">p", *ALL)
@@ -160,7 +173,25 @@ class AccessControl(ClusterTestCase):
             self.assertTrue(operator.closed_within(20 * TIME_FACTOR))
 
 
+def permitted_commands(admin, user):
+    """Without HELP, and without the commands that need no login."""
+    permitted = set()
+    for command in admin.call("COMMAND"):
+        for name, arity, flags, *_ in command[9] or [command]:
+            words = name.decode().split("|")
+            call = words + ["1"] * (abs(arity) - len(words))
+            if words[-1] != "help" and "no_auth" not in flags and admin.call("ACL", "DRYRUN", user, *call) == "OK":
+                permitted.add(name.decode())
+    return permitted - {"raft.once"}  # it is checked as the command that it carries
+
+
 class DocumentedUsers(unittest.TestCase):
+    NEEDED = {
+        "monitoring": "ping info raft.members|list raft.events raft.findings",
+        "backup": "ping info readonly dbsize save raft.members|list raft.findings raft.snapshot|info raft.snapshot|read "
+        "raft.backup|log raft.backup|done",
+    }
+
     def test_the_users_of_the_page_on_security_can_do_their_work_and_a_backup_keeps_them(self):
         lines = re.findall(r"^ACL SETUSER .*", pathlib.Path(ROOT, "docs/operating/security.md").read_text(), re.MULTILINE)
         with Cluster(1) as cluster, tempfile.TemporaryDirectory() as home:
@@ -182,6 +213,8 @@ class DocumentedUsers(unittest.TestCase):
             self.assertEqual([http_status(node, path, "monitoring:p@ss") for path in ("/metrics", "/api/status")], [200, 200])
             with login(node.address, "admin", "p@ss") as admin:
                 self.assertEqual(admin.call("ACL", "LOG"), [])
+                for user, needed in self.NEEDED.items():
+                    self.assertEqual(permitted_commands(admin, user), set(needed.split()), user)
             for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}", "app doctor", "backup events"):
                 self.assertIn("NOPERM", run(*call.split())[1])
             self.assertRegex(run("monitoring", "events")[1], r"The user backup at \S+ has sent: RAFT.SNAPSHOT READ")
