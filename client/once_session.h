@@ -29,8 +29,8 @@ class OnceSession {
   void on_opened(int64_t id);
   // Records that session `id` has expired. Does nothing if a newer session is open.
   void on_expired(int64_t id);
-  // `error`: the final reply to RAFT.SESSION OPEN. If it says that the command is unknown, as an
-  // old release or plain Redis does, unsupported() becomes true.
+  // `error`: the final reply to RAFT.SESSION OPEN. If it says that the command is unknown, as
+  // Redis does, unsupported() becomes true.
   void on_open_refused(std::string_view error);
   // The number for a command that was not sent before. The session must be open.
   OnceNumber next() { return {id_, ++last_sequence_}; }

@@ -129,7 +129,7 @@ int main(int argc, char** argv) {
     std::printf("raftkv-server version %s, peer protocol %u, cluster version %u\n",
                 raftkv::server::kRaftkvVersion,
                 static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
-                raftkv::data::kNewestClusterVersion);
+                raftkv::data::newest_cluster_version());
     return 0;
   }
   FLAGS_logtostderr = true;

@@ -1,3 +1,11 @@
+# With this object a program has one more cluster version. raftkv-server-next is the server with it.
+add_library(raftkv_next_release OBJECT support/next_release.cc)
+target_link_libraries(raftkv_next_release PUBLIC raftkv_command)
+raftkv_use_profile(raftkv_next_release plain)
+add_executable(raftkv-server-next)
+target_link_libraries(raftkv-server-next PRIVATE raftkv_next_release raftkv_main)
+set_target_properties(raftkv-server-next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
 # tests/unit mirrors the source tree, with one program for each folder.
 raftkv_test(unit/base ONE_THREAD LINK raftkv_base)
 raftkv_test(unit/raft ONE_THREAD LINK raftkv_raft LONG RandomWorld.*)
@@ -9,6 +17,7 @@ raftkv_test(unit/server/command ONE_THREAD LINK raftkv_command)
 raftkv_test(unit/server/lua LINK raftkv_lua)
 raftkv_test(unit/server/replica LINK raftkv_replica raftkv_log)
 raftkv_test(unit/server/session LINK raftkv_replica raftkv_log)
+raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_log)
 foreach(folder auth health http net node peer proxy recovery sentinel settings)
   raftkv_test(unit/server/${folder} LINK raftkv_server)
 endforeach()
@@ -37,9 +46,10 @@ add_library(raftkv_sim STATIC ${sim_sources})
 target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_log raftkv_check)
 raftkv_use_profile(raftkv_sim plain)
 raftkv_unite(raftkv_sim 15)
-raftkv_test(sim/test PROGRAM sim_test LINK raftkv_sim LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds*)
+raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim
+  LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds*)
 add_executable(raftkv-sim sim/tool/sim_main.cc)
-target_link_libraries(raftkv-sim PRIVATE raftkv_sim)
+target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim)
 raftkv_use_profile(raftkv-sim plain)
 set_target_properties(raftkv-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 

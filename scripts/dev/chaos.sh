@@ -14,7 +14,7 @@
 #   --eviction      a small maxmemory, so that keys are evicted all the time; locks are not checked then
 #   --secure        clients need TLS, and a user with key patterns
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
-#   --upgrade_from P  begin with the server P of an older release: see upgrade.sh
+#   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease
 #
@@ -33,7 +33,7 @@ done
 ensure_binaries
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
   "$ROOT/scripts/bootstrap.sh" run test full
-  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock
+  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock raftkv-server-next
 fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"

@@ -52,7 +52,7 @@ XGROUP CREATE empty-stream group $ MKSTREAM
 FUNCTION LOAD "#!lua name=lib\\nredis.register_function('one', function() return 1 end)"
 """
 
-# What cluster version 1 can't hold, by key. A server that lacks one of a key's commands does not get the key.
+# What Redis 7.0 can't hold, by key. A server that lacks one of a key's commands does not get the key.
 UNSUPPORTED = {
     "small-ttls": f"HSET small-ttls a 1 b 2\nHPEXPIREAT small-ttls {FUTURE} FIELDS 1 b",
     "large-ttls": f"HSET large-ttls a {LONG} b 2\nHPEXPIREAT large-ttls {FUTURE} FIELDS 1 a",

@@ -23,8 +23,8 @@ constexpr int64_t kClusterTimeOffUs = 5'000'000;
 // For these settings the leader's value takes precedence: the leader applies it before a command
 // enters the log, or writes it into the log. For all other settings each node uses its own value.
 constexpr std::array<std::string_view, 8> kSettingsTakenFromLeader = {
-    "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
-    "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
+    "digest_interval_s", "heartbeat_ms",        "max_entry_bytes", "session_replies",
+    "session_ttl_s",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
 using Members = std::vector<const MemberStatus*>;
 

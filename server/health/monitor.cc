@@ -35,7 +35,7 @@ constexpr size_t kClockSamplesMax = 8;
 // Settings that must be the same on all nodes, so that the next leader treats clients and commands
 // in the same way.
 constexpr std::string_view kSharedSettings[] = {"client-query-buffer-limit",
-                                                "digest_interval",
+                                                "digest_interval_s",
                                                 "election_timeout_ms",
                                                 "follower_reads",
                                                 "heartbeat_ms",
@@ -49,7 +49,7 @@ constexpr std::string_view kSharedSettings[] = {"client-query-buffer-limit",
                                                 "sentinel_name",
                                                 "session_replies",
                                                 "session_reply_bytes",
-                                                "session_ttl",
+                                                "session_ttl_s",
                                                 "sessions_bytes_max",
                                                 "sessions_max",
                                                 "timeout",
@@ -364,7 +364,7 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
       result.behind = known->behind;
     } else {
       // The leader lists the followers that it hears. But the list counts only if its report names
-      // it as the leader: one from an older release may date from before its election.
+      // it as the leader: it may date from before its election.
       heard_by_leader = leader->leader != status.leader;
     }
   }

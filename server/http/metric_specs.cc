@@ -16,7 +16,7 @@ constexpr MetricSpec kSpecs[] = {
     {"connected_clients", "connected_clients", kGauge, "Connections on the client port."},
     {"maxclients", "max_clients", kGauge, "How many clients may be connected."},
     {"blocked_clients", "blocked_clients", kGauge, "Clients that wait in a blocking command."},
-    {"relayed_clients", "relayed_clients", kGauge, "Clients that this node proxies to the leader."},
+    {"proxied_clients", "proxied_clients", kGauge, "Clients that this node proxies to the leader."},
     {"client_recent_max_input_buffer", "client_recent_max_input_buffer_bytes", kGauge,
      "The longest unprocessed input of a client."},
     {"client_recent_max_output_buffer", "client_recent_max_output_buffer_bytes", kGauge,

@@ -41,8 +41,7 @@ void FrameStream::on_connected(int status) {
 void FrameStream::on_input_waiting() {
   const auto done = stream_.step_handshake();
   if (!done) {
-    return close("no TLS (" + done.error() +
-                 "); does that node have --peer_tls=off, or a release without TLS?");
+    return close("no TLS (" + done.error() + "); does that node have --peer_tls=off?");
   }
   if (*done) on_connected(0);
 }

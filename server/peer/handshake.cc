@@ -36,11 +36,10 @@ std::string new_nonce() {
 }
 
 // Returns the HMAC-SHA256 of `parts` and `channel` under `secret`. Each is prefixed with its
-// length, so that different lists never give the same input. An empty channel is left out, so that
-// the proofs in plain text are those of a release without TLS.
+// length, so that different lists never give the same input.
 std::string prove(std::string_view secret, std::string_view channel,
                   std::vector<std::string_view> parts) {
-  if (!channel.empty()) parts.insert(parts.begin() + 1, channel);  // after the label
+  parts.insert(parts.begin() + 1, channel);  // after the label
   std::string said;
   for (const std::string_view part : parts) {
     put_fixed<uint64_t>(said, part.size());

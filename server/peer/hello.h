@@ -18,8 +18,8 @@ namespace raftkv::server {
 // The versions of the peer protocol that this program speaks after the handshake. The handshake
 // itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can exchange a
 // hello. Versions before 6 were never released.
-inline constexpr uint32_t kPeerProtocolLowest = 6;
-inline constexpr uint32_t kPeerProtocolVersion = 6;
+inline constexpr uint32_t kPeerProtocolLowest = 7;
+inline constexpr uint32_t kPeerProtocolVersion = 7;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4096;

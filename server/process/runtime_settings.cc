@@ -23,7 +23,7 @@ constexpr std::string_view kRequirepass = "requirepass";
 const SettingSpec* find_by_config_name(std::string_view name) {
   for (const SettingSpec& spec : setting_table()) {
     if (spec.config_name() == name) return &spec;
-    if (!name.empty() && (spec.redis_alias == name || spec.former_name == name)) return &spec;
+    if (!name.empty() && spec.redis_alias == name) return &spec;
   }
   return nullptr;
 }
@@ -104,7 +104,7 @@ std::vector<Setting> RuntimeSettings::all() const {
   std::vector<Setting> settings;
   for (const SettingSpec& spec : setting_table()) {
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // requirepass is added below, masked
-    for (const std::string_view name : {spec.config_name(), spec.redis_alias, spec.former_name}) {
+    for (const std::string_view name : {spec.config_name(), spec.redis_alias}) {
       if (name.empty()) continue;
       settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
                           spec.change == SettingSpec::Change::kAtOnce});

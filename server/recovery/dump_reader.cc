@@ -11,7 +11,6 @@
 
 #include "base/check.h"
 #include "storage/snapshot/rdb/rdb_file.h"
-#include "storage/snapshot/rdb/rdb_payload.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_header.h"
 
@@ -108,10 +107,6 @@ class DumpReader {
       return fmt::format("the key {} is in database {}, but --databases={} allows only 0 to {}",
                          key(), reader.database(), options_.databases, options_.databases - 1);
     }
-    if (storage::cluster_version_for(reader.container()) > options_.cluster_version) {
-      return fmt::format("the key {} needs a newer cluster version than --max_cluster_version={}",
-                         key(), options_.cluster_version);
-    }
     // Skips a key that expired at or before the Unix epoch, because all nodes agree that it is
     // gone.
     if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= 0) return "";
@@ -129,9 +124,6 @@ class DumpReader {
     storage::SnapshotParts parts = fields_.take_parts();
     auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
     if (!users) return "its users: " + users.error();
-    if (users->changes != 0 && options_.cluster_version < 2) {
-      return "its users need a newer cluster version than --max_cluster_version allows";
-    }
     dump_.users.restore(std::move(*users));
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
     if (!settings) return "its settings: " + settings.error();

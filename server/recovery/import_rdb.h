@@ -25,7 +25,7 @@ struct ImportRdbOptions {
   uint64_t node_id = 0;
   ClusterFlags flags{};
   uint32_t databases = data::Databases::kDefaultCount;
-  uint32_t cluster_version = data::kNewestClusterVersion;
+  uint32_t cluster_version = data::newest_cluster_version();
 };
 
 struct ImportRdbReport {

@@ -52,7 +52,7 @@ std::expected<LoggedSkipsAndVerdict, std::string> find_skips_and_verdict(const H
       decisions.verdict = *verdict;
     // This release can't read what comes after an upgrade that it does not know.
     const auto* upgrade = std::get_if<Upgrade>(&what);
-    return upgrade == nullptr || upgrade->version <= data::kNewestClusterVersion;
+    return upgrade == nullptr || upgrade->version <= data::newest_cluster_version();
   });
   if (read >= target) return decisions;
   if (walked) return Failure(fmt::format("entry {} and those after it need a newer release", read));

@@ -15,7 +15,6 @@
 #include "server/node/stagger.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/name_settings.h"
-#include "server/settings/setting_field.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -227,7 +226,15 @@ void derive_options(Config& config) {
   replica.hash_seed = draw();
   replica.commit_stall_us = std::max(replica.raft.disk_stall_us, replica.raft.election_timeout_us);
   if (replica.script_memory_bytes == 0) replica.script_memory_bytes = default_script_memory();
-  replica.snapshots.job.backlog_bytes_max /= small_machine_divisor(usable_memory());
+  if (replica.cluster_version_max == 0 ||
+      replica.cluster_version_max > data::newest_cluster_version()) {
+    replica.cluster_version_max = data::newest_cluster_version();
+  }
+  const uint64_t divisor = small_machine_divisor(usable_memory());
+  replica.snapshots.job.backlog_bytes_max /= divisor;
+  replica.raft.uncommitted_bytes_max /= divisor;
+  replica.raft.inflight_bytes_max /= divisor;
+  config.peer_queue_bytes_max /= divisor;
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = per_node_offset(config.node_id, snapshots.log_bytes);
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;

@@ -16,6 +16,7 @@
 #include "server/replica/replica.h"
 #include "server/sentinel/sentinel_options.h"
 #include "server/settings/given_settings.h"
+#include "server/settings/setting_table.h"
 
 namespace raftkv::server {
 
@@ -83,7 +84,7 @@ struct Config {
   bool latency_tracking = true;
   std::string latency_percentiles;
   uint64_t shutdown_grace_ms = 0;
-  size_t peer_queue_bytes_max = 0;
+  size_t peer_queue_bytes_max = 64 * kMiB;  // for one peer
   uint64_t snapshot_rate_bytes = 0;
   uint64_t flush_keep_us = 0;
   ReplicaOptions replica;

@@ -123,9 +123,9 @@ constexpr std::pair<std::string_view, std::string_view> kHelpHeadings[] = {
     {"maxmemory", "Memory and clients"},
     {"busy_reply_threshold", "Scripts"},
     {"slowlog_log_slower_than", "Logging and diagnosis"},
-    {"session_ttl", "Sessions of RAFT.ONCE"},
+    {"session_ttl_s", "Sessions of RAFT.ONCE"},
     {"snapshot_log_bytes", "Snapshots"},
-    {"digest_interval", "Maintenance"}};
+    {"digest_interval_s", "Maintenance"}};
 
 // Strips Markdown backticks and links from a setting's description, for --help.
 std::string without_markup(std::string text) {
@@ -210,11 +210,7 @@ std::expected<void, std::string> GivenSettings::read_file() {
                                  value.error()));
     }
     if (command_line_.contains(spec->name)) continue;
-    // The parser has rejected repeated names, but does not know a setting's former name.
-    const auto [first, is_new] = lines_.emplace(spec->name, Line{line.number, line.value});
-    if (!is_new) {
-      return refused(fmt::format("{} is already set in line {}", spec->name, first->second.number));
-    }
+    lines_.emplace(spec->name, Line{line.number, line.value});
   }
   return {};
 }

@@ -8,41 +8,11 @@
 
 #include "base/parse_number.h"
 #include "server/cluster/inquiry.h"
-#include "server/settings/setting_field.h"
+#include "server/settings/setting_table.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {
 namespace {
-
-constexpr SettingSpec kNameSettings[] = {
-    {.name = "node_name",
-     .kind = SettingSpec::Kind::kText,
-     .default_value = "",
-     .field = FIELD(node_name),
-     .meaning = "A name for this node, instead of `--node_id`, `--cluster` and `--join`. With an "
-                "empty data directory it joins the cluster of its `--peers`, or replaces the "
-                "member with this name."},
-    {.name = "peers",
-     .kind = SettingSpec::Kind::kText,
-     .default_value = "",
-     .field = FIELD(unparsed.peers),
-     .meaning = "With `--node_name`: the peer addresses of 1 to 9 nodes, `host:port,...`. With "
-                "`--bootstrap` these are the founders."},
-    {.name = "announce",
-     .kind = SettingSpec::Kind::kText,
-     .default_value = "",
-     .default_description = "from `--listen` and `--peer_listen`",
-     .unit = "host",
-     .field = FIELD(unparsed.announce),
-     .meaning = "With `--node_name`: the host at which clients and other nodes reach this node."},
-    {.name = "bootstrap",
-     .kind = SettingSpec::Kind::kText,
-     .default_value = "",
-     .field = FIELD(bootstrap),
-     .meaning = "Lets the nodes in `--peers` found a cluster if all are empty. A Unix time in "
-                "seconds: until then. An absolute path: while that file exists; a node that has a "
-                "cluster deletes it. Empty: never."},
-};
 
 std::expected<void, std::string> set_peers(Config& config) {
   std::istringstream list(config.unparsed.peers);
@@ -77,10 +47,6 @@ std::expected<void, std::string> set_announced(Config& config) {
 }
 
 }  // namespace
-
-std::span<const SettingSpec> name_settings() {
-  return kNameSettings;
-}
 
 std::expected<void, std::string> set_name(Config& config) {
   const UnparsedSettings& texts = config.unparsed;

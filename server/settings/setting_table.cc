@@ -1,12 +1,12 @@
 #include "server/settings/setting_table.h"
 
 #include <algorithm>
-#include <vector>
+#include <type_traits>
 
 #include "server/command/transaction/once_command.h"
 #include "server/lua/interpreter.h"
 #include "server/peer/peer_options.h"
-#include "server/settings/setting_field.h"
+#include "server/settings/config.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
@@ -14,6 +14,35 @@ namespace {
 
 using Kind = SettingSpec::Kind;
 using Change = SettingSpec::Change;
+
+template <typename T>
+SettingValue value_of(const T& field) {
+  if constexpr (std::is_same_v<T, std::string>) {
+    return field;
+  } else if constexpr (std::is_same_v<T, OutputLimits>) {
+    return field.text();
+  } else {
+    return static_cast<uint64_t>(field);
+  }
+}
+
+template <typename T>
+void assign(T& field, const SettingValue& value) {
+  if constexpr (std::is_same_v<T, std::string>) {
+    field = std::get<std::string>(value);
+  } else if constexpr (std::is_same_v<T, OutputLimits>) {
+    field.merge(*OutputLimits::parse(std::get<std::string>(value)));
+  } else {
+    field = static_cast<T>(std::get<uint64_t>(value));
+  }
+}
+
+// Says where Config keeps the value of a setting.
+#define FIELD(path)                                                                   \
+  {                                                                                   \
+    [](const Config& config) { return value_of(config.path); },                       \
+        [](Config& config, const SettingValue& value) { assign(config.path, value); } \
+  }
 
 constexpr uint64_t kYearS = 365 * 24 * 3600;
 
@@ -50,6 +79,202 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(cluster_id),
      .meaning = "40 hexadecimal characters that name the cluster. It is stored at the first "
                 "start; later, a data directory with another id is refused."},
+    {.name = "node_name",
+     .kind = Kind::kText,
+     .default_value = "",
+     .field = FIELD(node_name),
+     .meaning = "A name for this node, instead of `--node_id`, `--cluster` and `--join`. With an "
+                "empty data directory it joins the cluster of its `--peers`, or replaces the "
+                "member with this name."},
+    {.name = "peers",
+     .kind = Kind::kText,
+     .default_value = "",
+     .field = FIELD(unparsed.peers),
+     .meaning = "With `--node_name`: the peer addresses of 1 to 9 nodes, `host:port,...`. With "
+                "`--bootstrap` these are the founders."},
+    {.name = "announce",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "from `--listen` and `--peer_listen`",
+     .unit = "host",
+     .field = FIELD(unparsed.announce),
+     .meaning = "With `--node_name`: the host at which clients and other nodes reach this node."},
+    {.name = "bootstrap",
+     .kind = Kind::kText,
+     .default_value = "",
+     .field = FIELD(bootstrap),
+     .meaning = "Lets the nodes in `--peers` found a cluster if all are empty. A Unix time in "
+                "seconds: until then. An absolute path: while that file exists; a node that has a "
+                "cluster deletes it. Empty: never."},
+    {.name = "listen",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "from `--cluster`, or 127.0.0.1:7001",
+     .unit = "host:port",
+     .field = FIELD(unparsed.listen),
+     .meaning = "The client port: for cluster-aware clients, which follow `MOVED` to the leader."},
+    {.name = "standalone_listen",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "host:port",
+     .field = FIELD(unparsed.standalone_listen),
+     .meaning = "The standalone port: there the cluster looks like one Redis server, for clients "
+                "that know only one address. Empty: none."},
+    {.name = "unixsocket",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "path",
+     .field = FIELD(unix_socket),
+     .meaning =
+         "A unix socket that behaves like the port of `--standalone_listen`. Its clients count "
+         "as clients on this machine. Empty: none."},
+    {.name = "unixsocketperm",
+     .kind = Kind::kOctal,
+     .default_value = "0",
+     .max = 0777,
+     .field = FIELD(unix_socket_mode),
+     .meaning = "The permissions of that socket's file in octal digits, such as `770`. A client "
+                "needs the permission to write. 0: as the umask says."},
+    {.name = "sentinel_listen",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "host:port",
+     .field = FIELD(unparsed.sentinel_listen),
+     .meaning =
+         "Where the node answers like a Redis Sentinel, usually port 26379. It sends clients "
+         "to the leader's `--standalone_listen`, so give both to all nodes. Empty: nowhere."},
+    {.name = "sentinel_name",
+     .kind = Kind::kText,
+     .default_value = "mymaster",
+     .field = FIELD(sentinel.name),
+     .meaning = "The name of the master that clients ask for at that port."},
+    {.name = "sentinel_requirepass",
+     .kind = Kind::kSwitch,
+     .default_value = "false",
+     .field = FIELD(sentinel.requires_password),
+     .meaning = "Whether clients need the password for all commands at that port. Otherwise only "
+                "`SENTINEL FAILOVER` needs it, and anybody may learn the addresses of the nodes."},
+    {.name = "standalone_announce",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "`--standalone_listen`",
+     .unit = "host:port",
+     .field = FIELD(unparsed.standalone_announce),
+     .meaning =
+         "The address that Sentinel ports give out for this node's standalone port, if clients "
+         "reach it through NAT or a forwarded port. 0.0.0.0 means the node's client host."},
+    {.name = "sentinel_announce",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "`--sentinel_listen`",
+     .unit = "host:port",
+     .field = FIELD(unparsed.sentinel_announce),
+     .meaning = "The same for this node's Sentinel port."},
+    {.name = "peer_listen",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "from `--cluster`, or client port + 10000",
+     .unit = "host:port",
+     .field = FIELD(unparsed.peer_listen),
+     .meaning = "Where the other nodes connect."},
+    {.name = "peer_tls",
+     .kind = Kind::kChoice,
+     .default_value = "require",
+     .choices = "off allow prefer require",
+     .field = FIELD(peer_tls),
+     .meaning = "TLS between nodes, which needs only the cluster's secret. `allow` and `prefer` "
+                "accept both; the first dials with plain text, the second with TLS. Change it by "
+                "one step on all nodes, then by the next."},
+    {.name = "http_listen",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "127.0.0.1 and client port + 1000",
+     .unit = "host:port",
+     .field = FIELD(unparsed.http_listen),
+     .meaning = "Where the node serves metrics, health checks and a status page over HTTP; `off`: "
+                "nowhere. If the default port is occupied, the node runs without it."},
+    {.name = "tcp_keepalive",
+     .default_value = "300",
+     .unit = "s",
+     .max = INT16_MAX,  // Linux's limit for TCP_KEEPIDLE
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tcp-keepalive",
+     .field = FIELD(clients.keepalive_s),
+     .meaning = "After this time of silence the kernel checks whether a client is still there. A "
+                "change applies to new connections. 0: never."},
+    {.name = "tls",
+     .kind = Kind::kChoice,
+     .default_value = "off",
+     .choices = "off allow require",
+     .change = SettingSpec::Change::kAtOnce,
+     .field = FIELD(tls.mode),
+     .meaning = "TLS on the ports for clients and HTTP. `allow`: TLS and plain text share each "
+                "port. `require`: new plain connections get an error."},
+    {.name = "tls_cert_file",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "path",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-cert-file",
+     .field = FIELD(tls.cert_file),
+     .meaning = "This node's certificate, followed by those of intermediate authorities (PEM). The "
+                "files for TLS are read again when they change."},
+    {.name = "tls_key_file",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "path",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-key-file",
+     .field = FIELD(tls.key_file),
+     .meaning = "The private key of that certificate (PEM, not encrypted)."},
+    {.name = "tls_ca_cert_file",
+     .kind = Kind::kText,
+     .default_value = "",
+     .unit = "path",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-ca-cert-file",
+     .field = FIELD(tls.ca_cert_file),
+     .meaning = "The authorities that issue the certificates of clients (PEM)."},
+    {.name = "tls_auth_clients",
+     .kind = Kind::kChoice,
+     .default_value = "yes",
+     .choices = "no optional yes",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-auth-clients",
+     .field = FIELD(tls.auth_clients),
+     .meaning = "Whether a TLS client needs a certificate. `optional`: no, but one that it shows "
+                "must be valid."},
+    {.name = "tls_auth_clients_user",
+     .kind = Kind::kChoice,
+     .default_value = "off",
+     .choices = "off cn",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-auth-clients-user",
+     .field = FIELD(clients.certificate_names_user),
+     .meaning = "`cn`: a client is logged in as the user that has the common name of its "
+                "certificate, if there is one that is `on`."},
+    {.name = "tls_protocols",
+     .kind = Kind::kText,
+     .default_value = tls::kDefaultProtocols,
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-protocols",
+     .field = FIELD(tls.algorithms.protocols),
+     .meaning = "The versions of TLS for clients: one of these two, or both."},
+    {.name = "tls_ciphers",
+     .kind = Kind::kText,
+     .default_value = tls::kDefaultCiphers,
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-ciphers",
+     .field = FIELD(tls.algorithms.ciphers),
+     .meaning = "The ciphers for TLS 1.2, as `openssl ciphers` takes them."},
+    {.name = "tls_ciphersuites",
+     .kind = Kind::kText,
+     .default_value = "",
+     .default_description = "those of OpenSSL",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-ciphersuites",
+     .field = FIELD(tls.algorithms.ciphersuites),
+     .meaning = "The cipher suites for TLS 1.3, separated by colons."},
     {.name = "cluster_secret_file",
      .kind = Kind::kText,
      .default_value = "",
@@ -161,16 +386,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = kBatchBytesMax,
      .field = FIELD(replica.batch_bytes),
      .meaning = "Once a log entry has commands of this size, the next entry begins."},
-    {.name = "entries_inflight",
-     .default_value = "4",
-     .unit = "entries",
-     .min = 1,
-     .max = 1024,
-     .field = FIELD(replica.entries_inflight_max),
-     .meaning =
-         "How many log entries may wait to be committed while the next one collects commands. "
-         "If commits are slow, one more follows every 2 ms, up to 16 times as many."},
-    {.name = "write_gathering_us",
+    {.name = "commit_delay_us",
      .default_value = "1000",
      .unit = "µs",
      .max = 100'000,
@@ -180,24 +396,6 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "write again at once, and at an even load for the next writes; a single client "
                 "never waits. Timers can add a millisecond. A batch that would only queue behind "
                 "the sync in flight may also wait for that. 0: no wait."},
-    {.name = "write_queue_bytes",
-     .kind = Kind::kBytes,
-     .default_value = "8MiB",
-     .unit = "bytes",
-     .min = 64 * kKiB,
-     .max = kGiB,
-     .field = FIELD(replica.queue_bytes_max),
-     .meaning = "Size of the executed writes that may wait to enter the log. Above it, further "
-                "writes wait unexecuted."},
-    {.name = "uncommitted_bytes",
-     .kind = Kind::kBytes,
-     .default_value = "64MiB",
-     .scales_down = true,
-     .unit = "bytes",
-     .min = kMiB,
-     .max = 4 * kGiB,
-     .field = FIELD(replica.raft.uncommitted_bytes_max),
-     .meaning = "Largest size of the entries that are proposed and not yet committed."},
     {.name = "append_bytes",
      .kind = Kind::kBytes,
      .default_value = "1MiB",
@@ -206,22 +404,6 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = kAppendBytesMax,
      .field = FIELD(replica.raft.append_bytes_max),
      .meaning = "Size of the entries in one message to a follower."},
-    {.name = "follower_window_bytes",
-     .kind = Kind::kBytes,
-     .default_value = "16MiB",
-     .scales_down = true,
-     .unit = "bytes",
-     .min = 64 * kKiB,
-     .max = kGiB,
-     .field = FIELD(replica.raft.inflight_bytes_max),
-     .meaning = "Size of the entries that are sent to a follower and not yet acknowledged."},
-    {.name = "follower_window_messages",
-     .default_value = "256",
-     .unit = "messages",
-     .min = 1,
-     .max = 65'536,
-     .field = FIELD(replica.raft.inflight_messages_max),
-     .meaning = "Messages with entries that are sent to a follower and not yet acknowledged."},
     {.name = "log_cache_bytes",
      .kind = Kind::kBytes,
      .default_value = "64MiB",
@@ -231,16 +413,6 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 64 * kGiB,
      .field = FIELD(replica.raft.cache_bytes_max),
      .meaning = "Recent log entries kept in memory for followers."},
-    {.name = "peer_queue_bytes",
-     .kind = Kind::kBytes,
-     .default_value = "64MiB",
-     .scales_down = true,
-     .unit = "bytes",
-     .min = kMiB,
-     .max = 4 * kGiB,
-     .field = FIELD(peer_queue_bytes_max),
-     .meaning =
-         "Size of the queue for one peer. Above it, messages are dropped (Raft sends them again)."},
     {.name = "requirepass_file",
      .kind = Kind::kText,
      .default_value = "",
@@ -477,7 +649,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(debug_clients),
      .meaning = "Which clients may send `DEBUG`. `no`: none. `local`: clients on this machine. "
                 "`yes`: all."},
-    {.name = "session_ttl",
+    {.name = "session_ttl_s",
      .default_value = "3600",
      .unit = "s",
      .min = 1,
@@ -518,7 +690,75 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "Memory for all sessions together, on every node. Above it, the sessions that "
                 "would expire first lose their kept replies (`REPLYGONE`). If no replies are left "
                 "to remove, no session can be opened (`MAXSESSIONS`)."},
-    {.name = "digest_interval",
+    {.name = "snapshot_log_bytes",
+     .kind = Kind::kBytes,
+     .default_value = "1GiB",
+     .unit = "bytes",
+     .min = 64 * kKiB,
+     .max = 1024 * kGiB,
+     .or_zero = true,
+     .field = FIELD(replica.snapshots.limits.log_bytes),
+     .meaning =
+         "Once entries of this size were applied since the last snapshot, the node takes the next "
+         "one and compacts the log. The first snapshot of a new node comes earlier, and at another "
+         "time on each node, so that they don't write at once. It also takes one once the entries "
+         "have taken 30 s to apply, which bounds the replay at a start. 0: the size does not "
+         "matter; if `snapshot_entries` is 0 too, the time does not either."},
+    {.name = "snapshot_entries",
+     .default_value = "0",
+     .unit = "entries",
+     .max = 1'000'000'000'000,
+     .field = FIELD(replica.snapshots.limits.log_entries),
+     .meaning =
+         "Once this number of entries was applied since the last snapshot, the node takes the "
+         "next one. 0: only their size matters."},
+    {.name = "flush_keep_s",
+     .default_value = "86400",
+     .unit = "s",
+     .max = 365 * 86'400,
+     .scale = 1'000'000,
+     .change = Change::kAtOnce,
+     .field = FIELD(flush_keep_us),
+     .meaning =
+         "For how long the node keeps the data from before a `FLUSHALL` or `FLUSHDB` on its "
+         "disk, so that a mistake can be undone. 0: it keeps none, and removes what it has."},
+    {.name = "log_tail_entries",
+     .default_value = "100000",
+     .unit = "entries",
+     .max = 1'000'000'000,
+     .field = FIELD(replica.snapshots.limits.tail_entries),
+     .meaning = "How many entries before a snapshot stay in the log, for followers that are a "
+                "little behind."},
+    {.name = "log_tail_bytes",
+     .kind = Kind::kBytes,
+     .default_value = "64MiB",
+     .unit = "bytes",
+     .max = 64 * kGiB,
+     .field = FIELD(replica.snapshots.limits.tail_bytes),
+     .meaning = "Largest size of the entries that stay in the log before a snapshot."},
+    {.name = "snapshot_rate_bytes",
+     .kind = Kind::kBytes,
+     .default_value = "64MiB",
+     .unit = "bytes/s",
+     .min = 64 * kKiB,
+     .max = 1024 * kGiB,
+     .or_zero = true,
+     .field = FIELD(snapshot_rate_bytes),
+     .meaning = "Speed at which snapshots are sent to other nodes. 0: no limit."},
+    {.name = "snapshot_write_bytes",
+     .kind = Kind::kBytes,
+     .default_value = "64MiB",
+     .unit = "bytes/s",
+     .min = 64 * kKiB,
+     .max = 1024 * kGiB,
+     .or_zero = true,
+     .field = FIELD(replica.snapshots.job.writer.bytes_per_second_max),
+     .meaning = "Highest speed at which a snapshot is written, counted before compression, so that "
+                "neither clients nor the log's syncs wait for it. A dataset that would be written "
+                "within a minute at this speed is written more slowly: in a minute, or at 16 "
+                "MiB/s. Parts that writes to the dataset have to wait for are written faster. 0: "
+                "as fast as the disk allows."},
+    {.name = "digest_interval_s",
      .default_value = "600",
      .unit = "s",
      .max = kYearS,
@@ -527,14 +767,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "Time between two checks that all members have the same data. The leader's value "
                 "is used. Nothing is checked while nothing is written. 0: never."},
     {.name = "max_cluster_version",
-     .default_value = "2",
-     .min = 1,
-     .max = data::kNewestClusterVersion,
+     .default_value = "0",
+     .max = UINT32_MAX,
      .field = FIELD(replica.cluster_version_max),
-     .meaning = "The newest [cluster version](../operating/upgrades.md) that this node supports. "
-                "With a lower "
-                "value it acts like an older release: for tests, or to found a cluster that can go "
-                "back to that release."},
+     .meaning = "Makes the node act like a release that supports only this [cluster "
+                "version](../operating/upgrades.md), to found a cluster that can go back to that "
+                "release. 0: the newest version of this release."},
     {.name = "skip_command",
      .kind = Kind::kText,
      .default_value = "",
@@ -555,24 +793,12 @@ constexpr SettingSpec kSettingSpecs[] = {
 }  // namespace
 
 std::span<const SettingSpec> setting_table() {
-  static const std::vector<SettingSpec> kAll = [] {
-    std::vector<SettingSpec> all(std::begin(kSettingSpecs), std::end(kSettingSpecs));
-    all.insert(std::ranges::find(all, "cluster_secret_file", &SettingSpec::name),
-               name_settings().begin(), name_settings().end());
-    const auto after_cluster = std::ranges::find(all, "cluster_secret_file", &SettingSpec::name);
-    all.insert(after_cluster, port_settings().begin(), port_settings().end());
-    all.insert(std::ranges::find(all, "digest_interval", &SettingSpec::name),
-               snapshot_settings().begin(), snapshot_settings().end());
-    return all;
-  }();
-  return kAll;
+  return kSettingSpecs;
 }
 
 const SettingSpec* find_setting(std::string_view name) {
   const std::span<const SettingSpec> table = setting_table();
-  const auto found = std::ranges::find_if(table, [name](const SettingSpec& spec) {
-    return spec.name == name || (!name.empty() && spec.former_name == name);
-  });
+  const auto found = std::ranges::find(table, name, &SettingSpec::name);
   return found == table.end() ? nullptr : &*found;
 }
 

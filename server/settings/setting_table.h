@@ -16,6 +16,10 @@ namespace raftkv::server {
 
 struct Config;
 
+inline constexpr uint64_t kKiB = 1024;
+inline constexpr uint64_t kMiB = 1024 * kKiB;
+inline constexpr uint64_t kGiB = 1024 * kMiB;
+
 // A switch is 0 or 1. A choice is the index of its word in SettingSpec::choices.
 using SettingValue = std::variant<uint64_t, std::string>;
 
@@ -44,9 +48,6 @@ struct SettingSpec {
   };
 
   std::string_view name;
-  // The setting's previous name, still accepted as a flag, in the file and in CONFIG. Only for
-  // Change::kAtStart settings: CONFIG REWRITE looks for a setting's line by `name` alone.
-  std::string_view former_name = {};
   Kind kind = Kind::kNumber;
   std::string_view default_value;             // the default
   bool scales_down = false;                   // the default is divided by small_machine_divisor()
@@ -73,7 +74,7 @@ inline std::unexpected<std::string> wrong(std::string text) {
 }
 
 std::span<const SettingSpec> setting_table();
-// Finds a setting by its name or its former name. Null if there is none.
+// Finds a setting by its name. Null if there is none.
 const SettingSpec* find_setting(std::string_view name);
 
 // Parses `text`. The error says what is allowed: "give true or false".

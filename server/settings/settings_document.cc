@@ -53,9 +53,7 @@ std::string default_text_of(const SettingSpec& spec) {
 
 std::string config_names_of(const SettingSpec& spec) {
   std::string names = fmt::format("`{}`", spec.config_name());
-  for (const std::string_view other : {spec.redis_alias, spec.former_name}) {
-    if (!other.empty()) names += fmt::format(" or `{}`", other);
-  }
+  if (!spec.redis_alias.empty()) names += fmt::format(" or `{}`", spec.redis_alias);
   return names;
 }
 

@@ -52,6 +52,13 @@ std::expected<std::string, Error> cluster_of_archive(const std::string& director
   if (!file) return file_operation_error("read", path);
   std::string line(kArchiveTitle.size() + kClusterIdDigits + 1, '\0');
   file.read(line.data(), static_cast<std::streamsize>(line.size()));
+  if (line.starts_with("raftkv-archive 1 ")) {  // commands in its log had other effects
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
+        directory +
+            " was written by a build from before the first release. Run raftkv-cli restore of that "
+            "build, and begin a new cluster with --import_rdb; give its backups a new directory");
+  }
   if (!line.starts_with(kArchiveTitle) || !line.ends_with('\n')) {
     return make_error(ErrorCode::kCorruption, path + " is damaged, or of a newer release");
   }

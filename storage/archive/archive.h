@@ -16,7 +16,7 @@ namespace raftkv::storage {
 
 // The marker file that makes a directory an archive, and the text in it before the cluster id.
 inline constexpr std::string_view kArchiveFile = "ARCHIVE";
-inline constexpr std::string_view kArchiveTitle = "raftkv-archive 1 ";
+inline constexpr std::string_view kArchiveTitle = "raftkv-archive 2 ";
 
 struct ArchivedSnapshot {
   SnapshotId id;

@@ -16,7 +16,7 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "records are little-endian");
 
-constexpr std::string_view kSegmentTitle = "raftkv-log 1 ";
+constexpr std::string_view kSegmentTitle = "raftkv-log 2 ";
 // More than a full segment and the largest entry. A larger file is not ours, and is not loaded.
 constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
 

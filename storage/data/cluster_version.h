@@ -7,6 +7,7 @@
 
 namespace raftkv::data {
 
-inline constexpr uint32_t kNewestClusterVersion = 2;
+// A function, so that a test program can replace it (tests/support/next_release.cc).
+uint32_t newest_cluster_version();
 
 }  // namespace raftkv::data

@@ -12,7 +12,7 @@
 namespace raftkv::data {
 
 Databases::Databases(uint64_t hash_seed, uint32_t count)
-    : hash_seed_(hash_seed), count_(0), cluster_version_(kNewestClusterVersion) {
+    : hash_seed_(hash_seed), count_(0), cluster_version_(newest_cluster_version()) {
   set_count(count);
 }
 

@@ -39,8 +39,7 @@ class DigestSum::Value {
   XXH128_hash_t hash() const { return XXH3_128bits_digest(&state_); }
 
  private:
-  // Returns how many trees to hash. A Redis hash without field TTLs omits its TTL tree, so that its
-  // digest is the same as in cluster version 1.
+  // Returns how many trees to hash. A Redis hash without field TTLs has no TTL tree.
   size_t tree_count() const {
     const bool only_fields = value_.type() == Type::kHash && !value_.trees()[1].exists();
     return only_fields ? 1 : traits_of(value_.type()).trees;

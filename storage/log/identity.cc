@@ -32,10 +32,11 @@ constexpr char kIdentityFile[] = "IDENTITY";
 constexpr char kIdentityTempFile[] = "IDENTITY.tmp";
 constexpr char kSetAsideDirectoryPrefix[] = "removed-";
 constexpr char kSetAsidePartialDirectory[] = "removed-partial";
-constexpr std::string_view kTitle = "raftkv data directory 2";
-// The first line of a pre-release IDENTITY file. Such a directory is refused: its log has no
-// cluster version, and some commands had another effect then.
-constexpr std::string_view kUnreleasedTitle = "raftkv data directory 1\n";
+constexpr std::string_view kTitle = "raftkv data directory 3";
+// The first lines of IDENTITY files of builds before release 1.0. Such a directory is refused,
+// because commands in its log had other effects.
+constexpr std::string_view kUnreleasedTitles[] = {"raftkv data directory 1\n",
+                                                  "raftkv data directory 2\n"};
 constexpr std::string_view kLogCreatedLine = "log made\n";
 constexpr std::string_view kImportPending = "import pending\n";
 constexpr std::string_view kNoCluster = "none";
@@ -152,7 +153,7 @@ std::string encode_two_copies(const Record& record) {
   return file + text;
 }
 
-// Nothing if neither copy is intact. A file of an earlier release has only the first one.
+// Nothing if neither copy is intact.
 std::optional<Record> decode_either_copy(std::string_view file) {
   for (size_t at = 0; at < file.size(); at += kSectorBytes) {
     if (auto record = decode(file.substr(at))) {
@@ -304,14 +305,15 @@ std::expected<std::optional<Record>, Error> read_record(const std::string& path)
     return make_error(ErrorCode::kIo, fmt::format("{} can't be read: {}", file, reason(errno)));
   }
   text.resize(static_cast<size_t>(size));
-  if (text.starts_with(kUnreleasedTitle)) {
+  auto record = decode_either_copy(text);
+  const auto begins_file = [&text](std::string_view title) { return text.starts_with(title); };
+  if (!record && std::ranges::any_of(kUnreleasedTitles, begins_file)) {
     return make_error(ErrorCode::kUnsupportedFormat,
                       fmt::format("{} was written by a build from before the first release. Start "
                                   "that build, save the data with raftkv-cli export, and begin a "
                                   "new cluster in an empty directory with --import_rdb",
                                   path));
   }
-  auto record = decode_either_copy(text);
   if (!record) {
     return make_error(
         ErrorCode::kCorruption,

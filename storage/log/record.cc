@@ -79,21 +79,18 @@ std::string encode_meta_record(char tag, std::span<const uint64_t> numbers) {
   return seal_meta_record(std::move(record));
 }
 
-// The last `kOptional` numbers may be missing. They are 0 then.
-template <size_t kCount, size_t kOptional = 0>
+template <size_t kCount>
 std::expected<std::array<uint64_t, kCount>, std::string> decode_meta_record(
     char tag, std::string_view record) {
   constexpr size_t kSize = kMetaNumbersAt + kCount * 8;
-  if (record.size() > kSize || record.size() < kSize - kOptional * 8 ||
-      (kSize - record.size()) % 8 != 0) {
+  if (record.size() != kSize) {
     return std::unexpected(fmt::format("it has {} bytes instead of {}", record.size(), kSize));
   }
   const auto intact = check_meta_record(tag, record);
   if (!intact) return std::unexpected(intact.error());
   std::array<uint64_t, kCount> numbers = {};
   const char* at = record.data() + kMetaNumbersAt;
-  for (size_t i = 0; i < (record.size() - kMetaNumbersAt) / 8; ++i)
-    numbers[i] = load_fixed<uint64_t>(at + i * 8);
+  for (size_t i = 0; i < kCount; ++i) numbers[i] = load_fixed<uint64_t>(at + i * 8);
   return numbers;
 }
 
@@ -193,7 +190,7 @@ std::string encode_position(const Position& position) {
 }
 
 std::expected<Position, std::string> decode_position(std::string_view record) {
-  const auto numbers = decode_meta_record<9, 2>(kPositionTag, record);
+  const auto numbers = decode_meta_record<9>(kPositionTag, record);
   if (!numbers) return std::unexpected(numbers.error());
   return Position{.write_number = (*numbers)[0],
                   .extent = {.first_index = (*numbers)[1],

@@ -47,8 +47,8 @@ struct Position {
   uint64_t write_number = 0;  // writes since the store was made; each has the next number
   LogExtent extent;
   raft::Index snapshot_index = 0;  // of the newest recorded snapshot
-  // A random id of this store; 0 if an earlier release made it. After WAL damage, it tells this
-  // store's writes from client values that happen to contain another store's WAL records.
+  // A random id of this store. After WAL damage, it tells this store's writes from
+  // client values that happen to contain another store's WAL records.
   uint64_t origin = 0;
 
   friend bool operator==(const Position&, const Position&) = default;

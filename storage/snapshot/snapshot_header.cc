@@ -11,9 +11,9 @@
 namespace raftkv::storage {
 namespace {
 
-// The version of the raftkv-* AUX fields. A file with a higher number is refused. In format 1 a
-// SnapshotPart is one field; in format 2 it may span several.
-constexpr uint64_t kFormat = 2;
+// The version of the raftkv-* AUX fields. Builds before release 1.0 wrote lower numbers: their
+// files can be imported, but no log of ours continues them.
+constexpr uint64_t kFormat = 3;
 // For other readers: the release of Redis whose format the file has.
 constexpr std::string_view kRedisVersion = "7.0.15";
 
@@ -66,15 +66,27 @@ std::expected<uint64_t, Error> parse_aux_number(std::string_view name, std::stri
                     fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 
+std::expected<void, Error> check_snapshot_format(std::string_view text) {
+  const auto format = parse_aux_number(kFormatField, text);
+  if (!format) return std::unexpected(format.error());
+  if (*format == kFormat) return {};
+  return make_error(
+      ErrorCode::kUnsupportedFormat,
+      *format < kFormat
+          ? "it was written by a build from before the first release; begin a new cluster from it "
+            "with --import_rdb"
+          : fmt::format("it has format {}, but this release knows only {}", *format, kFormat));
+}
+
 std::expected<void, Error> parse_aux_cluster_version(std::string_view text,
                                                      SnapshotHeader& header) {
   const auto version = parse_aux_number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
-  if (*version == 0 || *version > data::kNewestClusterVersion) {
+  if (*version == 0 || *version > data::newest_cluster_version()) {
     return make_error(
         ErrorCode::kUnsupportedFormat,
         fmt::format("it has cluster version {}, but this release supports only 1 to {}", *version,
-                    data::kNewestClusterVersion));
+                    data::newest_cluster_version()));
   }
   header.cluster_version = static_cast<uint32_t>(*version);
   return {};
@@ -129,8 +141,8 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
     return {};
   };
   if (name == kFormatField) {
-    bool has = false;
-    return set(format_.emplace(), has);
+    has_format_ = true;
+    return check_snapshot_format(value);
   }
   if (name == kVersionField) return parse_aux_cluster_version(value, header_);
   if (name == kIndexField) return set(header_.meta.index, has_index_);
@@ -177,14 +189,9 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
 }
 
 std::expected<SnapshotHeader, Error> SnapshotHeaderReader::finish() {
-  if (!format_) {
+  if (!has_format_) {
     return make_error(ErrorCode::kRefused,
                       "the file is not a snapshot of a cluster: it has no raftkv-format");
-  }
-  if (*format_ == 0 || *format_ > kFormat) {
-    return make_error(
-        ErrorCode::kUnsupportedFormat,
-        fmt::format("the snapshot has format {}, and only 1 to {} are known", *format_, kFormat));
   }
   const std::array<std::pair<bool, std::string_view>, 5> needed = {
       {{has_cluster_, kClusterField},

@@ -55,7 +55,7 @@ class SnapshotHeaderReader {
  private:
   SnapshotHeader header_;
   SnapshotParts parts_;
-  std::optional<uint64_t> format_;
+  bool has_format_ = false;
   bool has_cluster_ = false;
   bool has_index_ = false;
   bool has_term_ = false;

@@ -81,7 +81,7 @@ class Run:
         options = self.options
         disks = "disk" in options.faults and can_mount(self.folder) is None
         clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
-        flags = [f"--cluster_id={options.seed % 16**40:040x}", f"--digest_interval={DIGEST_INTERVAL_S}"]
+        flags = [f"--cluster_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
             flags.append(f"--maxmemory={8 + math.ceil(options.minutes)}mb")
         flags += options.server_flags
@@ -305,7 +305,7 @@ def parse(arguments):
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
     parser.add_argument("--backup", action="store_true", help="an archiver runs, and restores are compared")
-    parser.add_argument("--upgrade_from", help="the raftkv-server of an older release, and its flags, with which the nodes begin")
+    parser.add_argument("--upgrade_from", help="the raftkv-server with which the nodes begin; they go to raftkv-server-next")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
     options.server_flags = flags

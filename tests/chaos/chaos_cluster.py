@@ -8,7 +8,7 @@ import subprocess
 import time
 
 # Other files of this folder import these names from here, because the line above makes them available.
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, SERVER, TIME_FACTOR  # noqa: F401
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, NEXT_SERVER, SERVER, TIME_FACTOR  # noqa: F401
 from tests.harness.cluster import Cluster, Node, die_with_parent, free_port_base, until  # noqa: F401
 from tests.harness.wire import ConnectionLost, ErrorReply
 
@@ -150,9 +150,8 @@ class ChaosNode(Node):
 
     def arguments(self):
         command = super().arguments()
-        if self.old:
-            # If the newer nodes allow plain text, the reason is that the old release does not know that flag.
-            command = self.cluster.old_server.split() + [word for word in command[1:] if word != "--peer_tls=allow"]
+        if self.cluster.old_server:
+            command[0] = self.cluster.old_server if self.old else NEXT_SERVER
         if self.joins:
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:
@@ -245,7 +244,7 @@ class ChaosCluster(Cluster):
     def __init__(self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None):
         super().__init__(nodes, flags, home, single=True)
         self.shifts_clocks = shifts_clocks
-        self.old_server = old_server  # the program, with flags, with which the first nodes begin
+        self.old_server = old_server  # the program with which the first nodes begin
         self.own_disks = own_disks
         self.network = network
         self.learner = None  # made by add_learner()

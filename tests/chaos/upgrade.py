@@ -1,9 +1,9 @@
-"""Takes the cluster of a chaos run from an old release to this one, back, and forward again, and finishes the upgrade.
-Nodes change their release between the faults, so most faults hit a cluster of both releases."""
+"""Takes the cluster of a chaos run from a release to raftkv-server-next, back, and forward again, and finishes the
+upgrade. Nodes change their release between the faults, so most faults hit a cluster of both releases."""
 
 from tests.chaos.chaos_cluster import ErrorReply, until
 
-NEW_WRITE = ("HSETEX", "upgrade", "PX", 1, "FIELDS", 1, "field", "value")
+NEW_WRITE = ("NEXT.INCR", "upgrade")
 # Each of these takes a quarter of the run. The last quarter has the new version.
 GOES_BACK = (False, True, False)
 
@@ -40,5 +40,5 @@ class Upgrade:
 
     def finish(self):
         until(lambda: self.cluster.call("RAFT.UPGRADE", "FINISH") == "OK", 30, "the end of the upgrade")
-        until(lambda: self.cluster.call(*NEW_WRITE) == 1, 30, "a new command")
+        until(lambda: isinstance(self.cluster.call(*NEW_WRITE), int), 30, "a new command")
         self.arena.log("the upgrade is finished")

@@ -80,20 +80,6 @@ TEST(Record, MetadataSurvivesARoundTrip) {
   }
 }
 
-// Older releases stored the index up to which a log was lost, but not the term.
-TEST(Record, APositionWithoutTheLostTermIsUnderstood) {
-  constexpr unsigned char kRecord[] =
-      "\x52\x8f\x9b\x83\x57\x8b\x1f\x52\x01P\x09\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0"
-      "\x06\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x0c\0\0\0\0\0\0\0"
-      "\x04\0\0\0\0\0\0";
-  const auto position =
-      decode_position({reinterpret_cast<const char*>(kRecord), std::size(kRecord)});
-  ASSERT_TRUE(position) << position.error();
-  EXPECT_EQ(position->extent.repair_until, 12);
-  EXPECT_EQ(position->extent.lost_term, 0) << "not known";
-  EXPECT_EQ(position->snapshot_index, 4);
-}
-
 TEST(Record, AnyFlippedBitInAFactIsNoticed) {
   const std::string intact = encode_hard_state({.term = 7, .vote = 3, .commit = 2});
   for (size_t bit = 0; bit < intact.size() * 8; ++bit) {

@@ -22,6 +22,7 @@ from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 BUILD_DIR = os.path.abspath(os.environ.get("RAFTKV_BUILD_DIR", os.path.join(ROOT, "build")))
 SERVER = os.path.join(BUILD_DIR, "raftkv-server")
+NEXT_SERVER = os.path.join(BUILD_DIR, "raftkv-server-next")  # has one more cluster version, and the command NEXT.INCR
 CLI = os.path.join(BUILD_DIR, "raftkv-cli")
 SCRIPTS = os.path.join(ROOT, "scripts")
 # Builds with a sanitizer are slower, so every time limit is multiplied by this.
@@ -117,8 +118,7 @@ class Node:
             ),
             f"--cluster_secret_file={self.cluster.secret_file}",
             f"--data_dir={self.data_dir}",
-            # The former name of --standalone_listen, which the previous release knows too.
-            *([f"--single_listen={self.single_host or self.host}:{self.single_port}"] if self.cluster.single else []),
+            *([f"--standalone_listen={self.single_host or self.host}:{self.single_port}"] if self.cluster.single else []),
             *(["--sentinel_listen=%s:%d" % self.sentinel_address] if self.cluster.sentinel else []),
             *PATIENCE,
             *self.cluster.flags,

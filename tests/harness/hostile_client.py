@@ -267,7 +267,7 @@ class Round:
         self.random = random.Random(seed)
         self.flags = [
             f"--maxmemory={MAXMEMORY}",
-            "--digest_interval=1",
+            "--digest_interval_s=1",
             "--busy_reply_threshold=100",
             "--log_cache_bytes=8388608",
             f"--snapshot_entries={self.random.choice((200, 5000, 1000000))}",

@@ -1,5 +1,5 @@
-// Sends the commands of the newest cluster version, which a cluster must refuse until its upgrade
-// is finished. Only the digests check their effects.
+// Sends the commands of tests/support/next_release.cc, which a cluster must refuse until its
+// upgrade is finished. Only the digests check their effects.
 #pragma once
 
 #include <functional>
@@ -17,11 +17,9 @@ class NewCommands final : public Workload {
   explicit NewCommands(std::function<std::string()> accepted) : accepted_(std::move(accepted)) {}
 
   Pipeline next(Random& random) override {
-    static const Words kNew[] = {{"HGETDEL", "new", "FIELDS", "1", "a"},
-                                 {"HPEXPIRE", "new", "50", "FIELDS", "2", "a", "b"},
-                                 {"HSETEX", "new", "PX", "200", "FIELDS", "1", "c", "3"}};
+    static const Words kNew[] = {{"NEXT.INCR", "new"}, {"NEXT.SET", "new", "1", "PX", "200"}};
     Words args = kNew[random.below(std::size(kNew))];
-    return {plain({"HSET", "new", "a", "1", "b", "2"}),
+    return {plain({"SET", "new", "1"}),
             {.args = random.chance(0.3) ? in_script(std::move(args)) : std::move(args),
              .replied = [this](const Reply&) { return accepted_(); },
              .may_fail = true}};

@@ -103,7 +103,7 @@ void draw_undos(uint64_t seed, Profile& profile) {
 
 void draw_upgrades(uint64_t seed, Profile& profile) {
   Random random(seed ^ 0x3333'3333'3333'3333);
-  if (data::kNewestClusterVersion == 1 || profile.applications || profile.connections) return;
+  if (profile.applications || profile.connections) return;
   if (random.chance(0.15)) profile.upgrades = random.chance(0.5) ? 0.2 : 0.6;
 }
 

@@ -108,7 +108,7 @@ void SimCluster::add_node(const std::vector<server::Member>& members, const serv
   }
   node.wall_offset_us = static_cast<int64_t>(world_.random().below(10'000'000)) - 5'000'000;
   if (profile_.upgrades > 0 && !joins) {
-    node.options.cluster_version_max = data::kNewestClusterVersion - 1;
+    node.options.cluster_version_max = data::newest_cluster_version() - 1;
     never_new_.insert(member.id);
   }
   nodes_.push_back(std::make_unique<SimNode>(
@@ -440,7 +440,7 @@ std::string SimCluster::run() {
     if (node->up()) totals_.once_duplicates += node->stats().once_duplicates;
     if (profile_.upgrades > 0 && node->up() && node->applied_index() != 0 && !node->loading()) {
       totals_.upgrades |=
-          node->replica().state().databases().cluster_version() == data::kNewestClusterVersion;
+          node->replica().state().databases().cluster_version() == data::newest_cluster_version();
     }
     const NodeCounts counts = node->counts();
     totals_.snapshots += counts.snapshots;

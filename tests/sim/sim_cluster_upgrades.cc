@@ -11,13 +11,13 @@ void SimCluster::change_release() {
   SimNode& node = *nodes_[world_.random().below(profile_.nodes)];
   // All founders have the same release until the cluster has its version.
   if (!node.up() || node.applied_index() == 0 || retired_.contains(node.id())) return;
-  const bool back = node.profile().options.cluster_version_max == data::kNewestClusterVersion;
+  const bool back = node.profile().options.cluster_version_max == data::newest_cluster_version();
   if (back && !world_.random().chance(0.1)) return;
   never_new_.erase(node.id());
   totals_.downgrades += back ? 1 : 0;
   trace_.say("node {} gets the {} release", node.id(), back ? "old" : "new");
   node.crash();
-  node.install_release(data::kNewestClusterVersion - (back ? 1 : 0));
+  node.install_release(data::newest_cluster_version() - (back ? 1 : 0));
   node.start();
 }
 
@@ -35,7 +35,7 @@ void SimCluster::end_too_old(SimNode& node) {
     trace_.say("node {} is too old for its cluster", node.id());
     if (std::string wrong = check_new_command(); !wrong.empty()) return fail(wrong);
     node.crash();
-    node.install_release(data::kNewestClusterVersion);
+    node.install_release(data::newest_cluster_version());
     node.start();
   });
 }

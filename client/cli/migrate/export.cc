@@ -96,7 +96,7 @@ class AtomicFile {
 
 void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
   const data::ValueRef& stream = reader.container();
-  if (storage::cluster_version_for(stream) > 1) outcome.newer_streams.add(reader.key());
+  if (storage::has_newer_stream_state(stream)) outcome.newer_streams.add(reader.key());
   if (storage::has_released_entries(stream)) outcome.released_streams.add(reader.key());
   if (storage::has_unportable_text(stream)) outcome.unportable_streams.add(reader.key());
 }

@@ -38,7 +38,7 @@ struct NodeStatus {
   uint64_t keys = 0;
   InfoText info;                          // all its fields
   std::optional<MembersView> membership;  // as the node knows it
-  std::vector<Finding> findings;          // as the node sees the cluster; an old release has none
+  std::vector<Finding> findings;          // as the node sees the cluster
   std::vector<Event> events;              // new ones; only with ClusterProbe::Events::kFollow
 
   bool up() const { return error.empty(); }

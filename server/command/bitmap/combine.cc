@@ -172,7 +172,6 @@ void bitop(DataContext& context) {
   const Args args = context.args;
   const std::optional<Operation> operation = operation_named(args[1]);
   if (!operation) return context.reply.error(kSyntaxError);
-  if (*operation > Operation::kNot && !context.require_version(2)) return;
   if (treats_first_source_separately(*operation) && args.size() == 4) {
     return context.reply.error(
         fmt::format("ERR BITOP {} must be called with at least two source keys.",

@@ -54,7 +54,6 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .group = "raft",
      .summary = "Records that a backup has all writes up to age-ms milliseconds ago.",
      .since = "7.0.0",
-     .cluster_version = 2,
      .complexity = "O(1)",
      .arguments = kBackupDoneArguments,
      .remark = "For `raft_backup_age_seconds` in `INFO`.",

@@ -41,4 +41,7 @@ std::span<const CommandSpec> debug_commands();
 std::span<const CommandSpec> compatibility_commands();  // FAILOVER LOLWUT ...
 std::span<const CommandSpec> replication_commands();    // SYNC PSYNC REPLCONF
 
+// None, except in the programs that link tests/support/next_release.cc.
+std::span<const CommandSpec> test_commands();
+
 }  // namespace raftkv::server

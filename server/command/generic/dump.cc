@@ -106,7 +106,6 @@ void restore(DataContext& context) {
   if (*ttl < 0) return context.reply.error(kInvalidTtl);
   auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
   if (!value) return context.reply.error(payload_error_text(value.error()));
-  if (!context.require_version(storage::cluster_version_for(*value))) return;
   const TimeMs from = options->absolute ? 0 : context.clock.now;
   if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
   // If the expire time has passed already, the old value is removed, and the new one is not stored.

@@ -30,7 +30,7 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   text.field("client_recent_max_input_buffer", input_max);
   text.field("client_recent_max_output_buffer", output_max);
   text.field("blocked_clients", host.services.blocked_client_count());
-  text.field("relayed_clients", host.clients.proxied_count());
+  text.field("proxied_clients", host.clients.proxied_count());
   text.field("tracking_clients", host.services.tracking().stats().clients);
   text.field("pubsub_clients", subscribers);
   text.field("watching_clients", watchers);

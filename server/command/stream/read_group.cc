@@ -213,7 +213,6 @@ void read_pending(DataContext& context, const ReadCall& call, const StreamReadPl
 }  // namespace
 
 void xreadgroup(DataContext& context) {
-  if (has_claim(context.args) && !context.require_version(2)) return;
   const auto call = parse_read_call(context.args);
   if (!call) return context.reply.error(call.error());
   const auto parts = read_plans_or_reply(context, *call);

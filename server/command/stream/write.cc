@@ -116,11 +116,9 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
     } else if (add && same_word(args[i], "NOMKSTREAM")) {
       options.only_existing = true;
     } else if (!options.trim.references && reference_policy_named(args[i])) {
-      if (!context.require_version(2)) return std::nullopt;
       options.trim.references = reference_policy_named(args[i]);
     } else if (add && ((more && same_word(args[i], "IDMPAUTO")) ||
                        (i + 2 < args.size() && same_word(args[i], "IDMP")))) {
-      if (!context.require_version(2)) return std::nullopt;
       if (!parse_idmp_option(context, i, options.message)) return std::nullopt;
     } else if (add) {
       if (!parse_xadd_id(context, args[i], options)) return std::nullopt;

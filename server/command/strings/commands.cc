@@ -379,7 +379,6 @@ std::span<const CommandSpec> string_commands() {
        .group = "string",
        .summary = "Adds to the number of a key within bounds, and sets its TTL.",
        .since = "8.8.0",
-       .cluster_version = 2,
        .complexity = "O(1)",
        .arguments = kIncrexArguments,
        .remark = "`BYFLOAT` computes like `INCRBYFLOAT`."},

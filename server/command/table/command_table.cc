@@ -114,6 +114,10 @@ void check_command_spec(const CommandSpec& spec, bool has_parent) {
 
 }  // namespace
 
+[[gnu::weak]] std::span<const CommandSpec> test_commands() {
+  return {};
+}
+
 struct CommandTable::Impl {
   std::vector<CommandSpec> specs;       // by id; each container is followed by its subcommands
   std::vector<std::string> full_names;  // by id
@@ -205,6 +209,7 @@ CommandTable::CommandTable() {
   impl->add(snapshot_commands());
   impl->add(once_commands());
   impl->add(import_commands());
+  impl->add(test_commands());
   impl->finish();
   impl_ = impl;
 }

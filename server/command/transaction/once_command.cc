@@ -127,7 +127,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .arguments = kOpenArguments,
      .remark =
          "RaftKV's own. TTL: seconds without use, by the log's clock, after which the session "
-         "is gone; without it `--session_ttl` of the leader. `MAXSESSIONS` if "
+         "is gone; without it `--session_ttl_s` of the leader. `MAXSESSIONS` if "
          "`--sessions_max` are open, or take `--sessions_bytes_max`.",
      .validate = validate_session_open},
     {.name = "close",
@@ -223,21 +223,19 @@ uint64_t session_id_of_call(const CommandSpec& spec, Args args) {
 std::vector<std::string> session_open_for_log(Args args, const OnceLimits& limits,
                                               resp::Protocol protocol, uint64_t owner) {
   const uint64_t ttl_s = args.size() == 4 ? parse_validated_number(args[3]) : limits.ttl_s;
-  std::vector<std::string> words = {std::string(args[0]),
-                                    std::string(args[1]),
-                                    std::to_string(ttl_s),
-                                    std::to_string(static_cast<int>(protocol)),
-                                    std::to_string(limits.replies_max),
-                                    std::to_string(limits.reply_bytes_max),
-                                    std::to_string(limits.sessions_max),
-                                    std::to_string(limits.table_bytes_max)};
-  if (owner != 0) words.push_back(std::to_string(owner));
-  return words;
+  return {std::string(args[0]),
+          std::string(args[1]),
+          std::to_string(ttl_s),
+          std::to_string(static_cast<int>(protocol)),
+          std::to_string(limits.replies_max),
+          std::to_string(limits.reply_bytes_max),
+          std::to_string(limits.sessions_max),
+          std::to_string(limits.table_bytes_max),
+          std::to_string(owner)};
 }
 
 std::optional<SessionOpenRecord> parse_logged_session_open(Args args) {
-  // Entries of old releases do not have table_bytes_max. The owner is left out if it is 0.
-  if (args.size() < 7 || args.size() > 9) return std::nullopt;
+  if (args.size() != 9) return std::nullopt;
   uint64_t numbers[7] = {};
   for (size_t i = 0; i + 2 < args.size(); ++i) {
     const std::string_view text = args[i + 2];

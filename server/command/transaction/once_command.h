@@ -46,7 +46,7 @@ struct SessionOpenRecord {
   uint64_t replies_max = 0;
   uint64_t reply_bytes_max = 0;
   uint64_t sessions_max = 0;
-  uint64_t table_bytes_max = 0;  // 0: no limit, in entries of releases that had none
+  uint64_t table_bytes_max = 0;  // 0: no limit
   uint64_t owner = 0;            // identifies the ACL user that opened it; 0: `default`
 };
 // Converts a validated RAFT.SESSION OPEN to its form in the log, which includes the limits.

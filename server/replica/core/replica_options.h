@@ -66,7 +66,7 @@ struct ReplicaOptions {
   uint32_t databases = data::Databases::kDefaultCount;
   // The newest cluster version that this node supports. A cluster begins with the version of its
   // first leader.
-  uint32_t cluster_version_max = data::kNewestClusterVersion;
+  uint32_t cluster_version_max = data::newest_cluster_version();
   SnapshotManagerOptions snapshots;
   // Time between two checks that the replicas have equal data. The leader's value counts. 0: no
   // checks.

@@ -174,7 +174,7 @@ acl::Denial Item::check_permission(const CommandSpec& spec, Args args, std::stri
 
 uint64_t Item::session_owner() const {
   const std::string& user = requester_->client.login.user;
-  if (user == acl::kDefaultUser || state_.cluster_version() < 2) return 0;
+  if (user == acl::kDefaultUser) return 0;
   return XXH3_64bits(user.data(), user.size());
 }
 

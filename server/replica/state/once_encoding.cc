@@ -1,15 +1,13 @@
 // The byte format of the table of sessions, for snapshots and digests.
 //
-//   table   := version (1 byte), last id, bytes_max (not in version 1), number of sessions,
-//              session*
+//   table   := version (1 byte), last id, bytes_max, number of sessions, session*
 //   session := id, ttl_us, used_us, protocol, replies_max, reply_bytes_max, executed, acked, next,
-//              owner                                           if 256 is added to the protocol
+//              owner,
 //              number of gaps, (first, last)*                  in order
 //              number of replies, (sequence, length, bytes)*   in the order of execution
 //
-// All numbers are varints. A table without a limit is written as version 1, so that its digest is
-// the same as in older releases. Snapshots have a checksum, so decode() does not look for damage.
-// It checks that the code could have made such a table, because the code relies on that.
+// All numbers are varints. Snapshots have a checksum, so decode() does not look for damage. It
+// checks that the code could have made such a table, because the code relies on that.
 #include <xxhash.h>
 
 #include <fmt/format.h>
@@ -22,9 +20,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr char kVersion = 2;
-constexpr char kVersionWithoutLimit = 1;
-constexpr uint64_t kHasOwner = 256;
+constexpr char kVersion = 1;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
 std::unexpected<std::string> damaged_sessions_error(std::string_view what) {
@@ -74,20 +70,18 @@ class OnceTable::Reader {
 };
 
 std::string OnceTable::encode_head() const {
-  std::string out(1, bytes_max_ == 0 ? kVersionWithoutLimit : kVersion);
+  std::string out(1, kVersion);
   put_varint(out, last_id_);
-  if (bytes_max_ != 0) put_varint(out, bytes_max_);
+  put_varint(out, bytes_max_);
   put_varint(out, sessions_.size());
   return out;
 }
 
 void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
-  const uint64_t form = static_cast<uint64_t>(protocol) + (owner != 0 ? kHasOwner : 0);
-  for (const uint64_t number :
-       {id, ttl_us, used_us, form, replies_max, reply_bytes_max, executed, acked, next}) {
+  for (const uint64_t number : {id, ttl_us, used_us, static_cast<uint64_t>(protocol), replies_max,
+                                reply_bytes_max, executed, acked, next, owner}) {
     put_varint(out, number);
   }
-  if (owner != 0) put_varint(out, owner);
   put_varint(out, gaps.size());
   for (const auto& [first, last] : gaps) {
     put_varint(out, first);
@@ -149,14 +143,13 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decod
   OnceSession session;
   session.ttl_us = reader.number();
   session.used_us = reader.number();
-  const uint64_t form = reader.number();
-  session.protocol = static_cast<resp::Protocol>(form % kHasOwner);
+  session.protocol = static_cast<resp::Protocol>(reader.number());
   session.replies_max = reader.number();
   session.reply_bytes_max = reader.number();
   session.executed = reader.number();
   session.acked = reader.number();
   session.next = reader.number();
-  if (form >= kHasOwner) session.owner = reader.number();
+  session.owner = reader.number();
   if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
     return damaged_sessions_error("an unknown protocol");
   }
@@ -193,7 +186,7 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decod
 
 std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) {
   if (bytes.empty()) return damaged_sessions_error("there is none");
-  if (bytes.front() != kVersion && bytes.front() != kVersionWithoutLimit) {
+  if (bytes.front() != kVersion) {
     return std::unexpected(fmt::format(
         "the table of sessions has version {}, this program knows up to {}; upgrade this node",
         static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
@@ -201,11 +194,7 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
   OnceTable table;
   Reader reader(bytes.substr(1));
   table.last_id_ = reader.number();
-  if (bytes.front() == kVersion) {
-    table.bytes_max_ = reader.number();
-    if (table.bytes_max_ == 0 && !reader.failed())
-      return damaged_sessions_error("a limit of no bytes");
-  }
+  table.bytes_max_ = reader.number();
   for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
     const uint64_t id = reader.number();
     auto session = OnceSession::decode(reader);

@@ -312,11 +312,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
                       fmt::format("{} in {}{}", metadata.error().text, path_, kReplaceNodeAdvice));
   }
   const std::optional<Position>& position = metadata->position;
-  LogExtent extent = position ? position->extent : LogExtent{};
-  // Earlier releases did not store lost_term. The node's current term is a safe upper bound.
-  if (extent.repair_until != 0 && extent.lost_term == 0) {
-    extent.lost_term = metadata->hard_state.term;
-  }
+  const LogExtent extent = position ? position->extent : LogExtent{};
   RestoredLog log(extent);
   if (!database_) {
     auto assessed = assess_damaged_database(path_, extent, unreadable_);
@@ -333,10 +329,9 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
     return make_error(ErrorCode::kCorruption, what + kReplaceNodeAdvice);
   }
   recovered_metadata_ = *metadata;
-  if (position) recovered_metadata_->position->extent = extent;
   if (damage_) return make_error(ErrorCode::kCorruption, damage_->text);
   write_number_ = position ? position->write_number : 0;
-  origin_ = position && position->origin != 0 ? position->origin : random_origin();
+  origin_ = position ? position->origin : random_origin();
   hard_state_ = metadata->hard_state;
   state_ = LogState(extent, log.terms(), std::move(metadata->snapshots));
   first_index_ = extent.first_index;

@@ -194,7 +194,7 @@ std::expected<Position, std::string> position_in(const std::string& record,
 }
 
 bool may_be_from_same_store(const Position& position, const std::optional<Position>& last) {
-  return !last || last->origin == 0 || position.origin == last->origin;
+  return !last || position.origin == last->origin;
 }
 
 std::expected<void, Error> check_no_table_file_is_later(const std::string& path,

@@ -68,9 +68,6 @@ inline constexpr uint8_t kTypeHashOfValkey = 22;
 void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
 bool has_field_ttls(const data::ValueRef& value);
 
-// True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
-bool has_newer_stream_state(const data::ValueRef& value);
-
 // Writes a stream with its key and expiry in the format of Redis 7.0, which Valkey reads. The
 // stream must have no pending entries released by XNACK.
 void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,

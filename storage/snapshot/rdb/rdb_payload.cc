@@ -85,10 +85,6 @@ ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch) {
   return dump;
 }
 
-uint32_t cluster_version_for(const data::ValueRef& value) {
-  return has_field_ttls(value) || has_newer_stream_state(value) ? 2 : 1;
-}
-
 std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                           int64_t unix_epoch) {
   if (std::string problem = validate_footer(payload); !problem.empty()) {

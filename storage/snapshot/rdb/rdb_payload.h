@@ -25,9 +25,6 @@ struct ValueDump {
 // below, converts between the log's clock and the payload's Unix times (see data::Databases).
 ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
 
-// The first cluster version that can hold the value (data/cluster_version.h).
-uint32_t cluster_version_for(const data::ValueRef& value);
-
 // The footer of such a payload: version and checksum. validate_footer() says what is wrong with it,
 // and returns an empty text if nothing is.
 std::string validate_footer(std::string_view payload);

@@ -12,6 +12,8 @@
 
 namespace raftkv::storage {
 
+// True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
+bool has_newer_stream_state(const data::ValueRef& value);
 // True if XNACK has released pending entries of the stream. Valkey has no form for these.
 bool has_released_entries(const data::ValueRef& stream);
 // True if the stream has a text that is written in a form which Redis 8 and Valkey 9 misread.

@@ -59,7 +59,7 @@ class OurCluster:
     """A cluster of three nodes. The scenario talks to a follower, and loses the leader."""
 
     def __init__(self, flags, sentinel=False):
-        self.cluster = Cluster(3, ["--digest_interval=1", *flags], single=True, sentinel=sentinel)
+        self.cluster = Cluster(3, ["--digest_interval_s=1", *flags], single=True, sentinel=sentinel)
 
     def __enter__(self):
         self.cluster.__enter__()

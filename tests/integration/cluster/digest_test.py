@@ -8,7 +8,7 @@ from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, main, until
 from tests.harness.rdb_payloads import crc64
 from tests.integration.storage.recovery_test import check_everywhere, has_snapshot, log_of, save, write
 
-FLAGS = ["--digest_interval=1", "--snapshot_entries=50", "--log_tail_entries=10", "--follower_reads=stale"]
+FLAGS = ["--digest_interval_s=1", "--snapshot_entries=50", "--log_tail_entries=10", "--follower_reads=stale"]
 
 
 def alter(path, old, new):

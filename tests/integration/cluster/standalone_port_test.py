@@ -71,11 +71,11 @@ class StandalonePort(ClusterTestCase):
         with self.leader.connect() as other:
             listed = other.call("CLIENT", "LIST").decode()
             self.assertIn(f"addr={own} laddr={HOST}:{self.follower.single_port} ", listed)
-            self.assertEqual(self.follower.info("clients")["relayed_clients"], "1")
+            self.assertEqual(self.follower.info("clients")["proxied_clients"], "1")
             self.assertEqual(other.call("CLIENT", "KILL", "ADDR", own), 1)
         with self.assertRaises(ConnectionLost):
             client.call("PING")
-        until(lambda: self.follower.info("clients")["relayed_clients"] == "0", 5, "the relay ends")
+        until(lambda: self.follower.info("clients")["proxied_clients"] == "0", 5, "the relay ends")
 
     def test_a_half_closed_connection_still_gets_all_replies(self):
         client = self.connect()

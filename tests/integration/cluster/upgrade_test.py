@@ -1,31 +1,34 @@
 """A rolling upgrade of real nodes under writes: forward, back, forward, finish.
 
-The old release is this build with --max_cluster_version=1, or the program that RAFTKV_OLD_SERVER names."""
+The old release is this build, or the program that RAFTKV_OLD_SERVER names. The new one is raftkv-server-next."""
 
+import glob
 import json
 import os
+import shutil
+import subprocess
+import tempfile
 import unittest
 
-from tests.harness.cluster import Cluster, Node, main, until
+from tests.harness.cluster import NEXT_SERVER, ROOT, SERVER, Cluster, Node, main, until
 from tests.harness.load import Load, check_writes
 
-OLD_SERVER = os.environ.get("RAFTKV_OLD_SERVER")
-NEW_COMMAND = ("HGETDEL", "hash", "FIELDS", 1, "field")
+OLD_SERVER = os.environ.get("RAFTKV_OLD_SERVER", SERVER)
+NEW_COMMAND = ("NEXT.INCR", "number")
 
 
 class NodeWithRelease(Node):
     old = True
 
     def arguments(self):
-        program, *flags = super().arguments()
-        if not self.old:
-            return [program, *flags]
-        return [OLD_SERVER, *flags] if OLD_SERVER else [program, *flags, "--max_cluster_version=1"]
+        return [OLD_SERVER if self.old else NEXT_SERVER, *super().arguments()[1:]]
 
 
-def old_cluster():
-    cluster = Cluster(3, flags=["--digest_interval=1"], spare=1)
+def cluster_of(nodes, old, flags=()):
+    cluster = Cluster(nodes, flags=["--digest_interval_s=1", *flags], spare=1)
     cluster.nodes = [NodeWithRelease(cluster, node.id, node.port, node.home) for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.old = old
     return cluster
 
 
@@ -39,6 +42,10 @@ def roll(cluster, nodes, old):
         cluster.wait_caught_up(node)
 
 
+def run(*command):
+    return subprocess.run(command, capture_output=True, text=True, timeout=60)
+
+
 class Upgrade(unittest.TestCase):
     def assert_refuses_new_command(self, cluster):
         self.assertRegex(cluster.call(*NEW_COMMAND), "needs a newer cluster version|unknown command")
@@ -50,9 +57,9 @@ class Upgrade(unittest.TestCase):
         self.assertRegex(node.log_tail(), "version [0-9]+, but this (node|release) supports only")
 
     def test_nodes_go_forward_and_back_until_the_upgrade_is_finished(self):
-        with old_cluster() as cluster:
+        with cluster_of(3, old=True) as cluster:
             first, *others = cluster.nodes
-            self.assertEqual(cluster.call("HSET", "hash", "field", "value"), 1)
+            self.assertEqual(cluster.call("SET", "number", 6), "OK")
             with Load(cluster, writers=1, depth=1) as load:
                 roll(cluster, others, old=False)
                 self.assert_refuses_new_command(cluster)
@@ -63,7 +70,7 @@ class Upgrade(unittest.TestCase):
                 for command in "doctor", "status":
                     until(lambda: "upgrade is unfinished" in cluster.run_cli(command).stdout, 30, command)
                 until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade")
-                self.assertEqual(cluster.call(*NEW_COMMAND), [b"value"])
+                self.assertEqual(cluster.call(*NEW_COMMAND), 7)
                 records = load.finish()
             check_writes(self, cluster, records)
             self.assertEqual(cluster.call("SET", "after", "the upgrade"), "OK")
@@ -80,7 +87,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(fields["raft_cluster_version"], fields["raft_cluster_version_supported"])
 
     def test_a_node_that_is_too_old_does_not_become_a_voter(self):
-        with Cluster(1, spare=1) as cluster:
+        with cluster_of(1, old=False) as cluster:
             new = NodeWithRelease(cluster, 2, cluster.spare_ports[0], os.path.join(cluster.home, "n2"), join=True)
             self.addCleanup(new.start().kill)
             addresses = [f"{new.host}:{port}" for port in (new.port, new.peer_port)]
@@ -89,15 +96,48 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "key", "value"), "OK")
             self.assertEqual(cluster.nodes[0].raft()["raft_voters"], "1")
 
-    def test_a_data_directory_from_before_the_first_release_is_refused_with_instructions(self):
+    def test_a_new_release_can_found_a_cluster_that_goes_back(self):
+        with cluster_of(1, old=False, flags=["--max_cluster_version=1"]) as cluster:
+            self.assert_refuses_new_command(cluster)
+            self.assertEqual(cluster.call("SET", "key", "value"), "OK")
+            roll(cluster, cluster.nodes, old=True)
+            self.assertEqual(cluster.call("GET", "key"), b"value")
+
+
+class BuildsBeforeTheFirstRelease(unittest.TestCase):
+    """Commands had other effects in them, so their logs are never replayed. Such a build has written the fixtures."""
+
+    FIXTURES = os.path.join(ROOT, "tests", "fixtures", "unreleased")
+
+    def assert_refused(self, result, way_out):
+        self.assertNotEqual(result.returncode, 0)
+        self.assertRegex(result.stderr, f"before the first release.*{way_out}.*--import_rdb")
+
+    def test_a_data_directory_is_refused_with_the_way_out(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             node.terminate()
-            with open(os.path.join(node.data_dir, "IDENTITY"), "r+") as file:
-                file.write("raftkv data directory 1")
+            shutil.copy(os.path.join(self.FIXTURES, "IDENTITY"), node.data_dir)
             node.start().expected_to_end = True
             until(lambda: not node.alive(), 30, "the node ends")
-            self.assertIn("raftkv-cli export", node.log_tail())
+            self.assertRegex(node.log_tail(), "before the first release.*raftkv-cli export.*--import_rdb")
+            out = os.path.join(cluster.home, "out.rdb")
+            self.assert_refused(run(SERVER, f"--restore={node.data_dir}", f"--restore_out={out}"), "raftkv-cli export")
+            self.assert_refused(run(*node.arguments(), "--force_new_cluster"), "raftkv-cli export")
+
+    def test_an_archive_is_refused_with_the_way_out(self):
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        archive = shutil.copytree(os.path.join(self.FIXTURES, "archive"), os.path.join(home, "archive"))
+        self.assert_refused(run(SERVER, f"--restore={archive}", f"--restore_out={home}/out.rdb"), "raftkv-cli restore")
+        self.assert_refused(run(SERVER, f"--list_backup={archive}"), "raftkv-cli restore")
+
+    def test_a_snapshot_is_imported_with_its_users_and_settings(self):
+        (snapshot,) = glob.glob(os.path.join(self.FIXTURES, "archive", "*.rdb"))
+        with Cluster(1, [f"--import_rdb={snapshot}"]) as cluster:
+            self.assertEqual(cluster.call("GET", "key"), b"value")
+            self.assertEqual(cluster.call("HEXPIRETIME", "hash", "FIELDS", 1, "field"), [4102444800])
+            self.assertEqual(cluster.call("ACL", "DRYRUN", "reader", "GET", "key"), "OK")
+            self.assertEqual(cluster.call("CONFIG", "GET", "maxmemory-policy")[1], b"allkeys-lru")
 
 
 if __name__ == "__main__":

@@ -37,7 +37,7 @@ FLAGS = [
     f"--main_thread_busy_ms={PATIENCE_S * 1000}",
     f"--main_thread_stall_ms={PATIENCE_S * 1000}",
     "--snapshot_entries=20",
-    "--digest_interval=5",
+    "--digest_interval_s=5",
 ]
 # These would change the leader or the limit, or delete the ballast.
 NOT_RANDOM = (*NOT_SENT, "raft.transfer", "failover", "cluster failover", "config set", "flushall", "flushdb", "swapdb")

@@ -40,7 +40,7 @@ class Writer(threading.Thread):
 
 class Eviction(unittest.TestCase):
     def test_replicas_agree_while_leaders_crash_and_keys_are_evicted(self):
-        with Cluster(nodes=3, flags=[f"--maxmemory={LIMIT}", "--digest_interval=1"]) as cluster:
+        with Cluster(nodes=3, flags=[f"--maxmemory={LIMIT}", "--digest_interval_s=1"]) as cluster:
             self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "OK")
             writers = [Writer(cluster, f"w{i}") for i in range(3)]
             for writer in writers:

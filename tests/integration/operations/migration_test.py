@@ -20,7 +20,7 @@ class Faults(unittest.TestCase):
     def test_nothing_is_lost_or_repeated_if_the_leader_the_cli_and_the_link_fail(self):
         source = Source(self)
         source.fill(keys=2000, large_mb=1)
-        with Cluster(3, ["--digest_interval=1"]) as cluster:
+        with Cluster(3, ["--digest_interval_s=1"]) as cluster:
             survive_faults(self, cluster, source, say=lambda text: None)
             cluster.wait_compared(60)
 

@@ -85,7 +85,7 @@ class Continuous(Case):
         client.close()
 
     def test_a_restore_has_the_digests_of_the_cluster_although_leaders_and_the_archiver_are_killed(self):
-        with Cluster(3, ["--digest_interval=1", "--snapshot_entries=200"]) as cluster:
+        with Cluster(3, ["--digest_interval_s=1", "--snapshot_entries=200"]) as cluster:
             self.assertEqual(cluster.call("ACL", "SETUSER", "app", "on", ">secret"), "OK")
             self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-samples", 7), "OK")
             stopping = threading.Event()

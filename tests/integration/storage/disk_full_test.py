@@ -264,7 +264,7 @@ class DiskFull(unittest.TestCase):
 
     def test_a_disk_fills_up_in_the_middle_of_a_table_file(self):
         """RocksDB's flush fails after it has accepted the writes. From then on it refuses all writes."""
-        with SmallDisks(3, ["--digest_interval=1", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
+        with SmallDisks(3, ["--digest_interval_s=1", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
             written = {}
             self.write(cluster, written, "before")
             pids = [node.process.pid for node in cluster.nodes]

@@ -12,7 +12,7 @@ from tests.harness.cluster import HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster
 FIXTURES = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../fixtures/rdb"))
 WITH_FIELD_TTLS = ("redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1")
 SERVERS = ("valkey-8.0", *WITH_FIELD_TTLS)
-# The files "...-unsupported.rdb" have what cluster version 1 can't hold. These are the deadlines of the fields a and b.
+# The files "...-unsupported.rdb" have what Redis 7.0 can't hold. These are the deadlines of the fields a and b.
 FIELD_TTLS = {"small-ttls": [-1, 4102444800000], "large-ttls": [4102444800000, -1]}
 REASONS = {
     "array": "of the type array",
@@ -171,7 +171,6 @@ class NewerServers(ClusterTestCase):
 
     def test_a_file_with_unsupported_data_bootstraps_no_cluster(self):
         self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip_unsupported")
-        self.assert_begins_no_cluster("valkey-9.1", "-ttls' needs a newer cluster version", "--max_cluster_version=1")
 
     def assert_begins_no_cluster(self, name, error, *more_flags):
         data = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "data")

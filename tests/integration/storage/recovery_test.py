@@ -269,7 +269,7 @@ class DamagedLog(unittest.TestCase):
             self.assertLess(time.monotonic(), end, f"{node} is not repaired")
 
     def test_a_flipped_byte_among_the_entries_is_repaired_under_load(self):
-        with Cluster(3, ["--digest_interval=1"]) as cluster:
+        with Cluster(3, ["--digest_interval_s=1"]) as cluster:
             written = write(self, cluster, "before", 200)
             node = cluster.followers()[0]
             with Load(cluster, writers=2, depth=4) as load:
@@ -300,7 +300,7 @@ class DamagedLog(unittest.TestCase):
 
     def test_a_leader_that_reads_a_damaged_entry_exits_and_is_repaired_at_its_next_start(self):
         # Entries are read from the disk only if they are needed and no longer in memory.
-        with Cluster(3, ["--log_cache_bytes=1048576", "--digest_interval=1"]) as cluster:
+        with Cluster(3, ["--log_cache_bytes=1048576", "--digest_interval_s=1"]) as cluster:
             behind = cluster.followers()[0]
             behind.kill()
             written = {}

@@ -31,7 +31,7 @@ class Restore(unittest.TestCase):
             old.call("SET", "soon", "v", "PX", 1000)
             self.export(old, self.dump)
             old_id = old.cluster_id()
-        with Unstarted(3, [f"--import_rdb={self.dump}", "--digest_interval=1"]) as cluster:
+        with Unstarted(3, [f"--import_rdb={self.dump}", "--digest_interval_s=1"]) as cluster:
             one, two, three = cluster.nodes
             three.flags = [f"--import_rdb={other}"]
             for node in cluster.nodes:

@@ -162,20 +162,17 @@ TEST_F(FieldTtl, ARepeatedLongValueIsRefused) {
   EXPECT_EQ(world.run("HTTL h FIELDS 1 a"), "[-1]");
 }
 
-TEST_F(FieldTtl, APayloadHasUnixTimesAndNeedsClusterVersion2) {
+TEST_F(FieldTtl, APayloadHasUnixTimes) {
   outcome("HLEN h");
   const std::string payload = dump("h");
   world.databases.set_unix_epoch(-2000);
   ASSERT_EQ(world.call({"RESTORE", "later", "0", payload}), "OK");
   EXPECT_EQ(world.run("HTTL later FIELDS 2 t a"), "[3, -1]");
   EXPECT_EQ(dump("later"), payload);
-  world.databases.set_cluster_version(1);
-  EXPECT_EQ(world.call({"RESTORE", "refused", "0", payload}), "");
-  EXPECT_EQ(world.run("EXISTS refused"), "0");
 }
 
-// Nodes of the release with cluster version 1 compute this digest.
-TEST_F(FieldTtl, AHashWithoutThemHasTheDigestOfVersion1AndNoExtraMemory) {
+// Releases must agree on the digest.
+TEST_F(FieldTtl, AHashWithoutThemHasItsEarlierDigestAndNoExtraMemory) {
   const std::string long_value(100, 'v');
   world.call({"HSET", "h", "a", long_value});
   const size_t memory = world.keyspace.live_memory();

@@ -126,14 +126,6 @@ TEST(OnceOpening, StandsInTheLogWithTheLeadersLimits) {
   EXPECT_EQ(server::parse_logged_session_open(given), std::nullopt);
 }
 
-TEST(OnceOpening, OfALogThatKnewNoLimitOfBytesHasNone) {
-  const std::vector<std::string_view> old = {"RAFT.SESSION", "OPEN", "60", "2", "3", "4", "5"};
-  const auto read = server::parse_logged_session_open(old);
-  ASSERT_TRUE(read.has_value());
-  EXPECT_EQ(read->sessions_max, 5u);
-  EXPECT_EQ(read->table_bytes_max, 0u);
-}
-
 // Behind the outcome are words that would be taken for EVAL's keys by a read beyond the arguments.
 TEST(OnceOutcome, OfAScriptHasItsReplyAndNoKeys) {
   const auto outcome = server::outcome_of_eval(":1\r\n");

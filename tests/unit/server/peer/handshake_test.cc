@@ -52,8 +52,8 @@ TEST(Handshake, PeersThatShareASecretAuthenticateEachOther) {
   EXPECT_EQ(step->welcome->incarnation, 1002u);
 }
 
-// The proofs as a release without TLS computes them. A rolling upgrade from it depends on these.
-std::string proof_before_tls(const std::vector<std::string>& parts) {
+// Releases must agree on the proofs. The empty part is the channel, which plain text does not have.
+std::string expected_proof(const std::vector<std::string>& parts) {
   std::string input;
   for (const std::string& part : parts) {
     put_fixed<uint64_t>(input, part.size());
@@ -66,18 +66,18 @@ std::string proof_before_tls(const std::vector<std::string>& parts) {
   return proof;
 }
 
-TEST(Handshake, InPlainTextTheProofsAreThoseOfAReleaseWithoutTls) {
+TEST(Handshake, TheProofsHaveTheDocumentedForm) {
   Meeting meeting({kNew}, {kNew});
   const std::string hello = meeting.dialler.hello();
   const std::string challenge = meeting.acceptor.challenge(hello);
-  const std::string proof = proof_before_tls({"dialler", hello, challenge});
+  const std::string proof = expected_proof({"dialler", "", hello, challenge});
   EXPECT_EQ(meeting.dialler.on_frame({FrameType::kChallenge, challenge})->proof, proof);
   ASSERT_TRUE(meeting.acceptor.check(proof));
-  const std::string refusal = proof_before_tls({"refusal", hello, challenge, "no"}) + "no";
+  const std::string refusal = expected_proof({"refusal", "", hello, challenge, "no"}) + "no";
   EXPECT_EQ(meeting.acceptor.refusal("no"), refusal);
   std::string own;
   encode_hello(hello_of(2, 1), own);
-  const std::string welcome = proof_before_tls({"welcome", hello, challenge, own}) + own;
+  const std::string welcome = expected_proof({"welcome", "", hello, challenge, own}) + own;
   EXPECT_EQ(meeting.acceptor.welcome(hello_of(2, 1)), welcome);
   EXPECT_TRUE(meeting.dialler.on_frame({FrameType::kWelcome, welcome}));
 }

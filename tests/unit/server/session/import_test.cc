@@ -139,12 +139,5 @@ TEST(ImportModeOfOneNode, IsInTheDigestAndInSnapshots) {
   EXPECT_THAT(test::Client(node).call("SET k 1"), StartsWith("-READONLY"));
 }
 
-TEST(ImportModeOfOneNode, WaitsForTheUpgrade) {
-  server::ReplicaOptions options;
-  options.cluster_version_max = 1;
-  test::OneNode node(options);
-  EXPECT_THAT(test::Client(node).call("RAFT.IMPORT BEGIN t old:6379"), HasSubstr("upgrade"));
-}
-
 }  // namespace
 }  // namespace raftkv

@@ -200,16 +200,5 @@ TEST(FirstUsers, ComeFromTheAclFileUntilTheFirstChange) {
   EXPECT_EQ(admin.call("ACL USERS"), "*2\r\n$5\r\nadmin\r\n$7\r\ndefault\r\n");
 }
 
-TEST(FirstUsers, NeedTheNewClusterVersion) {
-  server::ReplicaOptions options;
-  options.cluster_version_max = 1;
-  OneNode node(options);
-  Client client(node);
-  for (const char* command :
-       {"ACL SETUSER a", "ACL DELUSER a", "ACL LOAD", "CONFIG SET requirepass x"}) {
-    EXPECT_THAT(client.call(command), HasSubstr("needs a newer cluster version")) << command;
-  }
-}
-
 }  // namespace
 }  // namespace raftkv::test

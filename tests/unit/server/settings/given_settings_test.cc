@@ -59,30 +59,6 @@ TEST_F(GivenSettingsTest, TheFileSetsWhatTheCommandLineDoesNot) {
   EXPECT_FALSE(config->clients.protected_mode);
 }
 
-TEST_F(GivenSettingsTest, AFormerNameSetsTheSameSetting) {
-  const auto flag = GivenSettings::read({write("standalone_listen = a:1"), "--single_listen=b:2"});
-  ASSERT_TRUE(flag) << flag.error();
-  EXPECT_EQ(text(*flag, "standalone_listen"), "b:2");
-  const auto line = GivenSettings::read({write("single_announce = a:1")});
-  ASSERT_TRUE(line) << line.error();
-  EXPECT_EQ(text(*line, "standalone_announce"), "a:1");
-  const auto renamed = GivenSettings::read({write("standalone_announce = a:1")});
-  ASSERT_TRUE(renamed) << renamed.error();
-  EXPECT_TRUE(renamed->changed_since(*line).empty());
-  EXPECT_EQ(error_in("standalone_listen = a:1\nsingle_listen = b:2"),
-            "2: standalone_listen is already set in line 1");
-  EXPECT_EQ(find_setting(""), nullptr);
-}
-
-// CONFIG REWRITE would add a second line to a file that uses the former name.
-TEST_F(GivenSettingsTest, ASettingWithAFormerNameChangesOnlyAtStart) {
-  for (const SettingSpec& spec : setting_table()) {
-    if (spec.former_name.empty()) continue;
-    EXPECT_EQ(find_setting(spec.former_name), &spec) << spec.name;
-    EXPECT_EQ(spec.change, SettingSpec::Change::kAtStart) << spec.name;
-  }
-}
-
 // A heading is lost if the setting at which it begins is renamed.
 TEST_F(GivenSettingsTest, HelpHasAllGroupsAndNoMarkup) {
   const std::string help = GivenSettings::help();

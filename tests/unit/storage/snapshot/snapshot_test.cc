@@ -400,7 +400,7 @@ std::string aux(const std::string& name, const std::string& value) {
 
 TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
   SnapshotMemory store;
-  const std::string good = aux("raftkv-format", "1") + aux("raftkv-cluster-id", kCluster) +
+  const std::string good = aux("raftkv-format", "3") + aux("raftkv-cluster-id", kCluster) +
                            aux("raftkv-index", "10") + aux("raftkv-term", "2") +
                            aux("raftkv-time-us", "5") + aux("raftkv-hash-seed", "77");
   const auto error_of = [&](const std::string& records) {
@@ -411,11 +411,12 @@ TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
   const std::string two_keys = "\xfe\x00\xfb\x02\x00\0\x01"s + "a\x01v\0\x01"s + "b\x01v";
   EXPECT_EQ(error_of(good + two_keys), "");
   EXPECT_THAT(error_of(two_keys), HasSubstr("not a snapshot of a cluster"));
-  EXPECT_THAT(error_of(aux("raftkv-format", "3") + good.substr(17)), HasSubstr("format 3"));
+  EXPECT_THAT(error_of(aux("raftkv-format", "4") + good.substr(17)), HasSubstr("format 4"));
+  EXPECT_THAT(error_of(aux("raftkv-format", "2") + good.substr(17)), HasSubstr("--import_rdb"));
   EXPECT_THAT(error_of(aux("raftkv-cluster-version", "99") + aux("raftkv-future", "") + good),
               HasSubstr("it has cluster version 99, but this release supports only 1 to"));
   EXPECT_THAT(error_of(good + aux("raftkv-format", "x")), HasSubstr("no number"));
-  EXPECT_THAT(error_of(aux("raftkv-format", "1")), HasSubstr("raftkv-cluster-id is missing"));
+  EXPECT_THAT(error_of(aux("raftkv-format", "3")), HasSubstr("raftkv-cluster-id is missing"));
   EXPECT_THAT(error_of("\xfe\x00\xfb\x01\x00\0\x01"s + "a\x01v" + good),
               HasSubstr("its keys come before its facts"));
   EXPECT_THAT(error_of(good + aux("raftkv-part-x", "0g")), HasSubstr("not hexadecimal"));

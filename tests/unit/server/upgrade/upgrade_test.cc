@@ -1,10 +1,8 @@
 // The cluster version: what a cluster refuses before its upgrade is finished, and when it may be.
+// This program has one more version than the product (tests/support/next_release.cc).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "storage/data/type/hash.h"
-#include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv {
@@ -16,9 +14,9 @@ using ::testing::StartsWith;
 // Three nodes with the newest release, in a cluster that was founded with version 1.
 class UnfinishedUpgrade : public ::testing::Test {
  protected:
-  static constexpr char kNewCommand[] = "HGETDEL h FIELDS 1 a";
-  static constexpr char kRefusal[] = "'hgetdel' needs a newer cluster version than 1";
-  static constexpr uint32_t kNewest = data::kNewestClusterVersion;
+  static constexpr char kNewCommand[] = "NEXT.INCR n";
+  static constexpr char kRefusal[] = "'next.incr' needs a newer cluster version than 1";
+  static inline const uint32_t kNewest = data::newest_cluster_version();
 
   static server::ReplicaOptions old_release() {
     server::ReplicaOptions options;
@@ -33,7 +31,7 @@ class UnfinishedUpgrade : public ::testing::Test {
     return node;
   }
 
-  void SetUp() override { ASSERT_EQ(client.call("HSET h a 1 b 2"), ":2\r\n"); }
+  void SetUp() override { ASSERT_EQ(client.call("NEXT.SET n 6"), "+OK\r\n"); }
   uint32_t version() { return node.replica().state().cluster_version(); }
   std::string finish() { return client.call("RAFT.UPGRADE FINISH"); }
 
@@ -44,7 +42,7 @@ class UnfinishedUpgrade : public ::testing::Test {
 TEST(ClusterVersion, OfANewClusterIsTheNewestAndNothingIsLeftToFinish) {
   test::OneNode node({}, 3);
   const raft::Index last = node.replica().node().last_index();
-  EXPECT_EQ(node.replica().state().cluster_version(), data::kNewestClusterVersion);
+  EXPECT_EQ(node.replica().state().cluster_version(), data::newest_cluster_version());
   EXPECT_EQ(test::Client(node).call("RAFT.UPGRADE FINISH"), "+OK\r\n");
   EXPECT_EQ(node.replica().node().last_index(), last);
 }
@@ -52,7 +50,7 @@ TEST(ClusterVersion, OfANewClusterIsTheNewestAndNothingIsLeftToFinish) {
 TEST(ClusterVersion, IsDeclaredOnlyByDataCommandsAndExists) {
   const auto check = [](const server::CommandSpec& spec) {
     EXPECT_TRUE(spec.cluster_version == 1 || spec.is_data()) << spec.name;
-    EXPECT_LE(spec.cluster_version, data::kNewestClusterVersion) << spec.name;
+    EXPECT_LE(spec.cluster_version, data::newest_cluster_version()) << spec.name;
   };
   for (const server::CommandSpec* spec : server::CommandTable::instance().all()) {
     check(*spec);
@@ -61,7 +59,7 @@ TEST(ClusterVersion, IsDeclaredOnlyByDataCommandsAndExists) {
 }
 
 TEST(ClusterVersion, ANodeAppliesNothingAfterAVersionThatItDoesNotSupport) {
-  constexpr uint32_t kFuture = data::kNewestClusterVersion + 1;
+  const uint32_t kFuture = data::newest_cluster_version() + 1;
   test::Follower follower;
   const uint64_t time_us = follower.state().log_time_us();
   follower.node.follow_entry(time_us, server::encode_internal_entry(server::Upgrade{kFuture}),
@@ -75,7 +73,7 @@ TEST(ClusterVersion, ANodeAppliesNothingAfterAVersionThatItDoesNotSupport) {
 }
 
 TEST(ClusterVersion, ANodeThatJoinsLearnsFromASideMessageThatItIsTooOld) {
-  constexpr uint32_t kFuture = data::kNewestClusterVersion + 1;
+  const uint32_t kFuture = data::newest_cluster_version() + 1;
   test::OneNode node{test::OneNode::Waiting{}};
   const auto hear = [&](server::VersionMessage note) {
     node.replica().step({.from = 2, .to = 1, .term = 1, .body = raft::SideMessage{note.encode()}});
@@ -96,54 +94,22 @@ TEST_F(UnfinishedUpgrade, NewCommandsStayOutOfTheLogHoweverTheyAreSent) {
   for (const char* command : {"MULTI", "SET k v", kNewCommand}) client.call(command);
   EXPECT_THAT(client.call("EXEC"), testing::AllOf(StartsWith("-EXECABORT"), HasSubstr(kRefusal)));
   EXPECT_THAT(test::commands_after(node, before),
-              testing::Each(testing::Not(testing::AnyOf("hgetdel", "raft.once", "set"))));
+              testing::Each(testing::Not(testing::AnyOf("next.incr", "raft.once", "set"))));
 
   ASSERT_EQ(finish(), "+OK\r\n");
   EXPECT_EQ(version(), kNewest);
-  EXPECT_EQ(client.call("RAFT.ONCE " + session + " 1 " + kNewCommand), "*1\r\n$1\r\n1\r\n");
+  EXPECT_EQ(client.call("RAFT.ONCE " + session + " 1 " + kNewCommand), ":7\r\n");
 }
 
-TEST_F(UnfinishedUpgrade, NewOptionsOfOldCommandsAreRefused) {
-  client.call("XGROUP CREATE s claim 0 MKSTREAM");
-  EXPECT_EQ(client.call("XREADGROUP GROUP claim claim STREAMS s >"), "*-1\r\n");
-  for (const char* command :
-       {"BITOP ONE d a", "XADD s ACKED * f v", "XADD s IDMP p m * f v", "XADD s IDMPAUTO p * f v",
-        "XTRIM s MAXLEN 0 DELREF", "XREADGROUP GROUP claim c BLOCK 0 CLAIM 0 STREAMS s >"}) {
-    EXPECT_THAT(client.call(command), HasSubstr("needs a newer cluster version")) << command;
-  }
-}
-
-TEST(ClusterVersion, OfAStreamWithProducersIsTwo) {
-  data::Keyspace keyspace(1);
-  const auto version = [&] {
-    data::Clock clock;
-    return storage::cluster_version_for(data::share(*keyspace.find("s", clock)));
-  };
-  keyspace.edit<data::Stream>("s")->groups().create("g", {}, 0);
-  EXPECT_EQ(version(), 1u);
-  keyspace.edit<data::Stream>("s")->producers().add({"p", "m", {1, 1}});
-  EXPECT_EQ(version(), 2u);
-}
-
-TEST_F(UnfinishedUpgrade, AValueOfTheNewVersionIsRefusedAndUsesUpNoNumber) {
-  data::Keyspace elsewhere(1);
-  elsewhere.edit<data::Hash>("k")->set("a", "1");
-  elsewhere.edit<data::Hash>("k")->set_expiry("a", data::Hash::kExpiryUnixMsMax);
-  data::Clock clock;
-  const std::string payload = storage::dump_value(data::share(*elsewhere.find("k", clock))).str();
-  const std::string session =
-      std::to_string(std::stoll(client.call("RAFT.SESSION OPEN").substr(1)));
-  const auto restore = [&] {
-    client.session().execute(
-        std::vector<std::string_view>{"RAFT.ONCE", session, "1", "RESTORE", "k", "0", payload});
-    node.settle();
-    return client.take();
-  };
+TEST_F(UnfinishedUpgrade, ANewOptionIsRefusedAndUsesUpNoSequenceNumber) {
+  const std::string session = client.call("RAFT.SESSION OPEN").substr(1);
+  const std::string command = "RAFT.ONCE " + session + " 1 NEXT.SET k v NX";
   const auto digest = node.replica().state().digest();
-  EXPECT_THAT(restore(), StartsWith("-ERR 'restore' with these arguments needs a newer cluster"));
+  EXPECT_THAT(client.call(command),
+              StartsWith("-ERR 'next.set' with these arguments needs a newer cluster"));
   EXPECT_EQ(node.replica().state().digest(), digest);
   ASSERT_EQ(finish(), "+OK\r\n");
-  EXPECT_EQ(restore(), "+OK\r\n");
+  EXPECT_EQ(client.call(command), "+OK\r\n");
 }
 
 TEST_F(UnfinishedUpgrade, AScriptMayCatchTheRefusal) {
