@@ -137,6 +137,13 @@ std::expected<raft::Index, std::string> find_target(const History& history,
         fmt::format("{}. Newer writes may be missing: --before_index {} does without them",
                     fmt::join(history.problems(), ". "), *target + 1));
   }
+  if (!until_us && call.before_index == 0 && *target < history.end()) {
+    return Failure(fmt::format(
+        "this node has not recorded whether the entries {} to {} are committed, and they may have "
+        "acknowledged writes. --before_index {} does without them. If the quorum is permanently "
+        "lost, docs/operating/recovery.md says how to keep them",
+        *target + 1, history.end(), *target + 1));
+  }
   if (*target > history.committed() && *target <= history.end()) {
     return Failure(fmt::format(
         "this node has recorded only that the entries up to {} are committed. It records more "
@@ -156,11 +163,6 @@ std::expected<Json, std::string> restore(const RestoreArguments& call,
   if (!target) return Failure(target.error());
   auto replayed = replay_to(*history, *target);
   if (!replayed) return Failure(replayed.error());
-  if (!until_us && call.before_index == 0 && *target < history->end()) {
-    replayed->warnings.push_back(fmt::format(
-        "the entries {} to {} are left out: this node has not recorded that they are committed",
-        *target + 1, history->end()));
-  }
   const StateMachine& machine = replayed->state->machine;
   const auto digest = machine.digest();
   const int64_t unix_us = static_cast<int64_t>(machine.log_time_us()) - machine.unix_epoch() * 1000;

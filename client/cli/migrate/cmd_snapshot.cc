@@ -108,6 +108,9 @@ class ExportCommand : public SnapshotCommandBase {
     const auto outcome = write(console);
     if (!outcome) return fail(console, json, "export", outcome.error());
     const TakenSnapshot& snapshot = outcome->snapshot;
+    if (snapshot.info.index < snapshot.info.unconfirmed_log_end) {
+      return fail(console, json, "export", incomplete_text(*outcome));
+    }
     if (json) {
       Json object = json_of(snapshot, seconds());
       object.update({{"file", file_}, {"keys", outcome->keys}, {"bytes", outcome->bytes}});
@@ -116,6 +119,9 @@ class ExportCommand : public SnapshotCommandBase {
       console.out(fmt::format("{}: keys={} bytes={} snapshot_index={} node=n{} elapsed={:.2f}s\n",
                               file_, outcome->keys, outcome->bytes, snapshot.info.index,
                               snapshot.info.node, seconds()));
+    }
+    if (snapshot.info.unconfirmed_log_end != 0) {
+      console.err("warning: this node has not reached a leader. Others may have newer writes.\n");
     }
     if (!json) name_needed_server(*outcome, console);
     if (outcome->unportable_streams.count != 0) {
@@ -129,6 +135,15 @@ class ExportCommand : public SnapshotCommandBase {
   }
 
  private:
+  std::string incomplete_text(const ExportOutcome& outcome) const {
+    const SnapshotInfo& info = outcome.snapshot.info;
+    return fmt::format(
+        "{} is incomplete: it has {} keys, but lacks the log entries {} to {} of n{}, which may "
+        "have acknowledged writes. The node can't apply them without a leader. If the quorum is "
+        "permanently lost, docs/operating/recovery.md says how to keep them",
+        file_, outcome.keys, info.index + 1, info.unconfirmed_log_end, info.node);
+  }
+
   void name_needed_server(const ExportOutcome& outcome, const Console& console) const {
     const bool valkey = format_ == "valkey";
     if (outcome.newer_streams.count != 0) {

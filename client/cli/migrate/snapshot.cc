@@ -99,6 +99,7 @@ class SnapshotRequest {
     // A read comes first: when it is answered, the node has applied all writes that were
     // acknowledged before. If the user has named the node, it saves what it has even if the read
     // fails.
+    bool confirmed = true;
     for (const char* command : {"READONLY", "DBSIZE"}) {
       const auto reply = call({command});
       if (!reply) return Failure(reply.error());
@@ -108,9 +109,16 @@ class SnapshotRequest {
         if (classify_error(reply->text) == ErrorClass::kFinal) return failed(command, reply->text);
         return std::nullopt;
       }
+      confirmed = !reply->is_error();
     }
+    const auto reply = call({"INFO", "raft"});
+    if (!reply) return Failure(reply.error());
+    if (reply->is_error()) return failed("INFO", reply->text);
+    const InfoText raft(reply->text);
+    // A node that serves stale reads answers without a leader, too.
+    if (raft.number("raft_leader_id").value_or(0) == 0) confirmed = false;
     if (auto saved = save(); !saved) return Failure(saved.error());
-    return newest();
+    return newest(confirmed ? 0 : raft.number("raft_last_index").value_or(0));
   }
 
  private:
@@ -133,11 +141,11 @@ class SnapshotRequest {
     return {};
   }
 
-  std::expected<std::optional<SnapshotInfo>, std::string> newest() {
+  std::expected<std::optional<SnapshotInfo>, std::string> newest(uint64_t unconfirmed_log_end) {
     const auto reply = call({"RAFT.SNAPSHOT", "INFO"});
     if (!reply) return Failure(reply.error());
     if (reply->is_error()) return failed("RAFT.SNAPSHOT INFO", reply->text);
-    SnapshotInfo info;
+    SnapshotInfo info{.unconfirmed_log_end = unconfirmed_log_end};
     for (size_t i = 0; i + 1 < reply->elements.size(); i += 2) {
       const std::string& name = reply->elements[i].text;
       const auto value = static_cast<uint64_t>(reply->elements[i + 1].integer);

@@ -19,6 +19,9 @@ struct SnapshotInfo {
   uint64_t term = 0;
   uint64_t time_ms = 0;  // of its last log entry, since 1970
   uint64_t bytes = 0;
+  // The last index in the log of a node that has not reached a leader, and so can't tell which of
+  // its entries are committed. 0: a leader has confirmed that the snapshot is up to date.
+  uint64_t unconfirmed_log_end = 0;
 };
 
 // Called with the number of keys written so far, and the number of all keys.
