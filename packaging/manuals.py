@@ -132,6 +132,7 @@ def main(build, out):
     files = {
         "raftkv-server.1": program_page("raftkv-server", version, server_help),
         "raftkv-cli.1": program_page("raftkv-cli", version, cli_help, commands_of(helps)),
+        "raftkv-recover.1": program_page("raftkv-recover", version, printed(Path(__file__).resolve().with_name("raftkv-recover"), "--help")),
         "raftkv.conf.5": page("raftkv.conf", version, "the settings of a RaftKV node", settings),
         "raftkv-server": SERVER_COMPLETION.replace("@FLAGS@", " ".join(FLAG.findall(server_help))),
         "raftkv-cli": cli_completion(helps),

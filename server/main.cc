@@ -17,12 +17,14 @@
 #include "server/process/log_output.h"
 #include "server/process/server.h"
 #include "server/recovery/crash_report.h"
+#include "server/recovery/dump_reader.h"
 #include "server/recovery/new_cluster.h"
 #include "server/restore/commands.h"
 #include "server/settings/config.h"
 #include "server/settings/given_settings.h"
 #include "server/settings/setting_table.h"
 #include "storage/data/cluster_version.h"
+#include "storage/log/identity.h"
 
 DEFINE_bool(check_config, false,
             "Checks the settings and the files of secrets, passwords and certificates that they "
@@ -32,6 +34,8 @@ DEFINE_bool(force_new_cluster, false,
             "Offline, when a quorum is permanently lost: reports what the data of --node_id in "
             "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
 DEFINE_bool(yes_i_accept_data_loss, false, "Lets --force_new_cluster write.");
+DEFINE_bool(set_data_aside, false,
+            "Offline: empties --data_dir by moving its files into a new folder in it.");
 DEFINE_string(list_backup, "",
               "Offline, for raftkv-cli backup list: an archive or data directory.");
 DEFINE_string(restore, "", "Offline, for raftkv-cli restore: an archive or data directory.");
@@ -106,6 +110,22 @@ int make_new_cluster(const raftkv::server::Config& config) {
   return 0;
 }
 
+// Runs --set_data_aside. A file that is to replace the data is verified first.
+int set_data_aside(const raftkv::server::Config& config) {
+  if (const std::string file = raftkv::server::staged_dump(config.data_dir); !file.empty()) {
+    const auto checked = raftkv::server::check_dump(
+        {.file = file, .data_dir = config.data_dir, .databases = config.replica.databases});
+    if (!checked) return fail(checked.error());
+  }
+  const auto folder = raftkv::storage::set_aside(config.data_dir);
+  if (!folder) return fail(folder.error().text);
+  if (!folder->empty()) {
+    std::printf("The old data are in %s. Delete that folder when you have checked the new data.\n",
+                folder->c_str());
+  }
+  return 0;
+}
+
 // Reports why the start has failed, and exits. Nothing is served yet, so no cleanup is needed.
 [[noreturn]] void exit_on_startup_error(const std::string& what, int code, bool into_log) {
   if (into_log) {
@@ -162,6 +182,7 @@ int main(int argc, char** argv) {
   auto config = raftkv::server::make_config(*given);
   if (!config) return fail(given->with_location(config.error()), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
+  if (FLAGS_set_data_aside) return set_data_aside(*config);
   const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
   const auto require = [own_log](const std::expected<void, std::string>& step, int code) {
     if (!step) exit_on_startup_error(step.error(), code, own_log);

@@ -50,9 +50,11 @@ ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
       process_(process) {}
 
 std::expected<void, std::string> ClusterBootstrap::import_dump() {
+  const std::string staged = staged_dump(config_.data_dir);
+  const std::string& file = staged.empty() ? config_.import_rdb : staged;
   std::jthread health_checks;
-  if (!config_.import_rdb.empty()) health_checks = status_.serve_during_import();
-  const ImportRdbOptions options{.file = config_.import_rdb,
+  if (!file.empty()) health_checks = status_.serve_during_import();
+  const ImportRdbOptions options{.file = file,
                                  .data_dir = config_.data_dir,
                                  .node_id = config_.node_id,
                                  .flags = {config_.members, config_.cluster_id},
@@ -60,6 +62,7 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
                                  .cluster_version = config_.replica.cluster_version_max};
   const auto report = import_rdb(options);
   if (!report) return std::unexpected(report.error());
+  remove_imported_dump(config_.data_dir);
   // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
   if (report->keys != 0) release_free_memory();
   if (report->ignored && config_.named() && !report->has_cluster) {
@@ -69,7 +72,7 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
         Severity::kWarning, "data",
         fmt::format("--import_rdb={} is ignored, because this node belongs to a cluster already. "
                     "Remove the setting. A restore needs empty data directories on all nodes",
-                    config_.import_rdb));
+                    file));
   }
   return {};
 }

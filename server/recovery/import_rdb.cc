@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <glog/logging.h>
+#include <unistd.h>
 
 #include <condition_variable>
 #include <mutex>
@@ -151,6 +152,19 @@ std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& opti
 }
 
 }  // namespace
+
+std::string staged_dump(const std::string& data_dir) {
+  const std::string path = data_dir + "/.restore.rdb";
+  return ::access(path.c_str(), F_OK) == 0 ? path : "";
+}
+
+void remove_imported_dump(const std::string& data_dir) {
+  const std::string path = staged_dump(data_dir);
+  if (path.empty()) return;
+  const auto identity = storage::peek_identity(data_dir);
+  if (!identity || !*identity || !(*identity)->has_cluster() || (*identity)->import_pending) return;
+  ::unlink(path.c_str());
+}
 
 std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& options) {
   const auto found = storage::peek_identity(options.data_dir);

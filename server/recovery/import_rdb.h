@@ -34,6 +34,12 @@ struct ImportRdbReport {
   uint64_t keys = 0;         // that this call has imported
 };
 
+// raftkv-recover leaves its file in the data directory, so that the settings need not change.
+// Returns the path of that file, which counts instead of --import_rdb; empty if there is none.
+std::string staged_dump(const std::string& data_dir);
+// Deletes that file, unless the directory has yet to import it.
+void remove_imported_dump(const std::string& data_dir);
+
 // Call this at each start, before the directory is opened. It does the steps that are due, blocks
 // until they are durable, and logs its progress. After a crash, call it again.
 //

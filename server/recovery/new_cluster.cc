@@ -114,6 +114,11 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
            "the "
            "old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
   }
+  text +=
+      "BACKUP: this is a new cluster, and no old snapshot is a backup of it. Restart raftkv-cli "
+      "backup, and check with raftkv-cli doctor that it works. The old cluster's backups stay. "
+      "They "
+      "may have writes that this node lacks.\n";
   if (!options.node_name.empty()) {
     return text + fmt::format(
                       "DONE: this directory is now a cluster of {} alone.\n"

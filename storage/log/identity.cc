@@ -466,6 +466,17 @@ std::expected<std::string, Error> finish_setting_aside(const std::string& path) 
   return folder;
 }
 
+std::expected<std::string, Error> set_aside(const std::string& path) {
+  if (auto earlier = finish_setting_aside(path); !earlier || !earlier->empty()) return earlier;
+  if (::access((path + "/" + kIdentityFile).c_str(), F_OK) != 0 && errno == ENOENT) return "";
+  if (const auto lock = acquire_directory_lock(path); !lock) {
+    return std::unexpected(lock.error());
+  } else if (auto begun = begin_setting_aside(path); !begun) {
+    return std::unexpected(begun.error());
+  }
+  return finish_setting_aside(path);
+}
+
 std::expected<void, Error> rewrite_identity(const std::string& path, const Identity& identity) {
   check_identity(identity);
   const auto before = read_record(path);

@@ -81,6 +81,8 @@ std::expected<void, Error> mark_log_created(const std::string& path);
 // interrupted. It returns the folder's path, or an empty text if nothing was wanted.
 std::expected<void, Error> begin_setting_aside(const std::string& path);
 std::expected<std::string, Error> finish_setting_aside(const std::string& path);
+// Both steps at once, for a directory that is not in use. An empty text: it has no identity.
+std::expected<std::string, Error> set_aside(const std::string& path);
 
 // Gives a directory another identity. The caller holds the lock. After a crash either
 // the old or the new identity is there, complete.

@@ -9,18 +9,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.harness.cluster import ROOT, until
+from tests.harness.cluster import until
+from tests.harness.pages import blocks_of, commands_in
 from tests.packaging.machine import Machine, make_network
 
 SETTINGS = "etc/raftkv/raftkv.conf"
 MAIN_PID = "systemctl show --property=MainPID --value raftkv"
-
-
-def blocks_of(page, heading):
-    """The blocks of code below a heading. Callers unpack them, so a new block can't go untested."""
-    text = Path(ROOT, "docs/operating", page).read_text(encoding="utf-8")
-    section = re.search(rf"^#+ {heading}\n((?:```.*?^```|[^\n]*\n)*?)(?=^#+ |\Z)", text, re.MULTILINE | re.DOTALL)[1]
-    return re.findall(r"^```\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
 
 
 def step(heading):
@@ -31,10 +25,6 @@ def step(heading):
 def expect(text, *parts):
     for part in parts:
         assert part in text, f"{part!r} is not in:\n{text}"
-
-
-def commands_in(session):
-    return "".join(re.findall(r"^\$ (.*\n)", session, re.MULTILINE))
 
 
 def edit_settings(machine, lines, without=()):

@@ -4,7 +4,9 @@ not say so. The leader had enough when it executed the command. This test recove
 import re
 import resource
 import unittest
+from pathlib import Path
 
+from tests.harness.certificates import Authority
 from tests.harness.cluster import TIME_FACTOR, Cluster, die_with_parent, main, until
 from tests.harness.wire import ConnectionLost
 
@@ -27,9 +29,18 @@ def limit_later_processes(node, limit):
     node.at_birth = at_birth
 
 
+def harden(cluster):
+    """As in production: TLS, and the user `default` is off."""
+    authority, users = Authority(cluster.home), Path(cluster.home, "users.acl")
+    users.write_text("user default off\nuser admin on >admin ~* &* +@all\n")
+    cluster.flags += [*authority.server_flags(authority.issue("node")), "--tls_auth_clients=no", f"--aclfile={users}"]
+    cluster.tls, cluster.user, cluster.password = authority.context(), "admin", "admin"
+
+
 def make_cluster():
     """With any limit the allocator takes less address space. So the first processes have one, too."""
     cluster = Cluster(nodes=3, flags=list(FLAGS))
+    harden(cluster)
     for node in cluster.nodes:
         limit_later_processes(node, 64 << 30)
     return cluster
