@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-PAGES = {"raftkv-server": 1, "raftkv-cli": 1, "raftkv.conf": 5}
+PAGES = {"raftkv-server": 1, "raftkv-cli": 1, "raftkv.conf": 5, "raftkv-recover": 8}
 FLAG = re.compile(r"^  (--\w+=?)", re.MULTILINE)
 # In the overview of raftkv-cli: a name of one or two words, then a summary.
 COMMAND = re.compile(r"^  ([a-z]+(?: [a-z]+)?)  +(\S.*)", re.MULTILINE)
@@ -132,7 +132,7 @@ def main(build, out):
     files = {
         "raftkv-server.1": program_page("raftkv-server", version, server_help),
         "raftkv-cli.1": program_page("raftkv-cli", version, cli_help, commands_of(helps)),
-        "raftkv-recover.1": program_page("raftkv-recover", version, printed(Path(__file__).resolve().with_name("raftkv-recover"), "--help")),
+        "raftkv-recover.8": program_page("raftkv-recover", version, printed(Path(__file__).resolve().with_name("raftkv-recover"), "--help")),
         "raftkv.conf.5": page("raftkv.conf", version, "the settings of a RaftKV node", settings),
         "raftkv-server": SERVER_COMPLETION.replace("@FLAGS@", " ".join(FLAG.findall(server_help))),
         "raftkv-cli": cli_completion(helps),
