@@ -1,4 +1,4 @@
-// The error of an operation on the disk, or of a connection to a peer. Callers decide by the code,
+// The error of an operation on the disk. Callers decide by the code,
 // and never by the text. Where a failure can have only one meaning, as in most parsers, the error
 // is just a text.
 #pragma once
@@ -18,7 +18,6 @@ enum class ErrorCode : uint8_t {
   kCorruption,         // data are damaged, malformed or missing
   kUnsupportedFormat,  // another release has written the data, and this one can't read them
   kRefused,            // not allowed: it is locked, or belongs to another node or cluster
-  kPortClosed,         // the other side refused the connection, or closed it before its first byte
   kCancelled,          // by the caller
 };
 

@@ -87,9 +87,10 @@ void Connection::use_tls(TlsOptions tls) {
 }
 
 std::expected<Connection, std::string> Connection::connect(const Address& address,
-                                                           Deadline deadline) {
+                                                           Deadline deadline, Failure* failure) {
   IoLoop loop;
-  return loop.run(connect(loop, address, deadline));
+  return loop.run(
+      open(loop, address, deadline, process_tls_options(), process_auth_command(), failure));
 }
 
 Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, Address address,
@@ -106,7 +107,9 @@ std::expected<Connection, std::string> Connection::connect_without_login(const A
 
 Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Address address,
                                                               Deadline deadline, TlsOptions tls,
-                                                              std::vector<std::string> login) {
+                                                              std::vector<std::string> login,
+                                                              Failure* failure) {
+  if (failure != nullptr) *failure = Failure::kOther;
   redisContext* context = redisConnectNonBlock(address.host.c_str(), address.port);
   if (context == nullptr) co_return std::unexpected("out of memory");
   Connection connection(context);
@@ -122,6 +125,7 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
         tls::Session::connect(tls.context, tls.server_name.empty() ? address.host : tls.server_name,
                               tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
     const auto done = co_await connection.handshake(loop, deadline);
+    if (!done && failure != nullptr) *failure = connection.failure();
     if (!done) co_return std::unexpected("TLS: " + done.error());
   }
   if (!login.empty()) {
@@ -201,6 +205,8 @@ Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadli
 }
 
 std::optional<std::expected<Reply, std::string>> Connection::received() {
+  const redisReader& reader = *context_->reader;
+  if (!first_byte_ && reader.pos < reader.len) first_byte_ = reader.buf[reader.pos];
   void* raw = nullptr;
   if (redisGetReplyFromReader(context_.get(), &raw) != REDIS_OK) {
     return std::unexpected(fmt::format("not the Redis protocol: {}", context_->errstr));
@@ -226,7 +232,8 @@ std::optional<std::expected<Reply, std::string>> Connection::received() {
 Task<std::expected<void, std::string>> Connection::exchange(IoLoop& loop, Deadline deadline) {
   if (!closed_.empty()) co_return std::unexpected(closed_);
   // The deadline is checked at each step, also for a node that keeps sending single bytes.
-  if (Clock::now() >= deadline) co_return std::unexpected(kTimedOut);
+  timed_out_ = Clock::now() >= deadline;
+  if (timed_out_) co_return std::unexpected(kTimedOut);
   send_some();
   if (!closed_.empty()) {
     // What the peer said before it closed ("max number of clients reached") may still be read.
@@ -235,7 +242,8 @@ Task<std::expected<void, std::string>> Connection::exchange(IoLoop& loop, Deadli
   }
   const short wanted = static_cast<short>(has_output() ? POLLIN | POLLOUT : POLLIN);
   const short ready = co_await loop.ready(context_->fd, wanted, deadline);
-  if (ready == 0) co_return std::unexpected(kTimedOut);
+  timed_out_ = ready == 0;
+  if (timed_out_) co_return std::unexpected(kTimedOut);
   if ((ready & ~POLLOUT) != 0) read_some();
   co_return std::expected<void, std::string>();
 }
@@ -311,6 +319,24 @@ void Connection::decrypt_some() {
   } while (tls_->has_input());
   if (tls_->certificate_refused() && !received_data_) sent_bytes_ = 0;
   if (tls_->input_over()) closed_ = tls_->failed() ? "TLS: " + tls_->error() : kClosedByNode;
+}
+
+Connection::Failure Connection::failure() const {
+  switch (tls_ == nullptr ? tls::Rejection::kNone : tls_->rejection()) {
+    case tls::Rejection::kUntrusted:
+      return Failure::kUntrustedCertificate;
+    case tls::Rejection::kOutOfDate:
+      return Failure::kOutdatedCertificate;
+    case tls::Rejection::kOtherHost:
+      return Failure::kCertificateOfOtherHost;
+    case tls::Rejection::kByPeer:
+      return Failure::kOwnCertificateRefused;
+    case tls::Rejection::kNone:
+      break;
+  }
+  if (first_byte_ == '\x15') return Failure::kSpeaksTls;  // an alert
+  if (first_byte_ == 'H') return Failure::kSpeaksHttp;
+  return timed_out_ ? Failure::kNoAnswer : Failure::kOther;
 }
 
 bool Connection::usable() const {

@@ -36,6 +36,18 @@ struct TlsOptions {
 // may be used. Raises no SIGPIPE.
 class Connection {
  public:
+  // What an error means, for callers that give advice.
+  enum class Failure : uint8_t {
+    kOther,
+    kNoAnswer,  // the connection was made, but nothing came in time
+    kSpeaksTls,
+    kSpeaksHttp,
+    kUntrustedCertificate,
+    kOutdatedCertificate,
+    kCertificateOfOtherHost,
+    kOwnCertificateRefused,
+  };
+
   // Sets the password with which each later connection of this process logs in. Without a `user` it
   // is that of `default`; if both are empty, there is no login. To be called before the first
   // connection is made.
@@ -44,9 +56,11 @@ class Connection {
   static void use_tls(TlsOptions tls);
 
   // If `address` has a host name, the system's resolver blocks the thread, also that of an IoLoop,
-  // and has its own time limit. The error is short: "Connection refused", "timed out".
+  // and has its own time limit. The error is short: "Connection refused", "timed out". After an
+  // error, `failure` is set unless it is null.
   [[nodiscard]] static std::expected<Connection, std::string> connect(const Address& address,
-                                                                      Deadline deadline);
+                                                                      Deadline deadline,
+                                                                      Failure* failure = nullptr);
   [[nodiscard]] static Task<std::expected<Connection, std::string>> connect(IoLoop& loop,
                                                                             Address address,
                                                                             Deadline deadline);
@@ -83,6 +97,8 @@ class Connection {
   // False if the node has closed the connection, or has sent unsolicited bytes. Callers check it
   // before they send a command: afterwards, its outcome might be unknown.
   [[nodiscard]] bool usable() const;
+  // Of the error that flush() or receive() has returned.
+  Failure failure() const;
 
  private:
   struct Close {
@@ -94,7 +110,7 @@ class Connection {
   // `login`: the words of AUTH; none if there is no login.
   [[nodiscard]] static Task<std::expected<Connection, std::string>> open(
       IoLoop& loop, Address address, Deadline deadline, TlsOptions tls,
-      std::vector<std::string> login);
+      std::vector<std::string> login, Failure* failure = nullptr);
   [[nodiscard]] Task<std::expected<void, std::string>> handshake(IoLoop& loop, Deadline deadline);
   [[nodiscard]] Task<std::expected<void, std::string>> exchange(IoLoop& loop, Deadline deadline);
   void append_size(char mark, size_t size);
@@ -114,6 +130,8 @@ class Connection {
   uint64_t sent_bytes_ = 0;
   bool received_data_ = false;  // data has been received over TLS
   bool logging_in_ = false;     // the next reply is that of AUTH
+  bool timed_out_ = false;
+  std::optional<char> first_byte_;  // that the other side has sent
   std::string login_error_;
   std::optional<std::string> raw_;  // see bypass_parser()
   std::string closed_;  // why nothing more can be read; replies already read are still given

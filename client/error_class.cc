@@ -16,7 +16,7 @@ ErrorClass classify_error(std::string_view error) {
       "CLUSTERDOWN", "LOADING", "TRYAGAIN", "READONLY", "MASTERDOWN", "NOREPLICAS"};
   if (std::find(kTransient.begin(), kTransient.end(), code) != kTransient.end())
     return ErrorClass::kTransient;
-  if (error.starts_with("ERR max number of clients reached")) return ErrorClass::kTransient;
+  if (error.starts_with(kTooManyClientsError)) return ErrorClass::kTransient;
   return ErrorClass::kFinal;
 }
 

@@ -9,6 +9,9 @@
 
 namespace raftkv::client {
 
+// Redis has no code for this error, so its sentence is a part of the protocol.
+inline constexpr std::string_view kTooManyClientsError = "ERR max number of clients reached";
+
 enum class ErrorClass : uint8_t {
   kFinal,      // not executed; sending the command again would give the same error
   kMoved,      // not executed: another node is the leader

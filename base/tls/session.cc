@@ -43,6 +43,20 @@ std::string_view certificate_alert_text(int alert) {
   }
 }
 
+Rejection rejection_of(const SSL* ssl, unsigned long error) {
+  if (ERR_GET_REASON(error) != SSL_R_CERTIFICATE_VERIFY_FAILED) return Rejection::kNone;
+  switch (SSL_get_verify_result(ssl)) {
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+      return Rejection::kOutOfDate;
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+      return Rejection::kOtherHost;
+    default:
+      return Rejection::kUntrusted;
+  }
+}
+
 std::string error_text(const SSL* ssl, unsigned long error) {
   switch (ERR_GET_REASON(error)) {
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
@@ -155,8 +169,8 @@ void Session::fail() {
   const unsigned long error = ERR_peek_last_error();
   const std::string_view complaint =
       certificate_alert_text(ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET);
-  certificate_refused_ = !complaint.empty();
-  if (certificate_refused_) {
+  rejection_ = complaint.empty() ? rejection_of(ssl_, error) : Rejection::kByPeer;
+  if (!complaint.empty()) {
     error_ = complaint;
   } else if (socket_error_ != 0) {
     error_ = std::generic_category().message(socket_error_);

@@ -21,6 +21,15 @@ namespace raftkv::tls {
 // Whether the other side needs a certificate. One that it shows must be valid, except with kNo.
 enum class Verify : uint8_t { kNo, kOptional, kYes };
 
+// Why a session has failed over a certificate.
+enum class Rejection : uint8_t {
+  kNone,
+  kByPeer,     // the other side refuses the certificate of this side, or the lack of one
+  kOutOfDate,  // one in the other side's chain has expired, or is not valid yet
+  kOtherHost,  // the other side's certificate is not for the host
+  kUntrusted,  // it is refused for any other reason
+};
+
 // True if a connection that begins with these bytes (at least one) is TLS. No RESP or HTTP request
 // begins like that, and a peer's hello has 0 as its third byte.
 bool begins_handshake(std::string_view first_bytes);
@@ -60,7 +69,8 @@ class Session {
   const std::string& error() const { return error_; }
   // True if the other side has refused the certificate of this side, or the lack of one. With TLS
   // 1.3 a client learns that only after its handshake. The server has taken none of its bytes then.
-  bool certificate_refused() const { return certificate_refused_; }
+  bool certificate_refused() const { return rejection_ == Rejection::kByPeer; }
+  Rejection rejection() const { return rejection_; }
   // True if the other side has shown a certificate, which is valid.
   bool has_verified_certificate() const;
   // verified_name() is the common name (CN) of the peer's verified certificate. Empty without such
@@ -90,7 +100,7 @@ class Session {
   bool has_input_ = false;
   bool input_over_ = false;
   bool output_shut_down_ = false;
-  bool certificate_refused_ = false;
+  Rejection rejection_ = Rejection::kNone;
 };
 
 }  // namespace raftkv::tls

@@ -3,16 +3,22 @@
 
 #include <string_view>
 
+#include "base/finding_rule.h"
+#include "client/connection.h"
+
 namespace raftkv::client {
 
 struct KnownError {
-  std::string_view rule;    // a stable identifier for programs: "no-place"
+  Rule rule;
   std::string_view advice;  // for the operator
 };
 
-// Looks up the error of a node or of its connection. Null if it is not a known one, for example
-// after a network failure or a crash.
-const KnownError* find_known_error(std::string_view error);
+inline constexpr KnownError kNotRaftkv = {
+    Rule::kPort, "Another Redis answers there: look at --nodes, and at who has that port."};
+
+// Both return null if there is no advice, for example after a network failure or a crash.
+const KnownError* known_error_of(Connection::Failure failure);
+const KnownError* known_error_of_reply(std::string_view error);
 
 // What to do if `error` is a node's reply to a missing or wrong password: "give the password ...".
 // Empty for any other error.

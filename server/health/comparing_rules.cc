@@ -45,7 +45,7 @@ void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
   if (member == members.end() || (*member)->report->flush_index == 0) return;
   const NodeReport& report = *(*member)->report;
   all.push_back(
-      {Severity::kNote, "flush", 0,
+      {Severity::kNote, Rule::kFlush, 0,
        fmt::format("A flush deleted {} key{} {} ago, at log index {}.", report.flush_keys,
                    report.flush_keys == 1 ? "" : "s", duration_text(report.flush_age_s * 1'000'000),
                    report.flush_index),
@@ -61,7 +61,7 @@ void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
   constexpr uint64_t kNightlySeconds = 26 * 3600;
   if (cluster.backup_age_s.value_or(0) <= kNightlySeconds) return;
   all.push_back(
-      {Severity::kNote, "backup", 0,
+      {Severity::kNote, Rule::kBackup, 0,
        fmt::format("The last backup is {} old.", duration_text(*cluster.backup_age_s * 1'000'000)),
        "Read the output of raftkv-cli backup: journalctl -u raftkv-backup."});
 }
@@ -72,19 +72,19 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   if (cluster.changing) {
     // After a start, only a leader can tell that the last change was committed.
     if (cluster.leader == 0) return;
-    all.push_back({Severity::kNote, "changing", 0, "The members are being changed.", ""});
+    all.push_back({Severity::kNote, Rule::kChanging, 0, "The members are being changed.", ""});
     return;
   }
   if (cluster.members.size() == 1 && cluster.listed_nodes > 1) {
     all.push_back(
-        {Severity::kNote, "alone", 0,
+        {Severity::kNote, Rule::kAlone, 0,
          fmt::format("{} is the only member, although its --cluster lists {} nodes.",
                      node_name(cluster.self), cluster.listed_nodes),
          "That flag applies only at the first start. Start the other nodes with --join and "
          "empty data directories, and run raftkv-cli members add."});
   }
   if (voters % 2 == 0 && voters != 0) {
-    all.push_back({Severity::kNote, "even-voters", 0,
+    all.push_back({Severity::kNote, Rule::kEvenVoters, 0,
                    fmt::format("{} voters survive the loss of no more nodes than {} would.", voters,
                                voters - 1),
                    "Add or remove one."});
@@ -99,7 +99,7 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   for (const auto& [machine, ids] : machines) {
     if (ids.size() < 2 || ids.size() <= may_fail) continue;
     const bool everyone = ids.size() == voters;
-    all.push_back({Severity::kNote, "one-machine", 0,
+    all.push_back({Severity::kNote, Rule::kOneMachine, 0,
                    fmt::format("{} run on one machine: if it fails, nothing can be {}.",
                                everyone ? "All voters" : node_names(ids),
                                everyone ? "read or written" : "written"),
@@ -125,7 +125,7 @@ void diagnose_links(const ClusterStatus& cluster, const Members& members,
                         node_names(unreachable_peers));
   }
   if (text.empty()) return;
-  all.push_back({Severity::kWarning, "link", 0,
+  all.push_back({Severity::kWarning, Rule::kLink, 0,
                  text + ". If the leader fails, the others may be unable to elect a new one.",
                  "Check that these nodes reach each other's peer ports and have the same "
                  "--cluster_secret_file. Their logs say why they have no connection."});
@@ -138,7 +138,7 @@ void compare_releases(const Members& members, std::vector<Finding>& all) {
     if (first == nullptr) first = member;
     if (member->report->release == first->report->release) continue;
     all.push_back(
-        {Severity::kNote, "releases", 0,
+        {Severity::kNote, Rule::kReleases, 0,
          fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
                      first->report->release, node_name(member->id), member->report->release),
          "Install the same release on all nodes."});
@@ -154,7 +154,7 @@ void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) 
   }
   if (versions.cluster == 0 || newer.empty()) return;
   all.push_back(
-      {Severity::kNote, "upgrade", 0,
+      {Severity::kNote, Rule::kUpgrade, 0,
        fmt::format("An upgrade is unfinished: the cluster has version {}, and {} could use a newer "
                    "one. New commands are refused, and each node can still go back.",
                    versions.cluster, others.empty() ? "all nodes" : node_names(newer)),
@@ -185,7 +185,7 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
     const bool leaders =
         std::ranges::find(kSettingsTakenFromLeader, name) != kSettingsTakenFromLeader.end();
     all.push_back(
-        {access ? Severity::kWarning : Severity::kNote, "settings", 0,
+        {access ? Severity::kWarning : Severity::kNote, Rule::kSettings, 0,
          fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
          fmt::format("Give it the same value everywhere: {}.",
                      leaders ? "the leader's value takes precedence" : "each node uses its own")});
@@ -204,7 +204,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   for (const MemberStatus* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
     if (std::abs(ahead_us) < kClockSkewWarningUs) continue;
-    all.push_back({Severity::kWarning, "clock", member->id,
+    all.push_back({Severity::kWarning, Rule::kClock, member->id,
                    fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
                                static_cast<double>(std::abs(ahead_us)) / 1e6,
                                ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
@@ -218,19 +218,19 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
 void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
                       std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
-  std::string reason;
+  const NodeReport* last = nullptr;
   for (const MemberStatus* member : members) {
     if (member->report->proxy_error.empty() || member->report->leader != cluster.leader) continue;
     failing.push_back(member->id);
-    reason = member->report->proxy_error;
+    last = &*member->report;
   }
   if (failing.empty() || cluster.leader == 0) return;
   const std::string leader = node_name(cluster.leader);
   all.push_back(
-      {Severity::kError, "proxy", failing.size() == 1 ? failing[0] : 0,
+      {Severity::kError, Rule::kProxy, failing.size() == 1 ? failing[0] : 0,
        fmt::format("{} can't proxy new clients of the standalone port to the leader, {} ({}).",
-                   node_names(failing), leader, reason),
-       reason.contains("secret")
+                   node_names(failing), leader, last->proxy_error),
+       last->proxy_lacks_secret
            ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "
              "is needed."
            : fmt::format("Let new connections through to the peer port of {}: look at firewalls, "
@@ -246,7 +246,7 @@ void diagnose_access(const Members& members, std::vector<Finding>& all) {
     if (member->report->open_to_network) open.push_back(member->id);
     if (!member->report->admits_operator) continue;
     all.push_back(
-        {Severity::kWarning, "operator", member->id,
+        {Severity::kWarning, Rule::kOperator, member->id,
          fmt::format("The user operator can log in on the machine of {}, with all permissions.",
                      node_name(member->id)),
          "If nobody is locked out any more, remove the file operator_password from its data "
@@ -254,7 +254,7 @@ void diagnose_access(const Members& members, std::vector<Finding>& all) {
   }
   if (open.empty()) return;
   const bool one = open.size() == 1;
-  all.push_back({Severity::kWarning, "open", one ? open[0] : 0,
+  all.push_back({Severity::kWarning, Rule::kOpen, one ? open[0] : 0,
                  fmt::format("{} {} everybody in {} network read and delete all data: no password "
                              "is required, and protected mode is off.",
                              node_names(open), one ? "lets" : "let", one ? "its" : "their"),
@@ -272,7 +272,7 @@ void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
   }
   for (const auto& [clients, ids] : short_of_files) {
     all.push_back(
-        {Severity::kNote, "open-files", ids.size() == 1 ? ids[0] : 0,
+        {Severity::kNote, Rule::kOpenFiles, ids.size() == 1 ? ids[0] : 0,
          fmt::format("The open-file limit of {} allows only {} of {} clients (maxclients).",
                      node_names(ids), clients.first, clients.second),
          "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
@@ -310,12 +310,12 @@ void diagnose_memory(const ClusterStatus& cluster, const Members& members,
       fmt::format("The data take {} of the {} that {} allows", human_bytes(used),
                   human_bytes(limit), node_name(smallest->id));
   if (has_room) {
-    return all.push_back({Severity::kWarning, "memory", 0,
+    return all.push_back({Severity::kWarning, Rule::kMemory, 0,
                           taken + ". A write was just refused, because it needs too much memory.",
                           "Send smaller values or scripts, or raise maxmemory on all nodes."});
   }
   const bool full = refused || used >= limit;
-  all.push_back({full ? Severity::kError : Severity::kWarning, "memory", 0,
+  all.push_back({full ? Severity::kError : Severity::kWarning, Rule::kMemory, 0,
                  taken + (full ? ": writes that need memory are refused." : "."),
                  "Delete data, or raise maxmemory, on all nodes that have less than you need."});
 }
@@ -340,7 +340,7 @@ void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
   std::ranges::sort(distances_us, std::greater());
   if (distances_us[quorum - 1] < kClusterTimeOffUs) return;
   const double off_s = static_cast<double>(distances_us[quorum - 1]) / 1e6;
-  all.push_back({Severity::kWarning, "cluster_time", 0,
+  all.push_back({Severity::kWarning, Rule::kClusterTime, 0,
                  fmt::format("The cluster's time is {:.0f} s {} the voters' clocks: EXPIREAT and "
                              "new stream IDs are off by that much.",
                              off_s, sign > 0 ? "ahead of" : "behind"),
@@ -351,7 +351,7 @@ void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   const Members members = reporting_members(cluster);
   if (cluster.data_undecided != 0) {
-    all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",
+    all.push_back({Severity::kError, Rule::kData, 0, "No majority of the nodes has the same data.",
                    "See *When data differ* in docs/operating/recovery.md."});
   }
   diagnose_links(cluster, members, all);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <string_view>
 
 #include "server/health/rules.h"
 
@@ -59,8 +58,8 @@ struct Quorum {
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
 size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quorum,
                                const std::vector<Finding>& found) {
-  constexpr std::array<std::string_view, 5> kWaitFor = {"disk-hangs", "loading", "repairing",
-                                                        "behind", "link"};
+  constexpr std::array kWaitFor = {Rule::kDiskHangs, Rule::kLoading, Rule::kRepairing,
+                                   Rule::kBehind, Rule::kLink};
   for (const Finding& finding : found) {
     if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
@@ -72,7 +71,7 @@ size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quoru
 std::string silent_members_text(const std::vector<const MemberStatus*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
   for (const MemberStatus* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
-  const std::string error = silent.size() == 1 ? silent[0]->last_error : "";
+  const std::string error = silent.size() == 1 ? silent[0]->last_error.message() : "";
   return fmt::format("{} {} {}{}", member_names_text(silent), silent.size() == 1 ? "has" : "have",
                      silence_text(shortest_us), error.empty() ? "" : fmt::format(" ({})", error));
 }
@@ -92,7 +91,7 @@ std::optional<Finding> diagnose_quorum_data_loss(const ClusterStatus& cluster, c
   if (lost.empty()) return std::nullopt;
   const bool one = lost.size() == 1;
   return Finding{
-      Severity::kError, "lost-data", 0,
+      Severity::kError, Rule::kLostData, 0,
       fmt::format("No quorum: {} {}{}. {}", member_names_text(lost),
                   one ? "has lost its data directory" : "have lost their data directories",
                   silent.empty() ? "" : ", and " + silent_members_text(silent),
@@ -126,7 +125,7 @@ Finding no_quorum_finding(const ClusterStatus& cluster, const Quorum& quorum) {
       missing == voters.size()
           ? member_names_text(voters)
           : fmt::format("{} of {}", node_count_text(missing, false), member_names_text(voters));
-  return {Severity::kError, "majority", 0,
+  return {Severity::kError, Rule::kMajority, 0,
           fmt::format("No quorum: {}. {}", silent_members_text(voters), effect),
           fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
                       "permanently lost: raftkv-server --force_new_cluster, which can lose "
@@ -146,7 +145,7 @@ std::optional<Finding> diagnose_self_isolated(const ClusterStatus& cluster) {
   if (follower == cluster.members.end()) return std::nullopt;
   const std::string self = node_name(cluster.self);
   const std::string leader = node_name(follower->report->leader);
-  return Finding{Severity::kWarning, "cut-off", cluster.self,
+  return Finding{Severity::kWarning, Rule::kCutOff, cluster.self,
                  fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
                              "written through {}.",
                              self, leader, duration_text(cluster.leaderless_us), self),
@@ -163,13 +162,13 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
   }
   if (leader->report->long_script) {
     return Finding{
-        Severity::kError, "script", cluster.leader,
+        Severity::kError, Rule::kScript, cluster.leader,
         fmt::format("A script has run on {} for seconds. Nothing can be read or written.",
                     node_name(cluster.leader)),
         "SCRIPT KILL or FUNCTION KILL on that node ends the script, without an effect."};
   }
   if (leader->report->pauses_writes) {
-    return Finding{Severity::kWarning, "paused", cluster.leader,
+    return Finding{Severity::kWarning, Rule::kPaused, cluster.leader,
                    fmt::format("{} has paused all writes: a client has sent CLIENT PAUSE.",
                                node_name(cluster.leader)),
                    "CLIENT UNPAUSE ends that."};
@@ -180,7 +179,7 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
     if (member.answers && member.behind.value_or(0) != 0) behind.push_back(member.id);
   }
   return Finding{
-      Severity::kError, "writes", 0,
+      Severity::kError, Rule::kWrites, 0,
       fmt::format("Writes are stalled: the oldest has waited for {}.",
                   duration_text(leader->report->write_wait_us)),
       behind.empty()
@@ -191,7 +190,7 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
 
 Finding import_mode_finding(const ClusterStatus& cluster) {
   return {
-      Severity::kWarning, "import", 0,
+      Severity::kWarning, Rule::kImport, 0,
       fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
                   cluster.import_source),
       "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends it."};
@@ -200,14 +199,15 @@ Finding import_mode_finding(const ClusterStatus& cluster) {
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
 std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, const Quorum& quorum,
                                                std::vector<Finding>& found) {
-  const auto of_voter = [&cluster](std::string_view rule) {
+  const auto of_voter = [&cluster](Rule rule) {
     return [&cluster, rule](const Finding& one) {
       return one.rule == rule && is_voter_id(cluster, one.node);
     };
   };
-  const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter("loading")));
+  const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter(Rule::kLoading)));
   const bool all_load = loading == quorum.answering;
-  const auto at = std::ranges::find_if(found, of_voter(all_load ? "loading" : "disk-hangs"));
+  const auto at =
+      std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : Rule::kDiskHangs));
   if (at == found.end()) return std::nullopt;
   Finding cause = std::move(*at);
   found.erase(at);
@@ -224,11 +224,11 @@ Finding no_leader_finding(const ClusterStatus& cluster, const Quorum& quorum,
     return *cause;
   }
   if (!lasts) {
-    return {Severity::kWarning, "leader", 0, "The nodes are electing a leader.",
+    return {Severity::kWarning, Rule::kLeader, 0, "The nodes are electing a leader.",
             "No action is needed: that takes about a second."};
   }
   return {
-      Severity::kError, "leader", 0,
+      Severity::kError, Rule::kLeader, 0,
       fmt::format("No leader for {}, although a quorum responds. Nothing can be read or written.",
                   duration_text(cluster.leaderless_us)),
       "Look at the events and logs of the nodes: the network may lose what they send."};
@@ -262,7 +262,7 @@ std::vector<Finding> diagnose_missing_members(const ClusterStatus& cluster, cons
     found.push_back(cause.value_or(silent_member_finding(cluster, *member)));
   }
   std::ranges::stable_sort(found, {}, [&cluster](const Finding& one) {
-    return std::pair(one.rule == "silent", is_voter_id(cluster, one.node));
+    return std::pair(one.rule == Rule::kSilent, is_voter_id(cluster, one.node));
   });
   return found;
 }
@@ -283,30 +283,33 @@ Finding awaiting_founders_finding(const ClusterStatus& cluster) {
     if (is_down(member)) down.push_back(member.id);
   }
   return {
-      Severity::kError, "founding", cluster.self,
+      Severity::kError,
+      Rule::kFounding,
+      cluster.self,
       fmt::format("{} has no cluster yet: it waits for {}.", node_name(cluster.self),
                   cluster.awaited_founders),
       fmt::format("{}A new cluster needs all nodes in --cluster to run, with the same list. If "
                   "the cluster exists already, use --join and raftkv-cli members add or replace.",
-                  down.empty() ? "" : fmt::format("Start {}. ", node_names(down)))};
+                  down.empty() ? "" : fmt::format("Start {}. ", node_names(down))),
+      cluster.awaited_founders};
 }
 
 // Explains why this node is not a member (yet, or any more); nullopt if it is one.
 std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
   if (!cluster.awaited_founders.empty()) return awaiting_founders_finding(cluster);
   if (!cluster.enrollment.what.empty()) {
-    return Finding{Severity::kError, "no-id", cluster.self,
+    return Finding{Severity::kError, Rule::kNoId, cluster.self,
                    fmt::format("{}.", cluster.enrollment.what), cluster.enrollment.advice};
   }
   if (cluster.own_state == MembershipState::kWaiting) {
-    return Finding{Severity::kWarning, "waiting", cluster.self,
+    return Finding{Severity::kWarning, Rule::kWaiting, cluster.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(cluster.self)),
                    "Run raftkv-cli members add; this node's log has the whole line. If that was "
                    "done, the leader can't reach this node's peer port."};
   }
   if (cluster.own_state == MembershipState::kRemoved) {
     return Finding{
-        Severity::kError, "removed", cluster.self,
+        Severity::kError, Rule::kRemoved, cluster.self,
         fmt::format("{} is not a member of the cluster any more.", node_name(cluster.self)),
         "Stop it, and delete its data directory. A new node needs a new id."};
   }
@@ -330,7 +333,7 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   all.insert(all.begin(), first.begin(), first.end());
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
-    all.insert(all.begin(), {Severity::kGood, "well", 0,
+    all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0,
                              "All is well: " + summary_text(cluster, quorum, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
     // A warning may stay for months, so the summary ("One may be taken down") is appended to it. An

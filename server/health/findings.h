@@ -23,7 +23,7 @@ struct MemberStatus {
   std::string name{};  // of a node with --node_name
   bool answers = true;
   uint64_t silent_us = 0;              // since its last report, or since it was added
-  std::string last_error{};            // why there is no connection to it
+  PeerError last_error{};              // why there is no connection to it
   std::optional<uint64_t> behind{};    // log entries that it lacks, as the leader knows
   uint64_t behind_s = 0;               // how long it has been behind the leader's commits
   int64_t clock_us = 0;                // how far its clock is ahead of this node's

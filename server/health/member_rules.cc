@@ -36,18 +36,18 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
   if (report.disk_full) {
-    all.push_back({leads ? Severity::kError : Severity::kWarning, "disk-full", id,
+    all.push_back({leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
                    fmt::format("The disk of {} is full or nearly so{}.", who,
                                leads ? ": writes are refused" : ""),
                    "Free some disk space; the node then resumes by itself."});
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
-    all.push_back({Severity::kWarning, "disk-space", id,
+    all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
                    fmt::format("{} has {} left on its disk.", who, human_bytes(report.free_bytes)),
                    "Free some disk space before writes are refused."});
   }
   if (report.sync_minute_p99_us > kSlowSyncUs) {
     all.push_back(
-        {Severity::kNote, "disk-slow", id,
+        {Severity::kNote, Rule::kDiskSlow, id,
          fmt::format("The disk of {} is slow: its p99 fsync latency is {} ms.", who,
                      report.sync_minute_p99_us / 1000),
          "Each write waits for the fsyncs of a quorum. A dedicated SSD takes a few milliseconds."});
@@ -57,12 +57,12 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
 void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64_t id,
                         std::vector<Finding>& all) {
   if (!report.snapshot_error.empty()) {
-    all.push_back({Severity::kWarning, "snapshot", id,
+    all.push_back({Severity::kWarning, Rule::kSnapshot, id,
                    fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
                    "The node tries again by itself. Until that succeeds its log grows."});
   } else if (report.log_bytes > kLogBytesMin &&
              report.log_bytes / kLogToSnapshotThresholdRatioMax > report.snapshot_log_bytes) {
-    all.push_back({Severity::kWarning, "snapshot", id,
+    all.push_back({Severity::kWarning, Rule::kSnapshot, id,
                    fmt::format("{} has taken no snapshot for long: its log has {}, and a start "
                                "takes as long as reading that.",
                                who, human_bytes(report.log_bytes)),
@@ -73,13 +73,13 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
 void diagnose_process(const std::string& who, const NodeReport& report, uint64_t id,
                       std::vector<Finding>& all) {
   if (!report.reload_error.empty()) {
-    all.push_back({Severity::kWarning, "reload", id,
+    all.push_back({Severity::kWarning, Rule::kReload, id,
                    fmt::format("{} has refused a reload: {}.", who, report.reload_error),
                    "Correct the file and reload again. Until then a restart may fail."});
   }
   if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(
-        {Severity::kWarning, "process-memory", id,
+        {Severity::kWarning, Rule::kProcessMemory, id,
          fmt::format("The process of {} takes {} of the {} of memory that it may use. "
                      "The kernel kills a process that needs more.",
                      who, human_bytes(report.resident_bytes), human_bytes(report.usable_bytes)),
@@ -87,7 +87,7 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
   }
   if (is_near_limit(report.clients, clients_max(report))) {
     all.push_back(
-        {Severity::kWarning, "clients", id,
+        {Severity::kWarning, Rule::kClients, id,
          fmt::format("{} has {} connections of at most {}.", who, report.clients,
                      clients_max(report)),
          "Look for clients that do not close theirs (CLIENT LIST), or raise maxclients."});
@@ -97,7 +97,7 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
 void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeReport& report,
                           uint64_t id, std::vector<Finding>& all) {
   if (!report.tls_error.empty()) {
-    all.push_back({Severity::kWarning, "tls-files", id,
+    all.push_back({Severity::kWarning, Rule::kTlsFiles, id,
                    fmt::format("{} can't use its files for TLS: {}.", who, report.tls_error),
                    "It keeps using the previous ones. Repair the files before it restarts."});
   }
@@ -105,7 +105,7 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
   const bool expired = report.tls_expiry_s <= now_s;
   const std::string time = duration_text(
       (expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
-  all.push_back({expired ? Severity::kError : Severity::kWarning, "certificate", id,
+  all.push_back({expired ? Severity::kError : Severity::kWarning, Rule::kCertificate, id,
                  expired ? fmt::format("The certificate of {} expired {} ago, so clients refuse "
                                        "to connect.",
                                        who, time)
@@ -134,16 +134,16 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   if (auto disk = diagnose_hanging_disk(member)) {
     all.push_back(std::move(*disk));
   } else if (member.report && member.report->loading) {
-    all.push_back({Severity::kWarning, "loading", member.id,
+    all.push_back({Severity::kWarning, Rule::kLoading, member.id,
                    fmt::format("{} is loading its data.", who),
                    "Take no other node down until it is done."});
   } else if (member.report && member.report->repairing) {
     all.push_back(
-        {Severity::kWarning, "repairing", member.id,
+        {Severity::kWarning, Rule::kRepairing, member.id,
          fmt::format("{} is recovering its data from the others, and can't lead until then.", who),
          "Take no other node down meanwhile."});
   } else if (member.behind.value_or(0) > kLagEntriesMax || member.behind_s > kBehindSecondsMax) {
-    all.push_back({Severity::kWarning, "behind", member.id,
+    all.push_back({Severity::kWarning, Rule::kBehind, member.id,
                    fmt::format("{} is {} behind.", who, member_lag_text(member)),
                    "Take no other node down until it has caught up. If it does not, its disk, CPU "
                    "or network is too slow for the writes."});
@@ -157,7 +157,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   if (report.differed_s != 0 && cluster.now_s < report.differed_s + kDivergenceWarningSeconds) {
     const uint64_t ago_s = cluster.now_s - std::min(cluster.now_s, report.differed_s);
     all.push_back(
-        {Severity::kNote, "differed", member.id,
+        {Severity::kNote, Rule::kDiffered, member.id,
          fmt::format("The data of {} differed from the others' {} ago, and were replaced.", who,
                      duration_text(ago_s * 1'000'000)),
          "Look for the cause: test the memory of its machine, and read its kernel log."});

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
 #include "server/health/rules.h"
 
@@ -18,33 +17,17 @@ constexpr uint64_t kRecentReportUs = 1'500'000;
 // --disk_stall_ms, so that the cause is known when a leader steps down.
 constexpr uint64_t kDiskHangsUs = 1'500'000;
 
-// The finding for a member whose peer handshake fails; else nullopt. Splits the connection's error
-// text into the reason and the advice that usually follows it (server/peer/peer_registry.cc).
+// The finding for a member whose peer handshake fails; else nullopt.
 std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
-  const std::string_view error = member.last_error;
-  if (!error.starts_with("we refuse it") && !error.starts_with("it refuses us")) {
-    return std::nullopt;
-  }
-  const size_t end = std::min({error.find(". "), error.find("; "), error.size()});
-  std::string advice = end + 2 < error.size()
-                           ? fmt::format("{}.", error.substr(end + 2))
-                           : "Correct that; the nodes then connect by themselves.";
+  const PeerError& error = member.last_error;
+  if (!error.is_refusal()) return std::nullopt;
+  std::string advice = error.advice.empty() ? "Correct that; the nodes then connect by themselves."
+                                            : error.advice + ".";
   advice[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(advice[0])));
-  return Finding{Severity::kWarning, "refused", member.id,
+  return Finding{Severity::kWarning, Rule::kRefused, member.id,
                  fmt::format("{} runs, but the handshake with it fails ({}).", node_name(member.id),
-                             error.substr(0, end)),
+                             error.text),
                  std::move(advice)};
-}
-
-// The id of another node that answers at the member's address; 0 if there is none.
-uint64_t node_at_address_of(const MemberStatus& member) {
-  constexpr std::string_view kRefusal = "it refuses us: this is node ";
-  const std::string& error = member.last_error;
-  uint64_t id = 0;
-  if (error.starts_with(kRefusal)) {
-    std::from_chars(error.data() + kRefusal.size(), error.data() + error.size(), id);
-  }
-  return id;
 }
 
 std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {
@@ -73,23 +56,23 @@ std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& 
 
 }  // namespace
 
-// A machine refuses connections to a port on which no process listens.
 bool is_down(const MemberStatus& member) {
-  return member.last_error == "connection refused";
+  return member.last_error.code == PeerError::Code::kNotListening;
 }
 
 bool has_lost_data(const MemberStatus& member) {
-  return member.last_error.contains(fmt::format("node {} is not the one that it was", member.id)) ||
-         member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
+  return member.last_error.code == PeerError::Code::kLostData &&
+         member.last_error.node == member.id;
 }
 
 std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster,
                                                     const MemberStatus& member) {
-  const uint64_t id = node_at_address_of(member);
-  if (id == 0 || std::ranges::count(cluster.members, id, &MemberStatus::id) != 0)
+  const uint64_t id = member.last_error.node;
+  if (member.last_error.code != PeerError::Code::kOtherNode ||
+      std::ranges::count(cluster.members, id, &MemberStatus::id) != 0)
     return std::nullopt;
   return Finding{
-      Severity::kWarning, "replacement", member.id,
+      Severity::kWarning, Rule::kReplacement, member.id,
       fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
       fmt::format("To finish the replacement: raftkv-cli members replace --id {} --new_id {} "
                   "--client {} --peer {}",
@@ -100,7 +83,7 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
   if (!member.report || member.silent_us >= kRecentReportUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
   if (member.report->disk_wait_us < kDiskHangsUs || member.report->disk_full) return std::nullopt;
-  return Finding{Severity::kWarning, "disk-hangs", member.id,
+  return Finding{Severity::kWarning, Rule::kDiskHangs, member.id,
                  fmt::format("The disk of {} hangs: it has finished no write for {}.",
                              node_name(member.id), duration_text(member.report->disk_wait_us)),
                  "Look at that disk (dmesg, iostat). The node continues by itself when the write "
@@ -115,11 +98,11 @@ std::optional<Finding> known_cause(const MemberStatus& member) {
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member) {
   const std::string who =
       node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
-  const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";
+  const std::string error = member.last_error ? " (" + member.last_error.message() + ")" : "";
   const std::string what = member.silent_us < kRecentReportUs && !is_down(member)
                                ? "does not answer the leader"
                                : "has " + silence_text(member.silent_us);
-  return {Severity::kWarning, "silent", member.id, fmt::format("{} {}{}.", who, what, error),
+  return {Severity::kWarning, Rule::kSilent, member.id, fmt::format("{} {}{}.", who, what, error),
           advice_on_silence(cluster, member)};
 }
 

@@ -62,6 +62,7 @@ enum NodeReportTag : uint8_t {
   kLeaderPriority,
   kKeyCount,
   kErrorRate,
+  kProxyLacksSecret,
 };
 
 struct NumberField {
@@ -202,6 +203,7 @@ std::string encode_node_report(const NodeReport& report) {
   put_numbers(kLeaderPriority, kLeaderPriority);
   if (report.keys) put_field(message, kKeyCount, *report.keys);
   if (report.errors) put_field(message, kErrorRate, *report.errors);
+  if (report.proxy_lacks_secret) put_field(message, kProxyLacksSecret, uint8_t{1});
   return message;
 }
 
@@ -226,6 +228,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.repairing = flag(kRepairing);
   report.pauses_writes = flag(kPausesWrites);
   report.lacks_memory = flag(kLacksMemory);
+  report.proxy_lacks_secret = flag(kProxyLacksSecret);
   report.long_script = flag(kLongScript);
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);

@@ -52,6 +52,7 @@ struct NodeReport {
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not
   std::string proxy_error{};        // why it can't proxy clients to the leader; empty: it can
+  bool proxy_lacks_secret = false;  // because it has no secret in common with the leader
   uint64_t clients_max_by_fd_limit = 0;  // clients that the open-file limit allows
   Settings settings{};                   // those that are to be the same on all nodes
   uint64_t leader = 0;                   // the member that it follows, or itself; 0: it knows none

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/histogram.h"
+#include "server/peer/peer_error.h"
 #include "server/stats/event_log.h"
 
 namespace raftkv::server {
@@ -16,7 +17,7 @@ struct PeerLink {
   uint64_t id = 0;
   bool connected = false;
   uint64_t round_trip_us = 0;  // 0: not measured
-  std::string last_error{};    // why it is not connected
+  PeerError last_error{};      // why it is not connected
 };
 
 // The state of TLS on the ports for clients.
@@ -55,7 +56,7 @@ struct ProcessStatus {
   std::string machine{};                 // the same for all nodes on one machine
   bool open_to_network = false;          // no password keeps other machines out
   bool admits_operator = false;          // it has a password for the user `operator`
-  std::string proxy_error{};             // StandalonePort::proxy_error()
+  PeerError proxy_error{};               // StandalonePort::proxy_error()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
   TlsStatus tls{};
   std::vector<PeerLink> links{};

@@ -56,7 +56,7 @@ Json json_of(const MemberStatus& member, const std::string& forwarded_by) {
                {"page", status_page_url(member, forwarded_by)},
                {"answers", member.answers},
                {"silent_s", member.silent_us / 1'000'000},
-               {"error", member.last_error},
+               {"error", member.last_error.message()},
                {"behind", number_or_null(member.behind)}};
   if (const auto& report = member.report) {
     json.update({{"release", report->release},
@@ -105,7 +105,7 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
   Json found = Json::array();
   for (const Finding& finding : findings(cluster)) {
     found.push_back({{"severity", severity_name(finding.severity)},
-                     {"rule", finding.rule},
+                     {"rule", rule_name(finding.rule)},
                      {"node", finding.node},
                      {"what", finding.what},
                      {"advice", finding.advice}});

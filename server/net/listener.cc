@@ -38,7 +38,7 @@ constexpr std::string_view kProtectedMode =
     "from "
     "the outside.\r\n";
 constexpr std::string_view kTlsRequired =
-    "-ERR this port requires TLS: connect with rediss:// or --tls\r\n";
+    "-NOTLS this port requires TLS: connect with rediss:// or --tls\r\n";
 constexpr std::string_view kLeaderLacksPassword =
     "-DENIED this node requires a password, but the leader has none and can't check it. Give all "
     "nodes the same --requirepass_file.\r\n";

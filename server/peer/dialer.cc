@@ -103,15 +103,16 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return {};
   }
 
-  std::expected<void, std::string> validate(const Hello& welcome) {
+  PeerVerdict validate(const Hello& welcome) {
     if (is_inquiry()) return {};
     const auto lock = lock_if_any(dialer_.registry_lock_);
     return dialer_.registry_.validate_welcome(welcome, request_.peer_id);
   }
 
   std::expected<void, std::string> on_welcome(const Hello& welcome) {
-    if (const auto verdict = validate(welcome); !verdict) {
-      return fail({ErrorCode::kRefused, "we refuse it: " + verdict.error()});
+    if (auto verdict = validate(welcome); !verdict) {
+      verdict.error().text.insert(0, "we refuse it: ");
+      return fail(verdict.error());
     }
     std::exchange(done_, nullptr)(Connection{.stream = stream_, .welcome = welcome});
     if (stream_ == nullptr) {
@@ -122,19 +123,26 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return {};
   }
 
-  // The stream closes with the error's text, which comes back in on_closed().
-  std::unexpected<std::string> fail(const Error& error) {
-    failure_code_ = error.code;
+  // Closes the stream, which then calls on_closed().
+  std::unexpected<std::string> fail(const PeerError& error) {
+    handshake_error_ = error;
     return fault(error.text);
+  }
+
+  PeerError::Code connection_failure() const {
+    const int error = stream_ != nullptr && stream_->received_total() == 0 ? stream_->error() : 0;
+    if (error == UV_ECONNREFUSED) return PeerError::Code::kNotListening;
+    const bool closed = error == UV_ECONNRESET || error == UV_EPIPE || error == UV_EOF;
+    return closed ? PeerError::Code::kClosedAtOnce : PeerError::Code::kFailed;
   }
 
   void on_closed(const std::string& reason) override { end(reason); }
 
   void end(const std::string& reason) {
     const Done done = std::move(done_);
-    const bool port_closed =
-        stream_ != nullptr && stream_->closed_by_peer() && stream_->received_total() == 0;
-    const Result failure = make_error(port_closed ? ErrorCode::kPortClosed : failure_code_, reason);
+    const Result failure =
+        std::unexpected(handshake_error_ ? handshake_error_
+                                         : PeerError{.code = connection_failure(), .text = reason});
     dialer_.remove(id_);
     if (done) done(failure);
   }
@@ -146,7 +154,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
   std::unique_ptr<FrameStream> stream_;  // null during the lookup
   std::optional<OutgoingHandshake> handshake_;  // once it is connected
-  ErrorCode failure_code_ = ErrorCode::kIo;     // of the failure that ends the attempt
+  PeerError handshake_error_;
 };
 
 Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,

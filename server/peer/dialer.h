@@ -13,9 +13,9 @@
 #include <optional>
 #include <string>
 
-#include "base/error.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/hello.h"
+#include "server/peer/peer_error.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/resolver.h"
 
@@ -41,10 +41,7 @@ class Dialer {
     std::unique_ptr<FrameStream>& stream;
     const Hello& welcome;
   };
-  // The connection, or an error. kRefused: one of the two nodes rejected the other's handshake, so
-  // dialling again soon won't help. kPortClosed: the connection was refused, reset or closed before
-  // any byte arrived, as also by a proxy with nothing behind it; never a timeout or TLS failure.
-  using Result = std::expected<Connection, Error>;
+  using Result = std::expected<Connection, PeerError>;
   using Done = std::function<void(const Result&)>;
   using Id = uint64_t;  // never 0
 

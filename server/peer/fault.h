@@ -1,5 +1,5 @@
-// Makes the error of a peer connection. It is a text without an ErrorCode, because every such error
-// just closes the connection. Only the Dialer's callers need codes, and get an Error.
+// Makes the error of a peer connection. It is only a text, because every such error just closes the
+// connection. The Dialer's callers need codes, and get a PeerError.
 #pragma once
 
 #include <expected>

@@ -11,11 +11,11 @@
 namespace raftkv::server {
 namespace {
 
-std::string list_mismatch_refusal(const Hello& one, const Hello& other) {
-  return fmt::format(
-      "nodes {} and {} differ in --cluster or --cluster_id: all founders of a cluster need the "
-      "same",
-      one.node_id, other.node_id);
+PeerError list_mismatch_refusal(const Hello& one, const Hello& other) {
+  return peer_refusal(
+      fmt::format("nodes {} and {} differ in --cluster or --cluster_id: all founders of a cluster "
+                  "need the same",
+                  one.node_id, other.node_id));
 }
 
 std::string import_file_text(const Hello& hello) {
@@ -23,24 +23,27 @@ std::string import_file_text(const Hello& hello) {
   return fmt::format("node {} has {}", hello.node_id, printable(hello.import_digest));
 }
 
-// Returns a refusal if two founders have different --import_rdb files, and "" otherwise. Raft would
+// Returns a refusal if two founders have different --import_rdb files. Raft would
 // never notice that their initial data differ.
-std::string import_mismatch_refusal(const Hello& one, const Hello& other) {
-  if (one.import_digest == other.import_digest) return "";
-  return fmt::format("all founders of a cluster need the same file in --import_rdb, but {}, and {}",
-                     import_file_text(one), import_file_text(other));
+PeerError import_mismatch_refusal(const Hello& one, const Hello& other) {
+  if (one.import_digest == other.import_digest) return {};
+  return peer_refusal(
+      fmt::format("all founders of a cluster need the same file in --import_rdb, but {}, and {}",
+                  import_file_text(one), import_file_text(other)));
 }
 
 // Returns why the node `empty`, which has no cluster yet, is not a founder of the cluster of
-// `member`; "" if it is one.
-std::string non_founder_refusal(const Hello& empty, const Hello& member) {
+// `member`; none if it is one.
+PeerError non_founder_refusal(const Hello& empty, const Hello& member) {
   const auto founder = member.founders.find(empty.node_id);
   if (founder == member.founders.end()) {
-    return fmt::format(
-        "node {0} already belongs to cluster {1}, so node {2} can't found a cluster with it. To "
-        "add node {2} to that cluster, start it with --join --cluster_id={1} instead of --cluster, "
-        "and run raftkv-cli members add",
-        member.node_id, printable(member.cluster_id), empty.node_id);
+    return peer_refusal(
+        fmt::format(
+            "node {} already belongs to cluster {}, so node {} can't found a cluster with it",
+            member.node_id, printable(member.cluster_id), empty.node_id),
+        fmt::format("to add node {} to that cluster, start it with --join --cluster_id={} instead "
+                    "of --cluster, and run raftkv-cli members add",
+                    empty.node_id, printable(member.cluster_id)));
   }
   if (founder->second != empty.incarnation) return replaced_directory_refusal(empty.node_id);
   // Compares only the founders' ids: their addresses may have changed since the founding.
@@ -60,7 +63,7 @@ uint64_t list_digest(const std::vector<Member>& listed) {
   return XXH3_64bits(text.data(), text.size()) | 1;
 }
 
-std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
+PeerError cluster_mismatch(const Hello& theirs, const Hello& own) {
   if (theirs.founding() && own.founding()) {
     const bool same = theirs.list_digest == own.list_digest && theirs.cluster_id == own.cluster_id;
     return same ? import_mismatch_refusal(theirs, own) : list_mismatch_refusal(theirs, own);
@@ -68,30 +71,34 @@ std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
   if (theirs.founding()) return non_founder_refusal(theirs, own);
   if (own.founding()) return non_founder_refusal(own, theirs);
   if (theirs.cluster_id != own.cluster_id) {
-    return fmt::format("node {} belongs to cluster {}, node {} to cluster {}", theirs.node_id,
-                       printable(theirs.cluster_id), own.node_id, own.cluster_id);
+    return peer_refusal(fmt::format("node {} belongs to cluster {}, node {} to cluster {}",
+                                    theirs.node_id, printable(theirs.cluster_id), own.node_id,
+                                    own.cluster_id));
   }
-  if (theirs.founders.empty() || own.founders.empty() || theirs.founders == own.founders) return "";
-  return fmt::format(
+  if (theirs.founders.empty() || own.founders.empty() || theirs.founders == own.founders) return {};
+  return peer_refusal(fmt::format(
       "nodes {} and {} belong to two clusters that were founded separately with the same "
       "--cluster_id",
-      theirs.node_id, own.node_id);
+      theirs.node_id, own.node_id));
 }
 
-std::string replaced_directory_refusal(uint64_t id) {
-  return fmt::format(
-      "node {0} is not the one that it was: its data directory was replaced, so it has forgotten "
-      "its votes and must not come back under its old id. Give it its old directory back, or let "
-      "it in as a new member with an empty one: raftkv-cli members replace --id {0}, or members "
-      "remove and then members add",
-      id);
+PeerError replaced_directory_refusal(uint64_t id) {
+  return {.code = PeerError::Code::kLostData,
+          .node = id,
+          .text = fmt::format("node {} has forgotten its votes, because its data directory was "
+                              "replaced, and must not come back under its old id",
+                              id),
+          .advice = fmt::format(
+              "give it its old directory back, or let it in as a new member with an empty one: "
+              "raftkv-cli members replace --id {}, or members remove and then members add",
+              id)};
 }
 
-std::string empty_directory_refusal(uint64_t id) {
-  return fmt::format(
-      "node {} has an empty data directory. It gets an id from the leader by itself, if a quorum "
-      "of the others runs",
-      id);
+PeerError empty_directory_refusal(uint64_t id) {
+  return {.code = PeerError::Code::kLostData,
+          .node = id,
+          .text = fmt::format("node {} has an empty data directory", id),
+          .advice = "it gets an id from the leader by itself, if a quorum of the others runs"};
 }
 
 }  // namespace raftkv::server

@@ -15,20 +15,21 @@
 
 #include "server/membership/member.h"
 #include "server/peer/hello.h"
+#include "server/peer/peer_error.h"
 
 namespace raftkv::server {
 
 // Hashes the ids and addresses of the --cluster list, for Hello::list_digest. Never 0.
 uint64_t list_digest(const std::vector<Member>& listed);
 
-// Why the senders of two hellos are not of one cluster, as a refusal. Empty if they are, or will be
+// Why the senders of two hellos are not of one cluster, as a refusal. None if they are, or will be
 // once it is founded.
-std::string cluster_mismatch(const Hello& theirs, const Hello& own);
+PeerError cluster_mismatch(const Hello& theirs, const Hello& own);
 
-// Returns the text that refuses member `id` because its data directory was wiped or replaced.
-std::string replaced_directory_refusal(uint64_t id);
+// Refuses member `id` because its data directory was wiped or replaced.
+PeerError replaced_directory_refusal(uint64_t id);
 
 // The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/applicant.h).
-std::string empty_directory_refusal(uint64_t id);
+PeerError empty_directory_refusal(uint64_t id);
 
 }  // namespace raftkv::server

@@ -27,7 +27,7 @@ enum class FrameType : uint8_t {
   // The handshake (server/peer/handshake.h):
   kHello = 1,    // the first frame of a dialler
   kWelcome = 2,  // the acceptor's answer, or
-  kRefusal = 3,  // a text that says why the acceptor refuses the dialler
+  kRefusal = 3,  // why the acceptor refuses the dialler
   kRaft = 4,     // one message (raft/codec.h), dialler to acceptor
   kPing = 5,     // eight bytes, dialler to acceptor
   kPong = 6,     // the same eight bytes back

@@ -169,8 +169,7 @@ void FrameStream::close(std::string reason) {
 
 void FrameStream::fail(int status) {
   if (is_closing()) return;
-  closed_by_peer_ = status == UV_ECONNREFUSED || status == UV_ECONNRESET || status == UV_EPIPE ||
-                    status == UV_EOF;
+  error_ = status;
   close(status == UV_EOF ? "the other side closed the connection" : stream_.error_text(status));
 }
 

@@ -87,8 +87,8 @@ class FrameStream final : private ByteStream::Owner {
   void set_owner(Owner& owner) { owner_ = &owner; }
   void set_payload_bytes_max(size_t bytes) { reader_.set_payload_bytes_max(bytes); }
   bool is_closing() const { return stream_.is_closing(); }
-  // True if the stream has ended because the other side refused, reset or closed the connection.
-  bool closed_by_peer() const { return closed_by_peer_; }
+  // The libuv error with which the stream has ended; 0 if there is none.
+  int error() const { return error_; }
   // Queued and not yet taken by the kernel.
   size_t unsent_bytes() const { return pending_bytes_ + stream_.unsent(); }
   // Total bytes: queued, taken by the kernel, received.
@@ -133,7 +133,7 @@ class FrameStream final : private ByteStream::Owner {
   bool closing_after_send_ = false;   // close_after_sending() was called
   size_t discard_bytes_left_ = 0;     // while closing_after_send_
   std::string reason_;
-  bool closed_by_peer_ = false;
+  int error_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -24,9 +24,33 @@ constexpr std::string_view kDiallerProofLabel = "dialler";
 constexpr std::string_view kWelcomeProofLabel = "welcome";
 constexpr std::string_view kRefusalProofLabel = "refusal";
 
-constexpr std::string_view kRefusedWithoutReason =
-    "it refuses us and does not say why, as two nodes do that have no secret in common; give both "
-    "the same --cluster_secret_file";
+// A refusal is its code (1 byte), its node (8), the length of its text (2), the text and the
+// advice.
+std::string encode_refusal(const PeerError& refusal) {
+  const std::string text = printable(refusal.text);
+  std::string bytes;
+  put_byte(bytes, static_cast<uint8_t>(refusal.code));
+  put_fixed(bytes, refusal.node);
+  put_fixed(bytes, static_cast<uint16_t>(text.size()));
+  return bytes + text + printable(refusal.advice);
+}
+
+PeerError decode_refusal(std::string_view bytes) {
+  constexpr size_t kLengthAt = 1 + sizeof(uint64_t);
+  constexpr size_t kTextAt = kLengthAt + sizeof(uint16_t);
+  if (bytes.size() < kTextAt) return peer_refusal("it refuses us");
+  const std::string_view text = bytes.substr(kTextAt, load_fixed<uint16_t>(&bytes[kLengthAt]));
+  return {.code = std::max(static_cast<PeerError::Code>(bytes[0]), PeerError::Code::kRefused),
+          .node = load_fixed<uint64_t>(&bytes[1]),
+          .text = "it refuses us: " + printable(text),
+          .advice = printable(bytes.substr(kTextAt + text.size()))};
+}
+
+PeerError no_common_secret(std::string text) {
+  return {.code = PeerError::Code::kNoCommonSecret,
+          .text = std::move(text),
+          .advice = "give both the same --cluster_secret_file"};
+}
 
 std::string new_nonce() {
   std::string nonce(kNonceBytes, '\0');
@@ -71,27 +95,28 @@ OutgoingHandshake::OutgoingHandshake(Hello hello, const std::vector<std::string>
   encode_hello(hello, hello_);
 }
 
-std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const Frame& frame) {
+std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChallenge && challenge_.empty() && !frame.payload.empty()) {
     challenge_ = frame.payload;
     return Step{.proof = prove(secret_, channel_, {kDiallerProofLabel, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
-    if (frame.payload.empty())
-      return make_error(ErrorCode::kRefused, std::string(kRefusedWithoutReason));
-    const auto words = proved(kRefusalProofLabel, frame.payload);
-    if (!words) return make_error(ErrorCode::kRefused, words.error());
-    return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));
+    if (frame.payload.empty()) {
+      return std::unexpected(no_common_secret(
+          "it refuses us and does not say why, as two nodes do that have no secret in common"));
+    }
+    const auto bytes = proved(kRefusalProofLabel, frame.payload);
+    return std::unexpected(bytes ? decode_refusal(*bytes) : no_common_secret(bytes.error()));
   }
   if (frame.type == FrameType::kWelcome) {
     const auto bytes = proved(kWelcomeProofLabel, frame.payload);
-    if (!bytes) return make_error(ErrorCode::kCorruption, bytes.error());
+    if (!bytes) return std::unexpected(peer_failure(bytes.error()));
     auto hello = decode_hello(*bytes);
-    if (!hello) return make_error(ErrorCode::kCorruption, hello.error());
+    if (!hello) return std::unexpected(peer_failure(hello.error()));
     return Step{.welcome = std::move(*hello)};
   }
-  return make_error(ErrorCode::kCorruption, fmt::format("it sent a frame of type {} out of place",
-                                                        static_cast<unsigned>(frame.type)));
+  return std::unexpected(peer_failure(
+      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type))));
 }
 
 // Verifies the HMAC at the start of `payload`, and returns the bytes after it.
@@ -138,8 +163,8 @@ std::string IncomingHandshake::welcome(const Hello& own) const {
   return prove(secret_, channel_, {kWelcomeProofLabel, hello_, challenge_, said}) + said;
 }
 
-std::string IncomingHandshake::refusal(std::string_view reason) const {
-  const std::string said = printable(reason);
+std::string IncomingHandshake::refusal(const PeerError& reason) const {
+  const std::string said = encode_refusal(reason);
   return prove(secret_, channel_, {kRefusalProofLabel, hello_, challenge_, said}) + said;
 }
 

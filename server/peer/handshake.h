@@ -5,7 +5,7 @@
 //   acceptor   kChallenge  a nonce
 //   dialler    kProof      HMAC-SHA256 under the secret: of "dialler" and all of the above
 //   acceptor   kWelcome    HMAC-SHA256 of "welcome", all of the above and its own hello; that hello
-//          or  kRefusal    the same with "refusal", and the reason; empty if the proof was wrong
+//          or  kRefusal    the same with "refusal", and a PeerError; empty if the proof was wrong
 //
 // The dialler proves itself first. So a dialler without the secret gets only a nonce, against which
 // it can't test secrets. Each proof includes the nonces of both sides, so it can't be used twice.
@@ -24,14 +24,11 @@
 #include <string_view>
 #include <vector>
 
-#include "base/error.h"
 #include "server/peer/frame.h"
 #include "server/peer/hello.h"
+#include "server/peer/peer_error.h"
 
 namespace raftkv::server {
-
-// The prefix of the error for a refusal whose sender has proved that it knows the secret.
-inline constexpr std::string_view kRefusedByPeer = "it refuses us: ";
 
 class OutgoingHandshake {
  public:
@@ -46,9 +43,8 @@ class OutgoingHandshake {
     std::string proof{};
     std::optional<Hello> welcome{};
   };
-  // An error ends the handshake. It is kRefused if the acceptor has refused this node, and
-  // otherwise kCorruption.
-  std::expected<Step, Error> on_frame(const Frame& frame);
+  // An error ends the handshake.
+  std::expected<Step, PeerError> on_frame(const Frame& frame);
 
  private:
   std::expected<std::string_view, std::string> proved(std::string_view role,
@@ -72,7 +68,7 @@ class IncomingHandshake {
   std::expected<Hello, std::string> check(std::string_view proof);
   // After check(): the payload of kWelcome or kRefusal.
   std::string welcome(const Hello& own) const;
-  std::string refusal(std::string_view reason) const;
+  std::string refusal(const PeerError& reason) const;
 
  private:
   std::vector<std::string> secrets_;

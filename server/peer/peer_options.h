@@ -17,6 +17,7 @@
 #include "server/net/byte_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
+#include "server/peer/peer_error.h"
 #include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
@@ -92,7 +93,7 @@ struct PeerOptions {
   // change at run time.
   bool uses_leases = true;
   // Called once when a peer's connection to this node has closed, and a new connection to that peer
-  // is then rejected (ErrorCode::kPortClosed). Its process has probably exited, but a firewall
+  // is then rejected (PeerError::is_port_closed()). Its process has probably exited, but a firewall
   // or a proxy can look the same. `uses_leases` is from the hello of the closed connection. May be
   // empty.
   std::function<void(uint64_t id, bool uses_leases)> on_peer_down;
@@ -117,8 +118,8 @@ struct PeerOptions {
   // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.
   std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
   // An extra check of each incoming hello, except an inquiry, before the PeerRegistry's checks.
-  // Returns the reason to refuse the connection, or "" to go on. May be empty.
-  std::function<std::string(const Hello& hello)> refusal;
+  // Returns the reason to refuse the connection, or none to go on. May be empty.
+  std::function<PeerError(const Hello& hello)> refusal;
 
   SnapshotOptions snapshots;
 };

@@ -17,8 +17,8 @@ constexpr size_t kGuestsMax = 16;
 // process still runs. One is too few: it may have been in flight when its sender crashed.
 constexpr int kPongsAsProof = 2;
 
-std::unexpected<std::string> refusal(std::string text) {
-  return std::unexpected(std::move(text));
+std::unexpected<PeerError> refusal(std::string text, std::string advice = {}) {
+  return std::unexpected(peer_refusal(std::move(text), std::move(advice)));
 }
 
 // The address comes from the network, so only a host name or an IP address is allowed.
@@ -42,11 +42,12 @@ std::optional<Member> parse_address(uint64_t id, const std::string& text) {
   return member ? std::optional(*std::move(member)) : std::nullopt;
 }
 
-std::string second_process_text(uint64_t id) {
-  return fmt::format(
-      "node {} {}. After a crash of its machine this ends in a few seconds. Otherwise two copies "
-      "of its data directory are in use",
-      id, kSecondProcessRefusal);
+PeerError second_process_refusal(PeerError::Code code, uint64_t id) {
+  return {.code = code,
+          .text = fmt::format("node {} is connected already, as another process", id),
+          .advice =
+              "after a crash of its machine this ends in a few seconds. Otherwise two copies of "
+              "its data directory are in use"};
 }
 
 // Whether `hello` is from another process with the same data directory.
@@ -230,38 +231,40 @@ void PeerRegistry::found(Founders founders, std::string cluster_id) {
 // --- validation -------------------------------------------------------------------------------
 
 // Returns why two nodes can't work together, regardless of the membership.
-std::string PeerRegistry::incompatibility(const Hello& hello) const {
+PeerError PeerRegistry::incompatibility(const Hello& hello) const {
   const Hello own = this->hello(hello.node_id, hello.purpose);
   if (!common_version(hello, own)) {
-    return fmt::format(
-        "node {} speaks versions {} to {} of the peer protocol, node {} speaks {} to {}: run "
-        "programs "
-        "that have one in common, as raftkv-server --version tells",
-        hello.node_id, hello.lowest_version, hello.highest_version, self_id(), own.lowest_version,
-        own.highest_version);
+    return peer_refusal(
+        fmt::format(
+            "node {} speaks versions {} to {} of the peer protocol, node {} speaks {} to {}",
+            hello.node_id, hello.lowest_version, hello.highest_version, self_id(),
+            own.lowest_version, own.highest_version),
+        "run programs that have one in common, as raftkv-server --version tells");
   }
-  if (std::string mismatch = cluster_mismatch(hello, own); !mismatch.empty()) return mismatch;
+  if (PeerError mismatch = cluster_mismatch(hello, own)) return mismatch;
   if (hello.node_id == self_id()) {
-    return fmt::format("two nodes claim the id {}", self_id());
+    return peer_refusal(fmt::format("two nodes claim the id {}", self_id()));
   }
   if (hello.target_id != self_id()) {
-    return fmt::format("this is node {}, not node {}: the addresses of the members are mixed up",
-                       self_id(), hello.target_id);
+    return {.code = PeerError::Code::kOtherNode,
+            .node = self_id(),
+            .text = fmt::format(
+                "this is node {}, not node {}: the addresses of the members are mixed up",
+                self_id(), hello.target_id)};
   }
   if (hello.float_digits != own.float_digits) {
-    return fmt::format(
-        "node {} calculates with {} binary digits and node {} with {}, so INCRBYFLOAT would leave "
-        "them "
-        "with different data: all nodes of a cluster need the same kind of processor",
-        hello.node_id, hello.float_digits, self_id(), own.float_digits);
+    return peer_refusal(fmt::format("node {} calculates with {} binary digits and node {} with {}, "
+                                    "so INCRBYFLOAT would leave them with different data",
+                                    hello.node_id, hello.float_digits, self_id(), own.float_digits),
+                        "all nodes of a cluster need the same kind of processor");
   }
-  return "";
+  return {};
 }
 
 // Refuses an incompatible node. If this node is still founding and the sender has finished, adopts
 // the sender's founders and cluster id: being compatible, they include this node.
-std::expected<void, std::string> PeerRegistry::check_compatible(const Hello& hello) {
-  if (std::string wrong = incompatibility(hello); !wrong.empty()) return refusal(std::move(wrong));
+PeerVerdict PeerRegistry::check_compatible(const Hello& hello) {
+  if (PeerError wrong = incompatibility(hello)) return std::unexpected(std::move(wrong));
   if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
   return {};
 }
@@ -288,25 +291,30 @@ bool PeerRegistry::is_claimed_by(const Hello& hello) const {
 // term. A restart looks the same until the old connection times out, so the newcomer is told to
 // exit only after the first process has answered pings. If both are new to this node, the one at
 // the log's address is preferred.
-std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hello,
-                                                                const Probe& probe) {
+PeerVerdict PeerRegistry::validate_process(const Hello& hello, const Probe& probe) {
   const auto found = peers_.find(hello.node_id);
   if (found == peers_.end()) return {};
   std::optional<Peer::Rival>& rival = found->second.rival;
   const bool proved = rival && rival->pongs >= kPongsAsProof;
   if (proved && rival->run == hello.run) {
-    return refusal(fmt::format("{} node {} runs twice, with two copies of its data directory",
-                               kDuplicateRefusal, hello.node_id));
+    return std::unexpected(
+        PeerError{.code = PeerError::Code::kDuplicate,
+                  .text = fmt::format("node {} runs twice, with two copies of its data directory",
+                                      hello.node_id)});
   }
   const Hello* const stored = probe.welcome;
   if (is_second_process(hello) ||
       (stored != nullptr && is_other_run(hello, stored->incarnation, stored->run))) {
     if (!rival || proved) rival = Peer::Rival{.run = hello.run};
-    return refusal(second_process_text(hello.node_id));
+    return std::unexpected(second_process_refusal(PeerError::Code::kSecondProcess, hello.node_id));
   }
   if (probe.pending && found->second.run != hello.run &&
       has_other_address(hello, member(hello.node_id))) {
-    return refusal(fmt::format("node {} has a new address, and {}", hello.node_id, kProbeRefusal));
+    return std::unexpected(PeerError{
+        .code = PeerError::Code::kProbing,
+        .text = fmt::format(
+            "node {} has a new address, and must wait until its stored address has been tried",
+            hello.node_id)});
   }
   return {};
 }
@@ -318,7 +326,7 @@ void PeerRegistry::on_pong(const Hello& welcome) {
   if (rival && rival->run != welcome.run && rival->pongs < kPongsAsProof) ++rival->pongs;
 }
 
-std::expected<void, std::string> PeerRegistry::validate(const Hello& hello, const Probe& probe) {
+PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (is_claimed_by(hello) && options_.on_claimed) options_.on_claimed(hello.node_id);
   if (auto met = check_compatible(hello); !met) return met;
   if (auto single = validate_process(hello, probe); !single) return single;
@@ -334,56 +342,52 @@ std::expected<void, std::string> PeerRegistry::validate(const Hello& hello, cons
       awaits_first_membership() || (hello.claim && hello.claim->index > committed_index_);
   if (knows_better) return validate_guest(hello);
   if (removed_.contains(hello.node_id)) {
-    return refusal(fmt::format(
-        "node {} is not a member of this cluster any more; stop it, or give it an empty "
-        "data directory and a new id, and let it in again: raftkv-cli members add",
-        hello.node_id));
+    return refusal(fmt::format("node {} is not a member of this cluster any more", hello.node_id),
+                   "stop it, or give it an empty data directory and a new id, and let it in again: "
+                   "raftkv-cli members add");
   }
-  return refusal(fmt::format(
-      "node {} is not a member of this cluster; check its --cluster and --node_id, or let it "
-      "in: raftkv-cli members add",
-      hello.node_id));
+  return refusal(fmt::format("node {} is not a member of this cluster", hello.node_id),
+                 "check its --cluster and --node_id, or let it in: raftkv-cli members add");
 }
 
-std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& welcome,
-                                                                uint64_t dialled) {
+PeerVerdict PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialled) {
   if (welcome.node_id != dialled) {
     return refusal(
         fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
                     welcome.node_id, dialled));
   }
   if (auto met = check_compatible(welcome); !met) return met;
-  if (is_second_process(welcome)) return refusal(second_process_text(dialled));
+  if (is_second_process(welcome))
+    return std::unexpected(second_process_refusal(PeerError::Code::kRefused, dialled));
   // Guests and removed members are dialled because they need replies.
   const Member* const known = member(dialled);
-  return known == nullptr ? std::expected<void, std::string>() : validate_member(welcome, *known);
+  return known == nullptr ? PeerVerdict() : validate_member(welcome, *known);
 }
 
 // An id is added again if its first addition was not committed, or if no entry records its removal
 // (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
 // node's membership is compared with the mark in the other node's hello.
-std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hello,
-                                                               const Member& member) {
+PeerVerdict PeerRegistry::validate_member(const Hello& hello, const Member& member) {
   // Nobody has voted yet, so a listed node may still come back with another data directory.
   if (founding_) return {};
   if (hello.claim && hello.claim->mark != member.mark) {
     if (hello.claim->index > committed_index_) return validate_guest(hello);
     // An uncommitted membership may have been replaced, and the node may have been added again.
     if (hello.claim->committed) {
-      return refusal(fmt::format(
-          "node {0} was removed, and its id has been given to another node. Stop it; if it is that "
-          "other node, give it an empty data directory and start it with --join",
-          member.id));
+      return refusal(
+          fmt::format("node {} was removed, and its id has been given to another node", member.id),
+          "stop it; if it is that other node, give it an empty data directory and start it with "
+          "--join");
     }
   }
   const auto founder = founders_.find(member.id);
   if (member.mark.empty() && founder != founders_.end() && founder->second != hello.incarnation) {
-    return refusal(replaced_directory_refusal(member.id));
+    return std::unexpected(replaced_directory_refusal(member.id));
   }
   const auto known = options_.known.find(member.id);
   if (known != options_.known.end() && known->second.mark == member.mark) {
     if (known->second.incarnation == hello.incarnation) return {};
-    return refusal(replaced_directory_refusal(member.id));
+    return std::unexpected(replaced_directory_refusal(member.id));
   }
   const KnownPeer peer{.incarnation = hello.incarnation, .mark = member.mark};
   options_.known[member.id] = peer;
@@ -393,7 +397,7 @@ std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hell
 
 // Checks a guest: a node that our membership lacks, but that may know a newer one. Its incarnation
 // is not stored, because it may turn out not to be a member.
-std::expected<void, std::string> PeerRegistry::validate_guest(const Hello& hello) const {
+PeerVerdict PeerRegistry::validate_guest(const Hello& hello) const {
   const uint64_t id = hello.node_id;
   if (!can_be_dialled(hello)) {
     return refusal(fmt::format("the hello of node {} names no address to answer it", id));
@@ -401,7 +405,7 @@ std::expected<void, std::string> PeerRegistry::validate_guest(const Hello& hello
   const auto known = options_.known.find(id);
   if (known != options_.known.end() && known->second.incarnation != hello.incarnation &&
       (!hello.claim || hello.claim->mark == known->second.mark)) {
-    return refusal(replaced_directory_refusal(id));
+    return std::unexpected(replaced_directory_refusal(id));
   }
   const auto guests = std::ranges::count_if(
       peers_, [](const auto& peer) { return peer.second.state == PeerState::kGuest; });

@@ -7,31 +7,20 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
 #include "server/membership/member.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
+#include "server/peer/peer_error.h"
 
 namespace raftkv::server {
-
-// The prefix of the refusal for a process that provably runs beside another one with a copy of the
-// same data directory. The process that receives it must exit.
-inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
-// Substrings that identify the two temporary handshake refusals. Only the intended node of the same
-// cluster sends them, so receiving one confirms that the dialled address is right.
-inline constexpr std::string_view kSecondProcessRefusal =
-    "is connected already, as another process";
-inline constexpr std::string_view kProbeRefusal =
-    "must wait until its stored address has been tried";
 
 class PeerRegistry {
  public:
@@ -91,10 +80,10 @@ class PeerRegistry {
   };
   // Accepts the sender of `hello`, or returns the reason to refuse it. Remembers the
   // incarnation of a member. May be called again for an established connection.
-  std::expected<void, std::string> validate(const Hello& hello, const Probe& probe);
-  std::expected<void, std::string> validate(const Hello& hello) { return validate(hello, Probe{}); }
+  PeerVerdict validate(const Hello& hello, const Probe& probe);
+  PeerVerdict validate(const Hello& hello) { return validate(hello, Probe{}); }
   // Like validate(), for the node that answered when this node dialled the member `dialled`.
-  std::expected<void, std::string> validate_welcome(const Hello& welcome, uint64_t dialled);
+  PeerVerdict validate_welcome(const Hello& welcome, uint64_t dialled);
 
   // --- whom to talk to ------------------------------------------------------------------------
 
@@ -166,18 +155,18 @@ class PeerRegistry {
   bool self_is_member() const { return member(self_id()) != nullptr; }
   bool awaits_first_membership() const;
   bool takes_precedence(const Peer::Advertised& advertised, const Member* member) const;
-  std::string incompatibility(const Hello& hello) const;
-  std::expected<void, std::string> check_compatible(const Hello& hello);
+  PeerError incompatibility(const Hello& hello) const;
+  PeerVerdict check_compatible(const Hello& hello);
   void found_if_complete();
   void found(Founders founders, std::string cluster_id);
   bool is_second_process(const Hello& hello) const;
-  std::expected<void, std::string> validate_process(const Hello& hello, const Probe& probe);
+  PeerVerdict validate_process(const Hello& hello, const Probe& probe);
   bool is_claimed_by(const Hello& hello) const;
   std::optional<Member> listed_self() const;
   std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
   void notify_reached() const;
-  std::expected<void, std::string> validate_member(const Hello& hello, const Member& member);
-  std::expected<void, std::string> validate_guest(const Hello& hello) const;
+  PeerVerdict validate_member(const Hello& hello, const Member& member);
+  PeerVerdict validate_guest(const Hello& hello) const;
   void update_peer(uint64_t id, Peer& peer) const;
 
   Options options_;

@@ -27,7 +27,8 @@ std::string awaited_founders_text(const std::vector<PeerLinkStatus>& links) {
   std::string text;
   for (const PeerLinkStatus& link : links) {
     if (!link.awaited) continue;
-    const std::string why = link.connected ? "it has not connected to this node" : link.last_error;
+    const std::string why =
+        link.connected ? "it has not connected to this node" : link.last_error.message();
     text += fmt::format("{}n{}", text.empty() ? "" : " and ", link.id);
     if (!why.empty()) text += fmt::format(" ({})", why);
   }
@@ -145,7 +146,7 @@ void ClusterBootstrap::watch_links() {
   std::vector<uint64_t> awaited;
   for (const PeerLinkStatus& link : links) {
     if (link.awaited) awaited.push_back(link.id);
-    if (!link.duplicate) continue;
+    if (link.last_error.code != PeerError::Code::kDuplicate) continue;
     exit_because(
         fmt::format(
             "node {} has found that another process runs as node {}, and one of the two has "
@@ -169,7 +170,8 @@ std::string ClusterBootstrap::why_rejected_by_members() const {
     return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
   }
   for (const PeerLinkStatus& link : peers_.link_status()) {
-    if (link.refused) return fmt::format("node {} says why: {}", link.id, link.last_error);
+    if (link.last_error.is_refusal())
+      return fmt::format("node {} says why: {}", link.id, link.last_error.message());
   }
   return "";
 }

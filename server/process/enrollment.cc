@@ -150,8 +150,8 @@ std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_v
   return encode_answer(ruling.answer);
 }
 
-std::string Enrollment::refusal_without_id(const Hello& hello) {
-  if (!applicant_ || directory_.identity().has_cluster()) return "";
+PeerError Enrollment::refusal_without_id(const Hello& hello) {
+  if (!applicant_ || directory_.identity().has_cluster()) return {};
   if (!hello.founding()) applicant_->on_cluster_seen(printable(hello.cluster_id));
   return empty_directory_refusal(hello.target_id);
 }

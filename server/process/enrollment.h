@@ -48,7 +48,7 @@ class Enrollment {
   // Under the consensus lock, in the main thread or in the standby.
   Registrar registrar();
   std::expected<std::string, std::string> answer_inquiry(std::string_view inquiry);
-  std::string refusal_without_id(const Hello& hello);
+  PeerError refusal_without_id(const Hello& hello);
 
   const Config& config_;
   PeerLoop& peer_loop_;

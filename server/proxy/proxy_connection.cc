@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/peer/fault.h"
 
 namespace raftkv::server {
 namespace {
@@ -78,10 +77,10 @@ void ProxyConnection::dial(Dialer::Request leader, uint64_t term) {
 }
 
 void ProxyConnection::dialled(const Dialer::Result& result) {
-  if (!result) return wait_again(result.error().text);
+  if (!result) return wait_again(result.error());
   FrameStream::Rest rest = result->stream->hand_over("it is a client's connection now");
   if (leader_.stream.attach(rest.socket) != 0) {
-    return wait_again("this process has no descriptor left");
+    return wait_again(peer_failure("this process has no descriptor left"));
   }
   state_ = State::kForwarding;
   to_client_.start(rest.received);
@@ -89,10 +88,10 @@ void ProxyConnection::dialled(const Dialer::Result& result) {
   port_.on_dialled(*this, {});
 }
 
-void ProxyConnection::wait_again(const std::string& reason) {
+void ProxyConnection::wait_again(const PeerError& reason) {
   state_ = State::kWaiting;
   leader_id_ = 0;
-  port_.on_dialled(*this, fault(reason));
+  port_.on_dialled(*this, std::unexpected(reason));
 }
 
 // --- the conversation -------------------------------------------------------------------------
@@ -117,7 +116,7 @@ void ProxyConnection::target_failed(Pump& pump) {
 void ProxyConnection::end(uint64_t quiet_ms) {
   if (state_ == State::kDialling) {
     dialer_.cancel(dial_);
-    return wait_again("");
+    return wait_again({});
   }
   if (state_ != State::kForwarding) return;
   state_ = State::kEnding;

@@ -26,10 +26,9 @@ class ProxyConnection final : public Pump::Owner {
   class Port {
    public:
     virtual ~Port() = default;
-    // A dial of the leader has ended. Without success the client waits again. An empty error: end()
-    // was called.
-    virtual void on_dialled(ProxyConnection& proxy,
-                            const std::expected<void, std::string>& result) = 0;
+    // A dial of the leader has ended. Without success the client waits again. An error without a
+    // code: end() was called.
+    virtual void on_dialled(ProxyConnection& proxy, const PeerVerdict& result) = 0;
     // Requests periodic calls of check().
     virtual void watch() = 0;
     // The last call: the proxy may be deleted.
@@ -108,7 +107,7 @@ class ProxyConnection final : public Pump::Owner {
   void target_failed(Pump& pump) override;
 
   void dialled(const Dialer::Result& result);
-  void wait_again(const std::string& reason);
+  void wait_again(const PeerError& reason);
   void end_requests();
 
   uv_loop_t* loop_;

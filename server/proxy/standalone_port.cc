@@ -152,8 +152,7 @@ void StandalonePort::dial_leader() {
   }
 }
 
-void StandalonePort::on_dialled(ProxyConnection& proxy,
-                                const std::expected<void, std::string>& result) {
+void StandalonePort::on_dialled(ProxyConnection& proxy, const PeerVerdict& result) {
   --dials_in_flight_;
   if (result) {
     leader_last_reached_ms_ = uv_now(loop_);
@@ -162,7 +161,7 @@ void StandalonePort::on_dialled(ProxyConnection& proxy,
     proxy.close_gracefully();
   } else {
     waiting_.push_front(&proxy);
-    if (!result.error().empty()) dial_failed(result.error());
+    if (result.error()) dial_failed(result.error());
   }
   serve_waiting();
 }
@@ -173,18 +172,19 @@ void StandalonePort::probe_leader() {
   if (!leader) return dial_failed(leader.error());
   probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
     probe_ = 0;
-    return result ? clear_failures() : dial_failed(result.error().text);
+    return result ? clear_failures() : dial_failed(result.error());
   });
 }
 
-void StandalonePort::dial_failed(const std::string& reason) {
+void StandalonePort::dial_failed(const PeerError& error) {
   const uint64_t now = uv_now(loop_);
   retry_at_ms_ = now + kTickMs;
   // Without a leader the dial was to the previous one, and its failure says nothing new.
   if (leader_.id == 0) return;
   if (!failing_since_ms_) failing_since_ms_ = now;
   if (now - *failing_since_ms_ < kFailingMs) return;
-  proxy_error_ = reason;
+  proxy_error_ = error;
+  const std::string reason = error.message();
   if (!failures_.should_log(reason, now)) return;
   LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
                << failures_.suffix();
@@ -192,7 +192,7 @@ void StandalonePort::dial_failed(const std::string& reason) {
 
 void StandalonePort::clear_failures() {
   failing_since_ms_.reset();
-  proxy_error_.clear();
+  proxy_error_ = {};
   failures_.reset();
 }
 

@@ -78,7 +78,7 @@ class StandalonePort final : public ProxyConnection::Port {
   size_t proxied() const { return proxies_.size(); }
   // Why this node has been unable to proxy clients to the present leader for a second or more.
   // Empty if it can, if it leads, if it knows no leader, or if it has no standalone port.
-  const std::string& proxy_error() const { return proxy_error_; }
+  const PeerError& proxy_error() const { return proxy_error_; }
   uint16_t port() const { return listener_.port(); }
 
  private:
@@ -87,7 +87,7 @@ class StandalonePort final : public ProxyConnection::Port {
     bool has_slot = false;  // of ClientListener::reserve_proxy_slot()
   };
 
-  void on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) override;
+  void on_dialled(ProxyConnection& proxy, const PeerVerdict& result) override;
   void watch() override;
   void gone(ProxyConnection& proxy) override;
 
@@ -97,7 +97,7 @@ class StandalonePort final : public ProxyConnection::Port {
   void serve_waiting();
   void dial_leader();
   void probe_leader();
-  void dial_failed(const std::string& reason);
+  void dial_failed(const PeerError& reason);
   void clear_failures();
   void serve_waiting_locally();
   void give_up_waiting();
@@ -128,7 +128,7 @@ class StandalonePort final : public ProxyConnection::Port {
   uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last
   Dialer::Id probe_ = 0;                      // 0: none is in flight
   std::optional<uint64_t> failing_since_ms_;  // the first failed dial since the last good one
-  std::string proxy_error_;
+  PeerError proxy_error_;
   LogThrottle failures_;
 
   bool stopping_ = false;

@@ -3,18 +3,19 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 
+#include "base/finding_rule.h"
 #include "server/stats/event_log.h"
 
 namespace raftkv::server {
 
 struct Finding {
   Severity severity = Severity::kGood;
-  std::string_view rule{};  // a stable identifier for tools: "silent"
-  uint64_t node = 0;        // the member that it is about, 0: the cluster
+  Rule rule = Rule::kWell;
+  uint64_t node = 0;  // the member that it is about, 0: the cluster
   std::string what{};
   std::string advice{};  // what to do, empty if there is nothing to be done
+  std::string awaits{};  // Rule::kFounding: the nodes that it waits for, as `what` names them
 };
 
 }  // namespace raftkv::server

@@ -73,7 +73,8 @@ void check_refusal(std::string_view bytes) {
   IncomingHandshake acceptor(kSecrets);
   const auto step = dialler.on_frame({FrameType::kChallenge, acceptor.challenge(dialler.hello())});
   require(step && acceptor.check(step->proof), "a dialler with the secret is accepted");
-  const auto end = dialler.on_frame({FrameType::kRefusal, acceptor.refusal(bytes)});
+  const auto end =
+      dialler.on_frame({FrameType::kRefusal, acceptor.refusal(peer_refusal(std::string(bytes)))});
   require(!end && end.error().text.ends_with(printable(bytes)), "the reason reaches the dialler");
 }
 

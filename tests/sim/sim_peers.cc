@@ -117,10 +117,10 @@ void SimPeers::dial(uint64_t from, uint64_t to) {
   server::PeerRegistry& listener = processes_.at(to).registry;
   const server::Hello hello = dialler.hello(to, server::Purpose::kMessages);
   if (const auto verdict = listener.validate(hello); !verdict)
-    return refused_(hello, verdict.error());
+    return refused_(hello, verdict.error().message());
   const server::Hello welcome = listener.hello(from, hello.purpose);
   if (const auto verdict = dialler.validate_welcome(welcome, to); !verdict) {
-    return refused_(welcome, verdict.error());
+    return refused_(welcome, verdict.error().message());
   }
   trace_.say("node {} connects to node {}", from, to);
   listener.on_connected(hello);

@@ -22,7 +22,7 @@ std::string no_answer_reason(const ClusterStatus& status) {
   for (const NodeStatus& node : status.nodes) {
     text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
                         node.up() ? "its release does not know RAFT.FINDINGS" : node.error);
-    const KnownError* known_error = find_known_error(node.error);
+    const KnownError* known_error = node.known_error;
     if (known_error == nullptr || advice.find(known_error->advice) != std::string::npos) continue;
     advice += fmt::format("\n{}", known_error->advice);
   }
@@ -33,7 +33,7 @@ std::string json_of(const Diagnosis& diagnosis) {
   Json findings = Json::array();
   for (const Finding& finding : diagnosis.findings) {
     findings.push_back({{"severity", finding.severity},
-                        {"rule", finding.rule},
+                        {"rule", finding.name()},
                         {"node", finding.node},
                         {"what", finding.what},
                         {"advice", finding.advice}});

@@ -47,7 +47,7 @@ std::string unfinished_work(const ClusterStatus& status) {
   if (status.leader() == nullptr) return "";
   std::string text;
   for (const Finding& finding : status.leader()->findings) {
-    if (finding.rule != "upgrade" && finding.rule != "import") continue;
+    if (finding.rule != Rule::kUpgrade && finding.rule != Rule::kImport) continue;
     text += fmt::format("{}\n{}\n", finding.what, finding.advice);
   }
   return text;
@@ -59,7 +59,7 @@ std::string summary(const ClusterStatus& status) {
                                  status.up, status.members);
   if (status.healthy()) return text + "\n" + unfinished_work(status);
   for (const NodeStatus& node : status.nodes) {
-    const KnownError* known_error = node.refused ? find_known_error(node.error) : nullptr;
+    const KnownError* known_error = node.refused ? node.known_error : nullptr;
     if (known_error != nullptr) {
       return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), known_error->advice);
     }
@@ -67,7 +67,7 @@ std::string summary(const ClusterStatus& status) {
   const Diagnosis diagnosis = diagnose(status).value_or(Diagnosis{});
   for (const Finding& finding : diagnosis.findings) {
     // For an unfinished bootstrap or lost data, show that advice instead of "start more nodes".
-    if (finding.rule != "founding" && finding.rule != "lost-data") continue;
+    if (finding.rule != Rule::kFounding && finding.rule != Rule::kLostData) continue;
     return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }
   if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {

@@ -25,15 +25,15 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
   const MemberView* member = view.find(node.id);
   if (member == nullptr) {
     return Finding{
-        "note", "address", 0,
+        "note", Rule::kAddress, 0,
         fmt::format("{} does not answer ({}), and no member is known by that address.", address,
                     node.error),
         "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
         "that node. Else take it out of --nodes, and out of the settings of clients."};
   }
-  if (const KnownError* known_error = find_known_error(node.error)) {
+  if (const KnownError* known_error = node.known_error) {
     return Finding{
-        "warning", std::string(known_error->rule), member->id,
+        "warning", known_error->rule, member->id,
         fmt::format("n{} does not serve this client, as others do: {}", member->id, node.error),
         std::string(known_error->advice)};
   }
@@ -41,11 +41,11 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
   if (!member->active.value_or(false)) return std::nullopt;
   // A new leader counts all members as active for a moment, also one that has never answered it.
   if (member->match == 0U) {
-    return Finding{"warning", "unreachable", member->id,
+    return Finding{"warning", Rule::kUnreachable, member->id,
                    fmt::format("n{} does not answer: {}: {}", member->id, address, node.error),
                    fmt::format("Start n{} again, if it is down.", member->id)};
   }
-  return Finding{"warning", "unreachable", member->id,
+  return Finding{"warning", Rule::kUnreachable, member->id,
                  fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
                              address, node.error),
                  "Clients here miss it, too. Look at the firewall, and whether --listen is an "
@@ -56,7 +56,7 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
 std::optional<Finding> cut_off_finding(const NodeStatus& node, const MembersView& view) {
   const MemberView* member = view.find(node.id);
   if (member == nullptr || member->active.value_or(true)) return std::nullopt;
-  return Finding{"warning", "cut-off", member->id,
+  return Finding{"warning", Rule::kCutOff, member->id,
                  fmt::format("n{} runs, but is cut off from the leader.", member->id),
                  fmt::format("Fix the network or the firewall: n{} and the other nodes must reach "
                              "each other's peer ports (its own is {}).",
@@ -64,8 +64,8 @@ std::optional<Finding> cut_off_finding(const NodeStatus& node, const MembersView
 }
 
 // The rules that explain why a node is missing, from the least to the most specific.
-constexpr std::array<std::string_view, 7> kCauses = {
-    "silent", "cut-off", "hangs", "paused", "disk-hangs", "refused", "replacement"};
+constexpr std::array kCauses = {Rule::kSilent,    Rule::kCutOff,  Rule::kHangs,      Rule::kPaused,
+                                Rule::kDiskHangs, Rule::kRefused, Rule::kReplacement};
 
 // Returns the index of its rule in kCauses; -1 if it is not there.
 ptrdiff_t cause_rank(const Finding& finding) {
@@ -77,19 +77,19 @@ ptrdiff_t cause_rank(const Finding& finding) {
 // specific cause: the others are symptoms, and their advice would contradict it.
 void add(std::vector<Finding>& all, Finding finding) {
   const auto known = std::ranges::find_if(all, [&finding](const Finding& one) {
-    return one.node == finding.node && (one.rule == finding.rule || cause_rank(one) >= 0);
+    return one.node == finding.node && (one.name() == finding.name() || cause_rank(one) >= 0);
   });
   if (known == all.end()) return all.push_back(std::move(finding));
   if (cause_rank(finding) <= cause_rank(*known)) return;
   // The leader's text also says how many nodes are left.
-  if (known->rule == "silent") finding.what += " " + known->what;
+  if (known->rule == Rule::kSilent) finding.what += " " + known->what;
   *known = std::move(finding);
 }
 
-// Rewords the "majority" finding as a network partition if most voters answer this client. A node
+// Rewords Rule::kMajority as a network partition if most voters answer this client. A node
 // without a quorum can't tell that from crashed peers.
 void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all) {
-  const auto majority = std::ranges::find(all, "majority", &Finding::rule);
+  const auto majority = std::ranges::find(all, Rule::kMajority, &Finding::rule);
   if (majority == all.end() || status.up <= status.members / 2) return;
   majority->what = fmt::format("{} of {} voters run, but they are cut off from each other. {}",
                                status.up, status.members, majority->what);
@@ -100,26 +100,22 @@ void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all)
 
 // Removes the findings of rule `symptom` if there is one of rule `cause`. The symptom comes from a
 // node that has not joined and can't see the cause, so its advice may be wrong.
-void drop_symptom(std::vector<Finding>& all, std::string_view cause, std::string_view symptom) {
+void drop_symptom(std::vector<Finding>& all, Rule cause, Rule symptom) {
   if (std::ranges::find(all, cause, &Finding::rule) == all.end()) return;
   std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });
 }
 
 // Merges the findings of bootstrapping nodes that wait for the same peers.
 void merge_founders(std::vector<Finding>& all) {
-  const auto awaited = [](const Finding& one) {
-    const size_t at = one.rule == "founding" ? one.what.find("waits for ") : std::string::npos;
-    return at == std::string::npos ? "" : one.what.substr(at);
-  };
   std::map<std::string, std::vector<uint64_t>> founders;  // by what they wait for
-  for (const Finding& one : all) founders[awaited(one)].push_back(one.node);
+  for (const Finding& one : all) founders[one.awaits].push_back(one.node);
   for (auto& [text, ids] : founders) {
     if (text.empty() || ids.size() < 2) continue;
     std::ranges::sort(ids);
-    Finding merged = *std::ranges::find(all, text, awaited);
-    std::erase_if(all, [&](const Finding& one) { return awaited(one) == text; });
+    Finding merged = *std::ranges::find(all, text, &Finding::awaits);
+    std::erase_if(all, [&](const Finding& one) { return one.awaits == text; });
     merged.node = 0;
-    merged.what = fmt::format("n{} and n{} have no cluster yet: each {}",
+    merged.what = fmt::format("n{} and n{} have no cluster yet: each waits for {}.",
                               fmt::join(ids.begin(), ids.end() - 1, ", n"), ids.back(), text);
     all.push_back(std::move(merged));
   }
@@ -159,9 +155,9 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
       if (finding.node != 0 && finding.node == node.id) add(all, finding);
     }
   }
-  drop_symptom(all, "lost-data", "founding");
-  drop_symptom(all, "lost-data", "no-id");
-  drop_symptom(all, "replacement", "waiting");
+  drop_symptom(all, Rule::kLostData, Rule::kFounding);
+  drop_symptom(all, Rule::kLostData, Rule::kNoId);
+  drop_symptom(all, Rule::kReplacement, Rule::kWaiting);
   merge_founders(all);
   std::ranges::stable_sort(all, {}, severity_rank);
   Diagnosis diagnosis;

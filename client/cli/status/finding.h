@@ -3,18 +3,24 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "base/finding_rule.h"
 #include "client/reply.h"
 
 namespace raftkv::client {
 
 struct Finding {
   std::string severity;  // good, note, warning, error
-  std::string rule;      // a stable identifier for programs: "silent"
-  uint64_t node = 0;     // the member concerned; 0: the whole cluster
+  Rule rule = Rule::kUnknown;
+  uint64_t node = 0;  // the member concerned; 0: the whole cluster
   std::string what;
-  std::string advice;  // may be empty
+  std::string advice;          // may be empty
+  std::string awaits{};        // Rule::kFounding: the nodes that it waits for
+  std::string unknown_rule{};  // Rule::kUnknown: the name that the node has sent
+
+  std::string_view name() const { return rule == Rule::kUnknown ? unknown_rule : rule_name(rule); }
 
   friend bool operator==(const Finding&, const Finding&) = default;
 };

@@ -27,6 +27,7 @@ std::expected<void, std::string> parse_status_reply(NodeStatus& node, const Ques
   // older or a loading node may answer nothing but INFO.
   if (reply.is_error() && (question[0] == "INFO" || reply.text.starts_with("NOPERM "))) {
     node.refused = true;
+    node.known_error = known_error_of_reply(reply.text);
     return std::unexpected(reply.text);
   }
   if (question[0] == "RAFT.MEMBERS") {
@@ -48,11 +49,23 @@ std::expected<void, std::string> ask_all(NodeStatus& node, const std::vector<Que
   for (const Question& question : questions) {
     const auto reply = connection.receive(deadline);
     if (!reply) {
-      return std::unexpected(reply.error() == "timed out" ? "no answer in time" : reply.error());
+      node.known_error = known_error_of(connection.failure());
+      const bool silent = connection.failure() == Connection::Failure::kNoAnswer;
+      return std::unexpected(silent ? "no answer in time" : reply.error());
     }
     if (auto taken = parse_status_reply(node, question, *reply); !taken) return taken;
   }
   return {};
+}
+
+// Records a failure in `node`.
+std::optional<Connection> connect_to_node(NodeStatus& node, Deadline deadline) {
+  Connection::Failure failure{};
+  auto made = Connection::connect(node.address, deadline, &failure);
+  if (made) return *std::move(made);
+  node.error = made.error();
+  node.known_error = known_error_of(failure);
+  return std::nullopt;
 }
 
 // Calls `visit` with the value of each raft_peerN field of the leader.
@@ -98,6 +111,7 @@ void read_info(NodeStatus& node) {
   const auto id = info.number("raft_node_id");
   if (!id) {
     node.error = "not a RaftKV node: INFO has no raft_node_id";
+    node.known_error = &kNotRaftkv;
     return;
   }
   node.id = *id;
@@ -151,7 +165,7 @@ std::optional<Finding> ClusterStatus::mixed() const {
     for (const NodeStatus& other : nodes) {
       if (!one.up() || !other.up() || !in_different_clusters(one, other)) continue;
       return Finding{
-          "error", "other-cluster", 0,
+          "error", Rule::kOtherCluster, 0,
           fmt::format("{} and {} belong to different clusters, and share no data.",
                       one.address.to_string(), other.address.to_string()),
           "Check --nodes. If it is right, the nodes have founded separate clusters, which "
@@ -201,13 +215,8 @@ std::optional<uint64_t> ClusterStatus::lag_of(const NodeStatus& node) const {
 
 void ClusterProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline deadline) const {
   if (!contact.connection || !contact.connection->usable()) {
-    contact.connection.reset();
-    auto made = Connection::connect(node.address, deadline);
-    if (!made) {
-      node.error = made.error();
-      return;
-    }
-    contact.connection.emplace(*std::move(made));
+    contact.connection = connect_to_node(node, deadline);
+    if (!contact.connection) return;
     contact.seen_us = 0;  // the node may have restarted
   }
   std::vector<Question> questions = kStatusQueries;
@@ -278,10 +287,9 @@ ClusterStatus ClusterProbe::ask(std::chrono::milliseconds timeout) {
 NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) {
   NodeStatus node(address);
   const Deadline deadline = Clock::now() + timeout;
-  auto connection = Connection::connect(address, deadline);
-  if (!connection) {
-    node.error = connection.error();
-  } else if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
+  auto connection = connect_to_node(node, deadline);
+  if (!connection) return node;
+  if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
     node.error = asked.error();
   }
   return node;

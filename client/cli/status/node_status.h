@@ -11,6 +11,7 @@
 
 #include "client/address.h"
 #include "client/cli/info_text.h"
+#include "client/cli/known_error.h"
 #include "client/cli/status/event.h"
 #include "client/cli/status/finding.h"
 #include "client/cli/status/member_address_matcher.h"
@@ -23,7 +24,8 @@ struct NodeStatus {
   explicit NodeStatus(Address at) : address(std::move(at)) {}
 
   Address address;
-  std::string error;     // why the node gave no answer; empty: it is up
+  std::string error;                        // why the node gave no answer; empty: it is up
+  const KnownError* known_error = nullptr;  // the advice on `error`, if there is any
   bool refused = false;  // `error` is an error reply of the node, so its process runs
   uint64_t id = 0;       // 0: unknown. Other nodes tell the id of a node that is not up
 

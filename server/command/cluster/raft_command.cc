@@ -113,12 +113,13 @@ void findings(LocalContext& context) {
   const std::vector<Finding> all = context.host.node.cluster_findings();
   context.reply.array(all.size());
   for (const Finding& finding : all) {
-    context.reply.map(5);
+    context.reply.map(finding.awaits.empty() ? 5 : 6);
     text_field(context.reply, "severity", severity_name(finding.severity));
-    text_field(context.reply, "rule", finding.rule);
+    text_field(context.reply, "rule", rule_name(finding.rule));
     number_field(context.reply, "node", finding.node);
     text_field(context.reply, "what", finding.what);
     text_field(context.reply, "advice", finding.advice);
+    if (!finding.awaits.empty()) text_field(context.reply, "awaits", finding.awaits);
   }
 }
 

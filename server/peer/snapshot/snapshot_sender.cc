@@ -80,9 +80,8 @@ void SnapshotSender::dial() {
 
 void SnapshotSender::dialled(const Dialer::Result& result) {
   if (!result) {
-    const Error& error = result.error();
-    return error.code == ErrorCode::kRefused ? conclude(fault(error.text))
-                                             : on_connection_lost(error.text);
+    const std::string why = result.error().message();
+    return result.error().is_refusal() ? conclude(fault(why)) : on_connection_lost(why);
   }
   state_ = State::kOffering;
   ++connection_number_;

@@ -58,11 +58,9 @@ std::expected<void, std::string> Inbound::challenge(std::string_view hello) {
 
 std::expected<void, std::string> Inbound::admit(const Hello& hello) {
   if (options_.tls == PeerTls::kRequire && !stream_.has_tls()) {
-    refuse(
-        fmt::format("node {} requires TLS, and node {} dials without: give that one "
-                    "--peer_tls=require or prefer. If its release has no TLS, give node {} "
-                    "--peer_tls=allow",
-                    registry_.self_id(), hello.node_id, registry_.self_id()));
+    refuse(peer_refusal(fmt::format("node {} requires TLS, and node {} dials without",
+                                    registry_.self_id(), hello.node_id),
+                        fmt::format("give node {} --peer_tls=require or prefer", hello.node_id)));
     return {};
   }
   if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
@@ -77,7 +75,7 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
   if (hello.purpose == Purpose::kSnapshot) {
     auto begun = owner_.begin_snapshot(*this, stream_, hello);
     if (!begun) {
-      refuse(begun.error());
+      refuse(peer_refusal(begun.error()));
       return {};
     }
     snapshot_ = std::move(*begun);
@@ -99,7 +97,7 @@ void Inbound::welcome(const Hello& hello) {
 
 std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
   if (const auto verdict = owner_.validate_client(); !verdict) {
-    refuse(verdict.error());
+    refuse(peer_refusal(verdict.error()));
     return {};
   }
   welcome(hello);
@@ -113,16 +111,16 @@ std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
 
 void Inbound::answer(std::string_view inquiry) {
   auto answer = options_.on_inquiry(inquiry);
-  if (!answer) return refuse(answer.error());
+  if (!answer) return refuse(peer_refusal(answer.error()));
   served_ = true;
   stream_.send(FrameType::kWelcome,
                handshake_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
   stream_.close_after_sending("its inquiry is answered");
 }
 
-void Inbound::refuse(const std::string& reason) {
+void Inbound::refuse(const PeerError& reason) {
   stream_.send(FrameType::kRefusal, handshake_->refusal(reason));
-  stream_.close_after_sending(reason);
+  stream_.close_after_sending(reason.message());
 }
 
 // A dialler that has not proved that it knows the secret gets no reason for the refusal.

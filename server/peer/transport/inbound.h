@@ -27,7 +27,7 @@ class InboundOwner {
  public:
   virtual ~InboundOwner() = default;
   // Accepts or refuses a hello. The error is sent to the dialler.
-  virtual std::expected<void, std::string> validate(const Hello& hello) = 0;
+  virtual PeerVerdict validate(const Hello& hello) = 0;
   // The handshake is over: `connection` now belongs to the member that sent `hello`.
   virtual void established(Inbound& connection, const Hello& hello) = 0;
   // The handshake of a snapshot's connection is over. Returns its receiver, or the refusal.
@@ -77,7 +77,7 @@ class Inbound final : public FrameStream::Owner {
   void welcome(const Hello& hello);
   std::expected<void, std::string> hand_over(const Hello& hello);
   void answer(std::string_view inquiry);
-  void refuse(const std::string& reason);
+  void refuse(const PeerError& reason);
   void refuse_without_reason(const std::string& reason);
   std::expected<void, std::string> deliver(std::string_view payload);
 

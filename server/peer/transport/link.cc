@@ -102,10 +102,9 @@ void Link::dial() {
 }
 
 void Link::dialled(const Dialer::Result& result) {
-  refused_ = !result && result.error().code == ErrorCode::kRefused;
   if (!result) {
-    on_connection_lost(result.error().text);
-    if (result.error().code == ErrorCode::kPortClosed) on_port_closed_();
+    on_connection_lost(result.error());
+    if (result.error().is_port_closed()) on_port_closed_();
     return;
   }
   state_ = State::kEstablished;
@@ -114,7 +113,7 @@ void Link::dialled(const Dialer::Result& result) {
   welcome_ = result->welcome;
   registry_.answered(welcome_, peer_);
   established_ms_ = uv_now(loop_);
-  last_error_.clear();
+  last_error_ = {};
   ping_number_ = 0;
   ping();
   LOG(INFO) << name() << ": connected";
@@ -199,11 +198,11 @@ void Link::flush() {
 void Link::revalidate() {
   if (!connected()) return;
   const auto verdict = registry_.validate_welcome(welcome_, peer_.id);
-  if (!verdict) drop("we refuse it now: " + verdict.error());
+  if (!verdict) drop("we refuse it now: " + verdict.error().message());
 }
 
 void Link::redial_soon() {
-  if (refused_) return;
+  if (last_error_.is_refusal()) return;
   delay_ms_ = options_.reconnect_min_ms;
   if (state_ == State::kWaiting) dial();
 }
@@ -224,18 +223,19 @@ void Link::on_closed(const std::string& reason) {
     close_timer();
   }
   if (state_ == State::kStopped) return stop_if_idle();
-  on_connection_lost(reason);
+  on_connection_lost(peer_failure(reason));
 }
 
-void Link::on_connection_lost(const std::string& reason) {
+void Link::on_connection_lost(PeerError error) {
+  last_error_ = std::move(error);
+  const std::string reason = last_error_.message();
   // A connection that lasted for a while does not count as a failed attempt.
   const bool stood =
       established_ms_ != 0 && uv_now(loop_) - established_ms_ >=
                                   std::min(options_.reconnect_max_ms, options_.ping_interval_ms);
   if (std::exchange(established_ms_, 0) != 0) failures_.reset();
   if (stood) delay_ms_ = options_.reconnect_min_ms;
-  if (refused_) delay_ms_ = options_.reconnect_max_ms;
-  last_error_ = reason;
+  if (last_error_.is_refusal()) delay_ms_ = options_.reconnect_max_ms;
   if (failures_.should_log(reason, uv_now(loop_))) {
     LOG(WARNING) << name() << ": " << reason << "; dialling again" << failures_.suffix();
   }

@@ -15,7 +15,6 @@
 #include "raft/types.h"
 #include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
-#include "server/peer/handshake.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/peer_registry.h"
 
@@ -24,7 +23,7 @@ namespace raftkv::server {
 class Link final : public FrameStream::Owner {
  public:
   // The references must outlive the link. `on_port_closed` is called from the loop after each
-  // attempt that fails with ErrorCode::kPortClosed.
+  // attempt that fails with PeerError::is_port_closed().
   Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
        const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
   ~Link() override;
@@ -60,13 +59,8 @@ class Link final : public FrameStream::Owner {
   uint64_t sent_bytes() const;
   uint64_t dropped_messages() const { return dropped_messages_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
-  const std::string& last_error() const { return last_error_; }
-  // True if the last attempt failed because one of the two nodes refused the other.
-  bool refused() const { return refused_; }
-  // True if the other node has refused the last attempt, for a reason that contains `words`.
-  bool refused_with(std::string_view words) const {
-    return refused_ && last_error_.starts_with(kRefusedByPeer) && last_error_.contains(words);
-  }
+  // None while it is connected, and before the first attempt has ended.
+  const PeerError& last_error() const { return last_error_; }
   // Returns the hello with which the peer answered the handshake; null unless the link is
   // connected.
   const Hello* welcome() const { return connected() ? &welcome_ : nullptr; }
@@ -86,7 +80,7 @@ class Link final : public FrameStream::Owner {
   void dial();
   void dialled(const Dialer::Result& result);
   std::expected<void, std::string> pong(std::string_view payload);
-  void on_connection_lost(const std::string& reason);
+  void on_connection_lost(PeerError error);
   void wait_before_dialling();
   void set_timer(uint64_t delay_ms);
   void timer_fired();
@@ -113,7 +107,6 @@ class Link final : public FrameStream::Owner {
   std::function<void()> stopped_;
 
   uint64_t delay_ms_ = 0;  // before the next attempt, without jitter
-  bool refused_ = false;   // the last attempt ended by a refusal: dialling sooner won't help
   uint64_t attempts_ = 0;
   uint64_t established_ms_ = 0;  // loop time
 
@@ -129,7 +122,7 @@ class Link final : public FrameStream::Owner {
   uint64_t closed_sent_bytes_ = 0;  // by earlier connections
   uint64_t dropped_messages_ = 0;
   uint64_t round_trip_us_ = 0;
-  std::string last_error_;
+  PeerError last_error_;
   LogThrottle failures_;
   LogThrottle drop_log_throttle_;
 };

@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "server/net/sockets.h"
-#include "server/peer/fault.h"
 #include "server/peer/transport/transport_impl.h"
 
 namespace raftkv::server {
@@ -167,17 +166,20 @@ void PeerTransport::Impl::flush() {
   snapshots_.flush();
 }
 
-std::expected<Dialer::Request, std::string> PeerTransport::Impl::proxy_request(
+std::expected<Dialer::Request, PeerError> PeerTransport::Impl::proxy_request(
     uint64_t to, ClientSource client) const {
   const auto lock = lock_if_any(options_.lock);
   const auto contact = contacts_.find(to);
-  if (stopping_ || contact == contacts_.end()) return fault("there is no link to it");
+  if (stopping_ || contact == contacts_.end())
+    return std::unexpected(peer_failure("there is no link to it"));
   const Link& link = contact->second.in_use();
   if (!link.connected()) {
-    return fault(link.last_error().empty() ? "the link to it is down" : link.last_error());
+    return std::unexpected(link.last_error() ? link.last_error()
+                                             : peer_failure("the link to it is down"));
   }
   const sockaddr_storage address = link.remote_end();
-  if (address.ss_family == AF_UNSPEC) return fault("the link to it has just broken");
+  if (address.ss_family == AF_UNSPEC)
+    return std::unexpected(peer_failure("the link to it has just broken"));
   return Dialer::Request{.peer_id = to,
                          .purpose = Purpose::kClient,
                          .host = numeric_host(address),
@@ -197,10 +199,8 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .dropped_messages = link.dropped_messages(),
                           .round_trip_us = link.round_trip_us(),
                           .last_error = link.last_error(),
-                          .refused = link.refused(),
                           .member = contact.state == PeerState::kMember,
                           .awaited = registry_.awaits(id),
-                          .duplicate = link.refused_with(kDuplicateRefusal),
                           .age_ms = uv_now(loop_) - link.established_ms()};
     if (contact.inbound != nullptr) {
       status.received_bytes += contact.inbound->received_bytes();
@@ -242,8 +242,8 @@ std::vector<SnapshotProgress> PeerTransport::snapshots() const {
   return impl_->snapshots().progress();
 }
 
-std::expected<Dialer::Request, std::string> PeerTransport::proxy_request(
-    uint64_t to, ClientSource client) const {
+std::expected<Dialer::Request, PeerError> PeerTransport::proxy_request(uint64_t to,
+                                                                       ClientSource client) const {
   return impl_->proxy_request(to, std::move(client));
 }
 std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
@@ -254,7 +254,7 @@ void PeerTransport::inquire(
     Dialer::Request request,
     std::function<void(const std::expected<std::string, std::string>&)> done) {
   impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Result& result) {
-    if (!result) return done(std::unexpected(result.error().text));
+    if (!result) return done(std::unexpected(result.error().message()));
     done(result->welcome.inquiry);
   });
 }

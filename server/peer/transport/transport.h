@@ -38,11 +38,9 @@ struct PeerLinkStatus {
   uint64_t received_bytes = 0;
   uint64_t dropped_messages = 0;
   uint64_t round_trip_us = 0;  // smoothed, 0 if not measured
-  std::string last_error;      // why the link is down, empty while it is up
-  bool refused = false;        // the link is down because one node refuses the other
+  PeerError last_error;        // why the link is down, none while it is up
   bool member = true;          // false: it leaves, or is not known as a member yet
   bool awaited = false;        // the cluster can't be founded before this node has answered
-  bool duplicate = false;      // it has proved that another process runs as this node
   uint64_t age_ms = 0;         // of our link, while it is connected
   std::optional<uint64_t> inbound_age_ms{};  // of its link to us, if there is one
 };
@@ -80,7 +78,7 @@ class PeerTransport {
 
   // Returns what to dial to proxy a client to the member `to`: the address at which our link has
   // reached it. An error while that link is down. For the clients' loop: takes PeerOptions::lock.
-  std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
+  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to, ClientSource client) const;
   // A dialer for such requests in the clients' loop. It must not outlive the transport.
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 

@@ -46,7 +46,7 @@ class PeerTransport::Impl final : public InboundOwner {
   SnapshotChannel& snapshots() { return snapshots_; }
   const SnapshotChannel& snapshots() const { return snapshots_; }
 
-  std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
+  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to, ClientSource client) const;
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop) {
     return std::make_unique<Dialer>(loop, options_, registry_, options_.lock);
   }
@@ -78,7 +78,7 @@ class PeerTransport::Impl final : public InboundOwner {
   };
 
   // InboundOwner: transport_members.cc
-  std::expected<void, std::string> validate(const Hello& hello) override;
+  PeerVerdict validate(const Hello& hello) override;
   void established(Inbound& connection, const Hello& hello) override;
   std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) override;

@@ -23,7 +23,7 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
     if (contact.earlier != nullptr) contact.earlier->revalidate();
     if (contact.inbound == nullptr) continue;
     const auto verdict = registry_.validate(contact.inbound->hello());
-    if (!verdict) contact.inbound->close(verdict.error());
+    if (!verdict) contact.inbound->close(verdict.error().message());
   }
   if (moved) {
     dial_all_again();
@@ -100,15 +100,15 @@ void PeerTransport::Impl::try_other_addresses() {
     // A temporary refusal counts as an answer. If this process is a duplicate of a running member,
     // it must keep dialling here until it is told to exit: at other addresses it could find copies
     // of the other members, and form a second cluster with them.
-    const bool answers = contact.in_use().connected() ||
-                         contact.link->refused_with(kSecondProcessRefusal) ||
-                         contact.link->refused_with(kProbeRefusal);
+    const PeerError::Code code = contact.link->last_error().code;
+    const bool answers = contact.in_use().connected() || code == PeerError::Code::kSecondProcess ||
+                         code == PeerError::Code::kProbing;
     if (answers) contact.addresses_tried = 0;
     if (answers || !contact.dialling_since_ms) contact.dialling_since_ms = now_ms;
     const unsigned doublings =
         std::min(contact.addresses_tried / kAddressesPerDoubling, kDoublingsMax);
     if (now_ms - *contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
-    if (contact.link->last_error().empty()) continue;
+    if (!contact.link->last_error()) continue;
     registry_.try_other_address(id);
     if (!contact.link->leads_to(registry_.peers().at(id).where)) ++contact.addresses_tried;
   }
@@ -170,8 +170,8 @@ void PeerTransport::Impl::check() {
 
 // --- accepted connections ---------------------------------------------------------------------
 
-std::expected<void, std::string> PeerTransport::Impl::validate(const Hello& hello) {
-  if (std::string refusal = options_.refusal ? options_.refusal(hello) : ""; !refusal.empty()) {
+PeerVerdict PeerTransport::Impl::validate(const Hello& hello) {
+  if (PeerError refusal = options_.refusal ? options_.refusal(hello) : PeerError{}) {
     return std::unexpected(std::move(refusal));
   }
   const auto contact = contacts_.find(hello.node_id);
@@ -180,9 +180,10 @@ std::expected<void, std::string> PeerTransport::Impl::validate(const Hello& hell
     return registry_.validate(hello);
   }
   const Link& link = *contact->second.link;
-  // kProbeRefusal does not count as pending, or two nodes could wait for each other.
+  // kProbing does not count as pending, or two nodes could wait for each other.
   const bool pending =
-      !link.connected() && (link.last_error().empty() || link.refused_with(kSecondProcessRefusal));
+      !link.connected() &&
+      (!link.last_error() || link.last_error().code == PeerError::Code::kSecondProcess);
   return registry_.validate(hello, {.pending = pending, .welcome = link.welcome()});
 }
 

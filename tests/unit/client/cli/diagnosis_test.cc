@@ -18,11 +18,11 @@ using testing::IsEmpty;
 using testing::Not;
 using testing::StartsWith;
 
-const Finding kWell = {"good", "well", 0, "All is well: n1 leads.", ""};
-const Finding kEven = {"note", "even-voters", 0, "4 voters.", "Add one."};
-const Finding kSlow = {"warning", "behind", 2, "n2 is 12 s behind.", "Wait."};
-const Finding kFull = {"error", "disk-full", 3, "The disk of n3 is full.", "Make room."};
-const Finding kSilent = {"warning", "silent", 2, "n2 has not answered.", "Start n2 again."};
+const Finding kWell = {"good", Rule::kWell, 0, "All is well: n1 leads.", ""};
+const Finding kEven = {"note", Rule::kEvenVoters, 0, "4 voters.", "Add one."};
+const Finding kSlow = {"warning", Rule::kBehind, 2, "n2 is 12 s behind.", "Wait."};
+const Finding kFull = {"error", Rule::kDiskFull, 3, "The disk of n3 is full.", "Make room."};
+const Finding kSilent = {"warning", Rule::kSilent, 2, "n2 has not answered.", "Start n2 again."};
 
 // Three members that answer, and have nothing to report. n1 leads.
 struct DiagnosisTest : testing::Test {
@@ -49,16 +49,18 @@ struct DiagnosisTest : testing::Test {
   }
   NodeStatus& node(size_t id) { return status.nodes[id - 1]; }
   MemberView& seen(size_t id) { return status.nodes[0].membership->members[id - 1]; }
-  void lose(size_t id, const std::string& why) {
+  void lose(size_t id, const std::string& why, Connection::Failure failure = {}) {
     NodeStatus lost(node(id).address);
     lost.error = why;
+    lost.known_error =
+        failure != Connection::Failure{} ? known_error_of(failure) : known_error_of_reply(why);
     lost.id = id;  // which the other nodes tell
     node(id) = std::move(lost);
   }
   std::vector<std::string> rules() {
     std::vector<std::string> rules;
     const auto diagnosis = diagnose(status);
-    for (const Finding& finding : diagnosis->findings) rules.push_back(finding.rule);
+    for (const Finding& finding : diagnosis->findings) rules.emplace_back(finding.name());
     return rules;
   }
 
@@ -72,8 +74,8 @@ TEST_F(DiagnosisTest, IsOneSentenceIfAllIsWell) {
 
 TEST_F(DiagnosisTest, TrustsTheLeaderAndEachNodeAboutItself) {
   node(1).findings = {kWell, kEven, kSlow};
-  node(2).findings = {{"error", "majority", 0, "No majority.", ""}, kSlow};
-  node(3).findings = {kFull, {"warning", "silent", 2, "n2 is silent.", ""}};
+  node(2).findings = {{"error", Rule::kMajority, 0, "No majority.", ""}, kSlow};
+  node(3).findings = {kFull, {"warning", Rule::kSilent, 2, "n2 is silent.", ""}};
   EXPECT_THAT(diagnose(status)->findings, ElementsAre(kFull, kSlow, kEven));
   EXPECT_EQ(diagnose(status)->summary, "");
 }
@@ -106,32 +108,32 @@ TEST_F(DiagnosisTest, ANodeThatRunsIsNotToBeStarted) {
   const Finding finding = diagnose(status)->findings.at(0);
   EXPECT_EQ(finding.what, "n2 runs, but is cut off from the leader. n2 has not answered.");
   EXPECT_THAT(finding.advice, StartsWith("Fix the network"));
-  lose(2, "no answer in time");
+  lose(2, "no answer in time", Connection::Failure::kNoAnswer);
   EXPECT_THAT(rules(), ElementsAre("hangs"));
 }
 
 TEST_F(DiagnosisTest, ALearnerThatIsPartitionedIsNotToBeAddedAgain) {
   node(1).findings = {kSilent};
   seen(2).active = false;
-  node(2).findings = {{"warning", "waiting", 2, "n2 waits to be added.", "Run members add."}};
+  node(2).findings = {{"warning", Rule::kWaiting, 2, "n2 waits to be added.", "Run members add."}};
   EXPECT_THAT(rules(), ElementsAre("cut-off"));
 }
 
 TEST_F(DiagnosisTest, ACauseThatANodeKnowsIsNotBlamedOnTheNetwork) {
   seen(2).active = false;
-  for (const char* rule : {"disk-hangs", "refused"}) {
+  for (const Rule rule : {Rule::kDiskHangs, Rule::kRefused}) {
     const Finding cause = {"warning", rule, 2, "The cause.", "The advice."};
     node(1).findings = {cause};
     EXPECT_THAT(diagnose(status)->findings, ElementsAre(cause));
   }
   node(1).findings = {kSilent};
-  node(2).findings = {{"warning", "disk-hangs", 2, "The disk of n2 hangs.", "Look at it."}};
+  node(2).findings = {{"warning", Rule::kDiskHangs, 2, "The disk of n2 hangs.", "Look at it."}};
   EXPECT_THAT(rules(), ElementsAre("disk-hangs"));
 }
 
 TEST_F(DiagnosisTest, NobodyIsToldToForceANewClusterWhileAMajorityRuns) {
   node(1).findings = {
-      {"error", "majority", 0, "No majority.", "Start n2, or --force_new_cluster."}};
+      {"error", Rule::kMajority, 0, "No majority.", "Start n2, or --force_new_cluster."}};
   summarize(status);
   EXPECT_THAT(diagnose(status)->findings.at(0).what, StartsWith("3 of 3 voters run, but"));
   EXPECT_THAT(diagnose(status)->findings.at(0).advice, Not(HasSubstr("force")));
@@ -146,12 +148,15 @@ TEST_F(DiagnosisTest, NobodyIsToldToForceANewClusterWhileAMajorityRuns) {
 TEST_F(DiagnosisTest, FoundersThatWaitForTheSameNodeShareAFinding) {
   lose(3, "Connection refused");
   seen(3).active.reset();
-  node(1).findings = {{"error", "founding", 1, "n1 has no cluster yet: it waits for n3.", "Do."}};
-  node(2).findings = {{"error", "founding", 2, "n2 has no cluster yet: it waits for n3.", "Do."}};
-  EXPECT_THAT(diagnose(status)->findings,
-              ElementsAre(Finding{"error", "founding", 0,
-                                  "n1 and n2 have no cluster yet: each waits for n3.", "Do."}));
-  node(2).findings[0].what = "n2 has no cluster yet: it waits for n1 and n3.";
+  node(1).findings = {
+      {"error", Rule::kFounding, 1, "n1 has no cluster yet: it waits for n3.", "Do.", "n3"}};
+  node(2).findings = {
+      {"error", Rule::kFounding, 2, "n2 has no cluster yet: it waits for n3.", "Do.", "n3"}};
+  EXPECT_THAT(
+      diagnose(status)->findings,
+      ElementsAre(Finding{"error", Rule::kFounding, 0,
+                          "n1 and n2 have no cluster yet: each waits for n3.", "Do.", "n3"}));
+  node(2).findings[0].awaits = "n1 and n3";
   EXPECT_THAT(rules(), ElementsAre("founding", "founding"));
 }
 
@@ -164,17 +169,18 @@ TEST_F(DiagnosisTest, AnotherPasswordAndAWrongAddressAreNamed) {
 }
 
 TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
-  const auto advice = [this](const std::string& error) {
-    lose(2, error);
+  const auto advice = [this](const std::string& error, Connection::Failure failure = {}) {
+    lose(2, error, failure);
     return diagnose(status)->findings.at(0).advice;
   };
   EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));
   EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("no password"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), HasSubstr("SIGHUP"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), StartsWith("Check --user"));
-  EXPECT_THAT(advice("not the Redis protocol: Protocol error, got \"\\x15\" as reply type byte"),
-              HasSubstr("TLS"));
-  EXPECT_THAT(advice("no answer in time"), HasSubstr("stopped"));
+  EXPECT_THAT(advice("NOTLS in any words"), StartsWith("Give --tls"));
+  EXPECT_THAT(advice("?", Connection::Failure::kNoAnswer), HasSubstr("stopped"));
+  EXPECT_THAT(advice("?", Connection::Failure::kOutdatedCertificate), StartsWith("Renew"));
+  EXPECT_THAT(advice("ERR a key named WRONGPASS requires TLS"), HasSubstr("firewall"));
   EXPECT_THAT(advice("timed out"), HasSubstr("firewall"));
 }
 
@@ -205,9 +211,9 @@ FakeNode::Handler judging(const std::vector<Finding>& findings) {
     std::string reply = fmt::format("*{}\r\n", findings.size());
     for (const Finding& one : findings) {
       reply += "*10\r\n" + bulk_text("severity") + bulk_text(one.severity) + bulk_text("rule") +
-               bulk_text(one.rule) + bulk_text("node") + fmt::format(":{}\r\n", one.node) +
-               bulk_text("what") + bulk_text(one.what) + bulk_text("advice") +
-               bulk_text(one.advice);
+               bulk_text(std::string(one.name())) + bulk_text("node") +
+               fmt::format(":{}\r\n", one.node) + bulk_text("what") + bulk_text(one.what) +
+               bulk_text("advice") + bulk_text(one.advice);
     }
     return Answer{.bytes = reply};
   };
@@ -232,6 +238,23 @@ TEST(CliDoctor, ReportsToScriptsByItsExitCode) {
   EXPECT_EQ(run.exit_code, 2);
   EXPECT_THAT(run.err, HasSubstr("no node could be asked"));
   EXPECT_THAT(run.err, HasSubstr("Connection refused"));
+}
+
+TEST(CliDoctor, RecognizesAnotherProtocolByItsFirstByte) {
+  for (const auto& [bytes, advice] : {std::pair{"HTTP/1.1 400 Bad Request\r\n", "speaks HTTP"},
+                                      std::pair{"\x15\x03\x03", "speaks TLS"}}) {
+    const FakeNode node([answer = Answer{.bytes = bytes}](const Args&) { return answer; });
+    EXPECT_THAT(cli({"doctor", "--nodes", node.address().to_string()}).err, HasSubstr(advice));
+  }
+}
+
+TEST(CliDoctor, KeepsTheRulesOfANewerRelease) {
+  const FakeNode node(judging({{"warning", Rule::kUnknown, 1, "A.", "", "", "new-a"},
+                               {"warning", Rule::kUnknown, 1, "B.", "", "", "new-b"}}));
+  const auto json =
+      nlohmann::json::parse(cli({"doctor", "--json", "--nodes", node.address().to_string()}).out);
+  ASSERT_EQ(json["findings"].size(), 2);
+  EXPECT_EQ(json["findings"][1]["rule"], "new-b");
 }
 
 TEST(CliDoctor, HasTheSameAsJson) {

@@ -26,8 +26,9 @@ ClusterStatus cluster(std::vector<Event> events = {}) {
   leader.info = InfoText(
       "instantaneous_ops_per_sec:70\nused_memory_human:1.50M\nraft_sync_us_last:1234\n"
       "raft_membership:voter\n");
-  leader.findings = {{"warning", "silent", 2, "n2 has not answered for 12 s.", "Start n2 again."},
-                     {"note", "even-voters", 0, "2 voters.", "Add one."}};
+  leader.findings = {
+      {"warning", Rule::kSilent, 2, "n2 has not answered for 12 s.", "Start n2 again."},
+      {"note", Rule::kEvenVoters, 0, "2 voters.", "Add one."}};
   leader.events = std::move(events);
   status.nodes.emplace_back(Address{"10.0.0.2", 7001}).error = "Connection refused";
   return status;

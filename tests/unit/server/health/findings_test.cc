@@ -185,7 +185,7 @@ TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
   ClusterStatus facts = cluster_of(4);
   facts.members[3].role = MemberRole::kLearner;
   silence(facts, {3, 4});
-  facts.members[2].last_error = "connection refused";
+  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   const auto all = findings(facts);
   ASSERT_THAT(all, SizeIs(2));
   EXPECT_THAT(all[0].what,
@@ -196,9 +196,9 @@ TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
 TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
-  facts.members[2].last_error = "connection refused";
+  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   EXPECT_THAT(first(facts).advice, StartsWith("Start n3 again."));
-  facts.members[2].last_error = "no connection in time";
+  facts.members[2].last_error = peer_failure("no connection in time");
   EXPECT_THAT(first(facts).advice, StartsWith("If n3 runs, fix the network"));
 }
 
@@ -217,19 +217,20 @@ TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
   EXPECT_THAT(findings(facts), only_the_disk)
       << "it can't store the new term, so it does not reply";
   silence(facts, {3}, 12);
-  EXPECT_EQ(first(facts).rule, "silent") << "its last report is out of date";
+  EXPECT_EQ(first(facts).rule, Rule::kSilent) << "its last report is out of date";
 }
 
 TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
-  facts.members[2].last_error = "we refuse it: its data directory was replaced. Replace the node";
+  facts.members[2].last_error =
+      peer_refusal("we refuse it: its data directory was replaced", "replace the node");
   EXPECT_THAT(first(facts).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
                                             "it: its data directory was replaced). n1 leads"));
   EXPECT_EQ(first(facts).advice, "Replace the node.");
-  facts.members[2].last_error = "it refuses us: two nodes claim the id 1";
+  facts.members[2].last_error = peer_refusal("two nodes claim the id 1");
   EXPECT_THAT(first(facts).advice, StartsWith("Correct that"));
-  facts.members[2].last_error = "it refuses us: another secret; give both the same";
+  facts.members[2].last_error = peer_refusal("another secret", "give both the same");
   silence(facts, {2});
   EXPECT_THAT(first(facts).what, StartsWith("No quorum: n3 runs, but"));
   EXPECT_EQ(first(facts).advice, "Give both the same.");
@@ -239,15 +240,15 @@ TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
   ClusterStatus facts = cluster_of(3);
   facts.leader = 0;
   silence(facts, {2, 3});
-  facts.members[1].last_error = "it refuses us: node 2 is not the one that it was. Replace it";
+  facts.members[1].last_error = {PeerError::Code::kLostData, 2};
   EXPECT_THAT(first(facts).what, StartsWith("No quorum: n2 has lost its data directory, and n3 "
                                             "has not answered for 12 s."));
   EXPECT_THAT(first(facts).advice, StartsWith("Start n3. If the original directory of n2"));
-  facts.members[2].last_error = "it refuses us: node 3 is not the one that it was. Replace it";
+  facts.members[2].last_error = {PeerError::Code::kLostData, 3};
   EXPECT_THAT(first(facts).what,
               StartsWith("No quorum: n2 and n3 have lost their data directories."));
   EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster on n1"));
-  facts.members[2].last_error = "it refuses us: another secret; give both the same";
+  facts.members[2].last_error = peer_refusal("another secret", "give both the same");
   EXPECT_EQ(first(facts).advice, "Give both the same.") << "that brings the majority back";
 }
 
@@ -256,37 +257,37 @@ TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
   silence(facts, {3});
   facts.members[2].address = "c:7001";
   facts.members[2].peer_address = "c:17001";
-  facts.members[2].last_error = "it refuses us: this is node 4, not node 3: mixed up";
+  facts.members[2].last_error = {PeerError::Code::kOtherNode, 4};
   EXPECT_THAT(first(facts).what, StartsWith("n4 waits at the address of n3. n1 leads"));
   EXPECT_THAT(first(facts).advice,
               HasSubstr("members replace --id 3 --new_id 4 --client c:7001 --peer c:17001"));
   silence(facts, {2});
-  EXPECT_EQ(first(facts).rule, "majority") << "a replacement needs a quorum";
+  EXPECT_EQ(first(facts).rule, Rule::kMajority) << "a replacement needs a quorum";
   facts.members[1].answers = true;
-  facts.members[2].last_error = "it refuses us: this is node 2, not node 3: mixed up";
-  EXPECT_EQ(first(facts).rule, "refused") << "n2 is a member";
+  facts.members[2].last_error = {PeerError::Code::kOtherNode, 2};
+  EXPECT_EQ(first(facts).rule, Rule::kRefused) << "n2 is a member";
 }
 
 TEST(Findings, ASilenceOfLessThanASecondHasNoDuration) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {3}, 0);
-  facts.members[2].last_error = "connection refused";
+  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   EXPECT_THAT(first(facts).what, StartsWith("n3 has not answered (connection refused)."));
 }
 
 TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
   ClusterStatus facts = cluster_of(3);
   facts.changing = true;
-  EXPECT_EQ(findings(facts).back().rule, "changing");
+  EXPECT_EQ(findings(facts).back().rule, Rule::kChanging);
   facts.leader = 0;
-  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::rule, "leader")));
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::rule, Rule::kLeader)));
 }
 
 TEST(Findings, AFounderSaysWhichNodeToStart) {
   ClusterStatus facts = cluster_of(3);
   facts.awaited_founders = "n3";
   EXPECT_THAT(first(facts).advice, Not(HasSubstr("Start n")));
-  facts.members[2].last_error = "connection refused";
+  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   EXPECT_THAT(first(facts).advice, StartsWith("Start n3. "));
 }
 
@@ -304,7 +305,7 @@ TEST(Findings, ANodeThatLoadsIsNotElecting) {
   facts = cluster_of(3);
   facts.leader = 0;
   facts.members[0].report->loading = true;
-  EXPECT_EQ(first(facts).rule, "leader") << "the others can be elected";
+  EXPECT_EQ(first(facts).rule, Rule::kLeader) << "the others can be elected";
 }
 
 TEST(Findings, ANonMemberGetsOnlyThatFinding) {
@@ -361,7 +362,7 @@ TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
   EXPECT_THAT(findings(facts), SizeIs(1));
   facts.members[1].behind_s = 42;
   EXPECT_EQ(only().what, "n2 is 3 log entries and 42 s behind.");
-  EXPECT_EQ(only().rule, "behind");
+  EXPECT_EQ(only().rule, Rule::kBehind);
   EXPECT_EQ(only().node, 2);
   facts.members[1] = {.id = 2, .behind = 200'000, .report = NodeReport{}};
   EXPECT_EQ(only().what, "n2 is 200000 log entries behind.");
@@ -456,7 +457,7 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
   told(1).machine = told(2).machine = "a";
   EXPECT_THAT(findings(facts), SizeIs(1));
   told(3).machine = "a";
-  EXPECT_EQ(only().rule, "one-machine");
+  EXPECT_EQ(only().rule, Rule::kOneMachine);
 }
 
 TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreReportedInOneSentence) {
@@ -482,7 +483,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
     EXPECT_EQ(finding.node, 2);
     EXPECT_THAT(finding.what, HasSubstr("n2"));
     EXPECT_NE(finding.advice, "");
-    return std::string(finding.rule);
+    return rule_name(finding.rule);
   };
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.disk_full = true; }), "disk-full");
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.free_bytes = 500 << 20; }), "disk-space");
@@ -518,7 +519,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
 TEST(Findings, WhyANodeIsSilentIsReportedIfItIsKnown) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
-  facts.members[2].last_error = "connection refused";
+  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   EXPECT_THAT(first(facts).what,
               HasSubstr("n3 has not answered for 12 s (connection refused). n1 leads"));
   EXPECT_EQ(first(facts).node, 3);
@@ -553,6 +554,7 @@ TEST(NodeReport, SurviveTheirJourney) {
                          .machine = "0f8d",
                          .snapshot_error = "no room",
                          .proxy_error = "it refuses us",
+                         .proxy_lacks_secret = true,
                          .clients_max_by_fd_limit = 21,
                          .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
                          .leader = 22,

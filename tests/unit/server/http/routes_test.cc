@@ -45,9 +45,9 @@ TEST_F(RoutesTest, ANodeIsReadyUnlessSomethingSpeaksAgainstIt) {
   not_ready_for("[-] running");
   EXPECT_EQ(get("/leader").status, 503);
   process.stopping = false;
-  process.proxy_error = "it refuses us";
+  process.proxy_error = peer_refusal("it refuses us");
   not_ready_for("[-] proxy");
-  process.proxy_error.clear();
+  process.proxy_error = {};
   host.loading_field = true;
   not_ready_for("[-] loaded");
   host.loading_field = false;

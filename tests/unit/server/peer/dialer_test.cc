@@ -71,7 +71,7 @@ class DialerTest : public PeerTransportTest {
   }
   static LookupResult at(const char* address) { return std::vector{*numeric_address(address, 0)}; }
   bool fails_with(Node& node, const char* text) {
-    return until([&] { return node.status(2).last_error.contains(text); });
+    return until([&] { return node.status(2).last_error.message().contains(text); });
   }
   bool connects(Node& node) {
     return until([&] { return node.status(2).connected; });
@@ -120,8 +120,9 @@ TEST_F(DialerTest, ANewAnswerReplacesTheLastOneAndADeniedNameIsReported) {
   names_->answer("n2", at("127.0.0.9"));
   ASSERT_TRUE(fails_with(*one, "connection refused"));
   names_->answer("n2", std::unexpected(EAI_NONAME));
-  ASSERT_TRUE(until([&] { return !one->status(2).last_error.contains("connection refused"); }));
-  EXPECT_THAT(one->status(2).last_error, HasSubstr("n2"));
+  ASSERT_TRUE(
+      until([&] { return !one->status(2).last_error.message().contains("connection refused"); }));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("n2"));
   names_->answer("n2", at("127.0.0.1"));
   EXPECT_TRUE(connects(*one));
 }

@@ -16,7 +16,6 @@ namespace {
 using testing::AllOf;
 using testing::HasSubstr;
 using testing::Not;
-using testing::StartsWith;
 
 const std::string kGivenId(40, 'a');
 
@@ -74,11 +73,12 @@ class Machine {
   // The refusal, or empty.
   std::string dials(Machine& other) {
     const Hello hello = hello_to(other);
-    if (const auto verdict = other.registry->validate(hello); !verdict) return verdict.error();
+    if (const auto verdict = other.registry->validate(hello); !verdict)
+      return verdict.error().message();
     const Hello welcome = other.hello_to(*this);
     other.registry->on_connected(hello);
     if (const auto verdict = registry->validate_welcome(welcome, other.id()); !verdict) {
-      return verdict.error();
+      return verdict.error().message();
     }
     registry->answered(welcome, registry->peers().at(other.id()).where);
     return "";
@@ -195,7 +195,8 @@ TEST_F(Founding, AWipedFounderIsRefusedEvenByANodeThatHasNeverMetIt) {
   EXPECT_THAT(two_.dials(wiped), HasSubstr("its data directory was replaced"));
   EXPECT_FALSE(wiped.stored.has_cluster());
   wiped.restart({.cluster_id = one_.stored.cluster_id});
-  EXPECT_THAT(two_.registry->validate(wiped.hello_to(two_)).error(), HasSubstr("was replaced"));
+  EXPECT_THAT(two_.registry->validate(wiped.hello_to(two_)).error().message(),
+              HasSubstr("was replaced"));
 }
 
 TEST_F(Founding, ALongerListNeitherChangesAClusterNorFoundsAnother) {
@@ -220,7 +221,7 @@ TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
 
 TEST_F(Founding, AGivenIdMustBeTheStoredOne) {
   found();
-  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error(),
+  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error().message(),
               AllOf(HasSubstr(one_.stored.cluster_id), HasSubstr(kGivenId)));
 }
 
@@ -307,16 +308,16 @@ using Copies = Founding;
 TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
   found();
   Machine copy(two_.stored, flags_);
-  EXPECT_THAT(one_.registry->validate_welcome(copy.hello_to(one_), 2).error(),
+  EXPECT_THAT(one_.registry->validate_welcome(copy.hello_to(one_), 2).error().message(),
               HasSubstr("connected already"));
   for (int pongs = 0; pongs < 2; ++pongs) {
     EXPECT_THAT(copy.dials(one_),
-                AllOf(HasSubstr("connected already"), Not(HasSubstr(kDuplicateRefusal))));
+                AllOf(HasSubstr("connected already"), Not(HasSubstr("runs twice"))));
     one_.registry->on_pong(two_.hello_to(one_));
   }
-  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
+  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice"));
   one_.registry->on_disconnected(2);
-  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal)) << "its log is out of date";
+  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice")) << "its log is out of date";
   two_.restart(flags_);
   EXPECT_EQ(two_.dials(one_), "");
 }
@@ -331,13 +332,14 @@ TEST_F(Copies, TheProcessAtTheStoredAddressIsPreferredToOneThatComesFirst) {
   EXPECT_TRUE(one_.registry->validate(hello, {})) << "nobody is at the stored address";
   EXPECT_TRUE(one_.registry->validate(hello, {.welcome = &hello})) << "both addresses lead to it";
   EXPECT_TRUE(one_.registry->validate(original, {.pending = true}));
-  EXPECT_THAT(one_.registry->validate(hello, {.pending = true}).error(), HasSubstr(kProbeRefusal));
+  EXPECT_EQ(one_.registry->validate(hello, {.pending = true}).error().code,
+            PeerError::Code::kProbing);
   for (int pongs = 0; pongs < 2; ++pongs) {
-    EXPECT_THAT(one_.registry->validate(hello, {.welcome = &original}).error(),
-                HasSubstr(kSecondProcessRefusal));
+    EXPECT_EQ(one_.registry->validate(hello, {.welcome = &original}).error().code,
+              PeerError::Code::kSecondProcess);
     one_.registry->on_pong(original);
   }
-  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
+  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice"));
   EXPECT_EQ(two_.dials(one_), "");
 }
 

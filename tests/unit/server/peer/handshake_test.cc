@@ -73,8 +73,9 @@ TEST(Handshake, TheProofsHaveTheDocumentedForm) {
   const std::string proof = expected_proof({"dialler", "", hello, challenge});
   EXPECT_EQ(meeting.dialler.on_frame({FrameType::kChallenge, challenge})->proof, proof);
   ASSERT_TRUE(meeting.acceptor.check(proof));
-  const std::string refusal = expected_proof({"refusal", "", hello, challenge, "no"}) + "no";
-  EXPECT_EQ(meeting.acceptor.refusal("no"), refusal);
+  const std::string reason("\x13\x07\0\0\0\0\0\0\0\x02\0nogo", 15);
+  const std::string refusal = expected_proof({"refusal", "", hello, challenge, reason}) + reason;
+  EXPECT_EQ(meeting.acceptor.refusal({PeerError::Code::kOtherNode, 7, "no", "go"}), refusal);
   std::string own;
   encode_hello(hello_of(2, 1), own);
   const std::string welcome = expected_proof({"welcome", "", hello, challenge, own}) + own;
@@ -118,8 +119,8 @@ TEST(Handshake, APeerWithAMissingOrWrongSecretIsRejected) {
     EXPECT_THAT(hello.error(), HasSubstr("does not know the cluster's secret"));
     const auto step = meeting.dialler.on_frame({FrameType::kRefusal, ""});
     ASSERT_FALSE(step);
-    EXPECT_THAT(step.error().text, HasSubstr("give both the same --cluster_secret_file"));
-    EXPECT_EQ(step.error().code, ErrorCode::kRefused);
+    EXPECT_THAT(step.error().advice, HasSubstr("give both the same --cluster_secret_file"));
+    EXPECT_EQ(step.error().code, PeerError::Code::kNoCommonSecret);
   }
   EXPECT_FALSE(IncomingHandshake({kNew}).check(""));
 }
@@ -147,15 +148,22 @@ TEST(Handshake, AReplayedOrRelabelledProofIsRejected) {
     const auto step = meeting.dialler.on_frame({FrameType::kWelcome, welcome});
     ASSERT_FALSE(step);
     EXPECT_THAT(step.error().text, HasSubstr("somebody else answers at this address"));
-    EXPECT_EQ(step.error().code, ErrorCode::kCorruption);
+    EXPECT_EQ(step.error().code, PeerError::Code::kFailed);
   }
   ASSERT_TRUE(meeting.acceptor.check(proof));
-  const std::string refusal = meeting.acceptor.refusal("you are not\nwanted");
+  const std::string refusal =
+      meeting.acceptor.refusal({PeerError::Code::kLostData, 7, "you are not\nwanted", "go\taway"});
   EXPECT_FALSE(meeting.dialler.on_frame({FrameType::kWelcome, refusal}));
   const auto step = meeting.dialler.on_frame({FrameType::kRefusal, refusal});
   ASSERT_FALSE(step);
   EXPECT_EQ(step.error().text, "it refuses us: you are not?wanted");
-  EXPECT_EQ(step.error().code, ErrorCode::kRefused);
+  EXPECT_EQ(step.error().code, PeerError::Code::kLostData);
+  EXPECT_EQ(step.error().node, 7u);
+  EXPECT_EQ(step.error().advice, "go?away");
+  for (const int code : {0, 2, 200}) {
+    const std::string odd = meeting.acceptor.refusal({.code = static_cast<PeerError::Code>(code)});
+    EXPECT_TRUE(meeting.dialler.on_frame({FrameType::kRefusal, odd}).error().is_refusal()) << code;
+  }
   std::string forged = refusal;
   forged.back() = 'D';
   EXPECT_THAT(meeting.dialler.on_frame({FrameType::kRefusal, forged}).error().text,

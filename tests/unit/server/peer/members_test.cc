@@ -54,8 +54,9 @@ TEST_F(PeerMembersTest, ANewMemberIsDialledAndHeard) {
   const auto one = start_with(1, {1, 2});
   const auto two = start_with(2, {1, 2});
   const auto three = start_with(3, {1, 2, 3});
-  ASSERT_TRUE(until([&] { return !three->status(1).last_error.empty(); }));
-  EXPECT_THAT(three->status(1).last_error, HasSubstr("node 3 is not a member of this cluster"));
+  ASSERT_TRUE(until([&] { return three->status(1).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(three->status(1).last_error.message(),
+              HasSubstr("node 3 is not a member of this cluster"));
   for (const auto* node : {&one, &two}) {
     (*node)->transport.set_members(members({1, 2, 3}), {.index = 5});
   }
@@ -83,9 +84,10 @@ TEST_F(PeerMembersTest, AGoneMemberGetsWhatWasQueuedAndIsThenRefused) {
   three->transport.send(heartbeat(3, 1, 8));
   ASSERT_TRUE(until([&] { return one->received.size() == 1; }));
   ASSERT_TRUE(until([&] { return !knows(*one, 3); }));
-  ASSERT_TRUE(
-      until([&] { return three->status(1).last_error.find("refuses us") != std::string::npos; }));
-  EXPECT_THAT(three->status(1).last_error,
+  ASSERT_TRUE(until([&] {
+    return three->status(1).last_error.message().find("refuses us") != std::string::npos;
+  }));
+  EXPECT_THAT(three->status(1).last_error.message(),
               HasSubstr("node 3 is not a member of this cluster any more;"));
   one->transport.send(heartbeat(1, 3, 9));  // dropped: node 3 is not known any more
   loop_.turns(20);
@@ -279,10 +281,11 @@ TEST_F(PeerMembersTest, AWipedNodeIsToldWhatToDoAndComesBackOnceItsOldSelfIsForg
   PeerOptions wiped = options(2);
   wiped.incarnation = 4711;
   const auto two = start(std::move(wiped));
-  ASSERT_TRUE(until([&] { return !two->status(1).last_error.empty(); }));
-  EXPECT_THAT(two->status(1).last_error, AllOf(HasSubstr("its data directory was replaced"),
-                                               HasSubstr("raftkv-cli members replace --id 2"),
-                                               HasSubstr("members remove and then members add")));
+  ASSERT_TRUE(until([&] { return two->status(1).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(two->status(1).last_error.message(),
+              AllOf(HasSubstr("its data directory was replaced"),
+                    HasSubstr("raftkv-cli members replace --id 2"),
+                    HasSubstr("members remove and then members add")));
   one->transport.set_members(members({1, 3}), {.index = 5});
   EXPECT_EQ(forgotten, std::vector<uint64_t>{2});
   one->transport.set_members(members({1, 2, 3}), {.index = 6});
@@ -299,7 +302,7 @@ TEST_F(PeerMembersTest, ThePreviousOwnerOfAnIdLosesItsConnections) {
   one->transport.set_members(renewed, {.index = 9});
   ASSERT_TRUE(until([&] { return !linked(*one, 2) && !linked(*two, 1); }));
   ASSERT_TRUE(until([&] {
-    return two->status(1).last_error.find("given to another node") != std::string::npos;
+    return two->status(1).last_error.message().find("given to another node") != std::string::npos;
   }));
   two.reset();
   PeerOptions anew = options(2);

@@ -92,7 +92,7 @@ TEST_F(PeerDownTest, APeerThatClosesConnectionsButStillAnswersIsNotReported) {
 
 TEST_F(PeerDownTest, APeerThatHasNeverConnectedIsNotReported) {
   const auto one = start_observer(options(1));
-  ASSERT_TRUE(until([&] { return !one->status(2).last_error.empty(); }));
+  ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
   EXPECT_THAT(reports_, testing::IsEmpty());
 }
 

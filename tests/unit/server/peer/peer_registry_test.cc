@@ -54,7 +54,7 @@ class BookKeeper {
 
   std::string refuses(const Hello& hello) {
     const auto verdict = registry.validate(hello);
-    return verdict ? "" : verdict.error();
+    return verdict ? "" : verdict.error().message();
   }
   std::string refuses(const BookKeeper& other) {
     return refuses(other.registry.hello(registry.self_id(), Purpose::kMessages));
@@ -134,7 +134,7 @@ TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {
   EXPECT_TRUE(one.registry.validate_welcome(hello_of_two(), 2));
   const auto verdict = one.registry.validate_welcome(hello_of_two(), 3);
   ASSERT_FALSE(verdict);
-  EXPECT_THAT(verdict.error(), HasSubstr("node 2 answered, not node 3"));
+  EXPECT_THAT(verdict.error().message(), HasSubstr("node 2 answered, not node 3"));
 }
 
 // --- which nodes are known --------------------------------------------------------------------
@@ -176,7 +176,7 @@ TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeForEveryObserver) {
   EXPECT_EQ(one.peer_file.at(3), (KnownPeer{4711, "2.50"}));
   anew.registry.set_members(members, at(52));
   EXPECT_EQ(one.refuses(anew), "");
-  EXPECT_EQ(one.refuses(BookKeeper(3, {}, 4712)).find("node 3 is not the one that it was"), 0u);
+  EXPECT_EQ(one.refuses(BookKeeper(3, {}, 4712)).find("node 3 has forgotten its votes"), 0u);
 }
 
 // The old node 3 was down while it was removed. It returns before the new node 3 has been met.

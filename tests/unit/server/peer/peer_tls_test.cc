@@ -34,8 +34,10 @@ TEST_F(PeerTlsTest, NodesThatDifferByOneStepTalk) {
 TEST_F(PeerTlsTest, NobodyCanForcePlainTextAndBothSidesSayWhy) {
   const auto one = start_with(1, PeerTls::kRequire);
   const auto two = start_with(2, PeerTls::kOff);
-  EXPECT_TRUE(until([&] { return two->status(1).last_error.contains("node 1 requires TLS"); }));
-  EXPECT_TRUE(until([&] { return one->status(2).last_error.contains("--peer_tls=off"); }));
+  EXPECT_TRUE(
+      until([&] { return two->status(1).last_error.message().contains("node 1 requires TLS"); }));
+  EXPECT_TRUE(
+      until([&] { return one->status(2).last_error.message().contains("--peer_tls=off"); }));
   EXPECT_FALSE(one->status(2).connected || two->status(1).connected);
 }
 
@@ -69,9 +71,9 @@ TEST_F(PeerTlsTest, AManInTheMiddleIsRefused) {
   EXPECT_TRUE(until([&] {
     if (!front.input.empty()) back.send(std::exchange(front.input, {}));
     if (!back.input.empty()) front.send(std::exchange(back.input, {}));
-    return one->status(2).connected || !one->status(2).last_error.empty();
+    return one->status(2).connected || one->status(2).last_error.code != PeerError::Code::kNone;
   }));
-  EXPECT_THAT(one->status(2).last_error, testing::HasSubstr("no secret in common"));
+  EXPECT_THAT(one->status(2).last_error.message(), testing::HasSubstr("no secret in common"));
 
   bool closed = false;
   middle.close([&] { closed = true; });

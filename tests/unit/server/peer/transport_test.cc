@@ -122,8 +122,8 @@ TEST_F(PeerTransportTest, AnUnknownNameIsRetriedAndNamedInTheStatus) {
   PeerOptions named = options(1);
   named.members[1].peer_host = "no-such-host.invalid";
   const auto one = start(std::move(named));
-  ASSERT_TRUE(until([&] { return !one->status(2).last_error.empty(); }));
-  EXPECT_THAT(one->status(2).last_error, HasSubstr("no-such-host.invalid"));
+  ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("no-such-host.invalid"));
 }
 
 // --- start and stop ---------------------------------------------------------------------------
@@ -154,7 +154,7 @@ TEST_F(PeerTransportTest, ConnectsAgainAfterTheOtherSideRestarts) {
     ASSERT_TRUE(until([&] { return two->received.size() == 1; }));
     two.reset();
     ASSERT_TRUE(until([&] { return !one->status(2).connected; }));
-    EXPECT_FALSE(one->status(2).last_error.empty());
+    EXPECT_FALSE(one->status(2).last_error.message().empty());
     two = start(2);
   }
 }
@@ -166,10 +166,10 @@ TEST_F(PeerTransportTest, ANodeOfAnotherClusterIsRefusedAndToldSo) {
   PeerOptions other = options(2);
   other.cluster_id = "another";
   const auto two = start(std::move(other));
-  ASSERT_TRUE(until([&] { return !two->status(1).last_error.empty(); }));
-  EXPECT_THAT(two->status(1).last_error,
+  ASSERT_TRUE(until([&] { return two->status(1).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(two->status(1).last_error.message(),
               AllOf(HasSubstr("it refuses us"), HasSubstr("belongs to cluster another")));
-  ASSERT_TRUE(until([&] { return !one->status(2).last_error.empty(); }));
+  ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
   EXPECT_FALSE(one->status(2).connected);
 }
 
@@ -179,16 +179,16 @@ TEST_F(PeerTransportTest, AnAddressThatLeadsToAnotherMemberIsRefused) {
   const auto two = start(2);
   const auto three = start(3);
   const auto one = start(std::move(mixed));
-  ASSERT_TRUE(until([&] { return !one->status(3).last_error.empty(); }));
-  EXPECT_THAT(one->status(3).last_error, HasSubstr("this is node 2, not node 3"));
+  ASSERT_TRUE(until([&] { return one->status(3).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(one->status(3).last_error.message(), HasSubstr("this is node 2, not node 3"));
 }
 
 TEST_F(PeerTransportTest, AnAddressThatLeadsToOurselvesIsRefused) {
   PeerOptions loop = options(1);
   loop.members[1].peer_port = port(1);
   const auto one = start(std::move(loop));
-  ASSERT_TRUE(until([&] { return !one->status(2).last_error.empty(); }));
-  EXPECT_THAT(one->status(2).last_error, HasSubstr("two nodes claim the id 1"));
+  ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("two nodes claim the id 1"));
 }
 
 TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
@@ -199,9 +199,10 @@ TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
   PeerOptions wiped = options(2);
   wiped.incarnation = 4711;
   const auto again = start(std::move(wiped));
-  ASSERT_TRUE(until([&] { return !again->status(1).last_error.empty(); }));
-  EXPECT_THAT(again->status(1).last_error, HasSubstr("its data directory was replaced"));
-  ASSERT_TRUE(until([&] { return one->status(2).last_error.starts_with("we refuse it"); }));
+  ASSERT_TRUE(until([&] { return again->status(1).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(again->status(1).last_error.message(), HasSubstr("its data directory was replaced"));
+  ASSERT_TRUE(
+      until([&] { return one->status(2).last_error.message().starts_with("we refuse it"); }));
   EXPECT_FALSE(one->status(2).connected);
 }
 
@@ -394,8 +395,8 @@ TEST_F(PeerSecretTest, NodesThatShareASecretTalk) {
   const auto two = start(knowing(2, {other_, secret_}));
   ASSERT_TRUE(until([&] { return one->status(2).connected && two->status(1).connected; }));
   const auto three = start(3);
-  ASSERT_TRUE(until([&] { return !three->status(1).last_error.empty(); }));
-  EXPECT_THAT(three->status(1).last_error, HasSubstr("--cluster_secret_file"));
+  ASSERT_TRUE(until([&] { return three->status(1).last_error.code != PeerError::Code::kNone; }));
+  EXPECT_THAT(three->status(1).last_error.message(), HasSubstr("--cluster_secret_file"));
   EXPECT_FALSE(one->status(3).connected);
 }
 
@@ -462,7 +463,7 @@ TEST_F(PeerSecretTest, ASecretIsChangedWhileTheNodesRun) {
   changing.secrets = [&secrets] { return secrets; };
   const auto one = start(std::move(changing));
   const auto two = start(knowing(2, {secret_}));
-  ASSERT_TRUE(until([&] { return !two->status(1).last_error.empty(); }));
+  ASSERT_TRUE(until([&] { return two->status(1).last_error.code != PeerError::Code::kNone; }));
   secrets = {secret_};
   ASSERT_TRUE(until([&] { return one->status(2).connected && two->status(1).connected; }));
 }
@@ -530,8 +531,10 @@ TEST_F(FakePeerTest, APeerThatAnswersNoPingIsGivenUpAndDialledAgain) {
   const auto one = start(std::move(impatient));
   Socket mute = accept_and_answer(welcome_of(2));
   ASSERT_TRUE(until(mute, [&] { return one->status(2).connected; }));
-  ASSERT_TRUE(until(mute, [&] { return mute.ended && !one->status(2).last_error.empty(); }));
-  EXPECT_THAT(one->status(2).last_error, HasSubstr("has not answered for"));
+  ASSERT_TRUE(until(mute, [&] {
+    return mute.ended && one->status(2).last_error.code != PeerError::Code::kNone;
+  }));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("has not answered for"));
   Socket next = accept_and_answer(welcome_of(2));
   EXPECT_TRUE(until(next, [&] { return one->status(2).connected; }));
 }
@@ -539,15 +542,17 @@ TEST_F(FakePeerTest, APeerThatAnswersNoPingIsGivenUpAndDialledAgain) {
 TEST_F(FakePeerTest, APeerThatNeverAnswersTheHelloIsGivenUp) {
   const auto one = start(1);
   Socket mute = accept_and_answer([](const IncomingHandshake&) { return std::string(); });
-  ASSERT_TRUE(until(mute, [&] { return mute.ended && !one->status(2).last_error.empty(); }));
-  EXPECT_THAT(one->status(2).last_error, HasSubstr("no answer to the handshake in time"));
+  ASSERT_TRUE(until(mute, [&] {
+    return mute.ended && one->status(2).last_error.code != PeerError::Code::kNone;
+  }));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("no answer to the handshake in time"));
 }
 
 TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
   const auto one = start(1);
   const std::string pong = frame_bytes(FrameType::kPong, std::string(8, '\0'));
   const auto refusal = [](const IncomingHandshake& greeting) {
-    return frame_bytes(FrameType::kRefusal, greeting.refusal("not today\n\x1b[2J"));
+    return frame_bytes(FrameType::kRefusal, greeting.refusal(peer_refusal("not today\n\x1b[2J")));
   };
   const auto bytes = [](const std::string& text) {
     return [=](const IncomingHandshake&) { return text; };
@@ -562,8 +567,8 @@ TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
   for (const auto& [answer, reason] : cases) {
     Socket peer = accept_and_answer(answer);
     EXPECT_TRUE(until(peer, [&] {
-      return peer.ended && one->status(2).last_error.find(reason) != std::string::npos;
-    })) << one->status(2).last_error;
+      return peer.ended && one->status(2).last_error.message().find(reason) != std::string::npos;
+    })) << one->status(2).last_error.message();
   }
 }
 

@@ -116,7 +116,7 @@ TEST_F(ProxyTest, AClientOfAnyNodeIsOneOfTheLeader) {
 
 TEST_F(ProxyTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
   lead(1, 5);
-  const auto error = [this] { return places_[2].single->proxy_error(); };
+  const auto error = [this] { return places_[2].single->proxy_error().message(); };
   places_[1].secrets = {std::string(32, 'x')};
   ASSERT_TRUE(until([&] { return error().contains("no secret in common"); }));
   EXPECT_TRUE(places_[2].node->status(1).connected) << "the existing link shows nothing";
@@ -128,9 +128,9 @@ TEST_F(ProxyTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
 TEST_F(ProxyTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
   lead(1, 5);
   places_[1].node->stop();
-  ASSERT_TRUE(until([&] { return !places_[2].single->proxy_error().empty(); }));
+  ASSERT_TRUE(until([&] { return !places_[2].single->proxy_error().message().empty(); }));
   lead(3, 6);
-  EXPECT_EQ(places_[2].single->proxy_error(), "");
+  EXPECT_EQ(places_[2].single->proxy_error().message(), "");
 }
 
 TEST_F(ProxyTest, RepliesThatNobodyTakesStayWithTheLeader) {

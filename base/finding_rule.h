@@ -1,0 +1,155 @@
+// The rule by which a finding was made. The server and raftkv-cli decide by it, and never by a
+// finding's text. Replies and JSON have its name, on which other programs rely: it never changes.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
+#include <ostream>
+#include <string_view>
+
+namespace raftkv {
+
+enum class Rule : uint8_t {
+  kAddress,
+  kAlone,
+  kBackup,
+  kBehind,
+  kCertificate,
+  kChanging,
+  kClients,
+  kClock,
+  kClusterTime,
+  kCutOff,
+  kData,
+  kDiffered,
+  kDiskFull,
+  kDiskHangs,
+  kDiskSlow,
+  kDiskSpace,
+  kEvenVoters,
+  kFlush,
+  kFounding,
+  kHangs,
+  kImport,
+  kLeader,
+  kLink,
+  kLoading,
+  kLostData,
+  kMajority,
+  kMemory,
+  kNoId,
+  kNoPlace,
+  kOneMachine,
+  kOpen,
+  kOpenFiles,
+  kOperator,
+  kOtherCluster,
+  kPassword,
+  kPaused,
+  kPort,
+  kProcessMemory,
+  kProtected,
+  kProxy,
+  kRefused,
+  kReleases,
+  kReload,
+  kRemoved,
+  kRepairing,
+  kReplacement,
+  kScript,
+  kSettings,
+  kSilent,
+  kSnapshot,
+  kTls,
+  kTlsFiles,
+  kUnreachable,
+  kUpgrade,
+  kWaiting,
+  kWell,
+  kWrites,
+  kUnknown,  // of a newer release
+};
+
+struct RuleName {
+  Rule rule;
+  std::string_view name;
+};
+
+inline constexpr RuleName kRuleNames[] = {
+    {Rule::kAddress, "address"},
+    {Rule::kAlone, "alone"},
+    {Rule::kBackup, "backup"},
+    {Rule::kBehind, "behind"},
+    {Rule::kCertificate, "certificate"},
+    {Rule::kChanging, "changing"},
+    {Rule::kClients, "clients"},
+    {Rule::kClock, "clock"},
+    {Rule::kClusterTime, "cluster-time"},
+    {Rule::kCutOff, "cut-off"},
+    {Rule::kData, "data"},
+    {Rule::kDiffered, "differed"},
+    {Rule::kDiskFull, "disk-full"},
+    {Rule::kDiskHangs, "disk-hangs"},
+    {Rule::kDiskSlow, "disk-slow"},
+    {Rule::kDiskSpace, "disk-space"},
+    {Rule::kEvenVoters, "even-voters"},
+    {Rule::kFlush, "flush"},
+    {Rule::kFounding, "founding"},
+    {Rule::kHangs, "hangs"},
+    {Rule::kImport, "import"},
+    {Rule::kLeader, "leader"},
+    {Rule::kLink, "link"},
+    {Rule::kLoading, "loading"},
+    {Rule::kLostData, "lost-data"},
+    {Rule::kMajority, "majority"},
+    {Rule::kMemory, "memory"},
+    {Rule::kNoId, "no-id"},
+    {Rule::kNoPlace, "no-place"},
+    {Rule::kOneMachine, "one-machine"},
+    {Rule::kOpen, "open"},
+    {Rule::kOpenFiles, "open-files"},
+    {Rule::kOperator, "operator"},
+    {Rule::kOtherCluster, "other-cluster"},
+    {Rule::kPassword, "password"},
+    {Rule::kPaused, "paused"},
+    {Rule::kPort, "port"},
+    {Rule::kProcessMemory, "process-memory"},
+    {Rule::kProtected, "protected"},
+    {Rule::kProxy, "proxy"},
+    {Rule::kRefused, "refused"},
+    {Rule::kReleases, "releases"},
+    {Rule::kReload, "reload"},
+    {Rule::kRemoved, "removed"},
+    {Rule::kRepairing, "repairing"},
+    {Rule::kReplacement, "replacement"},
+    {Rule::kScript, "script"},
+    {Rule::kSettings, "settings"},
+    {Rule::kSilent, "silent"},
+    {Rule::kSnapshot, "snapshot"},
+    {Rule::kTls, "tls"},
+    {Rule::kTlsFiles, "tls-files"},
+    {Rule::kUnreachable, "unreachable"},
+    {Rule::kUpgrade, "upgrade"},
+    {Rule::kWaiting, "waiting"},
+    {Rule::kWell, "well"},
+    {Rule::kWrites, "writes"},
+    {Rule::kUnknown, "unknown"},
+};
+static_assert(std::size(kRuleNames) == static_cast<size_t>(Rule::kUnknown) + 1,
+              "each rule needs a name");
+
+inline std::string_view rule_name(Rule rule) {
+  return std::ranges::find(kRuleNames, rule, &RuleName::rule)->name;
+}
+
+inline Rule rule_named(std::string_view name) {
+  const RuleName* const found = std::ranges::find(kRuleNames, name, &RuleName::name);
+  return found == std::end(kRuleNames) ? Rule::kUnknown : found->rule;
+}
+
+inline std::ostream& operator<<(std::ostream& out, Rule rule) {
+  return out << rule_name(rule);
+}
+
+}  // namespace raftkv
