@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -32,6 +33,10 @@ constexpr char kFoundersAdvice[] =
 constexpr char kOtherClusterAdvice[] =
     "If these data are obsolete, as after a restore or --force_new_cluster, start this node with "
     "an empty data directory. Otherwise check --peers and its volume.";
+constexpr char kTwoClustersAdvice[] =
+    "It joins none of them. If an address leads to another cluster, correct --peers or the name "
+    "server, and give each cluster its own --cluster_name. If a node has obsolete data, as after a "
+    "restore or --force_new_cluster, stop it or empty its data directory.";
 
 // Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
 uint64_t peer_list_digest(const std::vector<Endpoint>& peers) {
@@ -124,10 +129,26 @@ Decision Applicant::decide_as_member(const std::vector<Answer>& answers, bool lo
 }
 
 Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
-  for (const Answer& answer : answers) {
-    if (answer) on_cluster_seen(answer->from.cluster_id);
+  std::map<std::string, std::vector<std::string>> clusters;  // the peers that name each
+  for (size_t i = 0; i < answers.size(); ++i) {
+    if (!answers[i] || answers[i]->from.cluster_id.empty()) continue;
+    on_cluster_seen(answers[i]->from.cluster_id);
+    clusters[answers[i]->from.cluster_id].push_back(asked_peers_[i].to_string());
   }
+  own_description_.chosen_cluster_id = clusters.size() == 1 ? clusters.begin()->first : "";
   if (known_cluster_.empty()) return try_founding(answers);
+  if (clusters.size() > 1) {
+    // A founder knows its cluster, which may need it for a quorum.
+    if (const InquiryAnswer* answer = find(answers, Verdict::kFounder)) return enroll(*answer);
+    leader_.reset();
+    std::vector<std::string> parts;
+    for (const auto& [id, peers] : clusters) {
+      parts.push_back(fmt::format("{} at {}", id, fmt::join(peers, " and ")));
+    }
+    return ask_again(
+        fmt::format("its peers belong to different clusters: {}", fmt::join(parts, "; ")),
+        kTwoClustersAdvice);
+  }
   for (const Verdict verdict : {Verdict::kMember, Verdict::kFounder}) {
     if (const InquiryAnswer* answer = find(answers, verdict)) return enroll(*answer);
   }

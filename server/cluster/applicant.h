@@ -4,7 +4,8 @@
 //
 // An empty node can't know whether it is new, has lost its disk, or only has not mounted it. So it
 // founds a cluster only if the operator allows that, if it has heard of no cluster, and if all
-// nodes in --peers are empty. Otherwise it waits until a leader adds it (registrar.h).
+// nodes in --peers are empty. Otherwise it waits until a leader adds it (registrar.h). A leader
+// does that only after a round in which the peers have named its cluster and no other.
 //
 // Why two equal rounds before a founding? The answers of one round are of different moments: one
 // node may have founded a cluster since it answered, and another may have been wiped before. A

@@ -44,6 +44,7 @@ NodeDescription parse_node_description(WireReader& in) {
   }
   card.peers_digest = in.varint("the digest of the peers");
   card.import_digest = parse_inquiry_string(in, "the digest of the file");
+  card.chosen_cluster_id = parse_inquiry_string(in, "the chosen cluster");
   return card;
 }
 
@@ -59,6 +60,7 @@ std::string encode_inquiry(const NodeDescription& card) {
   put_text(out, card.cluster_id);
   put_varint(out, card.peers_digest);
   put_text(out, card.import_digest);
+  put_text(out, card.chosen_cluster_id);
   return out;
 }
 

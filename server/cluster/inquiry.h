@@ -27,6 +27,9 @@ struct NodeDescription {
   // A hash of the node's --peers, while it has no data and may found a cluster. Otherwise 0.
   uint64_t peers_digest = 0;
   std::string import_digest{};  // Identity::import_digest
+  // Of an empty node: the cluster that it asks to be added to, which is the only one that its
+  // peers named in the last round. Empty: it only asks who is there.
+  std::string chosen_cluster_id{};
 
   friend bool operator==(const NodeDescription&, const NodeDescription&) = default;
 };

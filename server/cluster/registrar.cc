@@ -111,8 +111,11 @@ Ruling Registrar::rule(const NodeDescription& asker) const {
   if (!settled)
     return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
   if (!empty) return rule_on_existing_member(*this, asker);
-  return asker.name.empty() ? make_ruling(*this, Verdict::kWait, "it has no name")
-                            : admit(*this, asker);
+  if (asker.name.empty()) return make_ruling(*this, Verdict::kWait, "it has no name");
+  if (asker.chosen_cluster_id != card.cluster_id) {
+    return make_ruling(*this, Verdict::kWait, "it first asks which cluster its peers belong to");
+  }
+  return admit(*this, asker);
 }
 
 }  // namespace raftkv::server

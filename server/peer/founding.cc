@@ -82,6 +82,18 @@ PeerError cluster_mismatch(const Hello& theirs, const Hello& own) {
       theirs.node_id, own.node_id));
 }
 
+PeerError cluster_name_mismatch(const Hello& theirs, const std::string& own_name,
+                                const std::string& own_cluster_id) {
+  if (theirs.cluster_name == own_name) return {};
+  const bool one_cluster = !own_cluster_id.empty() && theirs.cluster_id == own_cluster_id;
+  if (one_cluster && (own_name.empty() || theirs.cluster_name.empty())) return {};
+  return peer_refusal(
+      fmt::format(
+          "the node that dials has the cluster name '{}', but the node that answers has '{}'",
+          printable(theirs.cluster_name), own_name),
+      "check the addresses in --peers or --cluster, and --cluster_name on both");
+}
+
 PeerError replaced_directory_refusal(uint64_t id) {
   return {.code = PeerError::Code::kLostData,
           .node = id,

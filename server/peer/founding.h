@@ -26,6 +26,11 @@ uint64_t list_digest(const std::vector<Member>& listed);
 // once it is founded.
 PeerError cluster_mismatch(const Hello& theirs, const Hello& own);
 
+// Refuses a dialler whose --cluster_name is not `own_name`. Members of one cluster may lack the
+// name, so that a running cluster can get one node by node.
+PeerError cluster_name_mismatch(const Hello& theirs, const std::string& own_name,
+                                const std::string& own_cluster_id);
+
 // Refuses member `id` because its data directory was wiped or replaced.
 PeerError replaced_directory_refusal(uint64_t id);
 

@@ -20,7 +20,8 @@ constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@")
 static_assert(kFoundersMax == raft::Configuration::kVotersMax);
 // The largest hello must fit in a handshake frame. Each short field counts as 64 bytes.
 static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
-                  kFoundersBytesMax + 2 * kAddressPairBytesMax + kImportDigestBytesMax + 20 * 64 <
+                  kFoundersBytesMax + 2 * kAddressPairBytesMax + kImportDigestBytesMax +
+                  kClusterNameBytesMax + 20 * 64 <
               kHandshakeBytesMax);
 
 // A tag never gets a new meaning. The node's id comes first, so that a proxy (as in the chaos
@@ -56,6 +57,7 @@ enum Tag : uint8_t {
   kInquiry = 28,
   kProxiedChannel = 29,
   kUsesLeases = 30,
+  kClusterName = 31,
 };
 
 // False if the fields can't be decoded.
@@ -78,7 +80,7 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
                      fields.get(kProxiedLocalAddress, kAddressBytesMax, said.local_address) &&
                      fields.get(kProxiedFromLoopback, from_loopback);
   said.from_loopback = from_loopback != 0;
-  uint8_t password_required = 0;  // an older node does not send this field
+  uint8_t password_required = 0;
   said.password_required =
       fields.get(kProxiedPasswordRequired, password_required) && password_required != 0;
   if (uint8_t channel = 0; fields.get(kProxiedChannel, channel)) {
@@ -127,6 +129,7 @@ void put_optional(std::string& out, const Hello& hello) {
     put_field(out, kProxiedChannel, static_cast<uint8_t>(hello.client->channel));
   }
   if (!hello.uses_leases) put_field(out, kUsesLeases, uint8_t{0});
+  if (!hello.cluster_name.empty()) put_field(out, kClusterName, hello.cluster_name);
 }
 
 bool get_optional(const TaggedFields& fields, Hello& hello) {
@@ -142,7 +145,8 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
          text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&
          text(kTargetAddress, kAddressPairBytesMax, hello.target_address) &&
          text(kImportDigest, kImportDigestBytesMax, hello.import_digest) &&
-         text(kInquiry, kInquiryBytesMax, hello.inquiry);
+         text(kInquiry, kInquiryBytesMax, hello.inquiry) &&
+         text(kClusterName, kClusterNameBytesMax, hello.cluster_name);
 }
 
 }  // namespace

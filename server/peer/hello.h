@@ -17,16 +17,17 @@ namespace raftkv::server {
 
 // The versions of the peer protocol that this program speaks after the handshake. The handshake
 // itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can exchange a
-// hello. Versions before 6 were never released.
+// hello. Versions before 7 were never released.
 inline constexpr uint32_t kPeerProtocolLowest = 7;
 inline constexpr uint32_t kPeerProtocolVersion = 7;
 
 // The largest payload of a frame during the handshake.
-inline constexpr size_t kHandshakeBytesMax = 4096;
+inline constexpr size_t kHandshakeBytesMax = 4608;
 // The longest inquiry text. The welcome frame that answers an inquiry may exceed kHandshakeBytesMax
 // by this much.
 inline constexpr size_t kInquiryBytesMax = 8192;
 inline constexpr size_t kClusterIdBytesMax = 255;
+inline constexpr size_t kClusterNameBytesMax = 127;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
 inline constexpr size_t kImportDigestBytesMax = 127;
@@ -84,6 +85,7 @@ struct Hello {
   std::string inquiry{};         // Purpose::kInquiry: request or reply; the rest is ignored
   // False if the sending process never serves reads under a leader's lease. Only a dialler says so.
   bool uses_leases = true;
+  std::string cluster_name{};  // --cluster_name. Only a dialler sends it
 
   bool founding() const { return list_digest != 0; }
 };

@@ -48,6 +48,7 @@ struct PeerOptions {
   // Set if several threads run the transport's loop in turns: each holds this lock meanwhile.
   std::mutex* lock = nullptr;
   std::string cluster_id;
+  std::string cluster_name;  // may be empty
   uint64_t self_id = 0;
   uint64_t incarnation = 0;
   std::string listen_host;

@@ -71,6 +71,7 @@ class PeerRegistry {
   bool awaits(uint64_t id) const;
 
   uint64_t self_id() const { return options_.self.id; }
+  const std::string& cluster_id() const { return options_.cluster_id; }  // empty: none yet
   Hello hello(uint64_t target_id, Purpose purpose) const;
 
   // What this node finds at the address that the log has for a member.

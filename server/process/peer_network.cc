@@ -22,6 +22,7 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
   options.lock = &peer_loop_.lock();
   options.tls = config_.peer_tls;
   options.cluster_id = config_.cluster_id;
+  options.cluster_name = config_.cluster_name;
   options.self_id = config_.node_id;
   options.self = config_.announced;
   options.listen_host = listen_host;

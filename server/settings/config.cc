@@ -31,6 +31,10 @@ std::vector<std::string_view> split(std::string_view text, char separator) {
   return parts;
 }
 
+bool is_plain_character(char c) {
+  return c > ' ' && c <= '~' && c != ',';
+}
+
 // The addresses of a node without --cluster, from --listen and --peer_listen.
 std::expected<Member, std::string> addresses_from_listen(const Config& config) {
   const auto own =
@@ -140,8 +144,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   if (config.standalone_host.empty()) {
     return wrong("--sentinel_listen needs --standalone_listen: that is where it sends clients");
   }
-  const auto is_plain = [](char c) { return c > ' ' && c <= '~' && c != ','; };
-  if (options.name.empty() || !std::ranges::all_of(options.name, is_plain)) {
+  if (options.name.empty() || !std::ranges::all_of(options.name, is_plain_character)) {
     return wrong("--sentinel_name must be one word without commas, such as mymaster");
   }
   const auto listen = parse_endpoint_or_default("--sentinel_listen", texts.sentinel_listen, {});
@@ -307,6 +310,12 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto set = set_sentinel(config); !set) return wrong(set.error());
   if (auto set = set_http(config); !set) return wrong(set.error());
   if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);
+  if (config.cluster_name.size() > kClusterNameBytesMax ||
+      !std::ranges::all_of(config.cluster_name, is_plain_character)) {
+    return wrong(
+        fmt::format("--cluster_name must be one word without commas, of at most {} characters",
+                    kClusterNameBytesMax));
+  }
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
   if (!skip_command) return wrong(skip_command.error());
   config.replica.skip_commands = *skip_command;

@@ -48,9 +48,10 @@ struct Config {
   // Those in --cluster, or only this node, sorted by id. Empty with --join. They found a cluster if
   // the data directory has none; otherwise they are only hints for addresses.
   std::vector<Member> members;
-  bool join = false;       // waits to be added to a running group
-  std::string cluster_id;  // 40 hexadecimal characters; empty: not given
-  std::string node_name;   // empty: none. With a name, `members` is empty
+  bool join = false;         // waits to be added to a running group
+  std::string cluster_id;    // 40 hexadecimal characters; empty: not given
+  std::string cluster_name;  // empty: none
+  std::string node_name;     // empty: none. With a name, `members` is empty
   std::vector<Endpoint> peers;
   std::string bootstrap;  // see name_settings.h
   Member announced;  // the addresses to listen on, with the host of --announce if that is given

@@ -79,6 +79,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(cluster_id),
      .meaning = "40 hexadecimal characters that name the cluster. It is stored at the first "
                 "start; later, a data directory with another id is refused."},
+    {.name = "cluster_name",
+     .kind = Kind::kText,
+     .default_value = "",
+     .field = FIELD(cluster_name),
+     .meaning = "A name that all nodes of this cluster have, and no other cluster, such as "
+                "`shop/production`. A node neither joins nor talks to nodes with another name, "
+                "even if they have the same secret."},
     {.name = "node_name",
      .kind = Kind::kText,
      .default_value = "",

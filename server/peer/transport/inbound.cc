@@ -6,6 +6,7 @@
 
 #include "raft/codec.h"
 #include "server/peer/fault.h"
+#include "server/peer/founding.h"
 
 namespace raftkv::server {
 Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& registry,
@@ -61,6 +62,11 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
     refuse(peer_refusal(fmt::format("node {} requires TLS, and node {} dials without",
                                     registry_.self_id(), hello.node_id),
                         fmt::format("give node {} --peer_tls=require or prefer", hello.node_id)));
+    return {};
+  }
+  if (const PeerError other =
+          cluster_name_mismatch(hello, options_.cluster_name, registry_.cluster_id())) {
+    refuse(other);
     return {};
   }
   if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {

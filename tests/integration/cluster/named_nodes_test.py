@@ -29,6 +29,7 @@ class NamedNode(Node):
             f"--data_dir={self.data_dir}",
             *PATIENCE,
             *self.cluster.flags,
+            *self.flags,
         ]
 
     def wipe(self):
@@ -176,6 +177,31 @@ class NamedNodes(unittest.TestCase):
             one.says(f"can't delete {cluster.home}")
             one.kill()
             one.start().says("kv-1 has the data of cluster")
+
+    def test_a_node_does_not_join_another_cluster_that_has_the_same_secret(self):
+        with Named(3) as ours, Named(1) as other:
+            other.secret_file = ours.secret_file
+            ours.flags.append("--cluster_name=ours")
+            one, two, three = ours.nodes
+            ours.run(ours.nodes)
+            other.run(other.nodes)
+            three.wipe()
+            peers = "--peers=" + ",".join(f"{HOST}:{node.peer_port}" for node in (*other.nodes, one, two))
+            three.flags = [peers]
+            self.assertEqual(ours.run(ours.nodes)["kv-3"], 4)
+            other.nodes[0].says("has the cluster name 'ours'")
+
+            # Without names, the node can't tell which cluster is its own.
+            ours.flags.pop()
+            three.wipe()
+            ours.kill_all()
+            for node in ours.nodes:
+                node.start()
+            three.says("its peers belong to different clusters")
+            until(lambda: "--cluster_name" in ours.run_cli("doctor").stdout, 30, "the doctor's advice")
+            self.assertEqual(other.voters(), {"kv-1": 1})
+            other.nodes[0].kill()
+            self.assertEqual(ours.run(ours.nodes)["kv-3"], 5)
 
     def test_host_names_may_resolve_late(self):
         if subprocess.run([*UNSHARE, "mount", "--bind", "/etc/hosts", "/etc/hosts"], capture_output=True).returncode:

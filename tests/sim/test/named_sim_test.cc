@@ -121,6 +121,18 @@ TEST(Applicants, AFoundingNeedsTwoEqualRounds) {
   EXPECT_TRUE(round_of(node, {node.card(), wiped}).identity.has_cluster());
 }
 
+TEST(Applicants, NoClusterIsChosenWhileThePeersNameTwo) {
+  Applicant node = empty_node(1, 10, {{"peer", 2}, {"peer", 3}});
+  const NodeDescription ours{.cluster_id = std::string(40, 'a')};
+  const NodeDescription other{.cluster_id = std::string(40, 'b')};
+  EXPECT_THAT(round_of(node, {other, ours}).what, HasSubstr("belong to different clusters"));
+  EXPECT_EQ(node.card().chosen_cluster_id, "");
+  round_of(node, {ours, ours});
+  EXPECT_EQ(node.card().chosen_cluster_id, ours.cluster_id);
+  round_of(node, {other, ours});
+  EXPECT_EQ(node.card().chosen_cluster_id, "");
+}
+
 TEST(Applicants, AnAddressOfSeveralNodesFoundsNothing) {
   Applicant node = empty_node(1, 10, {{"service", 1}});
   round_of(node, {node.card()});
@@ -153,8 +165,10 @@ TEST(Registrars, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
     if (id != 1) leader.status.peers.push_back({.id = id});
   }
   leader.membership = bootstrap_membership(members);
-  const NodeDescription two = empty_node(2, 20, {}).card();
-  const NodeDescription three = empty_node(3, 30, {}).card();
+  NodeDescription two = empty_node(2, 20, {}).card();
+  NodeDescription three = empty_node(3, 30, {}).card();
+  EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("it first asks which cluster"));
+  two.chosen_cluster_id = three.chosen_cluster_id = leader.card.cluster_id;
   EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
   EXPECT_TRUE(leader.rule(two).changes.empty());
 

@@ -95,6 +95,20 @@ void connect(Machine& one, Machine& other) {
   EXPECT_EQ(other.dials(one), "");
 }
 
+TEST(ClusterName, MayBeMissingOnlyBetweenMembersOfOneCluster) {
+  const auto accepts = [](const char* name, const char* id, const char* own_name,
+                          const char* own_id) {
+    return !cluster_name_mismatch({.cluster_id = id, .cluster_name = name}, own_name, own_id);
+  };
+  EXPECT_TRUE(accepts("a", "", "a", "1"));
+  EXPECT_TRUE(accepts("", "1", "a", "1"));
+  EXPECT_TRUE(accepts("a", "1", "", "1"));
+  EXPECT_FALSE(accepts("a", "1", "b", "1")) << "a copy of the volumes";
+  EXPECT_FALSE(accepts("a", "", "", "1"));
+  EXPECT_FALSE(accepts("", "", "a", "1"));
+  EXPECT_FALSE(accepts("", "", "a", ""));
+}
+
 class Founding : public testing::Test {
  protected:
   void found() {
