@@ -93,6 +93,7 @@ class Core {
   NodeId leader = 0;
   bool electable = options.electable;  // see Node::set_electable
   Index applied = 0;                   // returned in Ready::apply
+  bool rolled_back = false;            // see Status
   MonotonicUs now;
 
   std::vector<Message> outgoing;

@@ -113,10 +113,12 @@ void on_heartbeat(Core& core, const Message& message, const Heartbeat& heartbeat
   // The heartbeat's commit index may be beyond our log only if we repair a lost log, or are a
   // non-member that reuses a removed member's id. The reply tells the leader where our log ends.
   const bool may_be_mistaken = core.repairing() || !core.config().is_member(core.self());
-  RAFTKV_CHECK(heartbeat.commit <= core.log.last_index() || may_be_mistaken,
+  core.rolled_back = heartbeat.commit > core.log.last_index() && !may_be_mistaken;
+  RAFTKV_CHECK(!core.rolled_back || !core.options.aborts_if_rolled_back,
                "leader " + std::to_string(message.from) + " knows that we synced entry " +
                    std::to_string(heartbeat.commit) + ", but our log ends at " +
                    std::to_string(core.log.last_index()) + ": the disk lost it");
+  if (core.rolled_back) return;
   // A node that repairs its log gets it from this leader, so the part that it has is committed.
   core.commit_to(std::min(heartbeat.commit, core.log.last_index()));
   core.reply(message.from,

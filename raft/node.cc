@@ -138,6 +138,7 @@ bool Node::Impl::is_reply_from_non_member(const Message& message) const {
 }
 
 bool Node::Impl::should_ignore(const Message& message) const {
+  if (core.rolled_back) return true;
   if (message.to != core.self() || message.from == core.self() || message.from == 0) return true;
   if (is_reply_from_non_member(message)) return true;
   // No node leads or campaigns in term 0.
@@ -435,6 +436,7 @@ Status Node::status() const {
                 .first = core.log.first_index(),
                 .snapshot_index = core.snapshot().index,
                 .repairing = core.repairing(),
+                .rolled_back = core.rolled_back,
                 .elections_started = core.elections_started,
                 .leader_changes = core.leader_changes,
                 .messages_ignored = core.messages_ignored};

@@ -65,6 +65,9 @@ struct Options {
   // The initial value of set_electable().
   bool electable = true;
 
+  // Where nobody can restore an old copy of a disk, as in tests, Status::rolled_back is a bug.
+  bool aborts_if_rolled_back = true;
+
   uint64_t random_seed = 1;
 };
 
@@ -157,6 +160,9 @@ struct Status {
   Index first = 1;           // of the log
   Index snapshot_index = 0;  // of the newest snapshot
   bool repairing = false;    // the entries up to RecoveredState::repair_until are still missing
+  // The log lacks entries that this node has acknowledged, so its disk went back in time. Its votes
+  // may be lost too, so it ignores all messages from now on.
+  bool rolled_back = false;
   NodeId transfer_target = 0;
   uint64_t elections_started = 0;
   uint64_t leader_changes = 0;

@@ -30,6 +30,21 @@ std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
                  std::move(advice)};
 }
 
+// The member's last report stays valid until it comes back with another directory.
+bool was_rolled_back(const MemberStatus& member) {
+  return member.report && member.report->rolled_back;
+}
+
+Finding rolled_back_finding(const MemberStatus& member) {
+  return {Severity::kWarning, Rule::kRolledBack, member.id,
+          fmt::format("{} has stopped, because its data directory is an old copy: it lacks writes "
+                      "that the node has acknowledged.",
+                      node_name(member.id)),
+          fmt::format("Start it with its newest directory if that still exists. Otherwise let it "
+                      "in as a new member with an empty one: raftkv-cli members replace --id {}.",
+                      member.id)};
+}
+
 std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {
   const std::string who = node_name(member.id);
   const bool only_leader_misses =
@@ -61,6 +76,7 @@ bool is_down(const MemberStatus& member) {
 }
 
 bool has_lost_data(const MemberStatus& member) {
+  if (was_rolled_back(member)) return true;
   return member.last_error.code == PeerError::Code::kLostData &&
          member.last_error.node == member.id;
 }
@@ -92,7 +108,8 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
 
 std::optional<Finding> known_cause(const MemberStatus& member) {
   if (auto disk = diagnose_hanging_disk(member)) return disk;
-  return diagnose_failed_handshake(member);
+  if (auto refused = diagnose_failed_handshake(member)) return refused;
+  return was_rolled_back(member) ? std::optional(rolled_back_finding(member)) : std::nullopt;
 }
 
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member) {

@@ -227,6 +227,7 @@ void Monitor::update_members(uint64_t since_us) {
 void Monitor::update_followers() {
   const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
+  own_.rolled_back = status.rolled_back;
   own_.followers.clear();
   // Lists only followers that answer: a new leader does not know how long the others' logs are.
   for (const raft::PeerStatus& peer : status.peers) {

@@ -63,6 +63,7 @@ enum NodeReportTag : uint8_t {
   kKeyCount,
   kErrorRate,
   kProxyLacksSecret,
+  kRolledBack,
 };
 
 struct NumberField {
@@ -204,6 +205,7 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.keys) put_field(message, kKeyCount, *report.keys);
   if (report.errors) put_field(message, kErrorRate, *report.errors);
   if (report.proxy_lacks_secret) put_field(message, kProxyLacksSecret, uint8_t{1});
+  if (report.rolled_back) put_field(message, kRolledBack, uint8_t{1});
   return message;
 }
 
@@ -229,6 +231,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.pauses_writes = flag(kPausesWrites);
   report.lacks_memory = flag(kLacksMemory);
   report.proxy_lacks_secret = flag(kProxyLacksSecret);
+  report.rolled_back = flag(kRolledBack);
   report.long_script = flag(kLongScript);
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);

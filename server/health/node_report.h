@@ -71,6 +71,7 @@ struct NodeReport {
   uint64_t flush_age_s = 0;
   std::string data_dir{};  // for the undo command; empty if flush_index is 0
   uint64_t leader_priority = 0;
+  bool rolled_back = false;  // raft::Status::rolled_back; the node is about to exit
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};    // in all databases
   std::optional<uint64_t> errors{};  // error replies per second, without redirects

@@ -26,7 +26,7 @@ std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster
                                                     const MemberStatus& member);
 // True if no process listens at the member's peer address.
 bool is_down(const MemberStatus& member);
-// True if the member runs with an empty or foreign data directory, so it is refused.
+// True if the member has an empty, foreign or outdated data directory.
 bool has_lost_data(const MemberStatus& member);
 // The finding for a member that does not answer, if known_cause() has none.
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member);

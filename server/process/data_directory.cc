@@ -1,15 +1,21 @@
 #include "server/process/data_directory.h"
 
 #include <fmt/format.h>
+#include <glog/logging.h>
 #include <sysexits.h>
 #include <xxhash.h>
+
+#include <fstream>
 
 #include "server/cluster/cluster_identity.h"
 #include "server/command/cluster/member_context.h"
 #include "server/process/restart_process.h"
+#include "storage/disk/replace_file.h"
 
 namespace raftkv::server {
 namespace {
+
+constexpr char kRolledBackFile[] = "/rolled-back";  // has the cluster's id
 
 // Returns an incarnation (the random id of a data directory) whose low bits are a hash of the
 // node's name. Otherwise machines cloned from a node that has not joined yet would share one
@@ -43,7 +49,28 @@ std::expected<void, std::string> DataDirectory::open() {
   config_.replica.raft.bootstrap =
       bootstrap_membership(first_members(directory_.identity, config_.members));
   config_.replica.snapshots.cluster_id = cluster_id_ = directory_.identity.cluster_id;
+  if (std::string id;
+      std::ifstream(config_.data_dir + kRolledBackFile) >> id && id == cluster_id_) {
+    exit_as_rolled_back();
+  }
   return {};
+}
+
+void DataDirectory::mark_as_rolled_back() const {
+  const auto written =
+      storage::replace_file(config_.data_dir + kRolledBackFile, cluster_id_ + "\n", 0600);
+  if (!written) LOG(ERROR) << written.error();
+}
+
+void DataDirectory::exit_as_rolled_back() const {
+  exit_because(
+      fmt::format("the data directory {0} lacks writes that node {1} has acknowledged: it is an "
+                  "old copy, such as a restored snapshot of a volume, or its disk has lost synced "
+                  "data. The node exits, and its data are unchanged. Start it with its newest "
+                  "directory if that still exists. Otherwise let it in as a new member with an "
+                  "empty one: raftkv-cli members replace --id {1}",
+                  config_.data_dir, config_.node_id),
+      EX_CONFIG);
 }
 
 // Refuses a log whose members are stored nowhere: taking them from the flags could lose data.

@@ -24,6 +24,10 @@ class DataDirectory {
   // Fails if the log has entries, but neither the identity nor the log names the members.
   std::expected<void, std::string> check_members_are_stored(
       const raft::RecoveredState& restored) const;
+  // Records that the directory is an old copy (raft::Status::rolled_back), so that open() refuses
+  // it while it belongs to this cluster. A new leader would not notice it.
+  void mark_as_rolled_back() const;
+  [[noreturn]] void exit_as_rolled_back() const;
   // The main thread's copy of the id in identity(), which needs no lock.
   const std::string& cluster_id() const { return cluster_id_; }
   void set_cluster_id(std::string id) { cluster_id_ = std::move(id); }

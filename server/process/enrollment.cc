@@ -115,12 +115,28 @@ void Enrollment::on_answers(const std::vector<Applicant::Answer>& answers) {
     process_.enrollment = {std::move(decision.what), std::move(decision.advice)};
     return;
   }
-  if (decision.kind == Kind::kEnroll) {
-    directory_.store_identity(std::move(decision.identity));
-  } else if (auto begun = storage::begin_setting_aside(config_.data_dir); !begun) {
-    exit_because(fmt::format("{}, but {}", decision.what, begun.error().text), EX_IOERR);
-  }
+  if (decision.kind == Kind::kSetAside) set_aside_and_restart(decision.what);
+  directory_.store_identity(std::move(decision.identity));
   restart_as_planned(decision.what);
+}
+
+void Enrollment::set_aside_and_restart(const std::string& why) {
+  if (auto begun = storage::begin_setting_aside(config_.data_dir); !begun) {
+    exit_because(fmt::format("{}, but {}", why, begun.error().text), EX_IOERR);
+  }
+  restart_as_planned(why);
+}
+
+void Enrollment::leave_if_rolled_back() {
+  // Each tick sends this node's report, from which the other nodes give the right advice.
+  constexpr int kTicksBeforeExit = 4;
+  if (!peers_.raft_status().rolled_back) return;
+  if (config_.named()) {
+    set_aside_and_restart(
+        "the data directory is an old copy: it lacks writes that this node has acknowledged");
+  }
+  if (ticks_rolled_back_++ == 0) directory_.mark_as_rolled_back();
+  if (ticks_rolled_back_ > kTicksBeforeExit) directory_.exit_as_rolled_back();
 }
 
 // --- answering, under the consensus lock ---------------------------------------------------------

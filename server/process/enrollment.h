@@ -38,11 +38,15 @@ class Enrollment {
   void start(std::expected<std::string, std::string> import_digest);
   // Call this twice a second. Begins a round of inquiries, whose result may restart the process.
   void ask_peers();
+  // Call this twice a second. If the data directory has turned out to be an old copy, a named node
+  // sets it aside and joins anew. Any other node exits, after it has told its peers why.
+  void leave_if_rolled_back();
   // Stops enrolling: this process has seen its own removal and must not rejoin.
   void withdraw() { is_enrolling_ = false; }
 
  private:
   void on_answers(const std::vector<Applicant::Answer>& answers);
+  [[noreturn]] void set_aside_and_restart(const std::string& why);
   void admit(const NodeDescription& asker);
 
   // Under the consensus lock, in the main thread or in the standby.
@@ -62,6 +66,7 @@ class Enrollment {
   std::expected<std::string, std::string> import_digest_;
   bool inquiries_in_flight_ = false;  // a round of inquiries is in flight
   bool is_enrolling_ = false;         // until Applicant::Decision::Kind::kDone, or withdraw()
+  int ticks_rolled_back_ = 0;
 
   // Under the consensus lock.
   std::optional<Applicant> applicant_;  // with --node_name

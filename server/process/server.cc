@@ -213,6 +213,7 @@ void Server::tick() {
   replica_->access().audit().tick(now_us);
   bootstrap_.watch_links();
   bootstrap_.restart_for_import();
+  enrollment_.leave_if_rolled_back();
   enrollment_.ask_peers();
   watch_.tick(persistence_, now_us);
   status_.monitor().tick(now_us);

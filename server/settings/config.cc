@@ -225,6 +225,7 @@ void derive_options(Config& config) {
   const auto draw = [&random] { return (uint64_t{random()} << 32) | random(); };
   ReplicaOptions& replica = config.replica;
   replica.raft.id = config.node_id;
+  replica.raft.aborts_if_rolled_back = false;  // see Enrollment::leave_if_rolled_back()
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
   replica.commit_stall_us = std::max(replica.raft.disk_stall_us, replica.raft.election_timeout_us);

@@ -64,8 +64,9 @@ std::optional<Finding> cut_off_finding(const NodeStatus& node, const MembersView
 }
 
 // The rules that explain why a node is missing, from the least to the most specific.
-constexpr std::array kCauses = {Rule::kSilent,    Rule::kCutOff,  Rule::kHangs,      Rule::kPaused,
-                                Rule::kDiskHangs, Rule::kRefused, Rule::kReplacement};
+constexpr std::array kCauses = {Rule::kSilent,  Rule::kCutOff,     Rule::kHangs,
+                                Rule::kPaused,  Rule::kDiskHangs,  Rule::kRolledBack,
+                                Rule::kRefused, Rule::kReplacement};
 
 // Returns the index of its rule in kCauses; -1 if it is not there.
 ptrdiff_t cause_rank(const Finding& finding) {

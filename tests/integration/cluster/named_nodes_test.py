@@ -13,6 +13,7 @@ from tests.harness.cluster import HOST, PATIENCE, SERVER, Node, main, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.cluster.founding_test import PASSWORD, Unstarted
 from tests.integration.cluster.host_names_test import UNSHARE
+from tests.integration.operations.doctor_test import restore_old_copy
 
 
 class NamedNode(Node):
@@ -202,6 +203,15 @@ class NamedNodes(unittest.TestCase):
             self.assertEqual(other.voters(), {"kv-1": 1})
             other.nodes[0].kill()
             self.assertEqual(ours.run(ours.nodes)["kv-3"], 5)
+
+    def test_a_node_sets_an_old_copy_of_its_directory_aside_and_joins_anew(self):
+        with Named(3) as cluster:
+            cluster.run(cluster.nodes)
+            old = cluster.followers()[0]
+            restore_old_copy(cluster, old)
+            old.start().says("the data directory is an old copy")
+            self.assertEqual(cluster.run(cluster.nodes)[f"kv-{old.id}"], 4)
+            self.assertIn("IDENTITY", os.listdir(os.path.join(old.data_dir, "removed-1")))
 
     def test_host_names_may_resolve_late(self):
         if subprocess.run([*UNSHARE, "mount", "--bind", "/etc/hosts", "/etc/hosts"], capture_output=True).returncode:

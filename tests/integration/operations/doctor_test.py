@@ -36,6 +36,20 @@ def verdict(node):
     return {(one["rule"], one["node"]): f"{one['what']}\n{one['advice']}" for one in unusual}
 
 
+def restore_old_copy(cluster, follower):
+    """Stops the follower, and puts a copy that lacks its last write in place of its directory. Returns where that is now."""
+    old, newest = follower.data_dir + ".old", follower.data_dir + ".newest"
+    follower.terminate()
+    shutil.copytree(follower.data_dir, old)
+    follower.start()
+    assert cluster.call("SET", "after", "the copy") == "OK"
+    cluster.wait_caught_up(follower)
+    follower.terminate()
+    os.rename(follower.data_dir, newest)
+    os.rename(old, follower.data_dir)
+    return newest
+
+
 def hang(calls):
     """The arguments with which strace makes these system calls hang."""
     return "-e", f"trace={calls}", "-e", f"inject={calls}:delay_enter=120s", "-o", os.devnull
@@ -122,6 +136,20 @@ class Doctor(unittest.TestCase):
             cause, advice = self.await_finding(other, "refused", wiped.id).splitlines()
             self.assertIn("its data directory was replaced", cause)
             self.assertIn(f"members replace --id {wiped.id}", advice)
+
+    def test_a_node_with_an_old_copy_of_its_directory_exits_and_is_to_be_replaced(self):
+        with Cluster(3, ONE_LEADER) as cluster:
+            old, other = cluster.followers()
+            newest = restore_old_copy(cluster, old)
+            for _ in range(2):  # the second start is refused without the leader
+                old.start().expected_to_end = True
+                until(lambda: not old.alive(), 30, "the node exits")
+                self.assertEqual(old.process.returncode, os.EX_CONFIG)
+                self.assertIn("it is an old copy", old.log_tail(1))
+            self.await_finding(other, "rolled-back", old.id, f"members replace --id {old.id}", seconds=30)
+            old.data_dir = newest
+            old.start()
+            self.await_peace(other)
 
     def test_two_empty_directories_cannot_be_replaced(self):
         with Cluster(nodes=3) as cluster:

@@ -135,6 +135,18 @@ TEST(Repair, GoesOnAfterARestart) {
   EXPECT_EQ(host->last_index(), 2U);
 }
 
+TEST(Repair, ANodeWithAnOldCopyOfItsLogNeitherAnswersNorVotes) {
+  Options options = options_for(1, kThree);
+  options.aborts_if_rolled_back = false;
+  Host host(options, kStart, {1, 1}, {.term = 1, .vote = 0, .commit = 0});
+  host.hears(2, 1, Heartbeat{.commit = 3, .round = 1});
+  EXPECT_TRUE(host->status().rolled_back);
+  EXPECT_TRUE(host.take<HeartbeatReply>(2).empty());
+  host.hears(3, 2, Heartbeat{.commit = 0, .round = 1});
+  EXPECT_EQ(host->status().term, 1U);
+  EXPECT_TRUE(host->status().rolled_back);
+}
+
 TEST(RepairDeathTest, UndetectedLogLossIsFatal) {
   Host host(options_for(1, kThree), kStart, {1, 1}, {.term = 1, .vote = 0, .commit = 0});
   EXPECT_DEATH(host.hears(2, 1, Heartbeat{.commit = 3, .round = 1}), "the disk lost it");
