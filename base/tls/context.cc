@@ -5,6 +5,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <strings.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 #include <ctime>
 #include <sstream>
 #include <system_error>
+#include <tuple>
 #include <vector>
 
 #include "base/check.h"
@@ -88,6 +90,60 @@ std::expected<Validity, std::string> use_chain(SSL_CTX* context, const PemFile& 
     validity.until_s = std::min(validity.until_s, unix_seconds(X509_get0_notAfter(each.get())));
   }
   return validity;
+}
+
+int64_t expiry_of(const X509* certificate) {
+  return unix_seconds(X509_get0_notAfter(certificate));
+}
+
+void keep_earlier(Expiry& first, const X509* authority) {
+  if (expiry_of(authority) >= first.at_s) return;
+  const Bio text(BIO_new(BIO_s_mem()));
+  X509_NAME_print_ex(text.get(), X509_get_subject_name(authority), 0, XN_FLAG_RFC2253);
+  char* bytes = nullptr;
+  const auto size = static_cast<size_t>(BIO_get_mem_data(text.get(), &bytes));
+  first = {expiry_of(authority), size == 0 ? "?" : std::string(bytes, size)};
+}
+
+// The issuer that expires last, because an authority may have been renewed with the same key. Null
+// if there is none.
+X509* issuer_of(X509* certificate, const std::vector<Certificate>& authorities) {
+  X509* best = nullptr;
+  for (const Certificate& each : authorities) {
+    if (best != nullptr && expiry_of(each.get()) <= expiry_of(best)) continue;
+    const bool has_signed = X509_check_issued(each.get(), certificate) == X509_V_OK &&
+                            X509_verify(certificate, X509_get0_pubkey(each.get())) == 1;
+    if (has_signed) best = each.get();
+  }
+  ERR_clear_error();
+  return best;
+}
+
+// Returns Context::first_expiry(false) and (true). Both files must be valid.
+std::pair<Expiry, Expiry> find_expiries(const Credentials& credentials) {
+  const std::vector<Certificate> chain = *certificates_in(credentials.certificate);
+  std::vector<Certificate> authorities;
+  if (!credentials.authorities.name.empty())
+    authorities = *certificates_in(credentials.authorities);
+  Expiry own{.at_s = expiry_of(chain.front().get())};
+  for (const Certificate& each : chain) keep_earlier(own, each.get());
+  X509* issuer = chain.back().get();
+  // A root is its own issuer, so the number of steps needs a limit.
+  constexpr int kDepthMax = 8;
+  for (int depth = 0; depth < kDepthMax && (issuer = issuer_of(issuer, authorities)) != nullptr;
+       ++depth) {
+    keep_earlier(own, issuer);
+  }
+  Expiry any = own;
+  for (const Certificate& each : authorities) {
+    const auto renews = [&each](const Certificate& other) {
+      return X509_subject_name_cmp(other.get(), each.get()) == 0 &&
+             expiry_of(other.get()) > expiry_of(each.get()) &&
+             EVP_PKEY_eq(X509_get0_pubkey(other.get()), X509_get0_pubkey(each.get())) == 1;
+    };
+    if (std::ranges::none_of(authorities, renews)) keep_earlier(any, each.get());
+  }
+  return {own, any};
 }
 
 Outcome use_key(SSL_CTX* context, const Credentials& credentials) {
@@ -225,7 +281,17 @@ std::expected<Context, std::string> Context::make(const Credentials& credentials
 std::expected<Context, std::string> Context::for_server(const Credentials& credentials,
                                                         const Algorithms& algorithms) {
   RAFTKV_CHECK(!credentials.certificate.name.empty(), "a server has a certificate");
-  return make(credentials, algorithms);
+  auto made = make(credentials, algorithms);
+  if (made) std::tie(made->chain_expiry_, made->any_expiry_) = find_expiries(credentials);
+  return made;
+}
+
+bool Context::is_for_host(const std::string& host) const {
+  X509* const certificate = SSL_CTX_get0_certificate(context_.get());
+  const int as_address = X509_check_ip_asc(certificate, host.c_str(), 0);
+  constexpr int kNoAddress = -2;
+  if (as_address != kNoAddress) return as_address == 1;
+  return X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
 }
 
 std::expected<Context, std::string> Context::for_client(const Credentials& credentials) {

@@ -55,6 +55,12 @@ struct Validity {
   int64_t until_s = 0;  // 0: there is no certificate
 };
 
+// Of some certificates, the one that expires first.
+struct Expiry {
+  int64_t at_s = 0;         // Unix time; 0: there is no certificate
+  std::string authority{};  // its subject, "CN=ca"; empty for this side's own certificate
+};
+
 // Copies share one context, and each session keeps its context alive. An error is one line that
 // names the file or setting, and says what is wrong.
 class Context {
@@ -71,7 +77,14 @@ class Context {
   static Context self_signed();
 
   explicit operator bool() const { return context_ != nullptr; }
-  const Validity& validity() const { return validity_; }
+  const Validity& validity() const { return validity_; }  // of the file with the certificate
+  // Looks at the file with the certificate, and at the authorities that have issued it. If the
+  // other side is verified, all authorities count. One that was renewed counts with its new date.
+  const Expiry& first_expiry(bool verifies_peers) const {
+    return verifies_peers ? any_expiry_ : chain_expiry_;
+  }
+  // True if a client that connects to this name or IP address accepts the certificate.
+  bool is_for_host(const std::string& host) const;
 
  private:
   friend class Session;
@@ -81,6 +94,8 @@ class Context {
 
   std::shared_ptr<ssl_ctx_st> context_;
   Validity validity_;
+  Expiry chain_expiry_;
+  Expiry any_expiry_;
 };
 
 }  // namespace raftkv::tls

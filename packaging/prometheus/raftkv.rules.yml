@@ -142,7 +142,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires within 14 days"
-          description: "Replace the file that tls_cert_file names; the node reloads it automatically."
+          description: "It may be that of an authority: raftkv-cli doctor names it. Replace the file; the node reloads it automatically."
 
       - alert: RaftkvTlsFilesUnusable
         expr: raftkv_tls_reload_failed == 1

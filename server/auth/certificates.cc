@@ -16,8 +16,9 @@ std::optional<std::string> TlsSettings::validate() const {
   return std::nullopt;
 }
 
-std::expected<Certificates, std::string> Certificates::renewed(
-    const TlsSettings& settings, std::optional<uint64_t> now_s) const {
+std::expected<Certificates, std::string> Certificates::renewed(const TlsSettings& settings,
+                                                               std::optional<uint64_t> now_s,
+                                                               const std::string& host) const {
   Certificates next;
   next.settings_ = settings;
   if (settings.mode == TlsMode::kOff) return next;
@@ -38,6 +39,10 @@ std::expected<Certificates, std::string> Certificates::renewed(
   }
   if (now < next.context_.validity().from_s) {
     return std::unexpected(certificate.name + ": the certificate is not valid yet");
+  }
+  if (context_ && !lacks(host) && next.lacks(host)) {
+    return std::unexpected(certificate.name + ": the certificate is not for " + host +
+                           ", where clients reach this node");
   }
   return next;
 }

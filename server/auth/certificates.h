@@ -32,11 +32,19 @@ class Certificates {
   Certificates() = default;  // TLS is off
 
   // Reloads the PEM files, which blocks. A changed certificate must be valid at `now_s` (Unix
-  // time). At startup no time is passed: the node has no other certificate, and must run for its
-  // peers' sake. The error is one line for the operator.
+  // time), and be for `host` if the present one is. At startup no time is passed: the node has no
+  // other certificate, and must run for its peers' sake. The error is one line for the operator.
   std::expected<Certificates, std::string> renewed(const TlsSettings& settings,
-                                                   std::optional<uint64_t> now_s) const;
+                                                   std::optional<uint64_t> now_s,
+                                                   const std::string& host = {}) const;
 
+  // True if TLS is on, and clients that connect to `host` would refuse the certificate.
+  bool lacks(const std::string& host) const {
+    return context_ && !host.empty() && !context_.is_for_host(host);
+  }
+  const tls::Expiry& first_expiry() const {
+    return context_.first_expiry(settings_.auth_clients != tls::Verify::kNo);
+  }
   const TlsSettings& settings() const { return settings_; }
   TlsPortConfig terms() const { return {settings_.mode, context_, settings_.auth_clients}; }
 

@@ -101,16 +101,32 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
                    fmt::format("{} can't use its files for TLS: {}.", who, report.tls_error),
                    "It keeps using the previous ones. Repair the files before it restarts."});
   }
+  if (!report.tls_missing_host.empty()) {
+    all.push_back(
+        {Severity::kWarning, Rule::kCertificateHost, id,
+         fmt::format(
+             "The certificate of {} is not for {}, so clients that are sent there refuse it.", who,
+             report.tls_missing_host),
+         "Give it a certificate that has this host as a subject alternative name; the node reads "
+         "the file by itself."});
+  }
   if (report.tls_expiry_s == 0 || report.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
   const bool expired = report.tls_expiry_s <= now_s;
   const std::string time = duration_text(
       (expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
-  all.push_back({expired ? Severity::kError : Severity::kWarning, Rule::kCertificate, id,
-                 expired ? fmt::format("The certificate of {} expired {} ago, so clients refuse "
-                                       "to connect.",
-                                       who, time)
-                         : fmt::format("The certificate of {} expires in {}.", who, time),
-                 "Replace the file that its tls_cert_file names; the node reads it by itself."});
+  const bool own = report.tls_expiring_authority.empty();
+  const std::string which =
+      own ? "The certificate of " + who
+          : fmt::format("The certificate of the authority {}, which {} relies on,",
+                        report.tls_expiring_authority, who);
+  all.push_back(
+      {expired ? Severity::kError : Severity::kWarning, Rule::kCertificate, id,
+       expired ? fmt::format("{} expired {} ago, so TLS connections that depend on it fail.", which,
+                             time)
+               : fmt::format("{} expires in {}.", which, time),
+       own ? "Replace the file that its tls_cert_file names; the node reads it by itself."
+           : "Renew it in tls_ca_cert_file or tls_cert_file, and at the clients; or remove it if "
+             "nothing uses it. See *New certificates* in docs/operating/security.md."});
 }
 
 // "1204 log entries and 42 s": what is 0 or not known is left out.

@@ -180,6 +180,8 @@ NodeReport Monitor::build_own_report() {
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error,
+      .tls_expiring_authority = process_.tls.expiring_authority,
+      .tls_missing_host = process_.tls.missing_host,
       .keys = host_.dataset.databases().size()};
   if (process_.flush.index != 0) {
     report.flush_index = process_.flush.index;

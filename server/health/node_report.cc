@@ -64,6 +64,8 @@ enum NodeReportTag : uint8_t {
   kErrorRate,
   kProxyLacksSecret,
   kRolledBack,
+  kTlsExpiringAuthority,
+  kTlsMissingHost,
 };
 
 struct NumberField {
@@ -206,6 +208,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.errors) put_field(message, kErrorRate, *report.errors);
   if (report.proxy_lacks_secret) put_field(message, kProxyLacksSecret, uint8_t{1});
   if (report.rolled_back) put_field(message, kRolledBack, uint8_t{1});
+  put_field(message, kTlsExpiringAuthority, truncate_report_text(report.tls_expiring_authority));
+  put_field(message, kTlsMissingHost, truncate_report_text(report.tls_missing_host));
   return message;
 }
 
@@ -243,6 +247,8 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kSnapshotError, kTextMax, report.snapshot_error);
   fields->get(kProxyError, kTextMax, report.proxy_error);
   fields->get(kTlsError, kTextMax, report.tls_error);
+  fields->get(kTlsExpiringAuthority, kTextMax, report.tls_expiring_authority);
+  fields->get(kTlsMissingHost, kTextMax, report.tls_missing_host);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   std::string settings;

@@ -72,6 +72,9 @@ struct NodeReport {
   std::string data_dir{};  // for the undo command; empty if flush_index is 0
   uint64_t leader_priority = 0;
   bool rolled_back = false;  // raft::Status::rolled_back; the node is about to exit
+  std::string
+      tls_expiring_authority{};    // whose expiry tls_expiry_s is; empty: its own certificate's
+  std::string tls_missing_host{};  // its host, if its certificate is not for it
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};    // in all databases
   std::optional<uint64_t> errors{};  // error replies per second, without redirects

@@ -22,10 +22,12 @@ struct PeerLink {
 
 // The state of TLS on the ports for clients.
 struct TlsStatus {
-  uint64_t expiry_s = 0;       // Unix time at which the active certificate expires; 0: TLS is off
-  std::string reload_error{};  // why the TLS files failed to load; empty: no error
-  uint64_t failures = 0;       // TlsPolicy::failures
-  uint64_t plain_clients = 0;  // connections without TLS
+  uint64_t expiry_s = 0;             // tls::Expiry::at_s; 0: TLS is off
+  std::string expiring_authority{};  // tls::Expiry::authority
+  std::string missing_host{};        // this node's host, if its certificate is not for it
+  std::string reload_error{};        // why the TLS files failed to load; empty: no error
+  uint64_t failures = 0;             // TlsPolicy::failures
+  uint64_t plain_clients = 0;        // connections without TLS
 };
 
 // The largest FLUSHALL or FLUSHDB that can still be undone on this node. Index 0: none.

@@ -110,10 +110,10 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
 void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.single_gauge("tls_plain_clients", "Connections of clients to this node without TLS.",
                     static_cast<double>(tls.plain_clients));
-  text.single_gauge(
-      "tls_certificate_expiry_timestamp_seconds",
-      "Unix time at which the active certificate, or one of its chain, expires. 0: no TLS.",
-      static_cast<double>(tls.expiry_s));
+  text.single_gauge("tls_certificate_expiry_timestamp_seconds",
+                    "Unix time at which the first of the node's certificate and its authorities "
+                    "expires. 0: no TLS.",
+                    static_cast<double>(tls.expiry_s));
   text.single_gauge("tls_reload_failed",
                     "1 if the TLS files failed to load; the previous ones are in use.",
                     tls.reload_error.empty() ? 0 : 1);

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/command/cluster/member_context.h"
 #include "server/net/on_pool.h"
 #include "server/node/system_clocks.h"
 
@@ -29,7 +30,7 @@ std::expected<void, std::string> CertificateWatch::read() {
 }
 
 std::expected<void, std::string> CertificateWatch::use(const TlsSettings& settings) {
-  auto certificates = certificates_.renewed(settings, wall_clock_us() / 1'000'000);
+  auto certificates = certificates_.renewed(settings, wall_clock_us() / 1'000'000, host_);
   if (!certificates) return std::unexpected(certificates.error());
   apply(std::move(*certificates));
   return {};
@@ -39,20 +40,25 @@ void CertificateWatch::apply(Certificates certificates) {
   certificates_ = std::move(certificates);
   const TlsPortConfig terms = certificates_.terms();
   client_ports_.listener().tls().terms = terms;
-  process_.tls.expiry_s = static_cast<uint64_t>(terms.context.validity().until_s);
+  process_.tls.expiry_s = static_cast<uint64_t>(certificates_.first_expiry().at_s);
+  process_.tls.expiring_authority = certificates_.first_expiry().authority;
   process_.tls.reload_error.clear();
   status_.set_tls(terms);
 }
 
 // Compares contents, not mtimes, because mounted secrets are swapped via a symlink. Reads in
 // another thread, because a network file system may hang.
-void CertificateWatch::tick() {
+void CertificateWatch::tick(const Member* self) {
+  // A node that was started alone may have an address such as 0.0.0.0.
+  host_ = self != nullptr && address_conflict({}, *self).empty() ? self->client_host : "";
+  process_.tls.missing_host = certificates_.lacks(host_) ? host_ : "";
   process_.tls.failures = client_ports_.listener().tls().failures;
   process_.tls.plain_clients = client_ports_.listener().tls().plain_connections();
   if (config_.tls.mode == TlsMode::kOff || std::exchange(reading_, true)) return;
   const auto found = std::make_shared<std::expected<Certificates, std::string>>();
-  const auto renew = [found, before = certificates_, now_s = wall_clock_us() / 1'000'000] {
-    *found = before.renewed(before.settings(), now_s);
+  const auto renew = [found, before = certificates_, host = host_,
+                      now_s = wall_clock_us() / 1'000'000] {
+    *found = before.renewed(before.settings(), now_s, host);
   };
   on_pool(loop_, renew, [this, found, before = certificates_] {
     reading_ = false;

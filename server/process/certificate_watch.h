@@ -30,8 +30,9 @@ class CertificateWatch {
   // Loads the certificates that `settings` name, and uses them for new connections. For CONFIG SET
   // and SIGHUP. After an error nothing has changed.
   std::expected<void, std::string> use(const TlsSettings& settings);
-  // Call this twice a second. Looks for changes of the files.
-  void tick();
+  // Call this twice a second. Looks for changes of the files. `self`: this node as a member; null
+  // if it is none.
+  void tick(const Member* self);
 
  private:
   void apply(Certificates certificates);
@@ -44,6 +45,7 @@ class CertificateWatch {
   ProcessStatus& process_;
 
   Certificates certificates_;
+  std::string host_;      // to which redirects send clients; empty: not known
   bool reading_ = false;  // the thread pool is reading the TLS files
 };
 

@@ -209,7 +209,9 @@ void Server::tick() {
   services_.command_timing().record_event(kSyncEvent, slowest_sync_us);
   watch_.record_slowest_sync(slowest_sync_us);
   persistence_.tick(now_us);
-  certificates_.tick();
+  const std::vector<Member>& members = peers_.members();
+  const auto self = std::ranges::find(members, config_.node_id, &Member::id);
+  certificates_.tick(self == members.end() ? nullptr : &*self);
   replica_->access().audit().tick(now_us);
   bootstrap_.watch_links();
   bootstrap_.restart_for_import();

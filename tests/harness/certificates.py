@@ -16,11 +16,11 @@ def openssl(*args, stdin=None):
 class Authority:
     """A certificate authority with its files in `home`."""
 
-    def __init__(self, home, name="authority"):
+    def __init__(self, home, name="authority", days=365):
         self.home = os.path.join(home, name)
         os.makedirs(self.home)
         self.cert, self.key = self._paths("ca")
-        openssl("req", "-x509", *NEW_KEY, "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.cert)
+        openssl("req", "-x509", *NEW_KEY, "-days", str(days), "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.cert)
 
     def _paths(self, name):
         return Pair(os.path.join(self.home, name + ".crt"), os.path.join(self.home, name + ".key"))

@@ -165,7 +165,7 @@ class PeerTransportTest : public testing::Test {
     EXPECT_TRUE(until(socket, [&] { return !frames_in(socket.incoming).empty(); }));
     const auto [type, payload] = frames_in(std::exchange(socket.incoming, {})).at(0);
     const auto step = greeting.on_frame({type, payload});
-    EXPECT_TRUE(step) << step.error();
+    EXPECT_TRUE(step) << step.error().message();
     if (step) socket.send(frame_bytes(FrameType::kProof, step->proof));
     return socket;
   }

@@ -1,6 +1,7 @@
 """TLS with clients: real clients, bad certificates, new files, and the switch from plain text to TLS."""
 
 import os
+import pathlib
 import selectors
 import shutil
 import socket
@@ -14,7 +15,7 @@ import urllib.request
 
 import redis
 
-from tests.harness.certificates import Authority, Pair
+from tests.harness.certificates import Authority, Pair, openssl
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, ONE_LEADER, SCRIPTS, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
 from tests.harness.ports import free_port_base
 from tests.harness.wire import Connection, encode
@@ -227,7 +228,11 @@ class Files(unittest.TestCase):
             node = cluster.nodes[0]
             with node.connect() as earlier:
                 short = CA.issue("short", days=3)
-                for files, error in (((short.cert, NODE.key), "is not the key of"), (CA.issue("past", days=-1), "has expired")):
+                for files, error in (
+                    ((short.cert, NODE.key), "is not the key of"),
+                    (CA.issue("past", days=-1), "has expired"),
+                    (CA.issue("elsewhere", hosts="IP:10.9.9.9,DNS:localhost"), f"is not for {HOST}"),
+                ):
                     mount(*files)
                     until(lambda error=error: error in doctor(), 20, f"the doctor says {error}", pause=0.1)
                     self.assertIn(error, cli(node, "events", *CA.cli_flags(CLIENT))[1])
@@ -246,8 +251,35 @@ class Files(unittest.TestCase):
         trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
         with Cluster(1, CA.server_flags(CA.issue("expired", days=-1)), tls=trusting) as cluster:
             node = cluster.nodes[0]
-            self.assertIn("we refuse its certificate: certificate has expired", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
+            self.assertIn("certificate has expired)\nRenew", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
             until(lambda: "expired 24 h ago" in cli(node, "doctor", "--insecure", *CA.cli_flags(CLIENT))[1], 20, "a finding")
+
+    def test_a_node_that_starts_with_the_certificate_of_another_host_says_so(self):
+        with Cluster(1, CA.server_flags(CA.issue("stranger", hosts="DNS:*.example.net"), "allow")) as cluster:
+            node = cluster.nodes[0]
+            until(lambda: f"warning: The certificate of n1 is not for {HOST}" in cli(node, "doctor")[1], 20, "a finding")
+            self.assertIn("mismatch)\nGive the node a certificate", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
+
+    def test_the_first_expiry_of_all_authorities_in_use_is_watched(self):
+        issuer, of_clients = Authority(HOME, "issuer", days=5), Authority(HOME, "of-clients", days=2)
+        renewed = os.path.join(HOME, "renewed.crt")
+        openssl("x509", "-in", issuer.cert, "-key", issuer.key, "-days", "50", "-out", renewed)
+        with Cluster(1, issuer.server_flags(issuer.issue("node"), "allow")) as cluster:
+            node = cluster.nodes[0]
+            for number, (files, auth_clients, days, named) in enumerate(
+                (
+                    ([of_clients.cert, issuer.cert], "no", 5, "CN=issuer"),
+                    ([of_clients.cert, issuer.cert], "optional", 2, "CN=of-clients"),
+                    ([issuer.cert, renewed], "optional", 50, None),
+                )
+            ):
+                bundle = pathlib.Path(HOME, f"bundle{number}.crt")
+                bundle.write_text("".join(pathlib.Path(file).read_text() for file in files))
+                self.assertEqual(node.call("CONFIG", "SET", "tls-ca-cert-file", str(bundle), "tls-auth-clients", auth_clients), "OK")
+                words = f"authority {named}, which n1 relies on, expires" if named else "All is well"
+                until(lambda words=words: words in cli(node, "doctor")[1], 20, words, pause=0.1)
+                left_s = metric(node, "tls_certificate_expiry_timestamp_seconds") - time.time()
+                self.assertAlmostEqual(left_s, days * 86400, delta=3600)
 
     def test_a_node_does_not_start_without_usable_files(self):
         for flags, error in (

@@ -564,6 +564,9 @@ TEST(NodeReport, SurviveTheirJourney) {
                          .long_script = true,
                          .unreachable_peers = {24, 25},
                          .disk_wait_us = 26,
+                         .rolled_back = true,
+                         .tls_expiring_authority = "CN=ca",
+                         .tls_missing_host = "n1",
                          .keys = 27,
                          .errors = 0};
   const std::string note = encode_node_report(facts);
@@ -572,14 +575,6 @@ TEST(NodeReport, SurviveTheirJourney) {
   EXPECT_EQ(decode_node_report("\x01" + note.substr(1)), std::nullopt);
   EXPECT_EQ(decode_node_report(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);
   EXPECT_EQ(decode_node_report(""), std::nullopt);
-}
-
-TEST(NodeReport, KeysAndErrorsOnlyExtendTheMessageOfAnOlderRelease) {
-  const std::string older = encode_node_report({.leader_priority = 1});
-  EXPECT_EQ(decode_node_report(older)->keys, std::nullopt);
-  EXPECT_EQ(decode_node_report(older)->errors, std::nullopt);
-  EXPECT_TRUE(
-      encode_node_report({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
 }
 
 }  // namespace

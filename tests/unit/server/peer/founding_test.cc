@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
+#include "server/peer/founding.h"
 #include "server/peer/peer_registry.h"
 
 namespace raftkv::server {
@@ -235,7 +236,7 @@ TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
 
 TEST_F(Founding, AGivenIdMustBeTheStoredOne) {
   found();
-  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error().message(),
+  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error(),
               AllOf(HasSubstr(one_.stored.cluster_id), HasSubstr(kGivenId)));
 }
 

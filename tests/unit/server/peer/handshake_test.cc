@@ -32,7 +32,7 @@ struct Meeting {
   std::string proof() {
     const std::string challenge = acceptor.challenge(dialler.hello());
     const auto step = dialler.on_frame({FrameType::kChallenge, challenge});
-    EXPECT_TRUE(step) << step.error();
+    EXPECT_TRUE(step) << step.error().message();
     return step->proof;
   }
 
@@ -47,7 +47,7 @@ TEST(Handshake, PeersThatShareASecretAuthenticateEachOther) {
   EXPECT_EQ(hello->node_id, 1u);
   const std::string welcome = meeting.acceptor.welcome(hello_of(2, 1));
   const auto step = meeting.dialler.on_frame({FrameType::kWelcome, welcome});
-  ASSERT_TRUE(step) << step.error();
+  ASSERT_TRUE(step) << step.error().message();
   EXPECT_EQ(step->welcome->node_id, 2u);
   EXPECT_EQ(step->welcome->incarnation, 1002u);
 }
