@@ -6,7 +6,6 @@ nothing about a key."""
 import argparse
 import ctypes
 import json
-import os
 import random
 import selectors
 import signal

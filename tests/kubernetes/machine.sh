@@ -97,6 +97,7 @@ start() {
 }
 
 # The cluster's DNS, with the names of the pods behind headless Services.
+# shellcheck disable=SC2016 # $service is a variable of the template
 serve_names() {
   local template='{{range .items}}{{$service := .metadata.name}}{{range .subsets}}{{range .addresses}}{{if .hostname}}'
   template+='{{.ip}} {{.hostname}}.{{$service}}.default.svc.cluster.local{{"\n"}}{{end}}{{end}}{{end}}{{end}}'

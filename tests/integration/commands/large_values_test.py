@@ -3,7 +3,7 @@ must not slow down other clients."""
 
 import time
 
-from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import ClusterTestCase, main, until
 from tests.harness.wire import encode
 
 MB = 1_000_000

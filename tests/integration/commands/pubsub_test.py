@@ -1,6 +1,5 @@
 """Channels: a message that is published on any node must reach the subscribers of all nodes."""
 
-import time
 
 import redis
 from tests.harness.cluster import HOST, MEMORY_FACTOR, ClusterTestCase, main, until

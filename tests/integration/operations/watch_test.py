@@ -10,7 +10,6 @@ import struct
 import subprocess
 import termios
 import time
-import unittest
 
 from tests.harness.cluster import CLI, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
 

@@ -6,7 +6,6 @@ import os
 import re
 import subprocess
 import threading
-import time
 import unittest
 
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Removes the members whose pods are beyond $REPLICAS. If their pods went first, they would count against the quorum.
+# shellcheck disable=SC2153 # the chart sets NAME
 set -eu
 
 if ! members="$(raftkv-cli members list)"; then
