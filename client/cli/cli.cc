@@ -95,10 +95,21 @@ constexpr std::array kCommands = {
         "Exits with 1 if a file is damaged, or if nothing can be restored.",
         make_backup_list_command},
     CliCommandSpec{
-        "backup", "add a snapshot and the log to an archive",
-        "Overwrites nothing. With --follow it goes on with every committed write, so that any\n"
-        "moment can be restored.",
-        make_backup_command},
+        "backup verify", "prove by a trial restore that a backup works",
+        "Restores the newest state, compares it with the cluster's digest, and tells the cluster\n"
+        "the result. Needs raftkv-server, as much memory as a node, and room in TMPDIR.",
+        make_backup_verify_command},
+    CliCommandSpec{"backup expect", "let the cluster warn until a backup works",
+                   "raftkv-cli backup does this itself, but only once it can log in.",
+                   make_backup_expect_command},
+    CliCommandSpec{"backup end", "tell the cluster that a backup was ended on purpose",
+                   "Ends the warning about it. Stop raftkv-cli backup first. No file is removed.",
+                   make_backup_end_command},
+    CliCommandSpec{"backup", "add a snapshot and the log to an archive",
+                   "Each cluster gets a folder of its own. With --follow it goes on with every "
+                   "committed write,\n"
+                   "so that any moment can be restored, and it checks and mends the archive.",
+                   make_backup_command},
     CliCommandSpec{
         "restore", "write the data of an earlier moment to an RDB file",
         "From an archive, or from the data directory of a node, which may be running. Asks no\n"

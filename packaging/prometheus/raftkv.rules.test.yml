@@ -113,21 +113,37 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{instance="n2", peer="3"}', value: 1}]
 
-  - name: the archiver of one cluster has stopped, one cluster has none, and one has a node that is behind
-    interval: 1m
+  - name: backups have stopped, were never made, are not verified, were ended, or are well with a node that is behind
+    interval: 4m
     input_series:
-      - {series: 'raftkv_backup_age_seconds{job="stopped", instance="n1"}', values: "0+60x1600"}
-      - {series: 'raftkv_backup_age_seconds{job="stopped", instance="n2"}', values: "-1x1600"}
-      - {series: 'raftkv_backup_age_seconds{job="never", instance="n3"}', values: "-1x1600"}
-      - {series: 'raftkv_backup_age_seconds{job="well", instance="n4"}', values: "5x1600"}
-      - {series: 'raftkv_backup_age_seconds{job="well", instance="n5"}', values: "0+60x1600"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="stopped", instance="n1"}', values: "9x740"}
+      - {series: 'raftkv_backups_failing{job="stopped", instance="n1"}', values: "1x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="stopped", instance="n2"}', values: "0x740"}
+      - {series: 'raftkv_backups_failing{job="stopped", instance="n2"}', values: "0x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="never", instance="n3"}', values: "0x740"}
+      - {series: 'raftkv_backups_expected{job="never", instance="n3"}', values: "0x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="unverified", instance="n4"}', values: "9x740"}
+      - {series: 'raftkv_backups_expected{job="unverified", instance="n4"}', values: "1x740"}
+      - {series: 'raftkv_backup_verified_age_seconds{job="unverified", instance="n4"}', values: "-1x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="ended", instance="n5"}', values: "9x740"}
+      - {series: 'raftkv_backups_expected{job="ended", instance="n5"}', values: "0x740"}
+      - {series: 'raftkv_backups_failing{job="ended", instance="n5"}', values: "0x740"}
+      - {series: 'raftkv_backup_verified_age_seconds{job="ended", instance="n5"}', values: "-1x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="well", instance="n6"}', values: "9x740"}
+      - {series: 'raftkv_backups_expected{job="well", instance="n6"}', values: "1x740"}
+      - {series: 'raftkv_backups_failing{job="well", instance="n6"}', values: "0x740"}
+      - {series: 'raftkv_backup_verified_age_seconds{job="well", instance="n6"}', values: "5x740"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="well", instance="n7"}', values: "9x740"}
+      - {series: 'raftkv_backups_failing{job="well", instance="n7"}', values: "1x740"}
+      - {series: 'raftkv_backup_verified_age_seconds{job="well", instance="n7"}', values: "900000x740"}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertname=~".*Backup.*", alertstate="firing"})', eval_time: 1h, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname=~".*Backup.*", alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - expr: count by (job, alertname) (ALERTS{alertname=~".*Backup.*", alertstate="firing"})
-        eval_time: 26h10m
+        eval_time: 49h
         exp_samples:
-          - {labels: '{job="stopped", alertname="RaftkvBackupIsOld"}', value: 1}
+          - {labels: '{job="stopped", alertname="RaftkvBackupIsFailing"}', value: 1}
           - {labels: '{job="never", alertname="RaftkvNoBackup"}', value: 1}
+          - {labels: '{job="unverified", alertname="RaftkvBackupIsNotVerified"}', value: 1}
 
   - name: the first refusals come between two scrapes
     interval: 1m

@@ -112,17 +112,27 @@ groups:
           summary: "{{ $labels.instance }} can't write its snapshots, and its log grows"
           description: "raftkv-cli events and raft_snapshot_last_error in INFO raft show why."
 
-      # For raftkv-cli backup --follow. With one backup each night, make it 26 hours.
-      - alert: RaftkvBackupIsOld
-        expr: min by (job) (raftkv_backup_age_seconds >= 0) > 3600
-        for: 5m
+      # Each backup has told the cluster how old it may get. A node that is behind does not count.
+      - alert: RaftkvBackupIsFailing
+        expr: min by (job) (raftkv_backups_failing and raftkv_backup_first_timestamp_seconds > 0) > 0
+        for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          description: "Check journalctl -u raftkv-backup on the backup host."
+          summary: "a backup of {{ $labels.job }} is too old, or does not restore"
+          description: "raftkv-cli doctor says which, and why. If it was ended on purpose: raftkv-cli backup end."
+
+      - alert: RaftkvBackupIsNotVerified
+        expr: >-
+          max by (job) (raftkv_backups_expected) > 0
+          unless min by (job) (raftkv_backup_verified_age_seconds >= 0) < 86400
+        for: 2d
+        labels: {severity: warning}
+        annotations:
+          summary: "no backup of {{ $labels.job }} has passed a trial restore for days"
+          description: "Check that raftkv-cli backup verify runs daily: journalctl -u raftkv-backup-verify."
 
       - alert: RaftkvNoBackup
-        expr: max by (job) (raftkv_backup_age_seconds) < 0
+        expr: max by (job) (raftkv_backup_first_timestamp_seconds) == 0
         for: 26h
         labels: {severity: warning}
         annotations:

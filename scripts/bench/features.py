@@ -1,12 +1,15 @@
-"""What the proxy, TLS, ACL rules and continuous backups cost."""
+"""What the proxy, TLS, ACL rules and continuous backups cost, and how long a restore takes."""
 
 import contextlib
+import os
+import shutil
 import tempfile
+import time
 
 from scripts.bench.load import GET, KEYS, SET, Load, Target, chosen, column, in_turns, ratios
 from scripts.bench.report import machine, print_header, print_row, spread
 from scripts.bench.servers import SYNC_ALWAYS, Peer, RaftKV, fill, fill_strings, temporary_folder
-from tests.harness.archiver import Archiver
+from tests.harness.archiver import Archiver, offline, online
 from tests.harness.certificates import Authority
 from tests.harness.cluster import free_port_base
 
@@ -76,3 +79,39 @@ def backup(flags, loads="", rounds=3, seconds=2.0, nodes=3, keys=KEYS, archive_i
     with RaftKV(nodes, flags) as cluster:
         archived = Target(cluster, keys, around=archiving)
         print_costs(chosen(WRITES, loads), Target(cluster, keys), {"the archiver": archived}, rounds, seconds)
+
+
+def restore(flags, rounds=3, keys=1_000_000, value_bytes=1000, peer=None):
+    """How long it takes from an archive in a directory to a node that serves its data.
+
+    The peer loads the restored file. The values can't be compressed."""
+
+    def timed(action):
+        began = time.monotonic()
+        return action(), time.monotonic() - began
+
+    print(f"{machine()}; {rounds} rounds; {keys:,} keys of {value_bytes} bytes.")
+    seconds = {"raftkv-cli restore": [], "start of a node": [], "both": [], "start of the peer": []}
+    with temporary_folder() as folder:
+        archive, dump = os.path.join(folder, "archive"), os.path.join(folder, "dump.rdb")
+        with RaftKV(1, flags) as cluster:
+            for first in range(0, keys, 10_000):
+                fill(cluster, [("SET", f"key:{n}", os.urandom(value_bytes)) for n in range(first, min(first + 10_000, keys))])
+            assert (made := online(cluster, "backup", "--to", archive))["ok"], made
+        for _ in range(rounds):
+            restored, restore_s = timed(lambda: offline("restore", archive, "--out", dump))
+            assert restored.get("keys") == keys, restored
+            with contextlib.ExitStack() as running:
+                cluster = RaftKV(1, [*flags, f"--import_rdb={dump}"])
+                served, start_s = timed(lambda: running.enter_context(cluster).call("DBSIZE", seconds=300))
+                assert served == keys, served
+            with Peer(peer, flags=()) as stock:
+                stock.kill()
+                shutil.move(dump, stock.folder.name)
+                _, peer_s = timed(lambda: stock.start(()))
+                assert stock.call("DBSIZE") == keys
+            for values, value in zip(seconds.values(), (restore_s, start_s, restore_s + start_s, peer_s)):
+                values.append(value)
+    print_header("step", "seconds")
+    for step, values in seconds.items():
+        print_row(step.replace("the peer", stock.name), spread(values, ".2f"))

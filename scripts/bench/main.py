@@ -18,6 +18,7 @@ COMMANDS = {
     "proxy": features.proxy,
     "security": features.security,
     "backup": features.backup,
+    "restore": features.restore,
     "snapshot": snapshot.run,
     "round_trips": round_trips.run,
     "waits": waits.run,
@@ -77,6 +78,7 @@ OPTIONS = {
     "rest_s": (float, "S", "the idle time before each measurement"),
     "round_trip_ms": (positive(int), "MS", "between two nodes; an even number"),
     "scale": (positive(float), "FACTOR", "0.1 makes the data ten times smaller"),
+    "value_bytes": (positive(int), "N", "the size of a value"),
     "reads": (positive(int), "N", "how many reads each server gets"),
     "writes": (positive(int), "N", "how many writes the cluster gets"),
 }

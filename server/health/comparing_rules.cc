@@ -55,15 +55,34 @@ void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
                    node_name((*member)->id), report.data_dir, report.flush_index)});
 }
 
-// Reports a backup that is more than 26 hours old. The severity is only kNote, because the finding
-// stays forever if the operator has given up backups.
+std::string describe_late_backup(const BackupStatus& backup) {
+  const std::string text =
+      backup.age_s ? fmt::format("The backup at {} is {} old, and only {} are allowed.",
+                                 backup.location, duration_text(*backup.age_s * 1'000'000),
+                                 duration_text(backup.max_age_s * 1'000'000))
+                   : fmt::format("Nothing can be restored from the backup at {}.", backup.location);
+  if (backup.problem.empty()) return text;
+  return fmt::format("{} The last error was: {}.", text, backup.problem);
+}
+
 void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
-  constexpr uint64_t kNightlySeconds = 26 * 3600;
-  if (cluster.backup_age_s.value_or(0) <= kNightlySeconds) return;
-  all.push_back(
-      {Severity::kNote, Rule::kBackup, 0,
-       fmt::format("The last backup is {} old.", duration_text(*cluster.backup_age_s * 1'000'000)),
-       "Read the output of raftkv-cli backup: journalctl -u raftkv-backup."});
+  // A node without a leader gets no reports.
+  if (cluster.leader == 0) return;
+  for (const BackupStatus& backup : cluster.backups.all) {
+    if (!backup.is_failing()) continue;
+    const bool late = backup.is_late();
+    all.push_back(
+        {Severity::kWarning, Rule::kBackup, 0,
+         late ? describe_late_backup(backup)
+              : fmt::format("The backup at {} has failed its verification: {}.", backup.location,
+                            backup.failure),
+         fmt::format("{} If this backup was ended on purpose: raftkv-cli backup end --to {}",
+                     late ? "Check that raftkv-cli backup runs, and read its output: journalctl -u "
+                            "raftkv-backup."
+                          : "Let raftkv-cli backup take a new snapshot, then run raftkv-cli backup "
+                            "verify again.",
+                     backup.location)});
+  }
 }
 
 void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {

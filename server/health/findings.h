@@ -45,8 +45,8 @@ struct ClusterStatus {
   std::string awaited_founders{};  // ProcessStatus::awaited_founders
   EnrollmentStatus enrollment{};
   VersionStatus versions{};
-  std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
-  std::string import_source{};             // empty unless the cluster is in import mode
+  BackupsStatus backups{};
+  std::string import_source{};  // empty unless the cluster is in import mode
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

@@ -431,7 +431,7 @@ ClusterStatus Monitor::cluster() const {
   result.enrollment = process_.enrollment;
   result.awaited_founders = process_.awaited_founders;
   result.versions = host_.cluster.versions();
-  result.backup_age_s = process_.backup_age_s;
+  result.backups = host_.persistence.backups();
   result.import_source = host_.dataset.import_source();
   for (const Member& member : host_.cluster.members()) {
     result.members.push_back(member_status(member, status));

@@ -64,7 +64,6 @@ struct ProcessStatus {
   std::vector<PeerLink> links{};
   std::string data_dir{};  // an absolute path
   FlushStatus flush{};
-  std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
   std::string awaited_founders{};
   EnrollmentStatus enrollment{};

@@ -35,7 +35,6 @@ void NodePersistence::start() {
 void NodePersistence::tick(uint64_t now_us) {
   snapshot_reads_->close_idle(now_us);
   log_reads_->forget_idle();
-  process_.backup_age_s = backup_age_s();
   const FlushArchiveInfo flush = flushes_->largest().value_or(FlushArchiveInfo());
   process_.flush = {
       .index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
@@ -80,11 +79,6 @@ std::expected<std::string, std::string> NodePersistence::read_snapshot(uint64_t 
                                                                        uint64_t offset,
                                                                        uint64_t count) {
   return snapshot_reads_->read({.term = term, .index = index}, offset, count, monotonic_clock_us());
-}
-
-std::optional<uint64_t> NodePersistence::backup_age_s() const {
-  const uint64_t time_us = replica_->state().last_backup().time_us();
-  return time_us != 0 ? std::optional(seconds_since(time_us)) : std::nullopt;
 }
 
 uint64_t NodePersistence::seconds_since(uint64_t log_time_us) const {

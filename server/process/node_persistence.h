@@ -28,7 +28,7 @@ class NodePersistence final : public Persistence {
 
   // Call this once the replica exists, before any other function.
   void start();
-  // Call this twice a second. Forgets idle readers, and updates the ages of backup and flush.
+  // Call this twice a second. Forgets idle readers, and updates the age of the flush.
   void tick(uint64_t now_us);
   FlushArchiver& flushes() { return *flushes_; }
 
@@ -46,7 +46,10 @@ class NodePersistence final : public Persistence {
   LogPart read_log(const ClientState& client, uint64_t index, uint64_t bytes) override {
     return log_reads_->read(client, index, bytes);
   }
-  std::optional<uint64_t> backup_age_s() const override;
+  void request_digest() override { replica_->digests().request(); }
+  BackupsStatus backups() const override {
+    return replica_->state().backups().status(replica_->consensus().log_now_us());
+  }
 
  private:
   uint64_t seconds_since(uint64_t log_time_us) const;

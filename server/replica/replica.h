@@ -97,6 +97,7 @@ class Replica {
   ChangeFeed& feed() { return feed_; }
   Executor& executor() { return executor_; }
   const Executor& executor() const { return executor_; }
+  DigestChecks& digests() { return digests_; }
   const DigestChecks& digests() const { return digests_; }
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }

@@ -153,11 +153,38 @@ std::expected<raft::Index, std::string> find_target(const History& history,
   return target;
 }
 
+// Chooses among the archives of several clusters only if the time leaves no doubt. The newest one
+// may belong to an empty cluster that was started after the disaster.
+std::expected<History, std::string> choose_history(const std::string& from,
+                                                   std::optional<int64_t> until_us) {
+  auto all = History::open_all(from);
+  if (!all) return Failure(all.error());
+  if (all->size() == 1) return std::move(all->front());
+  std::vector<History*> covering;
+  std::string choices;
+  for (History& history : *all) {
+    const std::vector<RestorablePeriod> periods = survey(history, SurveyDepth::kTimes).periods;
+    history.release();
+    const bool covers =
+        until_us && std::ranges::any_of(periods, [&](const auto& period) {
+          return period.first.unix_us <= *until_us && *until_us <= period.last.unix_us;
+        });
+    if (covers) covering.push_back(&history);
+    choices += fmt::format("\n  --from {}  ", history.path());
+    choices += periods.empty() ? "(restores nothing)"
+                               : fmt::format("({} to {})", time_text(periods.front().first.unix_us),
+                                             time_text(periods.back().last.unix_us));
+  }
+  if (covering.size() == 1) return std::move(*covering.front());
+  return Failure(
+      fmt::format("there are archives of {} clusters. Name one:{}", all->size(), choices));
+}
+
 std::expected<Json, std::string> restore(const RestoreArguments& call,
                                          std::optional<int64_t> until_us) {
   RestoreOutput output(call.out);
   if (auto opened = output.open(); !opened) return Failure(opened.error());
-  const auto history = History::open(call.from);
+  const auto history = choose_history(call.from, until_us);
   if (!history) return Failure(history.error());
   const auto target = find_target(*history, call, until_us);
   if (!target) return Failure(target.error());
@@ -168,9 +195,11 @@ std::expected<Json, std::string> restore(const RestoreArguments& call,
   const int64_t unix_us = static_cast<int64_t>(machine.log_time_us()) - machine.unix_epoch() * 1000;
   Json result = {{"ok", true},
                  {"file", call.out},
+                 {"archive", history->path()},
                  {"keys", machine.databases().size()},
                  {"index", *target},
                  {"time", time_text(unix_us)},
+                 {"log_time_us", machine.log_time_us()},
                  {"digest", digest_text(digest)},
                  {"compared_index", replayed->compared_index},
                  {"warnings", replayed->warnings}};
@@ -183,8 +212,18 @@ Json json_of(const Moment& moment) {
   return {{"index", moment.index}, {"time", time_text(moment.unix_us)}};
 }
 
+// Of the newest moment that can be restored; -1 if there is none.
+int64_t age_seconds(const Survey& found) {
+  if (found.periods.empty()) return -1;
+  const auto newest = std::chrono::microseconds(found.periods.back().last.unix_us);
+  const auto age = std::chrono::system_clock::now().time_since_epoch() - newest;
+  return std::max<int64_t>(std::chrono::duration_cast<std::chrono::seconds>(age).count(), 0);
+}
+
 Json json_of(const History& history, const Survey& found, bool ok) {
   Json json = {{"ok", ok},
+               {"archive", history.path()},
+               {"age_seconds", age_seconds(found)},
                {"cluster_id", history.cluster_id()},
                {"periods", Json::array()},
                {"flushes", Json::array()},
@@ -200,7 +239,7 @@ Json json_of(const History& history, const Survey& found, bool ok) {
 }
 
 void print_survey(const History& history, const Survey& found) {
-  fmt::print("cluster {}\n", history.cluster_id());
+  fmt::print("archive   {}\ncluster   {}\n", history.path(), history.cluster_id());
   const RestorablePeriod* before = nullptr;
   for (const RestorablePeriod& period : found.periods) {
     if (before != nullptr && before->last.index + 1 < period.first.index) {
@@ -210,6 +249,7 @@ void print_survey(const History& history, const Survey& found) {
                time_text(period.last.unix_us), period.first.index, period.last.index);
     before = &period;
   }
+  if (before != nullptr) fmt::print("age       {} s\n", age_seconds(found));
   for (const ListedFlush& flush : found.flushes) {
     fmt::print("flush     {}, {}: --before_index {}\n", time_text(flush.moment.unix_us),
                flush.command, flush.moment.index);
@@ -249,15 +289,26 @@ int run_restore(const RestoreArguments& call) {
 }
 
 int run_list_backup(const std::string& from, bool json) {
-  const auto history = History::open(from);
-  if (!history) return report_error("backup list", json, history.error());
-  Survey found = survey(*history, SurveyDepth::kEverything);
-  if (found.periods.empty()) found.problems.emplace_back("nothing can be restored");
+  const auto all = History::open_all(from);
+  if (!all) return report_error("backup list", json, all.error());
+  const History& history = all->back();
+  Survey found = survey(history, SurveyDepth::kEverything);
+  if (found.periods.empty()) {
+    found.problems.emplace_back("nothing can be restored");
+  } else if (const raft::Index last = found.periods.back().last.index; last < history.end()) {
+    found.problems.push_back(
+        fmt::format("the newest entries, {} to {}, can't be restored", last + 1, history.end()));
+  }
   const bool ok = found.problems.empty();
+  std::vector<std::string> earlier;
+  for (size_t i = 0; i + 1 < all->size(); ++i) earlier.push_back((*all)[i].path());
   if (json) {
-    print_json(json_of(*history, found, ok));
+    Json result = json_of(history, found, ok);
+    result["earlier_archives"] = earlier;
+    print_json(result);
   } else {
-    print_survey(*history, found);
+    print_survey(history, found);
+    for (const std::string& path : earlier) fmt::print("earlier   {}\n", path);
   }
   return ok ? 0 : kExitFailed;
 }

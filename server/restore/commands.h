@@ -9,7 +9,7 @@
 namespace raftkv::server {
 
 struct RestoreArguments {
-  std::string from;  // an archive, or a data directory
+  std::string from;  // a backup location, one archive in it, or a data directory
   std::string out;
   // At most one of these two. With neither, the newest state is restored.
   std::string until;  // see parse_time()

@@ -34,18 +34,48 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all) {
   fmt::print(stderr, "{}: {} of {}\n", what, done, all);
 }
 
-std::expected<History, std::string> History::open(const std::string& path) {
+std::expected<std::vector<History>, std::string> History::open_all(const std::string& text) {
+  const auto location = storage::Location::parse(text);
+  if (!location) return std::unexpected(location.error().text);
+  auto listing = location->list();
+  if (!listing) return std::unexpected(listing.error().text);
+  std::vector<storage::Location> places;
+  if (!storage::is_archive(*location, *listing)) {
+    for (const std::string& name : storage::archive_folders(*listing)) {
+      places.push_back(*location / name);
+    }
+  }
+  const bool in_folders = !places.empty();
+  if (!in_folders) places.push_back(*location);
+  std::vector<History> all;
+  for (const storage::Location& place : places) {
+    if (in_folders && !(listing = place.list())) return std::unexpected(listing.error().text);
+    if (in_folders && listing->empty()) continue;
+    auto history = open(place, *listing);
+    if (!history) return std::unexpected(history.error());
+    all.push_back(*std::move(history));
+  }
+  if (all.empty()) return std::unexpected(location->text() + " has only empty archives");
+  return all;
+}
+
+std::expected<History, std::string> History::open(const storage::Location& location,
+                                                  std::span<const storage::StoredFile> listing) {
   History history;
-  history.path_ = path;
-  if (storage::is_archive(path)) {
-    auto archive = storage::list_archive(path);
+  history.path_ = location.text();
+  if (storage::is_archive(location, listing)) {
+    auto archive = storage::read_archive(location, listing);
     if (!archive) return std::unexpected(archive.error().text);
+    history.files_ = archive->files;
     history.cluster_id_ = history.snapshots_cluster_id_ = archive->cluster_id;
     history.add(*std::move(archive));
   } else {
-    const auto identity = storage::peek_identity(path);
+    if (location.is_remote()) return std::unexpected(history.path_ + " has no archive");
+    const auto identity = storage::peek_identity(history.path_);
     if (!identity) return std::unexpected(identity.error().text);
-    if (!*identity) return std::unexpected(path + " is neither an archive nor a data directory");
+    if (!*identity) {
+      return std::unexpected(history.path_ + " has no archive, and is not a data directory");
+    }
     history.cluster_id_ = (*identity)->cluster_id;
     history.add_data_directory();
   }
@@ -61,10 +91,11 @@ void History::add(storage::Archive archive) {
   for (const storage::Segment& segment : shared->segments) {
     if (!segment.damage.empty()) problems_.push_back(segment.damage);
     if (segment.last < segment.first) continue;
-    runs_.push_back(
-        {segment.first, segment.last, [shared, &segment](raft::Index, const auto& visit) {
-           return storage::read_archived_segment(*shared, segment, visit);
-         }});
+    runs_.push_back({segment.first, segment.last,
+                     [shared, &segment](raft::Index, const auto& visit) {
+                       return storage::read_archived_segment(*shared, segment, visit);
+                     },
+                     segment.path});
   }
 }
 
@@ -104,6 +135,29 @@ void History::add_log() {
                    [log](raft::Index from, const auto& visit) { return log->read(from, visit); }});
 }
 
+std::expected<storage::SnapshotHeader, std::string> History::read_header(
+    const storage::ArchivedSnapshot& base) const {
+  auto header = files_ ? files_->read_header(base.path) : storage::read_snapshot_header(base.path);
+  if (!header) return std::unexpected(with_stored_names(header.error().text));
+  return *std::move(header);
+}
+
+std::expected<void, std::string> History::fetch(const storage::ArchivedSnapshot& base) const {
+  if (!files_ || base.path.empty()) return {};
+  if (files_->location().is_remote()) {
+    fmt::print(stderr, "downloading {}\n", with_stored_names(base.path));
+  }
+  return without_code(files_->fetch({&base.path, 1}));
+}
+
+void History::release() const {
+  if (files_) files_->release();
+}
+
+std::string History::with_stored_names(std::string text) const {
+  return files_ ? files_->with_stored_names(std::move(text)) : text;
+}
+
 raft::Index History::end() const {
   raft::Index last = 0;
   for (const storage::ArchivedSnapshot& base : bases_) last = std::max(last, base.id.index);
@@ -121,6 +175,16 @@ raft::Index History::last_contiguous_index(raft::Index index) const {
 std::expected<void, std::string> History::walk(raft::Index after, raft::Index last,
                                                const storage::VisitEntry& visit) const {
   bool keep_going = after < last;
+  std::string damage;
+  if (files_ && keep_going) {
+    std::vector<std::string> paths;
+    for (const EntryRange& run : runs_) {
+      if (run.last > after && run.first <= last) paths.push_back(run.path);
+    }
+    const auto fetched = files_->fetch(paths);
+    if (!fetched && fetched.error().code != ErrorCode::kCorruption) return without_code(fetched);
+    if (!fetched) damage = fetched.error().text;
+  }
   for (const EntryRange& run : runs_) {
     if (!keep_going || run.first > after + 1) break;
     if (run.last <= after) continue;
@@ -130,8 +194,10 @@ std::expected<void, std::string> History::walk(raft::Index after, raft::Index la
       after = entry.index;
       return keep_going = visit(entry) && after < last;
     });
-    if (!read) return std::unexpected(read.error().text);
+    // Segments may overlap, so another one may have the entry that is damaged in this one.
+    if (!read && damage.empty()) damage = with_stored_names(read.error().text);
   }
+  if (keep_going && !damage.empty()) return std::unexpected(damage);
   return {};
 }
 

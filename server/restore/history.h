@@ -18,7 +18,9 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all);
 
 class History {
  public:
-  static std::expected<History, std::string> open(const std::string& path);
+  // Opens an archive or a data directory, or each archive in a backup location, the oldest first.
+  // Never empty.
+  static std::expected<std::vector<History>, std::string> open_all(const std::string& location);
 
   const std::string& path() const { return path_; }
   const std::string& cluster_id() const { return cluster_id_; }
@@ -28,6 +30,15 @@ class History {
   // The states from which a replay can start, ascending. Index 0, without a file, is the empty
   // state before the first entry.
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
+  // For a base with a file. Errors are sentences that name it.
+  std::expected<storage::SnapshotHeader, std::string> read_header(
+      const storage::ArchivedSnapshot& base) const;
+  // Makes the file of a base readable at its path, until release().
+  std::expected<void, std::string> fetch(const storage::ArchivedSnapshot& base) const;
+  // Frees the local copies of a remote archive's files.
+  void release() const;
+  // See storage::ArchiveFiles::with_stored_names().
+  std::string with_stored_names(std::string text) const;
   // Parts that can't be read, so that newer entries may be missing.
   const std::vector<std::string>& problems() const { return problems_; }
 
@@ -48,13 +59,17 @@ class History {
     raft::Index last = 0;
     // Visits the entries from this index on, and perhaps earlier ones.
     std::function<std::expected<void, Error>(raft::Index, const storage::VisitEntry&)> read;
+    std::string path{};  // of a segment
   };
 
+  static std::expected<History, std::string> open(const storage::Location& location,
+                                                  std::span<const storage::StoredFile> listing);
   void add(storage::Archive archive);
   void add_data_directory();
   void add_log();
 
   std::string path_;
+  std::shared_ptr<const storage::ArchiveFiles> files_;  // null for a data directory
   std::string cluster_id_;
   std::string snapshots_cluster_id_;
   std::vector<storage::ArchivedSnapshot> bases_;

@@ -56,7 +56,8 @@ std::expected<LoggedSkipsAndVerdict, std::string> find_skips_and_verdict(const H
   });
   if (read >= target) return decisions;
   if (walked) return Failure(fmt::format("entry {} and those after it need a newer release", read));
-  return Failure(walked.error());
+  return Failure(
+      fmt::format("{}. The last state before that is --before_index {}", walked.error(), read + 1));
 }
 
 class Replay {
@@ -198,9 +199,11 @@ std::expected<OfflineReplayResult, std::string> replay_to(const History& history
       problems.push_back(decisions.error());
       break;
     }
-    auto state = load_state(*base, history.snapshots_cluster_id());
+    const auto fetched = history.fetch(*base);
+    auto state =
+        fetched ? load_state(*base, history.snapshots_cluster_id()) : Failure(fetched.error());
     if (!state) {
-      problems.push_back(state.error());
+      problems.push_back(history.with_stored_names(state.error()));
       continue;
     }
     Replay replay(**state, *std::move(decisions));
@@ -210,6 +213,7 @@ std::expected<OfflineReplayResult, std::string> replay_to(const History& history
     });
     if (!walked) return Failure(walked.error());
     if (!replay.error().empty()) return Failure(replay.error());
+    history.release();
     return OfflineReplayResult{*std::move(state), replay.compared_index(), std::move(problems)};
   }
   if (!reachable) problems.insert(problems.begin(), why_unreachable(history, target));

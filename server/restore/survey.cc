@@ -36,6 +36,7 @@ class Surveyor {
     const std::vector<SnapshotHeader> bases = usable_bases();
     for (size_t i = 0; i < bases.size(); ++i) {
       scan_from_snapshot(bases[i], i + 1 < bases.size() ? &bases[i + 1] : nullptr);
+      if (depth_ == SurveyDepth::kEverything) history_.release();
     }
     std::erase_if(survey_.periods,
                   [](const RestorablePeriod& period) { return period.last.index == 0; });
@@ -47,17 +48,23 @@ class Surveyor {
     std::vector<SnapshotHeader> bases;
     for (const storage::ArchivedSnapshot& base : history_.bases()) {
       print_progress("snapshots checked", bases.size(), history_.bases().size());
-      auto header = base.id.index == 0 ? SnapshotHeader()
-                    : depth_ == SurveyDepth::kTimes
-                        ? storage::read_snapshot_header(base.path)
-                        : storage::verify_archived(base, history_.snapshots_cluster_id());
-      if (header) {
+      if (auto header = header_of(base)) {
         bases.push_back(*std::move(header));
       } else {
-        survey_.problems.push_back(header.error().text);
+        survey_.problems.push_back(header.error());
       }
     }
     return bases;
+  }
+
+  std::expected<SnapshotHeader, std::string> header_of(const storage::ArchivedSnapshot& base) {
+    if (base.id.index == 0) return SnapshotHeader();
+    if (depth_ == SurveyDepth::kTimes) return history_.read_header(base);
+    if (auto fetched = history_.fetch(base); !fetched) return std::unexpected(fetched.error());
+    auto header = storage::verify_archived(base, history_.snapshots_cluster_id());
+    history_.release();
+    if (!header) return std::unexpected(history_.with_stored_names(header.error().text));
+    return *std::move(header);
   }
 
   // Extends the survey from the snapshot `base` up to the snapshot `next` (null: none), or as far
@@ -132,12 +139,18 @@ std::expected<raft::Index, std::string> index_at_time_in_period(const History& h
                                                                 int64_t unix_us) {
   const auto time_us = static_cast<uint64_t>(unix_us + period.epoch_us);
   raft::Index index = period.first.index;
+  raft::Index last = period.last.index;
   for (const storage::ArchivedSnapshot& base : history.bases()) {
     if (base.id.index <= index || base.id.index > period.last.index) continue;
-    const auto header = storage::read_snapshot_header(base.path);
-    if (header && header->meta.time_us <= time_us) index = base.id.index;
+    const auto header = history.read_header(base);
+    if (!header) continue;
+    if (header->meta.time_us > time_us) {
+      last = base.id.index;
+      break;
+    }
+    index = base.id.index;
   }
-  const auto walked = history.walk(index, period.last.index, [&](const raft::Entry& entry) {
+  const auto walked = history.walk(index, last, [&](const raft::Entry& entry) {
     if (entry.time_us <= time_us) index = entry.index;
     return entry.time_us <= time_us;
   });

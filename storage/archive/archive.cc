@@ -1,6 +1,8 @@
 #include "storage/archive/archive.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -9,6 +11,7 @@
 
 #include "base/parse_number.h"
 #include "storage/disk/file_error.h"
+#include "storage/disk/replace_file.h"
 #include "storage/snapshot/rdb/rdb_file.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -22,14 +25,15 @@ namespace fs = std::filesystem;
 constexpr size_t kIndexDigits = 20;
 constexpr size_t kClusterIdDigits = 40;
 
-std::expected<std::vector<std::string>, Error> list_file_names(const std::string& path) {
-  std::vector<std::string> names;
-  std::error_code error;
-  for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
-    names.push_back(it->path().filename());
-  }
-  if (error) return file_operation_error("list", path, error.value());
-  return names;
+constexpr size_t kFolderTimeChars = std::string_view("20261226T140211Z-").size();
+// More than the header of a snapshot and the first piece of a part.
+constexpr size_t kSnapshotStartBytes = 4 * kPartPieceBytes;
+
+// The cluster id in the name of an archive's folder; empty for any other name.
+std::string cluster_of_folder(std::string_view name) {
+  const bool fits = name.size() == kFolderTimeChars + kClusterIdDigits &&
+                    name.substr(0, kFolderTimeChars).ends_with("Z-");
+  return fits ? std::string(name.substr(kFolderTimeChars)) : "";
 }
 
 std::optional<Segment> parse_segment_name(const std::string& directory, std::string_view name) {
@@ -40,9 +44,10 @@ std::optional<Segment> parse_segment_name(const std::string& directory, std::str
     return std::nullopt;
   }
   segment.open = !parse_number(name.substr(kLastAt, kIndexDigits), segment.last);
-  if (segment.open) segment.last = 0;
-  const bool sound = segment.first != 0 && (segment.open || segment.first <= segment.last);
-  if (!sound || name != segment_name(segment.first, segment.last)) return std::nullopt;
+  if (segment.open) segment.last = kReadToEndOfFile;
+  const bool sound = segment.first != 0 && segment.first <= segment.last;
+  if (!sound || name != segment_name(segment.first, segment.open ? 0 : segment.last))
+    return std::nullopt;
   return segment;
 }
 
@@ -76,58 +81,162 @@ std::string segment_name(raft::Index first, raft::Index last) {
   return fmt::format("log-{:020}-{:020}.log", first, last);
 }
 
-bool is_archive(const std::string& path) {
-  std::error_code ignored;
-  return fs::exists(fs::path(path) / kArchiveFile, ignored);
+std::string archive_marker(std::string_view cluster_id) {
+  return fmt::format("{}{}\n", kArchiveTitle, cluster_id);
+}
+
+std::string archive_folder_name(int64_t first_unix_s, std::string_view cluster_id) {
+  return fmt::format("{:%Y%m%dT%H%M%S}Z-{}", fmt::gmtime(first_unix_s), cluster_id);
+}
+
+std::vector<std::string> archive_folders(std::span<const StoredFile> listing) {
+  std::vector<std::string> names;
+  for (const StoredFile& file : listing) {
+    const std::string name = file.name.substr(0, file.name.size() - 1);
+    if (file.name.ends_with('/') && !cluster_of_folder(name).empty()) names.push_back(name);
+  }
+  return names;
+}
+
+std::expected<std::shared_ptr<ArchiveFiles>, Error> ArchiveFiles::open(Location location) {
+  std::shared_ptr<ArchiveFiles> files(new ArchiveFiles(std::move(location)));
+  if (!files->location_.is_remote()) return files;
+  auto copies = ScratchDirectory::create();
+  if (!copies) return std::unexpected(copies.error());
+  files->copies_ = *std::move(copies);
+  return files;
+}
+
+std::expected<void, Error> ArchiveFiles::fetch(std::span<const std::string> paths) const {
+  if (!copies_) return {};
+  std::vector<std::string> names;
+  for (const std::string& path : paths) {
+    if (std::error_code ignored; !fs::exists(path, ignored)) {
+      names.push_back(fs::path(path).filename());
+    }
+  }
+  return download(names, false);
+}
+
+std::expected<void, Error> ArchiveFiles::download(std::span<const std::string> names,
+                                                  bool store_answers) const {
+  const auto downloaded = location_.download(names, copies_->path());
+  if (downloaded) return {};
+  for (const std::string& name : names) ::unlink((directory() + "/" + name).c_str());
+  if (!store_answers && !location_.list()) {
+    return make_error(ErrorCode::kIo, downloaded.error().text);
+  }
+  // rclone refuses a damaged file if the remote is encrypted or has checksums. Find the first one.
+  if (names.size() == 1) {
+    return make_error(ErrorCode::kCorruption, names.front() + ": " + downloaded.error().text);
+  }
+  if (auto half = download(names.first(names.size() / 2), true); !half) return half;
+  return download(names.subspan(names.size() / 2), true);
+}
+
+void ArchiveFiles::release() const {
+  if (!copies_) return;
+  std::error_code error;
+  for (fs::directory_iterator it(copies_->path(), error), end; !error && it != end;
+       it.increment(error)) {
+    ::unlink(it->path().c_str());
+  }
+}
+
+std::string ArchiveFiles::with_stored_names(std::string text) const {
+  for (size_t at = 0; copies_ && (at = text.find(copies_->path())) != std::string::npos;) {
+    text.replace(at, copies_->path().size(), location_.text());
+  }
+  return text;
+}
+
+std::expected<SnapshotHeader, Error> ArchiveFiles::read_header(const std::string& path) const {
+  if (std::error_code ignored; !copies_ || fs::exists(path, ignored)) {
+    return read_snapshot_header(path);
+  }
+  const auto start = location_.read_start(fs::path(path).filename().string(), kSnapshotStartBytes);
+  if (!start) return std::unexpected(start.error());
+  if (auto written = replace_file(path, *start); !written) return std::unexpected(written.error());
+  auto header = read_snapshot_header(path);
+  ::unlink(path.c_str());
+  return header;
+}
+
+bool is_archive(const Location& location, std::span<const StoredFile> listing) {
+  return std::ranges::count(listing, kArchiveFile, &StoredFile::name) != 0 ||
+         (!listing.empty() && !cluster_of_folder(location.name()).empty());
+}
+
+Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
+                   std::span<const StoredFile> listing) {
+  const std::string directory = files->directory();
+  Archive archive{std::move(files), std::move(cluster_id)};
+  for (const StoredFile& file : listing) {
+    if (SnapshotId id; parse_snapshot_name(file.name, id)) {
+      archive.snapshots.push_back({id, directory + "/" + file.name});
+    } else if (auto segment = parse_segment_name(directory, file.name)) {
+      archive.segments.push_back(*std::move(segment));
+    }
+  }
+  std::ranges::sort(archive.snapshots, {}, [](const auto& one) { return one.id.index; });
+  std::ranges::stable_sort(archive.segments, {}, &Segment::first);
+  return archive;
 }
 
 std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(const std::string& path) {
-  const auto names = list_file_names(path);
-  if (!names) return std::unexpected(names.error());
-  std::vector<ArchivedSnapshot> snapshots;
-  for (const std::string& name : *names) {
-    if (SnapshotId id; parse_snapshot_name(name, id)) snapshots.push_back({id, path + "/" + name});
-  }
-  std::ranges::sort(snapshots, {}, [](const ArchivedSnapshot& one) { return one.id.index; });
-  return snapshots;
+  const auto files = ArchiveFiles::open(Location::directory(path));
+  const auto listing = (*files)->location().list();
+  if (!listing) return std::unexpected(listing.error());
+  return archive_of(*files, "", *listing).snapshots;
 }
 
-std::expected<Archive, Error> list_archive(const std::string& path) {
-  auto cluster_id = cluster_of_archive(path);
-  if (!cluster_id) return std::unexpected(cluster_id.error());
-  auto snapshots = list_snapshots(path);
-  if (!snapshots) return std::unexpected(snapshots.error());
-  const auto names = list_file_names(path);
-  if (!names) return std::unexpected(names.error());
-  Archive archive{path, *std::move(cluster_id), *std::move(snapshots), {}};
-  for (const std::string& name : *names) {
-    auto segment = parse_segment_name(path, name);
-    if (!segment) continue;
-    if (segment->open) {
-      raft::Index last = segment->first - 1;
-      segment->last = kReadToEndOfFile;
-      const auto read = read_archived_segment(archive, *segment, [&last](const raft::Entry& entry) {
-        last = entry.index;
-        return true;
-      });
-      segment->last = last;
-      if (!read) segment->damage = read.error().text;
-    }
-    archive.segments.push_back(*std::move(segment));
+std::expected<Archive, Error> read_archive(const Location& location,
+                                           std::span<const StoredFile> listing) {
+  const auto files = ArchiveFiles::open(location);
+  if (!files) return std::unexpected(files.error());
+  // The name of the folder comes first: no restore should fail for the marker alone.
+  Archive archive = archive_of(*files, cluster_of_folder(location.name()), listing);
+  std::vector<std::string> paths;
+  if (archive.cluster_id.empty()) {
+    paths.push_back(fmt::format("{}/{}", (*files)->directory(), kArchiveFile));
   }
-  std::ranges::sort(archive.segments, {}, &Segment::first);
+  for (const Segment& segment : archive.segments) {
+    if (segment.open) paths.push_back(segment.path);
+  }
+  if (auto fetched = (*files)->fetch(paths); !fetched) return std::unexpected(fetched.error());
+  if (archive.cluster_id.empty()) {
+    auto id = cluster_of_archive((*files)->directory());
+    if (!id) return make_error(id.error().code, (*files)->with_stored_names(id.error().text));
+    archive.cluster_id = *std::move(id);
+  }
+  for (Segment& segment : archive.segments) {
+    if (!segment.open) continue;
+    raft::Index last = segment.first - 1;
+    const auto read = read_archived_segment(archive, segment, [&last](const raft::Entry& entry) {
+      last = entry.index;
+      return true;
+    });
+    segment.last = last;
+    if (!read) segment.damage = (*files)->with_stored_names(read.error().text);
+  }
   return archive;
+}
+
+std::expected<Archive, Error> list_archive(const std::string& directory) {
+  const Location location = Location::directory(directory);
+  const auto listing = location.list();
+  if (!listing) return std::unexpected(listing.error());
+  return read_archive(location, *listing);
 }
 
 std::expected<void, Error> read_archived_segment(const Archive& archive, const Segment& segment,
                                                  const VisitEntry& visit) {
   std::string path = segment.path;
   if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
-    const auto names = list_file_names(archive.path);
-    if (!names) return std::unexpected(names.error());
-    for (const std::string& name : *names) {
-      const auto closed = parse_segment_name(archive.path, name);
-      if (closed && closed->first == segment.first) path = closed->path;
+    const auto listing = Location::directory(archive.files->directory()).list();
+    if (!listing) return std::unexpected(listing.error());
+    for (const Segment& closed : archive_of(archive.files, "", *listing).segments) {
+      if (closed.first == segment.first) path = closed.path;
     }
   }
   return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);

@@ -1,14 +1,19 @@
-// An archive is a directory with snapshots and log segments of one cluster. With it, the state at
-// any index that it covers can be restored (docs/reference/archive-format.md). These functions only
+// An archive is a folder with snapshots and log segments of one cluster. With it, the state at any
+// index that it covers can be restored (docs/reference/archive-format.md). These functions only
 // read, also while an ArchiveWriter works. Errors name the file and say why.
 #pragma once
 
 #include <expected>
+#include <memory>
+#include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "base/error.h"
+#include "storage/archive/location.h"
 #include "storage/archive/segment.h"
+#include "storage/disk/scratch_directory.h"
 #include "storage/snapshot/snapshot_header.h"
 #include "storage/snapshot/snapshot_store.h"
 
@@ -17,6 +22,8 @@ namespace raftkv::storage {
 // The marker file that makes a directory an archive, and the text in it before the cluster id.
 inline constexpr std::string_view kArchiveFile = "ARCHIVE";
 inline constexpr std::string_view kArchiveTitle = "raftkv-archive 2 ";
+// Ends the name of a file that is set aside.
+inline constexpr std::string_view kDamagedSuffix = ".damaged";
 
 struct ArchivedSnapshot {
   SnapshotId id;
@@ -31,18 +38,57 @@ struct Segment {
   std::string damage{};  // of an open segment: why what follows `last` can't be read
 };
 
-struct Archive {
-  std::string path;
-  std::string cluster_id;
-  std::vector<ArchivedSnapshot> snapshots;  // ascending by index
-  std::vector<Segment> segments;            // ascending
+// Gives the files of an archive local paths. Those of a remote archive are copies, which exist from
+// fetch() until release(). One thread at a time.
+class ArchiveFiles {
+ public:
+  [[nodiscard]] static std::expected<std::shared_ptr<ArchiveFiles>, Error> open(Location location);
+
+  const Location& location() const { return location_; }
+  std::string directory() const { return copies_ ? copies_->path() : location_.argument(); }
+  // kCorruption: the store answers, but one file can't be read; those before it are fetched.
+  [[nodiscard]] std::expected<void, Error> fetch(std::span<const std::string> paths) const;
+  void release() const;
+  // Lets a message name the files of the archive instead of their copies.
+  std::string with_stored_names(std::string text) const;
+  // read_snapshot_header(), which needs no fetch().
+  [[nodiscard]] std::expected<SnapshotHeader, Error> read_header(const std::string& path) const;
+
+ private:
+  explicit ArchiveFiles(Location location) : location_(std::move(location)) {}
+
+  std::expected<void, Error> download(std::span<const std::string> names, bool store_answers) const;
+
+  const Location location_;
+  std::unique_ptr<ScratchDirectory> copies_;
 };
+
+struct Archive {
+  std::shared_ptr<const ArchiveFiles> files;
+  std::string cluster_id;
+  std::vector<ArchivedSnapshot> snapshots{};  // ascending by index
+  std::vector<Segment> segments{};            // ascending
+};
+
+// The folder of a cluster's archive in a backup location: "20261226T140211Z-" and the cluster id.
+// The time is that of the cluster's first backup. It tells clusters apart that were given one id.
+std::string archive_folder_name(int64_t first_unix_s, std::string_view cluster_id);
+// The folders with such names, the oldest first.
+std::vector<std::string> archive_folders(std::span<const StoredFile> listing);
 
 // Returns a segment's file name. Pass 0 as `last` for a segment that is still open.
 std::string segment_name(raft::Index first, raft::Index last);
+std::string archive_marker(std::string_view cluster_id);
 
-bool is_archive(const std::string& path);
-[[nodiscard]] std::expected<Archive, Error> list_archive(const std::string& path);
+// `listing` is that of `location`.
+bool is_archive(const Location& location, std::span<const StoredFile> listing);
+// Goes only by the names: `last` of an open segment is kReadToEndOfFile.
+Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
+                   std::span<const StoredFile> listing);
+// Also reads the marker and the open segments.
+[[nodiscard]] std::expected<Archive, Error> read_archive(const Location& location,
+                                                         std::span<const StoredFile> listing);
+[[nodiscard]] std::expected<Archive, Error> list_archive(const std::string& directory);
 // The snapshots in any directory, ascending by index.
 [[nodiscard]] std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(
     const std::string& path);

@@ -1,6 +1,6 @@
-// Adds to an archive (archive.h). It overwrites no file, and only remove_before() removes any that
-// has data. A crash at any moment leaves a usable archive. Files can be read only by their owner,
-// because they have all data and the hashes of the passwords.
+// Adds to an archive (archive.h) in a directory. It removes no file that has data. A crash at any
+// moment leaves a usable archive. Files can be read only by their owner, because they have all data
+// and the hashes of the passwords.
 //
 // The calls wait for the disk. One thread at a time. Errors name the file and say why; after one,
 // the writer must not be used any more.
@@ -24,12 +24,10 @@ class ArchiveWriter {
   // A segment is closed when it has this size.
   static constexpr uint64_t kSegmentBytes = uint64_t{64} << 20;
 
-  // Makes a new archive if `path` is missing or empty. Fails if it has other files, the archive of
-  // another cluster, or another writer. Closes the segment that the last writer has left open.
+  // Makes the directory if it is missing; the caller knows that it belongs to this cluster. Fails
+  // if it has another writer. Closes the segment that the last writer has left open.
   [[nodiscard]] static std::expected<ArchiveWriter, Error> open(const std::string& path,
                                                                 const std::string& cluster_id);
-
-  const Archive& archive() const { return archive_; }
 
   // Appends the encoded log entries `first` to `last`, which must come after all archived entries.
   // They are durable after sync() or close_segment().
@@ -40,26 +38,25 @@ class ArchiveWriter {
 
   // Where a snapshot is put before add_snapshot(). The next open() removes the files whose paths
   // begin like this.
-  std::string incoming_path() const { return archive_.path + "/.incoming"; }
-  // Moves the complete, synced snapshot at incoming_path() into the archive. If the archive has
-  // that snapshot already, verifies the archived copy and deletes the incoming one.
-  [[nodiscard]] std::expected<SnapshotHeader, Error> add_snapshot();
-  // Removes what is not needed to restore the state at `time_us` of the log's clock, or any later
-  // one. The snapshot that is needed for this is verified first. Returns the number of files.
-  [[nodiscard]] std::expected<size_t, Error> remove_before(uint64_t time_us);
+  std::string incoming_path() const { return path_ + "/.incoming"; }
+  // Moves the complete, verified, synced snapshot at incoming_path() into the archive. It replaces
+  // one of the same index and term, which may be damaged. Another thread may call this.
+  [[nodiscard]] std::expected<ArchivedSnapshot, Error> add_snapshot() const;
 
  private:
-  ArchiveWriter(Archive archive, Descriptor lock)
-      : archive_(std::move(archive)), lock_(std::move(lock)) {}
+  ArchiveWriter(std::string path, std::string cluster_id, Descriptor lock)
+      : path_(std::move(path)), cluster_id_(std::move(cluster_id)), lock_(std::move(lock)) {}
 
-  Done close_abandoned_segments();
+  Done close_abandoned_segments() const;
   Done begin_segment(raft::Index first);
-  Done rename_to_closed(Segment& segment) const;
+  Done rename_to_closed(const Segment& segment) const;
   Done write(std::string_view bytes);
 
-  Archive archive_;
+  std::string path_;
+  std::string cluster_id_;
   Descriptor lock_;
-  Descriptor file_;  // of the last segment, while that is open
+  Segment segment_;
+  Descriptor file_;  // of segment_, while that is open
   uint64_t file_bytes_ = 0;
   bool unsynced_ = false;
 };

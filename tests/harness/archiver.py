@@ -1,5 +1,6 @@
 """raftkv-cli backup --follow beside a cluster, and the check that a restore has the data that the cluster had."""
 
+import glob
 import json
 import os
 import subprocess
@@ -19,18 +20,46 @@ def offline(*words, **environment):
     return result
 
 
-class Archiver:
-    """A context manager. Its messages are in `directory` + ".log"."""
+def online(cluster, *words):
+    """The JSON object of a command that asks the cluster."""
+    done = cluster.run_cli(*map(str, words), "--json", seconds=300)
+    assert done.stdout, done
+    result = json.loads(done.stdout)
+    assert result["ok"] == (done.returncode == 0), done
+    return result
 
-    def __init__(self, cluster, directory, *flags):
+
+def archive_in(directory):
+    """The folder of the only archive in a backup's directory."""
+    (folder,) = glob.glob(directory + "/*Z-*")
+    return folder
+
+
+def backup_age(cluster):
+    return int(cluster.wait_leader().raft()["raft_backup_age_seconds"])
+
+
+def backup_warning(cluster):
+    """What the doctor says about backups, in one line; empty if nothing. A warning must show in its exit code."""
+    done = cluster.run_cli("doctor", "--json")
+    found = [one for one in json.loads(done.stdout)["findings"] if one["rule"] == "backup"]
+    assert not found or done.returncode == 1, done
+    return " ".join(f"{one['what']} {one['advice']}" for one in found)
+
+
+class Archiver:
+    """A context manager. Its messages are in `log`, by default `directory` + ".log"."""
+
+    def __init__(self, cluster, directory, *flags, log=None):
         self.cluster = cluster
         self.directory = directory
         self.flags = flags
+        self.log = log or directory + ".log"
 
     def start(self):
         login = {"RAFTKV_PASSWORD": self.cluster.password or "", "RAFTKV_USER": self.cluster.user or ""}
         command = [CLI, "backup", "--follow", "--to", self.directory, "--nodes", self.cluster.node_list, *self.flags]
-        with open(self.directory + ".log", "ab") as log:
+        with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env={**os.environ, **login}, preexec_fn=die_with_parent)
 
     def kill(self):
@@ -50,7 +79,7 @@ class Archiver:
         self.kill()
 
     def told(self):
-        with open(self.directory + ".log") as log:
+        with open(self.log) as log:
             return log.read()
 
     def periods(self):
@@ -94,12 +123,12 @@ class Digests:
                     self.seen[int(fields["raft_digest_last_index"])] = fields["raft_digest_last_value"]
 
 
-def wrong_restores(directory, digests):
+def wrong_restores(directory, digests, scratch=None):
     """Restores each index of `digests`, and returns a text for each that fails or has another digest. The digest that
     restore prints is that of the file, read back."""
     wrong = []
     for index, digest in digests.items():
-        out = f"{directory}-{index}.rdb"
+        out = f"{scratch or directory}-{index}.rdb"
         result = offline("restore", directory, "--before_index", index + 1, "--out", out)
         if result.get("digest") == digest:
             os.remove(out)

@@ -118,14 +118,19 @@ class Trial:
     def back_up(self):
         machine = self.new_machine("archive", "10.0.0.9")
         self.install([machine])
-        (commands,) = step("Backup and restore")
+        announce, commands = step("Backup and restore")
+        self.nodes[0].shell(announce)
+        expect(self.nodes[0].try_shell("raftkv-cli doctor")[1], "Nothing can be restored")
         shutil.copy(self.nodes[0].root / "etc/raftkv/ca.crt", machine.root / "root")
         (machine.root / "root/backup.password").write_text(self.passwords["backup"])
         machine.shell("install -m 0640 -g raftkv ca.crt backup.password /etc/raftkv")
-        # The unit has the addresses of this example, so there is nothing to edit.
-        _edit, start, look = commands.splitlines()
+        # The file has the addresses of this example, so there is nothing to edit.
+        _edit, start, look, verify = commands.splitlines()
         machine.shell(start)
         until(lambda: "restores" in machine.try_shell(look)[1], 120, "the archive has a snapshot", 0.5)
+        machine.shell(verify + "\nsystemctl is-active raftkv-backup-verify.timer")
+        expect(machine.shell("journalctl -u raftkv-backup-verify"), "is the cluster's")
+        self.wait_well()
         return machine
 
     def check_archive(self, machine):

@@ -3,13 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <future>
 #include <thread>
 #include <utility>
 
+#include "client/cli/backup/backup_records.h"
+#include "client/cli/backup/destination.h"
 #include "client/cli/backup/log_source.h"
-#include "storage/archive/archive_writer.h"
 
 namespace raftkv::client {
 namespace {
@@ -19,10 +19,9 @@ using namespace std::chrono_literals;
 constexpr uint64_t kLogPartBytes = uint64_t{1} << 20;
 // The pause between two polls of a node's log: few large reads cost it less than many small ones.
 constexpr auto kPollPause = 100ms;
-constexpr auto kSyncEvery = 1s;
-// How often the archive's open log segment is closed. Other programs can then copy it safely.
-constexpr auto kSegmentCloseInterval = 60s;
-constexpr auto kReportEvery = 10s;
+// How long the other nodes may need for a digest after the leader has computed its own.
+constexpr auto kDigestWaitMax = 60s;
+constexpr char kCantRecord[] = "the cluster can't record the state of the backup: ";
 // The backoff after a failed snapshot download. It doubles, because each attempt makes the node
 // write a snapshot.
 constexpr std::chrono::seconds kSnapshotRetryMin = 1s;
@@ -49,86 +48,105 @@ EntryIdentity identity_of(const raft::Entry& entry) {
   return {entry.index, entry.term, entry.time_us, std::hash<std::string_view>()(payload)};
 }
 
-// Keeps reading the log while another thread downloads a snapshot. Otherwise the node might compact
-// the entries after that snapshot before they are read.
+// Serves one cluster. It keeps reading the log while another thread downloads a snapshot. Otherwise
+// the node might compact the entries after that snapshot before they are read.
 class Archiver {
  public:
   explicit Archiver(const BackupPlan& plan) : plan_(plan), probe_(plan.nodes) {}
 
+  // With `follow`, it succeeds when another cluster has taken the place of this one.
   std::expected<BackupOutcome, std::string> run() {
-    std::string last_message;
     for (auto worked_at = Clock::now(); !done_;) {
       const Step step = advance();
-      if (step) {
-        worked_at = Clock::now();
-        if (!std::exchange(last_message, "").empty())
-          plan_.notify("going on with " + node_.to_string());
-        continue;
+      if (step) worked_at = Clock::now();
+      if (!step && (step.error().final ||
+                    (!plan_.follow && Clock::now() >= worked_at + plan_.retry_timeout))) {
+        return give_up(step.error().text);
       }
-      const SourceError& error = step.error();
-      if (error.final || (!plan_.follow && Clock::now() >= worked_at + plan_.retry_timeout)) {
-        return std::unexpected(error.text);
+      if (!step) {
+        source_.reset();
+        // Backoff: a node that is down refuses at once, so the retries would spin.
+        std::this_thread::sleep_for(kPollPause);
       }
-      if (plan_.follow && std::exchange(last_message, error.text) != error.text) {
-        plan_.notify(error.text + "; trying again");
+      if (plan_.follow && !done_) {
+        notify_once(source_problem_, step ? "" : step.error().text + "; trying again",
+                    "going on with " + node_.to_string());
       }
-      source_.reset();
-      if (const auto synced = writer_ ? writer_->sync() : storage::ArchiveWriter::Done(); !synced) {
-        return std::unexpected(synced.error().text);
-      }
-      // Backoff: a node that is down refuses at once, so the retries would spin.
-      std::this_thread::sleep_for(kPollPause);
+      if (const Step polled = poll_destination(); !polled) return give_up(polled.error().text);
     }
-    return outcome_;
+    return finish();
   }
 
  private:
-  // The leader's commit index at `time`. Once the archive reaches it, it is current as of `time`.
-  struct CatchUpGoal {
-    raft::Index index = 0;
-    Clock::time_point time;
-    Address leader;
+  struct StoredSnapshot {
+    Destination::StoredPart part;
+    uint64_t keys = 0;
   };
 
   Step advance() {
     if (!source_) {
-      if (Step connected = connect(); !connected) return connected;
+      if (Step connected = connect(); !connected || !source_) return connected;
     }
-    if (Step polled = poll_snapshot(); !polled) return polled;
-    const auto bytes = fetch();
-    if (!bytes) return std::unexpected(bytes.error());
-    if (auto stored = make_durable(); !stored) return fatal_source_error(stored.error().text);
-    if (Step polled = poll_goal(*bytes != 0); !polled) return polled;
+    if (Step polled = poll_snapshot(); !polled || !source_) return polled;
+    const bool waits = destination_->is_full();
+    if (waits) goal_ = 0;
+    if (Step fetched = waits ? Step() : fetch(); !fetched || !source_) return fetched;
+    if (Step polled = poll_goal(); !polled) return polled;
     // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
-    if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
+    if (!done_ && (waits || next_ > source_last_)) std::this_thread::sleep_for(kPollPause);
     return {};
+  }
+
+  std::unexpected<std::string> give_up(const std::string& why) {
+    // Only an archiver that has had the archive speaks for it.
+    if (destination_ && (was_open_ || plan_.location.is_remote())) {
+      destination_->set_problem(why);
+      destination_->finish();
+    }
+    return std::unexpected(why);
+  }
+
+  std::expected<BackupOutcome, std::string> finish() {
+    const CheckOutcome last = destination_->finish();
+    if (plan_.follow) return outcome_;
+    if (last.chain) std::ranges::for_each(last.chain->damage, plan_.notify);
+    if (!last.problem.empty()) return std::unexpected(last.problem);
+    if (!last.report_error.empty()) plan_.notify(kCantRecord + last.report_error);
+    outcome_.archive = destination_->location().text();
+    outcome_.index = last.chain->end.index;
+    outcome_.removed_files = last.removed_files;
+    return outcome_;
+  }
+
+  // Prints a problem when it begins or changes, and `solved` when it has ended.
+  void notify_once(std::string& shown, const std::string& problem, const std::string& solved) {
+    if (std::exchange(shown, problem) != problem) plan_.notify(problem.empty() ? solved : problem);
   }
 
   // --- the log ---
 
+  // Leaves source_ empty if there is nothing to do yet.
   Step connect() {
+    if (!destination_) {
+      if (Step begun = begin(); !begun) return begun;
+    }
+    if (!destination_->is_open()) {
+      if (Step opened = open_archive(); !opened || !destination_->is_open()) return opened;
+    }
     const ClusterStatus status = probe_.ask(kNodeTimeout);
-    if (!writer_) {
-      const auto any = LogSource::choose(status, 0, false);
-      if (!any) return std::unexpected(any.error());
-      if (auto opened = open_archive(any->extent().cluster_id); !opened)
-        return fatal_source_error(opened.error());
+    if (status.leader() != nullptr && !status.mixed() && is_replaced(*status.leader())) {
+      return plan_.follow ? Step() : fatal_source_error("the nodes belong to another cluster now");
     }
     auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
-    if (!source) {
-      // No node has the next entry. If the cluster id differs, as after a restore, waiting would
-      // not help: take any node, so that the check below fails for good.
-      auto any = LogSource::choose(status, 0, false);
-      if (any && any->extent().cluster_id != writer_->archive().cluster_id) source = std::move(any);
-    }
     if (!source) return std::unexpected(source.error());
-    source_.emplace(*std::move(source));
-    node_ = source_->address();
-    const LogPart& extent = source_->extent();
-    if (extent.cluster_id != writer_->archive().cluster_id) {
-      return fatal_source_error(fmt::format(
-          "{} is of another cluster than the archive: name a new directory", node_.to_string()));
+    node_ = source->address();
+    const auto node = std::ranges::find(status.nodes, node_, &NodeStatus::address);
+    if (archive_name(*node) != folder_ || !folder_.ends_with(source->extent().cluster_id)) {
+      source_stalled_ = true;
+      return source_error(node_, "it is behind, or of another cluster");
     }
+    source_.emplace(*std::move(source));
+    const LogPart& extent = source_->extent();
     if (next_ >= extent.first) return check_continuation();
     // The archive is empty, or the node has compacted the next entry. Start at the end of the
     // node's log: a new snapshot will cover the earlier entries.
@@ -137,52 +155,92 @@ class Archiver {
       plan_.notify(fmt::format(
           "gap: no node has entry {} any more; going on at {} with a new snapshot", next_, first));
     }
-    next_ = contiguous_from_ = first;
+    next_ = first;
+    wants_snapshot_ = true;
     return {};
   }
 
-  std::expected<void, std::string> open_archive(const std::string& cluster_id) {
-    auto writer = storage::ArchiveWriter::open(plan_.directory, cluster_id);
-    if (!writer) return std::unexpected(writer.error().text);
-    writer_.emplace(*std::move(writer));
-    const storage::Archive& archive = writer_->archive();
-    if (!archive.snapshots.empty()) {
-      const auto header = storage::read_snapshot_header(archive.snapshots.back().path);
-      if (header) snapshot_ = header->meta;
+  // Tells the cluster to expect this backup, before anything else can fail. At its first backup the
+  // cluster thereby gets the name of its archives.
+  Step begin() {
+    const auto leader = find_leader(probe_);
+    const auto announced =
+        leader ? expect_backup(*leader, plan_.location.canonical_text(), plan_.max_age)
+               : std::unexpected(leader.error());
+    if (!announced && announced.error().final) return std::unexpected(announced.error());
+    const ClusterStatus status = probe_.ask(kNodeTimeout);
+    for (const NodeStatus& node : status.nodes) {
+      if (!node.up() || (folder_ = archive_name(node)).empty()) continue;
+      auto made =
+          Destination::create(plan_, folder_, std::string(node.info.text("raft_cluster_id")));
+      if (!made) return fatal_source_error(made.error().text);
+      destination_ = *std::move(made);
+      if (plan_.follow) plan_.notify("writing to " + destination_->location().text());
+      return {};
     }
-    if (archive.segments.empty()) return {};
-    for (const storage::Segment& segment : archive.segments) {
-      if (segment.first != next_) contiguous_from_ = segment.first;
-      next_ = segment.last + 1;
+    return std::unexpected(announced ? SourceError{"no node answers"} : announced.error());
+  }
+
+  bool is_replaced(const NodeStatus& leader) {
+    // A leader that has just started may not have applied its log yet.
+    const bool unsure = archive_name(leader).empty() && leader.applied_index < leader.last_index &&
+                        folder_.ends_with(leader.info.text("raft_cluster_id"));
+    if (unsure || archive_name(leader) == folder_) return false;
+    if (plan_.follow) plan_.notify("the nodes belong to a new cluster, which gets its own archive");
+    return done_ = true;
+  }
+
+  Step open_archive() {
+    if (Clock::now() < open_at_) {
+      std::this_thread::sleep_for(kPollPause);
+      return {};
     }
-    const auto read =
-        storage::read_archived_segment(archive, archive.segments.back(), [this](const auto& entry) {
-          last_ = identity_of(entry);
-          return true;
-        });
-    if (!read)
-      return std::unexpected(read.error().text + ". Move that file away, or name a new directory");
+    const auto last = destination_->open();
+    if (!last) return on_archive_error(last.error());
+    was_open_ = true;
+    if (std::exchange(open_at_, {}) != Clock::time_point()) destination_->set_problem("");
+    last_ = identity_of(*last);
+    next_ = last->index == 0 ? 0 : last->index + 1;
+    source_last_ = 0;
     return {};
   }
 
-  // Fails if the archive's last entry differs from the node's entry at that index, as it does if
-  // the cluster was bootstrapped again with the same id.
+  // A full disk or an outage of the store may end, so with `follow` the archive is opened again.
+  Step on_archive_error(const Error& error) {
+    const bool may_pass = was_open_ || plan_.location.is_remote();
+    if (!plan_.follow || !may_pass || error.code == ErrorCode::kRefused) {
+      return fatal_source_error(error.text);
+    }
+    destination_->set_problem(error.text);
+    close_archive();
+    open_at_ = Clock::now() + plan_.interval;
+    return {};
+  }
+
+  void close_archive() {
+    if (export_.valid()) std::ignore = finish_snapshot();
+    destination_->close();
+    source_.reset();
+  }
+
+  // Fails if the archive's last entry differs from the node's entry at that index.
   Step check_continuation() {
     if (last_.index < source_->extent().first) return {};
     const auto part = source_->read(last_.index, 1);
     if (!part) return std::unexpected(part.error());
     std::string_view records = part->records;
     const auto entry = storage::consume_archive_record(records, last_.index);
-    if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
+    if (!entry) return source_error(node_, entry.error().text);
     if (identity_of(*entry) == last_) return {};
-    return fatal_source_error(fmt::format(
-        "{} has another entry {} than the archive, so this is another cluster with the same id: "
-        "name a new directory",
-        node_.to_string(), last_.index));
+    destination_->disown();
+    return fatal_source_error(
+        fmt::format("{} has another entry {} than the archive. If all nodes were set back to an "
+                    "earlier state, name a new location",
+                    node_.to_string(), last_.index));
   }
 
-  // Appends the node's next log entries to the archive. Returns their size in bytes.
-  std::expected<size_t, SourceError> fetch() {
+  // Appends the node's next log entries to the archive.
+  Step fetch() {
     const auto part = source_->read(next_, kLogPartBytes);
     if (!part) return std::unexpected(part.error());
     if (part->first > next_) {
@@ -190,170 +248,194 @@ class Archiver {
           SourceError{fmt::format("{} has compacted its log", node_.to_string())});
     }
     source_last_ = part->last;
-    if (part->records.empty()) return 0;
+    if (part->records.empty()) return {};
     raft::Entry last;
     raft::Index index = next_;
     for (std::string_view rest = part->records; !rest.empty(); ++index) {
       const auto entry = storage::consume_archive_record(rest, index);
-      if (!entry)
-        return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
+      if (!entry) return source_error(node_, entry.error().text);
       last = *entry;
     }
-    if (auto added = writer_->append(part->records, next_, last.index); !added) {
-      return fatal_source_error(added.error().text);
+    if (auto added = destination_->append(part->records, next_, last.index); !added) {
+      return on_archive_error(added.error());
     }
     last_ = identity_of(last);
     next_ = index;
-    return part->records.size();
-  }
-
-  storage::ArchiveWriter::Done make_durable() {
-    const auto now = Clock::now();
-    if (now < sync_at_) return {};
-    sync_at_ = now + kSyncEvery;
-    if (now < close_segment_at_) return writer_->sync();
-    close_segment_at_ = now + kSegmentCloseInterval;
-    return writer_->close_segment();
+    progressed_at_ = Clock::now();
+    return {};
   }
 
   // --- snapshots ---
 
-  // True if the archive has a base snapshot: one that all later entries follow without a gap.
-  bool has_base_snapshot() const {
-    return snapshot_.index != 0 && snapshot_.index + 1 >= contiguous_from_;
-  }
-
   bool needs_snapshot() const {
-    if (!has_base_snapshot()) return true;
-    if (!plan_.follow) return outcome_.snapshot_index == 0;
-    const auto every = std::chrono::microseconds(plan_.snapshot_every).count();
-    return last_.time_us >= snapshot_.time_us + static_cast<uint64_t>(every);
+    if (!plan_.follow) return wants_snapshot_ || outcome_.snapshot_index == 0;
+    const auto every =
+        static_cast<uint64_t>(std::chrono::microseconds(plan_.snapshot_every).count());
+    return wants_snapshot_ || (base_.index != 0 && last_.time_us >= base_.time_us + every);
   }
 
   Step poll_snapshot() {
     if (export_.valid())
-      return export_.wait_for(0s) == std::future_status::ready ? add_snapshot() : Step();
+      return export_.wait_for(0s) == std::future_status::ready ? finish_snapshot() : Step();
     if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
     // Read from the log before the snapshot starts: only then does the node hold back log
     // compaction for this client.
     if (source_last_ == 0) return {};
+    if (auto closed = destination_->close_segment(); !closed) {
+      return on_archive_error(closed.error());
+    }
+    wants_snapshot_ = false;
     const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
                                        .node = node_.to_string(),
                                        .deadline = Clock::now() + plan_.snapshot_time_max,
                                        .find_timeout = plan_.retry_timeout},
-                          .file = writer_->incoming_path(),
+                          .file = destination_->incoming_path(),
                           .replace = true};
-    export_ =
-        std::async(std::launch::async, [this, plan] { return run_export(plan, plan_.progress); });
+    export_ = std::async(std::launch::async, [this, plan] { return take_snapshot(plan); });
     return {};
   }
 
-  Step add_snapshot() {
-    const auto exported = export_.get();
-    if (!exported) {
-      if (!plan_.follow) return fatal_source_error(exported.error());
-      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s",
-                               exported.error(), snapshot_retry_.count()));
-      snapshot_at_ = Clock::now() + snapshot_retry_;
-      snapshot_retry_ = std::min(2 * snapshot_retry_, kSnapshotRetryMax);
+  // Runs in another thread.
+  std::expected<StoredSnapshot, std::string> take_snapshot(const ExportPlan& plan) const {
+    const auto exported = run_export(plan, plan_.progress);
+    if (!exported) return std::unexpected(exported.error());
+    const auto stored = destination_->store_snapshot();
+    if (!stored) return std::unexpected(stored.error().text);
+    return StoredSnapshot{*stored, exported->keys};
+  }
+
+  Step finish_snapshot() {
+    const auto stored = export_.get();
+    snapshot_ended_at_ = Clock::now();
+    if (!stored && !plan_.follow) return fatal_source_error(stored.error());
+    // Also after a success: the snapshot may not mend the archive.
+    const auto pause =
+        std::exchange(snapshot_retry_, std::min(2 * snapshot_retry_, kSnapshotRetryMax));
+    snapshot_at_ = snapshot_ended_at_ + pause;
+    if (!stored) {
+      wants_snapshot_ = true;
+      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s", stored.error(),
+                               pause.count()));
+      destination_->set_problem("the snapshot has failed: " + stored.error());
       return {};
     }
-    snapshot_retry_ = kSnapshotRetryMin;
-    const auto header = writer_->add_snapshot();
-    if (!header) return fatal_source_error(header.error().text);
-    const raft::SnapshotMeta& meta = header->meta;
-    snapshot_ = meta;
-    outcome_ = {.snapshot_index = meta.index, .keys = exported->keys};
-    if (plan_.keep) {
-      const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
-      const auto removed = writer_->remove_before(meta.time_us - std::min(meta.time_us, keep_us));
-      if (!removed) return fatal_source_error(removed.error().text);
-      outcome_.removed_files = *removed;
-    }
+    destination_->set_problem("");
+    destination_->snapshot_stored(stored->part);
+    base_ = stored->part.end;
+    outcome_.snapshot_index = base_.index;
+    outcome_.keys = stored->keys;
     if (plan_.follow) {
-      plan_.notify(fmt::format("snapshot at index {} with {} keys; {} old files removed",
-                               meta.index, outcome_.keys, outcome_.removed_files));
+      plan_.notify(fmt::format("snapshot at index {} with {} keys", base_.index, stored->keys));
     }
     return {};
+  }
+
+  // --- checks ---
+
+  Step poll_destination() {
+    if (!destination_ || done_) return {};
+    if (auto polled = destination_->poll(); !polled) return on_archive_error(polled.error());
+    if (const auto outcome = destination_->take_outcome()) on_check(*outcome);
+    return {};
+  }
+
+  void on_check(const CheckOutcome& outcome) {
+    if (outcome.leader && is_replaced(*outcome.leader)) return;
+    if (outcome.leader && goal_ < next_) set_goal(outcome.leader->commit_index);
+    if (outcome.chain) std::ranges::for_each(outcome.chain->damage, plan_.notify);
+    if (outcome.removed_files != 0) {
+      plan_.notify(fmt::format("{} old files removed", outcome.removed_files));
+    }
+    notify_once(report_problem_,
+                outcome.report_error.empty() ? "" : kCantRecord + outcome.report_error,
+                "the cluster records the backup again");
+    // A snapshot that is under way, or has just arrived, changes the chain.
+    if (export_.valid() || outcome.began < snapshot_ended_at_) return;
+    if (!wants_snapshot_)
+      notify_once(archive_problem_, outcome.problem, "the archive is up to date again");
+    if (!outcome.chain) return;
+    base_ = outcome.chain->base;
+    // A trial restore may have found what the checks miss. One new snapshot is tried.
+    const bool doubted = std::exchange(failed_us_, outcome.failed_us) != outcome.failed_us &&
+                         outcome.failed_us > base_.time_us;
+    if (doubted) {
+      plan_.notify("a verification has failed; taking a new snapshot");
+      destination_->distrust();
+    }
+    wants_snapshot_ |= doubted || outcome.chain->broken;
+    if (!wants_snapshot_) snapshot_retry_ = kSnapshotRetryMin;
+    // The open segment, the lock or the directory itself may be what was lost.
+    if (outcome.chain->broken && !plan_.location.is_remote()) close_archive();
   }
 
   // --- how recent the archive is ---
 
-  Step poll_goal(bool progressed) {
-    const auto now = Clock::now();
-    if (progressed) progressed_at_ = now;
-    if (!has_base_snapshot() || (!plan_.follow && outcome_.snapshot_index == 0)) return {};
-    if (!goal_) return now >= next_goal_at_ ? set_goal() : Step();
-    if (next_ > goal_->index) return finish_goal();
-    if (now < std::max(progressed_at_, goal_->time) + 2 * kNodeTimeout) return {};
-    goal_.reset();
+  void set_goal(raft::Index index) {
+    goal_ = index;
+    progressed_at_ = Clock::now();
+  }
+
+  Step poll_goal() {
+    if (goal_ == 0 && !plan_.follow && !needs_snapshot() && !export_.valid())
+      return set_last_goal();
+    if (goal_ == 0) return {};
+    if (next_ > goal_) {
+      done_ = !plan_.follow;
+      return {};
+    }
+    if (Clock::now() < progressed_at_ + 2 * kNodeTimeout) return {};
+    goal_ = 0;
     source_stalled_ = true;
     return std::unexpected(SourceError{node_.to_string() + " does not get the newest entries"});
   }
 
-  Step set_goal() {
+  // A single backup ends after a digest, with which a restore can be compared.
+  Step set_last_goal() {
+    const auto leader = find_leader(probe_, plan_.retry_timeout);
+    if (!leader) {
+      return fatal_source_error("the snapshot is in the archive, but it may be old: " +
+                                leader.error().text);
+    }
     const auto now = Clock::now();
-    const ClusterStatus status = probe_.ask(kNodeTimeout);
-    const NodeStatus* leader = status.leader();
-    if (leader != nullptr) {
-      goal_ = {std::max(leader->commit_index, snapshot_.index), now, leader->address};
-    } else if (!plan_.follow) {
-      return fatal_source_error(
-          "the snapshot is in the archive, but it may be old: no leader is known");
-    } else {
-      next_goal_at_ = now + kSyncEvery;
+    if (leader->info.number("raft_digest_in_progress") == 1) digest_seen_at_ = now;
+    const bool overdue = now > std::max(digest_seen_at_, snapshot_ended_at_) + kDigestWaitMax;
+    if (!overdue && leader->info.number("raft_digest_last_ok_index") <= base_.index) {
+      return request_digest_after(*leader, base_.index);
     }
+    if (overdue) plan_.notify("the nodes have not agreed on a digest, so backup verify will fail");
+    set_goal(std::max(leader->commit_index, base_.index));
     return {};
-  }
-
-  Step finish_goal() {
-    const auto stored = plan_.follow ? writer_->sync() : writer_->close_segment();
-    if (!stored) return fatal_source_error(stored.error().text);
-    const CatchUpGoal goal = *std::exchange(goal_, std::nullopt);
-    const std::string error = report(goal);
-    if (std::exchange(report_error_, error) != error && !error.empty()) {
-      plan_.notify("the backup is good, but the cluster can't record its time: " + error);
-    }
-    next_goal_at_ = Clock::now() + kReportEvery;
-    outcome_.index = next_ - 1;
-    done_ = !plan_.follow;
-    return {};
-  }
-
-  // Tells the leader how recent the backup is (RAFT.BACKUP DONE). Returns the error, or "".
-  static std::string report(const CatchUpGoal& goal) {
-    const Deadline deadline = Clock::now() + 3 * kNodeTimeout;
-    auto leader = Connection::connect(goal.leader, deadline);
-    if (!leader) return leader.error();
-    const auto age = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - goal.time);
-    leader->append(std::array<std::string, 3>{"RAFT.BACKUP", "DONE", std::to_string(age.count())});
-    const auto reply = leader->receive(deadline);
-    if (!reply) return reply.error();
-    return reply->is_error() ? reply->text : "";
   }
 
   const BackupPlan& plan_;
   ClusterProbe probe_;
-  std::optional<storage::ArchiveWriter> writer_;
+  std::string folder_;
+  std::unique_ptr<Destination> destination_;
+  bool was_open_ = false;
+  Clock::time_point open_at_;  // set after an error of the archive
+
   std::optional<LogSource> source_;
   Address node_;                 // of source_
   raft::Index source_last_ = 0;  // the last index in that node's latest RAFT.BACKUP LOG reply
   bool source_stalled_ = false;
-
-  raft::Index next_ = 0;             // the entry to read; 0: the archive has none, and any will do
-  raft::Index contiguous_from_ = 0;  // the archive has all entries from this one to next_
-  EntryIdentity last_;               // the newest entry in the archive
-  raft::SnapshotMeta snapshot_;      // the newest snapshot in the archive
-  std::future<std::expected<ExportOutcome, std::string>> export_;
-  std::optional<CatchUpGoal> goal_;
-  std::string report_error_;
-
-  Clock::time_point sync_at_;
-  Clock::time_point close_segment_at_ = Clock::now() + kSegmentCloseInterval;
-  Clock::time_point snapshot_at_;
-  std::chrono::seconds snapshot_retry_ = kSnapshotRetryMin;
-  Clock::time_point next_goal_at_;
+  raft::Index next_ = 0;  // the entry to read; 0: the archive has none, and any will do
+  EntryIdentity last_;    // the newest entry in the archive
+  raft::Index goal_ = 0;  // an entry that the leader has committed; 0: none is awaited
   Clock::time_point progressed_at_;
+
+  storage::LogPosition base_;  // the newest intact snapshot
+  bool wants_snapshot_ = false;
+  std::future<std::expected<StoredSnapshot, std::string>> export_;  // uses destination_
+  Clock::time_point snapshot_at_;
+  Clock::time_point snapshot_ended_at_;
+  Clock::time_point digest_seen_at_;
+  std::chrono::seconds snapshot_retry_ = kSnapshotRetryMin;
+  uint64_t failed_us_ = 0;  // CheckOutcome::failed_us of the last check
+
+  // The problems that were printed last.
+  std::string source_problem_;
+  std::string archive_problem_;
+  std::string report_problem_;
   BackupOutcome outcome_;
   bool done_ = false;
 };
@@ -361,7 +443,10 @@ class Archiver {
 }  // namespace
 
 std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan) {
-  return Archiver(plan).run();
+  while (true) {
+    auto outcome = Archiver(plan).run();
+    if (!outcome || !plan.follow) return outcome;
+  }
 }
 
 }  // namespace raftkv::client

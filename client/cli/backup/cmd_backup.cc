@@ -1,9 +1,11 @@
-// backup: adds to an archive, once or all the time.
+// backup adds to an archive, once or all the time. backup expect and backup end tell the cluster
+// whether it should have one.
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
 
 #include "client/cli/backup/archiver.h"
+#include "client/cli/backup/backup_records.h"
 #include "client/cli/commands.h"
 #include "client/cli/info_text.h"
 #include "client/cli/json_text.h"
@@ -25,49 +27,88 @@ std::optional<std::chrono::seconds> parse_age(std::string_view text) {
   return std::chrono::seconds(*count * kSeconds[unit]);
 }
 
+constexpr char kLocationHelp[] = "a directory, s3://bucket/path, or remote:path of rclone";
+constexpr char kFollowMaxAge[] = "5m";
+
+// Reads the values of flags, and keeps the first error.
+struct BackupFlagReader {
+  // `fallback` stands for an empty `text`.
+  std::chrono::seconds age(std::string_view flag, std::string_view text,
+                           std::string_view fallback = "") {
+    const auto parsed = parse_age(text.empty() ? fallback : text);
+    if (!parsed && error.empty()) {
+      error = fmt::format("--{} takes a time such as 30m, 6h or 7d, not '{}'", flag, text);
+    }
+    return parsed.value_or(std::chrono::seconds(0));
+  }
+  storage::Location location(const std::string& text) {
+    const auto parsed = storage::Location::parse(text);
+    if (!parsed && error.empty()) error = "--to: " + parsed.error().text;
+    return parsed.value_or(storage::Location::directory("."));
+  }
+  // Prints the error, if there is one.
+  bool failed(const Console& console, std::string_view command) const {
+    if (!error.empty()) console.err(fmt::format("raftkv-cli: {}: {}\n", command, error));
+    return !error.empty();
+  }
+
+  std::string error;
+};
+
+int backup_failed(const Console& console, bool json, std::string_view command,
+                  const std::string& why) {
+  if (json) {
+    console.out(dump({{"ok", false}, {"error", why}}));
+  } else {
+    console.err(fmt::format("raftkv-cli {}: {}\n", command, why));
+  }
+  return kExitFailed;
+}
+
 class BackupCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.required_text("to", &directory_,
-                        "the archive: a directory, which is made if it is missing");
+    flags.required_text("to", &to_, kLocationHelp);
     flags.toggle("follow", &follow_,
                  "keep archiving committed writes until the process is stopped");
     flags.text("keep", &keep_,
                "remove what is not needed to restore this much of the past, such as 36h or 7d;\n"
                "      default: remove nothing");
+    flags.text("max_age", &max_age_,
+               "the cluster warns if this backup gets older; none for one that is not repeated;\n"
+               "      default: 5m with --follow, else 26h");
     flags.text("snapshot_every", &snapshot_every_, "with --follow: the time between two snapshots");
+    flags.text("interval", &interval_,
+               "with --follow: how often the log is uploaded, the archive is checked, and the\n"
+               "      cluster is told; default: 5s for a directory, else 10s");
+    flags.text("reread_every", &reread_every_,
+               "with --follow: how often a check reads files again that look unchanged;\n"
+               "      default: 1h for a directory, else 24h");
     flags.number("deadline", &deadline_s_, 1, 86'400,
                  "seconds in which a snapshot must be downloaded");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const auto keep = parse_age(keep_);
-    const auto every = parse_age(snapshot_every_);
-    if (!every || (!keep && !keep_.empty())) {
-      console.err(
-          fmt::format("raftkv-cli: backup: --{} takes a time such as 30m, 6h or 7d, not '{}'\n",
-                      every ? "keep" : "snapshot_every", every ? keep_ : snapshot_every_));
-      return kExitUsage;
+    BackupFlagReader read;
+    BackupPlan plan{.nodes = nodes,
+                    .location = read.location(to_),
+                    .follow = follow_,
+                    .snapshot_every = read.age("snapshot_every", snapshot_every_),
+                    .retry_timeout = std::chrono::milliseconds(common.timeout_ms),
+                    .snapshot_time_max = std::chrono::seconds(deadline_s_)};
+    const bool remote = plan.location.is_remote();
+    plan.interval = read.age("interval", interval_, remote ? "10s" : "5s");
+    plan.reread_every = read.age("reread_every", reread_every_, remote ? "24h" : "1h");
+    if (!keep_.empty()) plan.keep = read.age("keep", keep_);
+    if (max_age_ != "none") {
+      plan.max_age = read.age("max_age", max_age_, follow_ ? kFollowMaxAge : "26h");
     }
-    const auto outcome =
-        execute(console, {.nodes = nodes,
-                          .directory = directory_,
-                          .follow = follow_,
-                          .snapshot_every = *every,
-                          .keep = keep,
-                          .retry_timeout = std::chrono::milliseconds(common.timeout_ms),
-                          .snapshot_time_max = std::chrono::seconds(deadline_s_),
-                          .progress = {},
-                          .notify = {}});
-    if (outcome) {
-      print(console, common.json, *outcome);
-    } else if (common.json) {
-      console.out(dump({{"ok", false}, {"error", outcome.error()}}));
-    } else {
-      console.err(fmt::format("raftkv-cli backup: {}\n", outcome.error()));
-    }
-    return outcome ? kExitOk : kExitFailed;
+    if (read.failed(console, "backup")) return kExitUsage;
+    const auto outcome = execute(console, std::move(plan));
+    if (!outcome) return backup_failed(console, common.json, "backup", outcome.error());
+    print(console, common.json, *outcome);
+    return kExitOk;
   }
 
  private:
@@ -80,28 +121,102 @@ class BackupCommand : public CliCommand {
     return run_backup(plan);
   }
 
-  void print(const Console& console, bool json, const BackupOutcome& outcome) const {
+  static void print(const Console& console, bool json, const BackupOutcome& outcome) {
     if (json) {
       return console.out(dump({{"ok", true},
+                               {"archive", outcome.archive},
                                {"keys", outcome.keys},
                                {"snapshot_index", outcome.snapshot_index},
                                {"index", outcome.index},
                                {"removed_files", outcome.removed_files}}));
     }
-    console.out(fmt::format("{}: keys={} snapshot_index={} index={} removed_files={}\n", directory_,
-                            outcome.keys, outcome.snapshot_index, outcome.index,
+    console.out(fmt::format("{}: keys={} snapshot_index={} index={} removed_files={}\n",
+                            outcome.archive, outcome.keys, outcome.snapshot_index, outcome.index,
                             outcome.removed_files));
   }
 
-  std::string directory_;
+  std::string to_;
   bool follow_ = false;
   std::string keep_;
+  std::string max_age_;
+  std::string interval_;
+  std::string reread_every_;
   int64_t deadline_s_ = 3600;
   std::string snapshot_every_ = "6h";
 };
 
+class BackupExpectCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.argument("to", &to_, "the location, as raftkv-cli backup gets it");
+    flags.text("max_age", &max_age_, "the cluster warns if the backup gets older");
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    BackupFlagReader read;
+    const std::string where = read.location(to_).canonical_text();
+    const std::chrono::seconds max_age = read.age("max_age", max_age_);
+    if (read.failed(console, "backup expect")) return kExitUsage;
+    ClusterProbe probe(nodes);
+    const auto leader = find_leader(probe, std::chrono::milliseconds(common.timeout_ms));
+    const auto reply =
+        leader ? expect_backup(*leader, where, max_age) : std::unexpected(leader.error());
+    if (!reply) return backup_failed(console, common.json, "backup expect", reply.error().text);
+    console.out(common.json ? dump({{"ok", true}, {"location", where}})
+                            : fmt::format("The cluster expects a backup at {} that is at most {} "
+                                          "old.\n",
+                                          where, max_age_));
+    return kExitOk;
+  }
+
+ private:
+  std::string to_;
+  std::string max_age_ = kFollowMaxAge;
+};
+
+class BackupEndCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.argument("to", &to_, "the location, as raftkv-cli backup got it");
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    BackupFlagReader read;
+    const std::string where = read.location(to_).canonical_text();
+    if (read.failed(console, "backup end")) return kExitUsage;
+    ClusterProbe probe(nodes);
+    const auto leader = find_leader(probe, std::chrono::milliseconds(common.timeout_ms));
+    const auto reply =
+        leader ? send_backup_command(*leader, {"END", where}) : std::unexpected(leader.error());
+    if (!reply) return backup_failed(console, common.json, "backup end", reply.error().text);
+    if (reply->integer == 0) {
+      std::vector<std::string> known;
+      for (const auto& [location, max_age] : recorded_max_ages(*leader)) known.push_back(location);
+      return backup_failed(console, common.json, "backup end",
+                           fmt::format("the cluster knows no backup at {}{}{}", where,
+                                       known.empty() ? "" : ", only at ", fmt::join(known, ", ")));
+    }
+    console.out(common.json
+                    ? dump({{"ok", true}, {"location", where}})
+                    : fmt::format("The cluster no longer expects a backup at {}. Its files stay.\n",
+                                  where));
+    return kExitOk;
+  }
+
+ private:
+  std::string to_;
+};
+
 }  // namespace
 
+std::unique_ptr<CliCommand> make_backup_expect_command() {
+  return std::make_unique<BackupExpectCommand>();
+}
+std::unique_ptr<CliCommand> make_backup_end_command() {
+  return std::make_unique<BackupEndCommand>();
+}
 std::unique_ptr<CliCommand> make_backup_command() {
   return std::make_unique<BackupCommand>();
 }

@@ -1,37 +1,167 @@
-// backup list and restore. They need the state machine, so raftkv-server does their work
-// (server/restore/commands.h): this process becomes that program.
+// backup list, backup verify and restore. They need the state machine, so raftkv-server does their
+// work (server/restore/commands.h).
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <nlohmann/json.hpp>
+#include <thread>
 
+#include "client/cli/backup/backup_records.h"
 #include "client/cli/commands.h"
+#include "client/cli/json_text.h"
+#include "storage/archive/archive.h"
+#include "storage/disk/run_program.h"
 
 namespace raftkv::client {
 namespace {
 
 constexpr char kNewest[] = "newest";
-constexpr char kSourceHelp[] = "an archive, or the data directory of a node";
+constexpr char kSourceHelp[] =
+    "the location of a backup (a directory, s3://bucket/path, or remote:path of rclone), one\n"
+    "      archive in it, or the data directory of a node";
+constexpr char kNeedsServer[] = "this command needs raftkv-server, beside raftkv-cli or in PATH";
 
-// Execs raftkv-server; returns only on failure. Prefers the binary next to this one, which is of
-// the same release.
-int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
+// Prefers the binary next to this one, which is of the same release.
+std::string server_program() {
   constexpr char kProgram[] = "raftkv-server";
-  arguments.insert(arguments.begin(), kProgram);
+  std::error_code unknown;
+  const auto beside =
+      std::filesystem::read_symlink("/proc/self/exe", unknown).parent_path() / kProgram;
+  return !unknown && ::access(beside.c_str(), X_OK) == 0 ? beside.string() : kProgram;
+}
+
+// This process becomes raftkv-server; returns only on failure.
+int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
+  arguments.insert(arguments.begin(), server_program());
   if (json) arguments.emplace_back("--print_json");
   std::vector<char*> argv;
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);
-  std::error_code unknown;
-  const auto self = std::filesystem::read_symlink("/proc/self/exe", unknown);
-  if (!unknown) ::execv((self.parent_path() / kProgram).c_str(), argv.data());
-  ::execvp(kProgram, argv.data());
-  console.err(fmt::format("raftkv-cli: this command needs {}, beside raftkv-cli or in PATH: {}\n",
-                          kProgram, std::strerror(errno)));
+  ::execvp(argv[0], argv.data());
+  console.err(fmt::format("raftkv-cli: {}: {}\n", kNeedsServer, std::strerror(errno)));
   return kExitFailed;
 }
+
+// Restores the newest state into a temporary file. Returns the JSON object of raftkv-cli restore.
+nlohmann::json try_restore(const storage::Location& archive) {
+  const auto failure = [](const std::string& why) {
+    return nlohmann::json{{"ok", false}, {"error", why}};
+  };
+  const auto scratch = storage::ScratchDirectory::create();
+  if (!scratch) return failure(scratch.error().text);
+  const auto ran = storage::run_program(
+      {.arguments = {server_program(), "--restore=" + archive.argument(),
+                     "--restore_out=" + (*scratch)->path() + "/dump.rdb", "--print_json"},
+       .capture_errors = false});
+  if (!ran) return failure(ran.error().text);
+  if (ran->exit_code == storage::ProgramResult::kNotStarted) return failure(kNeedsServer);
+  auto result = nlohmann::json::parse(ran->output, nullptr, false);
+  if (result.is_object()) return result;
+  return failure(fmt::format(
+      "the restore has ended with code {}; it needs as much memory as a node", ran->exit_code));
+}
+
+class BackupVerifyCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.argument("from", &from_, "the location, as raftkv-cli backup gets it");
+    flags.number("digest_wait_s", &digest_wait_s_, 0, 86'400,
+                 "how long to wait for the digest that follows a new snapshot, in seconds");
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    const auto location = storage::Location::parse(from_);
+    if (!location) {
+      console.err(fmt::format("raftkv-cli: backup verify: --from: {}\n", location.error().text));
+      return kExitUsage;
+    }
+    const auto result =
+        verify(console, nodes, std::chrono::milliseconds(common.timeout_ms), *location);
+    if (common.json) {
+      console.out(
+          dump(result ? *result : nlohmann::json{{"ok", false}, {"error", result.error()}}));
+    } else if (result) {
+      console.out(fmt::format(
+          "{}: restored keys={} index={} time={}; the digest at index {} is the "
+          "cluster's\n",
+          result->value("archive", ""), result->at("keys").dump(), result->at("index").dump(),
+          result->at("time").dump(), result->at("compared_index").dump()));
+    } else {
+      console.err(fmt::format("raftkv-cli backup verify: {}\n", result.error()));
+    }
+    return result ? kExitOk : kExitFailed;
+  }
+
+ private:
+  std::expected<nlohmann::json, std::string> verify(const Console& console,
+                                                    const std::vector<Address>& nodes,
+                                                    std::chrono::milliseconds timeout,
+                                                    storage::Location location) {
+    ClusterProbe probe(nodes);
+    auto leader = find_leader(probe, timeout);
+    if (!leader) {
+      return std::unexpected(leader.error().text + ". raftkv-cli restore needs no cluster");
+    }
+    const std::string folder = archive_name(*leader);
+    if (folder.empty()) return std::unexpected("this cluster has never had a backup");
+    if (location.name() == folder) location = location.parent();
+    nlohmann::json result = restore_with_digest(console, location / folder);
+    std::string problem = result.value("error", "");
+    if (problem.empty() && result.at("compared_index") == 0) {
+      problem = "the archive has no digest after its newest snapshot; does raftkv-cli backup run?";
+    }
+    const std::string where = location.canonical_text();
+    const bool known = recorded_max_ages(*leader).contains(where);
+    if (known) {
+      leader = find_leader(probe, timeout);
+      if (leader && archive_name(*leader) != folder)
+        return std::unexpected("the cluster was replaced");
+      const auto elapsed = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - began_);
+      const auto reply =
+          leader ? send_backup_command(*leader,
+                                       {"VERIFIED", where, std::to_string(elapsed.count()),
+                                        std::to_string(result.value("log_time_us", uint64_t{0})),
+                                        as_recorded_problem(problem)})
+                 : std::unexpected(leader.error());
+      if (problem.empty()) {
+        problem = reply ? reply->text
+                        : "the archive restores, but the cluster can't record that: " +
+                              reply.error().text;
+      }
+    } else {
+      console.err(
+          fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
+    }
+    if (!problem.empty()) return std::unexpected(problem);
+    for (const std::string warning : result.at("warnings"))
+      console.err("warning: " + warning + "\n");
+    result.erase("file");
+    result["recorded"] = known;
+    return result;
+  }
+
+  // The archiver has a digest put into the log after each snapshot, which takes a while.
+  nlohmann::json restore_with_digest(const Console& console, const storage::Location& archive) {
+    const Deadline deadline = Clock::now() + std::chrono::seconds(digest_wait_s_);
+    for (std::chrono::seconds pause{1};; pause *= 2) {
+      began_ = Clock::now();
+      nlohmann::json result = try_restore(archive);
+      if (result.value("compared_index", uint64_t{1}) != 0 || Clock::now() + pause > deadline) {
+        return result;
+      }
+      console.err("waiting for a digest after the newest snapshot\n");
+      std::this_thread::sleep_for(pause);
+    }
+  }
+
+  std::string from_;
+  int64_t digest_wait_s_ = 300;
+  Clock::time_point began_;  // of the last restore
+};
 
 class BackupListCommand : public CliCommand {
  public:
@@ -77,6 +207,9 @@ class RestoreCommand : public CliCommand {
 
 std::unique_ptr<CliCommand> make_backup_list_command() {
   return std::make_unique<BackupListCommand>();
+}
+std::unique_ptr<CliCommand> make_backup_verify_command() {
+  return std::make_unique<BackupVerifyCommand>();
 }
 std::unique_ptr<CliCommand> make_restore_command() {
   return std::make_unique<RestoreCommand>();

@@ -16,14 +16,6 @@ namespace {
 constexpr std::chrono::milliseconds kLogSilenceMax{5000};
 constexpr uint64_t kSourceLagMax = 10'000;  // entries
 
-std::unexpected<SourceError> source_error(const Address& node, std::string_view why) {
-  const std::string_view advice = password_advice(why);
-  const bool refused = !advice.empty() || why.contains("NOPERM") || why.contains("unknown command");
-  return std::unexpected(SourceError{
-      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice),
-      refused});
-}
-
 // The nodes that answer, the best source first.
 std::vector<const NodeStatus*> ranked_sources(const ClusterStatus& status, bool leader_first) {
   std::vector<const NodeStatus*> nodes;
@@ -41,6 +33,14 @@ std::vector<const NodeStatus*> ranked_sources(const ClusterStatus& status, bool 
 
 }  // namespace
 
+std::unexpected<SourceError> source_error(const Address& node, std::string_view why) {
+  const std::string_view advice = password_advice(why);
+  const bool refused = !advice.empty() || why.contains("NOPERM") || why.contains("unknown command");
+  return std::unexpected(SourceError{
+      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice),
+      refused});
+}
+
 std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& status,
                                                         uint64_t wanted, bool leader_first) {
   if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
@@ -55,8 +55,8 @@ std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& sta
       error = source_error(node->address, "it has no data yet").error();
     } else if (source->extent_.last + 1 < wanted) {
       error.text = fmt::format(
-          "the log of {} ends at index {}, before the archive. If this is a new cluster with the "
-          "old id, name a new directory",
+          "the log of {} ends at index {}, before the archive. If all nodes were set back to an "
+          "earlier state, name a new location",
           node->address.to_string(), source->extent_.last);
     } else if (wanted == 0 || source->extent_.first <= wanted) {
       return source;

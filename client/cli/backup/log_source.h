@@ -15,6 +15,9 @@ struct SourceError {
   bool final = false;  // permanent: no retry and no other node would help
 };
 
+// Names the node, and adds advice if it has refused the login.
+std::unexpected<SourceError> source_error(const Address& node, std::string_view why);
+
 // A reply to RAFT.BACKUP LOG: the range of indexes that the node can send, and encoded entries.
 struct LogPart {
   std::string cluster_id;

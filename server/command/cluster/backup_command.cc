@@ -1,12 +1,14 @@
 #include "server/command/cluster/backup_command.h"
 
+#include <algorithm>
+
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {
 
-constexpr int64_t kBackupAgeMsMax = int64_t{365} * 86'400'000;
+constexpr size_t kBackupTextBytesMax = 512;
 
 void backup_log(LocalContext& context) {
   const auto index = parse_integer(context.args[2]);
@@ -21,14 +23,40 @@ void backup_log(LocalContext& context) {
   context.reply.bulk(part.records);
 }
 
-std::string validate_backup_done(Args args) {
-  const auto age_ms = parse_integer(args[2]);
-  return age_ms && *age_ms >= 0 && *age_ms <= kBackupAgeMsMax ? "" : kNotAnInteger;
+void backup_digest(LocalContext& context) {
+  context.host.persistence.request_digest();
+  context.reply.ok();
 }
+
+// For a location, then `Numbers` numbers, then perhaps a text. Texts go into INFO and findings.
+template <size_t Numbers, int64_t Min = 0>
+std::string validate_backup_record(Args args) {
+  for (size_t i = 2; i < args.size(); ++i) {
+    if (i > 2 && i <= 2 + Numbers) {
+      if (parse_integer(args[i]).value_or(Min - 1) < Min) return kNotAnInteger;
+    } else if (args[i].size() > kBackupTextBytesMax ||
+               std::ranges::any_of(args[i], [](unsigned char c) { return c < ' '; })) {
+      return "ERR a location or problem must have at most 512 bytes, and no control characters";
+    }
+  }
+  return "";
+}
+
+constexpr CommandFlags kBackupRecordFlags =
+    kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kHiddenWrite;
 
 constexpr ArgDoc kBackupLogArguments[] = {{.name = "index", .type = "integer"},
                                           {.name = "bytes", .type = "integer"}};
-constexpr ArgDoc kBackupDoneArguments[] = {{.name = "age-ms", .type = "integer"}};
+constexpr ArgDoc kBackupExpectArguments[] = {{.name = "location", .type = "string"},
+                                             {.name = "max-age-seconds", .type = "integer"}};
+constexpr ArgDoc kBackupDoneArguments[] = {{.name = "location", .type = "string"},
+                                           {.name = "time-us", .type = "integer"},
+                                           {.name = "problem", .type = "string"}};
+constexpr ArgDoc kBackupVerifiedArguments[] = {{.name = "location", .type = "string"},
+                                               {.name = "elapsed-ms", .type = "integer"},
+                                               {.name = "time-us", .type = "integer"},
+                                               {.name = "problem", .type = "string"}};
+constexpr ArgDoc kBackupEndArguments[] = {{.name = "location", .type = "string"}};
 
 constexpr CommandSpec kBackupSubcommands[] = {
     {.name = "log",
@@ -46,18 +74,65 @@ constexpr CommandSpec kBackupSubcommands[] = {
                "entry. Its user must be allowed to read all keys.",
      .tips = "nondeterministic_output",
      .reads_any_key = [](Args) { return ""; }},
+    {.name = "digest",
+     .arity = 2,
+     .flags = kAdmin | kNoScript | kNoMulti | kFast,
+     .keys = {},
+     .local = backup_digest,
+     .group = "raft",
+     .summary = "Lets the leader put a digest of the data into the log.",
+     .since = "7.0.0",
+     .complexity = "O(1), and O(N) in the background",
+     .remark = "A restore compares its data with that digest."},
+    {.name = "expect",
+     .arity = 4,
+     .flags = kBackupRecordFlags,
+     .keys = {},
+     .operation = StateOperation::kExpectBackup,
+     .group = "raft",
+     .summary = "Records how old the backup at a location may get.",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .arguments = kBackupExpectArguments,
+     .remark = "An older backup is a warning. 0 allows any age.",
+     .validate = validate_backup_record<1>},
     {.name = "done",
-     .arity = 3,
-     .flags = kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kHiddenWrite,
+     .arity = 5,
+     .flags = kBackupRecordFlags,
      .keys = {},
      .operation = StateOperation::kRecordBackup,
      .group = "raft",
-     .summary = "Records that a backup has all writes up to age-ms milliseconds ago.",
+     .summary = "Records the newest moment that a backup can restore.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupDoneArguments,
-     .remark = "For `raft_backup_age_seconds` in `INFO`.",
-     .validate = validate_backup_done},
+     .remark = "The time is that of a log entry; 0: none; -1: unchanged. Returns the time since "
+               "which verifications have failed, or 0.",
+     .validate = validate_backup_record<1, -1>},
+    {.name = "verified",
+     .arity = 6,
+     .flags = kBackupRecordFlags,
+     .keys = {},
+     .operation = StateOperation::kRecordVerification,
+     .group = "raft",
+     .summary = "Records the result of a trial restore.",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .arguments = kBackupVerifiedArguments,
+     .remark = "Returns why the backup has failed, or an empty string.",
+     .validate = validate_backup_record<2>},
+    {.name = "end",
+     .arity = 3,
+     .flags = kBackupRecordFlags,
+     .keys = {},
+     .operation = StateOperation::kEndBackup,
+     .group = "raft",
+     .summary = "Forgets the backup at a location.",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .arguments = kBackupEndArguments,
+     .remark = "Returns 1, or 0 if the location is unknown.",
+     .validate = validate_backup_record<0>},
     {.name = "help",
      .arity = 2,
      .flags = kStale | kLoading,
@@ -82,10 +157,6 @@ CommandSpec backup_command() {
           .complexity = "Depends on subcommand.",
           .subcommands = kBackupSubcommands,
           .remark = "RaftKV's own."};
-}
-
-uint64_t backup_done_age_us(Args args) {
-  return static_cast<uint64_t>(parse_integer(args[2]).value_or(0)) * 1000;
 }
 
 }  // namespace raftkv::server

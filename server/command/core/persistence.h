@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/command/core/client_state.h"
+#include "server/stats/backup_status.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::server {
@@ -110,8 +111,9 @@ class Persistence {
     (void)client, (void)index, (void)bytes;
     return {.first = 1, .last = 0};
   }
-  // Nothing if no backup was ever made.
-  virtual std::optional<uint64_t> backup_age_s() const { return std::nullopt; }
+  // Lets the leader begin a digest check now, whatever the interval is.
+  virtual void request_digest() {}
+  virtual BackupsStatus backups() const { return {}; }
 };
 
 }  // namespace raftkv::server

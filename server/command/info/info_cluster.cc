@@ -136,10 +136,24 @@ void write_raft_snapshots(const Host& host, InfoText& text) {
   text.field("raft_snapshot_bytes", snapshots.bytes);
   text.field("raft_snapshot_in_progress", snapshots.in_progress || snapshots.requested ? 1 : 0);
   text.field("raft_snapshot_last_error", one_line(snapshots.error));
-  const auto backup_age_s = host.persistence.backup_age_s();
-  text.field("raft_backup_age_seconds", backup_age_s ? static_cast<int64_t>(*backup_age_s) : -1);
   const raft::Status status = host.cluster.raft_status();
   text.field("raft_repairing", status.repairing ? 1 : 0);
+}
+
+void write_raft_backups(const BackupsStatus& backups, InfoText& text) {
+  const auto age = [](std::optional<uint64_t> s) { return s ? static_cast<int64_t>(*s) : -1; };
+  text.field("raft_backup_first_time", backups.first_unix_s);
+  text.field("raft_backup_age_seconds", age(backups.newest(&BackupStatus::age_s)));
+  text.field("raft_backup_verified_age_seconds",
+             age(backups.newest(&BackupStatus::verified_age_s)));
+  text.field("raft_backups_expected", std::ranges::count_if(backups.all, &BackupStatus::max_age_s));
+  text.field("raft_backups_failing", std::ranges::count_if(backups.all, &BackupStatus::is_failing));
+  for (size_t i = 0; const BackupStatus& backup : backups.all) {
+    text.field(fmt::format("raft_backup{}", i++),
+               fmt::format("age={},max_age={},verified_age={},failing={:d},location={}",
+                           age(backup.age_s), backup.max_age_s, age(backup.verified_age_s),
+                           backup.is_failing(), backup.location));
+  }
 }
 
 void write_raft_digests(const Persistence& persistence, InfoText& text) {
@@ -235,6 +249,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   text.field("raft_snapshot_index", host.persistence.snapshot_index());
   text.field("raft_first_index", disk.first_index);
   write_raft_snapshots(host, text);
+  write_raft_backups(host.persistence.backups(), text);
   write_raft_digests(host.persistence, text);
   text.field("raft_log_bytes", disk.log_bytes);
   text.field("raft_disk_full", disk.full ? 1 : 0);

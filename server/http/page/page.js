@@ -243,6 +243,7 @@ const show = (hasNews) => {
   $("cluster").title = status.cluster_id;
   $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
   $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
+  $("backup").title = status.backup_verified_age_s === null ? "never verified" : `verified ${since(status.backup_verified_age_s)} ago`;
   // Silent nodes come first.
   const members = [...status.members].sort((a, b) => a.answers - b.answers || a.id - b.id);
   $("members").replaceChildren(...members.map(memberRow));

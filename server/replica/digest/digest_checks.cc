@@ -76,8 +76,8 @@ void DigestChecks::lead_digests() {
     propose(*verdict);
     return;
   }
-  // A single node has nothing to compare with.
-  if (members_.all().size() < 2 || scanner_.status().in_progress) return;
+  // A single node has nothing to compare with, but its backup has.
+  if ((members_.all().size() < 2 && !poll_.requested()) || scanner_.status().in_progress) return;
   if (!poll_.check_due(consensus_.monotonic_us())) return;
   propose(DigestCheck{.with_sessions = state_.once().bytes() <= kSessionBytesMax});
 }

@@ -36,6 +36,10 @@ class DigestChecks {
   void on_side_message(raft::NodeId from, std::string_view message);
   // Makes the next check due now.
   void hurry() { poll_.hurry(); }
+  // For a backup, which needs a digest in its log. Has an effect only on the leader.
+  void request() {
+    if (consensus_.leading_term() != 0) poll_.request();
+  }
   // Abandons the digest that is being computed. Call this before the dataset is replaced.
   void forget() { scanner_.forget(state_); }
   const DigestStatus& status() const { return scanner_.status(); }

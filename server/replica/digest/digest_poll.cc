@@ -10,6 +10,7 @@ void DigestPoll::begin(raft::Index index, raft::MonotonicUs now) {
   reports_.clear();
   new_reports_ = false;
   changed_ = false;
+  requested_ = false;
   next_check_us_ = now + interval_us_;
 }
 

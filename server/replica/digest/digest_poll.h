@@ -14,7 +14,7 @@ namespace raftkv::server {
 
 class DigestPoll {
  public:
-  // `interval_us`: the time between two checks; 0: no check is ever due.
+  // `interval_us`: the time between two checks; 0: only requested checks are due.
   DigestPoll(uint64_t interval_us, raft::MonotonicUs now)
       : interval_us_(interval_us), next_check_us_(now + interval_us) {}
 
@@ -22,13 +22,16 @@ class DigestPoll {
   void entry_applied() { changed_ = true; }
   // Makes the next check due now.
   void hurry() { next_check_us_ = 0; }
+  // Like hurry(), but also if checks are turned off, or nothing has changed.
+  void request() { requested_ = true; }
+  bool requested() const { return requested_; }
   // The entry of a check was applied. The check before it is over, even if it has no verdict.
   void begin(raft::Index index, raft::MonotonicUs now);
   // The verdict for the check at `index` was applied.
   void end(raft::Index index);
 
   bool check_due(raft::MonotonicUs now) const {
-    return interval_us_ != 0 && changed_ && now >= next_check_us_;
+    return requested_ || (interval_us_ != 0 && changed_ && now >= next_check_us_);
   }
   // Records a replica's digest if it is for the newest check. Other reports are late, or early and
   // will be repeated. If a replica reports twice, the last report counts.
@@ -45,6 +48,7 @@ class DigestPoll {
   const uint64_t interval_us_;
   raft::MonotonicUs next_check_us_;
   bool changed_ = false;
+  bool requested_ = false;
   raft::Index index_ = 0;  // of the newest check; 0 if there is none, or it is decided
   std::map<raft::NodeId, Digest> reports_;
   bool new_reports_ = false;

@@ -9,7 +9,6 @@
 #include "base/check.h"
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
-#include "server/command/cluster/backup_command.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
 
@@ -108,11 +107,11 @@ void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& co
     case StateOperation::kChangeUsers:
       acl::apply_change(users_, args, databases_.undo());
       return context.reply.ok();
+    case StateOperation::kExpectBackup:
     case StateOperation::kRecordBackup:
-      last_backup_.advance_to(
-          replay_inputs_.time_us - std::min(backup_done_age_us(args), replay_inputs_.time_us),
-          databases_.undo());
-      return context.reply.ok();
+    case StateOperation::kRecordVerification:
+    case StateOperation::kEndBackup:
+      return backups_.run(spec.operation, context, replay_inputs_.time_us);
     case StateOperation::kOpenSession:
       return open_session(once_, args, replay_inputs_.time_us, context.reply);
     case StateOperation::kCloseSession:
@@ -211,10 +210,10 @@ data::Keyspace::Digest StateMachine::digest() const {
 }
 
 data::Keyspace::Digest StateMachine::digest_of_parts() const {
-  data::Keyspace::Digest sum{.low = cluster_version(), .high = last_backup_.time_us()};
+  data::Keyspace::Digest sum{.low = cluster_version(), .high = 0};
   for (const data::Keyspace::Digest& part :
        {once_.digest(), scripts_.digest(), libraries_.digest(), settings_.digest(), users_.digest(),
-        import_.digest()}) {
+        backups_.digest(), import_.digest()}) {
     sum.low += part.low;
     sum.high += part.high;
   }

@@ -68,9 +68,11 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
       state.users = *std::move(users);
       continue;
     }
-    if (name == LastBackup::kName) {
-      if (state.last_backup.decode(bytes)) continue;
-      return std::unexpected("the snapshot's time of the last backup is damaged");
+    if (name == BackupRecords::kName) {
+      auto backups = BackupRecords::decode(bytes);
+      if (!backups) return std::unexpected("the snapshot's records of backups are damaged");
+      state.backups = *std::move(backups);
+      continue;
     }
     if (name == ImportState::kName) {
       auto import = ImportState::decode(bytes);
@@ -94,7 +96,7 @@ void StateMachine::restore(LoadedState state) {
   scripts_ = std::move(state.scripts);
   libraries_ = std::move(state.libraries);
   settings_ = std::move(state.settings);
-  last_backup_ = state.last_backup;
+  backups_ = std::move(state.backups);
   import_ = std::move(state.import);
   users_.restore(std::move(state.users));
   users_.applied(state.meta.index);

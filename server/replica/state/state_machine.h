@@ -18,9 +18,9 @@
 #include "server/command/inspection/command_timing.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/format/payload.h"
+#include "server/replica/state/backup_records.h"
 #include "server/replica/state/command_counter.h"
 #include "server/replica/state/import_state.h"
-#include "server/replica/state/last_backup.h"
 #include "server/replica/state/library_table.h"
 #include "server/replica/state/once_table.h"
 #include "server/replica/state/script_table.h"
@@ -40,7 +40,7 @@ struct LoadedState {
   LibraryTable libraries;
   SharedSettings settings;
   acl::UserSet users{};
-  LastBackup last_backup{};
+  BackupRecords backups{};
   ImportState import{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
@@ -116,7 +116,7 @@ class StateMachine {
   uint32_t cluster_version() const { return databases_.cluster_version(); }
   data::TimeMs unix_epoch() const { return databases_.unix_epoch(); }
   const SharedSettings& settings() const { return settings_; }
-  const LastBackup& last_backup() const { return last_backup_; }
+  const BackupRecords& backups() const { return backups_; }
   const ImportState& import() const { return import_; }
   // The earliest expire time that expire() acts on; data::kNoExpiry if there is none.
   data::TimeMs next_expiry() const {
@@ -139,7 +139,7 @@ class StateMachine {
   ScriptStats script_stats() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_, &users_, &last_backup_, &import_};
+    return {&once_, &scripts_, &libraries_, &settings_, &users_, &backups_, &import_};
   }
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
@@ -176,7 +176,7 @@ class StateMachine {
   LibraryTable libraries_;
   SharedSettings settings_;
   UserTable users_;
-  LastBackup last_backup_;
+  BackupRecords backups_;
   ImportState import_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs

@@ -13,9 +13,10 @@ import struct
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 
-from tests.harness.archiver import Archiver, Digests, offline, wrong_restores
+from tests.harness.archiver import Archiver, Digests, archive_in, offline, wrong_restores
 from tests.harness.cluster import BUILD_DIR, CLI, ONE_LEADER, TIME_FACTOR, Cluster, LeaderClient, main, until
 from tests.harness.rdb_payloads import crc64
 from tests.harness.wire import ConnectionLost
@@ -137,7 +138,7 @@ class Continuous(Case):
             write(cluster.nodes[0], "SET k0 1")
             with Archiver(cluster, self.archive) as archiver:
                 archiver.wait_for(write(cluster.nodes[0], *[f"SET key{i} 1" for i in range(1, 10)]))
-            segment = pathlib.Path(max(glob.glob(self.archive + "/log-*")))
+            segment = pathlib.Path(max(glob.glob(self.archive + "/*/log-*")))
             whole = segment.read_bytes()
             segment.unlink()
             segment = segment.with_name(segment.name[:24] + ".open")
@@ -153,15 +154,22 @@ class Continuous(Case):
         self.assertTrue(offline("backup", "list", self.archive)["ok"])
         self.assertEqual(self.restored(self.archive)["keys"], 10)
 
-    def test_the_archiver_exits_when_a_new_cluster_has_replaced_its_own(self):
-        with Cluster(1) as cluster, Archiver(cluster, self.archive) as archiver:
+    def test_a_new_cluster_gets_an_archive_of_its_own_and_restore_does_not_guess(self):
+        with Cluster(1) as cluster, Archiver(cluster, self.archive, "--interval", "1s") as archiver:
             node = cluster.nodes[0]
-            archiver.wait_for(write(node, *["SET a 1"] * 20))
+            archiver.wait_for(write(node, *[f"SET k{i} 1" for i in range(20)]))
+            old = offline("backup", "list", self.archive)
             node.kill()
             shutil.rmtree(node.data_dir)
             node.start()
-            self.assertEqual(archiver.process.wait(30 * TIME_FACTOR), 1)
-            self.assertIn("of another cluster", archiver.told())
+            until(lambda: offline("backup", "list", self.archive)["archive"] != old["archive"], 30, "a second archive", 0.2)
+            archiver.wait_for(1)
+        new = offline("backup", "list", self.archive)
+        self.assertEqual(new["earlier_archives"], [old["archive"]])
+        self.assert_refused(rf"(?s)2 clusters.*--from {old['archive']}  \(.*--from {new['archive']}  \(", self.archive)
+        self.assertEqual(self.restored(old["archive"])["keys"], 20)
+        self.assertEqual(self.restored(new["archive"])["keys"], 0)
+        self.assertEqual(self.restored(self.archive, "--until", old["periods"][0]["last"]["time"])["keys"], 20)
 
     def test_a_failing_snapshot_is_retried_with_backoff(self):
         with Cluster(1) as cluster:
@@ -173,22 +181,6 @@ class Continuous(Case):
 
 
 class OneShot(Case):
-    def test_the_age_of_the_backup_outlasts_a_failover_a_snapshot_and_a_restart(self):
-        with Cluster(3) as cluster:
-            leader = cluster.wait_leader()
-            self.assertEqual(leader.raft()["raft_backup_age_seconds"], "-1")
-            self.assertEqual(cluster.call("RAFT.BACKUP", "DONE", 100_000_000), "OK")
-            leader.kill()
-            self.assertEqual(cluster.call("SAVE"), "OK")
-            cluster.kill_all()
-            cluster.start()
-            for node in cluster.nodes:
-                cluster.wait_caught_up(node)
-                self.assertIn(int(node.raft()["raft_backup_age_seconds"]), range(100_000, 101_000))
-            until(lambda: "The last backup is 27 h old" in cluster.run_cli("doctor").stdout, 20, "the finding", 0.2)
-            self.assertTrue(self.backup(cluster)["ok"])
-            self.assertIn(int(cluster.wait_leader().raft()["raft_backup_age_seconds"]), range(1000))
-
     def test_a_restored_file_founds_a_cluster_with_users_functions_and_settings(self):
         library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
         with Cluster(1) as cluster:
@@ -207,7 +199,7 @@ class OneShot(Case):
 
     def test_old_backups_are_removed_only_behind_one_that_is_good(self):
         def snapshots():
-            return sorted(int(name.split("-")[1]) for name in os.listdir(self.archive) if name.endswith(".rdb"))
+            return sorted(int(name.split("-")[1]) for name in os.listdir(archive_in(self.archive)) if name.endswith(".rdb"))
 
         def log_time():
             write(node, "SET a 1")
@@ -217,31 +209,51 @@ class OneShot(Case):
             node = cluster.nodes[0]
             old = [self.backup(cluster, "--keep", "1d")["snapshot_index"] for _ in range(3)]
             self.assertEqual(snapshots(), old)
-            self.assertEqual({os.stat(path).st_mode & 0o077 for path in [self.archive, *files_of(self.archive)]}, {0})
-            (damaged,) = glob.glob(f"{self.archive}/snapshot-{old[2]}-*")
+            self.assertEqual({os.stat(path).st_mode & 0o077 for path in [self.archive, archive_in(self.archive), *files_of(self.archive)]}, {0})
+            (damaged,) = glob.glob(f"{self.archive}/*/snapshot-{old[2]}-*")
             os.truncate(damaged, os.path.getsize(damaged) - 1)
             begin = log_time()
             until(lambda: log_time() > begin + 1000, 10, "a second has passed", 0.2)
             new = self.backup(cluster, "--keep", "1s")["snapshot_index"]
-            self.assertEqual(snapshots(), [old[1], old[2], new])
+            self.assertEqual(snapshots(), [old[1], new])
+            self.assertEqual(self.restored(self.archive, "--before_index", old[2] + 2)["warnings"], [])
+            os.rename(damaged + ".damaged", damaged)
             self.assertIn("can't be used", self.restored(self.archive, "--before_index", old[2] + 2)["warnings"][0])
             self.assertEqual(cluster.run_cli("backup", "--to", self.archive, "--keep", "7").returncode, 2)
 
-    def test_another_cluster_is_refused_even_if_it_has_the_same_id(self):
+    def test_clusters_with_the_same_id_do_not_share_an_archive(self):
         same_id = [f"--cluster_id={'a' * 40}"]
         with Cluster(1, same_id) as cluster:
+            first = self.backup(cluster)["archive"]
+            self.assertIn("is an archive itself", cluster.run_cli("backup", "--to", first).stderr)
+            began = int(cluster.nodes[0].raft()["raft_backup_first_time"])
+        before = files_of(first)
+        until(lambda: time.time() > began + 1, 10, "the next second")
+        with Cluster(1, same_id) as cluster:
+            self.assertNotEqual(self.backup(cluster, "--keep", "1s")["archive"], first)
+        self.assertEqual(files_of(first), before)
+
+    def test_a_cluster_that_was_set_back_to_an_earlier_state_is_refused(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            self.backup(cluster)
+            node.kill()
+            shutil.copytree(node.data_dir, earlier := os.path.join(self.home, "earlier"))
+            cluster.start()
             self.assertTrue(self.backup(cluster)["ok"])
-            self.assertIn("neither an archive nor empty", cluster.run_cli("backup", "--to", self.home).stderr)
-        before = files_of(self.archive)
-        for flags, error in (([], "is the archive of the cluster aaaa"), (same_id, "another cluster with the same id")):
-            with Cluster(1, flags) as cluster:
-                write(cluster.nodes[0], "SET a 1", "SET a 2", "SET a 3")
-                self.assertIn(error, self.backup(cluster, "--keep", "1s")["error"])
-        self.assertEqual(files_of(self.archive), before)
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            shutil.move(earlier, node.data_dir)
+            cluster.start()
+            write(node, *["SET a 1"] * 20)
+            before = files_of(self.archive)
+            self.assertIn("has another entry", self.backup(cluster, "--keep", "1s")["error"])
+            self.assertEqual(files_of(self.archive), before)
+            self.assertEqual(node.raft()["raft_backup_age_seconds"], "-1")
 
     def test_a_full_disk_leaves_no_partial_file_and_deletes_nothing(self):
         os.mkdir(disk := os.path.join(self.home, "disk"))
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", disk], capture_output=True).returncode != 0:
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=180k", "tmpfs", disk], capture_output=True).returncode != 0:
             self.skipTest("mount needs root")
         self.addCleanup(subprocess.run, ["umount", "--lazy", disk])
         self.archive, self.out = os.path.join(disk, "archive"), os.path.join(disk, "out.rdb")
@@ -268,7 +280,8 @@ class Restoring(Case):
             self.backup(cluster)
             self.flush = write(cluster.nodes[0], *[f"SET k{i} {i}" for i in range(10)], "FLUSHDB")
             self.backup(cluster)
-        self.segment = pathlib.Path(max(glob.glob(self.archive + "/log-*")))
+        self.archive = archive_in(self.archive)
+        (self.segment,) = (path for path in pathlib.Path(self.archive).glob("log-*") if b"FLUSHDB" in path.read_bytes())
         self.before_flush = ("--before_index", self.flush)
 
     def test_a_time_or_an_index_selects_the_writes(self):
@@ -285,7 +298,7 @@ class Restoring(Case):
 
     def test_a_command_that_the_cluster_has_skipped_later_is_left_out(self):
         whole = self.segment.read_bytes()
-        index = int(self.segment.stem.split("-")[2]) + 1
+        index = int(pathlib.Path(max(glob.glob(self.archive + "/log-*"))).stem.split("-")[2]) + 1
         decision = bytes([3, self.flush, 1])  # skip the first command of that entry
         record = struct.pack("<QQQII", index, 1, 1 << 60, 3, len(decision)) + decision
         header = whole[: whole.index(b"\n") + 1]
@@ -294,16 +307,16 @@ class Restoring(Case):
         self.assertEqual(self.restored(self.archive, "--before_index", self.flush + 1)["keys"], 10)
 
     def test_a_time_that_is_outside_or_unclear_is_refused(self):
-        for time, error in (
+        for moment, error in (
             ("2001-01-01 00:00:00", "It begins at"),
             ("2201-01-01T00:00:00Z", "Its last state before that"),
             ("2025-10-26 02:30:00", r"ambiguous.*02:30:00.000000\+02:00.*02:30:00.000000\+01:00"),
             ("2025-03-30 02:30:00", "does not exist here"),
             *((wrong, "is not a time") for wrong in ("2026-02-30 00:00:00", "2026-01-01", "2026-01-01 00:00:00 CET", "")),
         ):
-            self.assert_refused(error, self.archive, "--until", time, TZ="CET-1CEST,M3.5.0,M10.5.0/3")
+            self.assert_refused(error, self.archive, "--until", moment, TZ="CET-1CEST,M3.5.0,M10.5.0/3")
         self.assert_refused("it ends before entry", self.archive, "--before_index", 1000)
-        self.assert_refused("neither an archive nor a data directory", self.home)
+        self.assert_refused("has no archive, and is not a data directory", self.home)
         pathlib.Path(self.out).write_text("mine")
         self.assert_refused("is there already", self.archive)
 

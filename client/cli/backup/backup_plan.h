@@ -1,0 +1,31 @@
+// What raftkv-cli backup was asked to do.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/address.h"
+#include "client/cli/migrate/export.h"
+#include "storage/archive/location.h"
+
+namespace raftkv::client {
+
+struct BackupPlan {
+  std::vector<Address> nodes;
+  storage::Location location;  // has a folder for each cluster
+  bool follow = false;
+  std::chrono::seconds interval{0};            // between two uploads, checks and reports
+  std::chrono::seconds snapshot_every{0};      // only with `follow`
+  std::chrono::seconds reread_every{0};        // see ArchiveKeeper::Options
+  std::chrono::seconds max_age{0};             // after which the cluster warns; 0: never
+  std::optional<std::chrono::seconds> keep{};  // nothing: no file is ever removed
+  std::chrono::milliseconds retry_timeout{0};  // without `follow`: how long to retry after errors
+  std::chrono::seconds snapshot_time_max{0};
+  ExportProgress progress{};                         // of a snapshot; called in another thread
+  std::function<void(const std::string&)> notify{};  // gets messages, a sentence at a time
+};
+
+}  // namespace raftkv::client

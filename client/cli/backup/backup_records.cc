@@ -1,0 +1,83 @@
+#include "client/cli/backup/backup_records.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <thread>
+
+#include "storage/archive/archive.h"
+
+namespace raftkv::client {
+
+std::string archive_name(const NodeStatus& node) {
+  const uint64_t first = node.info.number("raft_backup_first_time").value_or(0);
+  if (first == 0) return "";
+  return storage::archive_folder_name(static_cast<int64_t>(first),
+                                      node.info.text("raft_cluster_id"));
+}
+
+std::map<std::string, std::chrono::seconds> recorded_max_ages(const NodeStatus& node) {
+  constexpr std::string_view kKey = ",location=";  // comes last, because it may contain commas
+  std::map<std::string, std::chrono::seconds> all;
+  for (size_t i = 0;; ++i) {
+    const std::string_view line = node.info.text(fmt::format("raft_backup{}", i));
+    if (!line.contains(kKey)) return all;
+    all.emplace(line.substr(line.find(kKey) + kKey.size()),
+                info_number(info_part(line, "max_age")).value_or(0));
+  }
+}
+
+std::expected<NodeStatus, SourceError> find_leader(ClusterProbe& probe,
+                                                   std::chrono::milliseconds timeout) {
+  for (const Deadline deadline = Clock::now() + timeout;;) {
+    const ClusterStatus status = probe.ask(kNodeTimeout);
+    if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
+    if (const NodeStatus* leader = status.leader()) return *leader;
+    const NodeStatus& first = status.nodes.front();
+    const SourceError error = std::ranges::any_of(status.nodes, &NodeStatus::up)
+                                  ? SourceError{"no leader is known"}
+                                  : source_error(first.address, first.error).error();
+    if (error.final || Clock::now() >= deadline) return std::unexpected(error);
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  }
+}
+
+std::expected<Reply, SourceError> send_backup_command(const NodeStatus& leader,
+                                                      std::vector<std::string> arguments) {
+  const Deadline deadline = Clock::now() + 5 * kNodeTimeout;
+  auto connection = Connection::connect(leader.address, deadline);
+  if (!connection) return source_error(leader.address, connection.error());
+  arguments.insert(arguments.begin(), "RAFT.BACKUP");
+  connection->append(arguments);
+  auto reply = connection->receive(deadline);
+  if (!reply) return source_error(leader.address, reply.error());
+  if (reply->is_error()) return source_error(leader.address, reply->text);
+  return *std::move(reply);
+}
+
+std::expected<Reply, SourceError> expect_backup(const NodeStatus& leader,
+                                                const std::string& location,
+                                                std::chrono::seconds max_age) {
+  return send_backup_command(leader, {"EXPECT", location, std::to_string(max_age.count())});
+}
+
+std::string as_recorded_problem(std::string text) {
+  constexpr size_t kBytesMax = 500;
+  // The end of a message has the cause.
+  if (text.size() > kBytesMax) text.replace(kBytesMax / 2, text.size() - kBytesMax, " ... ");
+  std::ranges::replace_if(
+      text, [](unsigned char c) { return c < ' '; }, ' ');
+  return text;
+}
+
+std::expected<void, SourceError> request_digest_after(const NodeStatus& leader, uint64_t index) {
+  if (leader.info.number("raft_digest_last_index") > index ||
+      leader.info.number("raft_digest_in_progress") == 1) {
+    return {};
+  }
+  const auto reply = send_backup_command(leader, {"DIGEST"});
+  if (!reply) return std::unexpected(reply.error());
+  return {};
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,143 @@
+#include "server/replica/state/backup_records.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+
+#include "base/wire.h"
+#include "server/command/core/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kUsPerSecond = 1'000'000;
+
+uint64_t backup_number(std::string_view argument) {
+  return static_cast<uint64_t>(parse_integer(argument).value_or(0));
+}
+
+}  // namespace
+
+void BackupRecords::run(StateOperation operation, DataContext& context, uint64_t now_us) {
+  if (data::UndoLog& undo = context.databases.undo(); undo.needs_record()) {
+    undo.add([this, before = *this] { *this = before; }, 0);
+  }
+  const Args args = context.args;
+  const std::string location(args[2]);
+  if (operation == StateOperation::kEndBackup) {
+    return context.reply.integer(static_cast<int64_t>(records_.erase(location)));
+  }
+  if (first_unix_s_ == 0) {
+    const int64_t unix_ms = context.to_unix(static_cast<data::TimeMs>(now_us / 1000));
+    first_unix_s_ = std::max<int64_t>(unix_ms / 1000, 1);
+  }
+  Record& record = record_of(location);
+  if (operation == StateOperation::kRecordVerification) {
+    add_verification(record, args, now_us);
+    return context.reply.bulk(record.failure);
+  }
+  record.reported_us = now_us;
+  if (operation == StateOperation::kExpectBackup) {
+    record.max_age_s = backup_number(args[3]);
+    return context.reply.ok();
+  }
+  if (parse_integer(args[3]) >= 0) record.restorable_us = std::min(backup_number(args[3]), now_us);
+  record.problem = args[4];
+  context.reply.integer(static_cast<int64_t>(record.failed_us));
+}
+
+BackupRecords::Record& BackupRecords::record_of(const std::string& location) {
+  if (records_.size() >= kLocationsMax && !records_.contains(location)) {
+    // A backup that is expected goes last, so that single backups can't end its warning.
+    records_.erase(std::ranges::min_element(records_, {}, [](const auto& one) {
+      return std::pair(one.second.max_age_s != 0, one.second.reported_us);
+    }));
+  }
+  return records_[location];
+}
+
+void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us) {
+  const uint64_t began_us = now_us - std::min(backup_number(args[3]), now_us / 1000) * 1000;
+  const uint64_t restored_us = std::min(backup_number(args[4]), now_us);
+  // Otherwise the archiver has reported meanwhile, and knows a newer state of the archive.
+  const bool current = record.reported_us <= began_us;
+  const uint64_t age_s = (began_us - std::min(restored_us, began_us)) / kUsPerSecond;
+  record.failure = args[5];
+  if (record.failure.empty() && current && restored_us < record.restorable_us) {
+    record.failure = "the archive has lost its newest writes";
+  } else if (record.failure.empty() && record.max_age_s != 0 && age_s > record.max_age_s) {
+    record.failure = fmt::format("its newest state was {} s old, and only {} s are allowed", age_s,
+                                 record.max_age_s);
+  }
+  if (current) record.restorable_us = restored_us;
+  if (record.failure.empty()) {
+    record.verified_us = now_us;
+    record.failed_us = 0;
+  } else if (record.failed_us == 0) {
+    record.failed_us = now_us;
+  }
+}
+
+BackupsStatus BackupRecords::status(uint64_t now_us) const {
+  const auto age_s = [now_us](uint64_t time_us) -> std::optional<uint64_t> {
+    if (time_us == 0) return std::nullopt;
+    return (now_us - std::min(time_us, now_us)) / kUsPerSecond;
+  };
+  BackupsStatus status{.first_unix_s = first_unix_s_};
+  for (const auto& [location, record] : records_) {
+    status.all.push_back({.location = location,
+                          .max_age_s = record.max_age_s,
+                          .age_s = age_s(record.restorable_us),
+                          .verified_age_s = age_s(record.verified_us),
+                          .problem = record.problem,
+                          .failure = record.failure});
+  }
+  return status;
+}
+
+std::string BackupRecords::encode() const {
+  std::string bytes;
+  if (first_unix_s_ == 0) return bytes;
+  put_varint(bytes, static_cast<uint64_t>(first_unix_s_));
+  for (const auto& [location, record] : records_) {
+    for (const std::string* text : {&location, &record.problem, &record.failure}) {
+      put_varint(bytes, text->size());
+      bytes += *text;
+    }
+    for (const uint64_t number : {record.max_age_s, record.restorable_us, record.reported_us,
+                                  record.verified_us, record.failed_us}) {
+      put_varint(bytes, number);
+    }
+  }
+  return bytes;
+}
+
+std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
+  BackupRecords decoded;
+  WireReader reader(bytes);
+  decoded.first_unix_s_ = static_cast<int64_t>(reader.varint("the first time"));
+  while (!reader.rest().empty()) {
+    std::string location;
+    Record record;
+    for (std::string* text : {&location, &record.problem, &record.failure}) {
+      *text = reader.take(reader.varint("a length"), "a text");
+    }
+    for (uint64_t* number : {&record.max_age_s, &record.restorable_us, &record.reported_us,
+                             &record.verified_us, &record.failed_us}) {
+      *number = reader.varint("a time");
+    }
+    decoded.records_[location] = std::move(record);
+  }
+  if (reader.failed() || decoded.records_.size() > kLocationsMax) return std::nullopt;
+  return decoded;
+}
+
+data::Keyspace::Digest BackupRecords::digest() const {
+  const std::string bytes = encode();
+  if (bytes.empty()) return {};
+  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
+  return {hash.low64, hash.high64};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,55 @@
+// Which backups the cluster expects, and what they can restore (RAFT.BACKUP). This is replicated
+// state, so that every node knows it, also after a failover or a restart.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/command/core/command.h"
+#include "server/stats/backup_status.h"
+#include "storage/snapshot/snapshot_part.h"
+
+namespace raftkv::server {
+
+class BackupRecords final : public storage::SnapshotPart {
+ public:
+  // A further location displaces the one that was heard of least recently.
+  static constexpr size_t kLocationsMax = 16;
+
+  static constexpr std::string_view kName = "backups";
+  std::string_view name() const override { return kName; }
+  void begin_scan(Take take) override { take(encode()); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
+  // Nothing if the bytes are not those of this part.
+  static std::optional<BackupRecords> decode(std::string_view bytes);
+
+  // Executes a subcommand whose arguments are valid. All times are those of the log's clock.
+  void run(StateOperation operation, DataContext& context, uint64_t now_us);
+  BackupsStatus status(uint64_t now_us) const;
+  data::Keyspace::Digest digest() const;
+
+ private:
+  // A time of 0 means never.
+  struct Record {
+    uint64_t max_age_s = 0;
+    uint64_t restorable_us = 0;  // the newest moment that can be restored
+    uint64_t reported_us = 0;    // the last command of the archiver
+    uint64_t verified_us = 0;
+    uint64_t failed_us = 0;  // the first failed verification since the last good one
+    std::string problem;
+    std::string failure;
+  };
+
+  Record& record_of(const std::string& location);
+  static void add_verification(Record& record, Args args, uint64_t now_us);
+  std::string encode() const;
+
+  int64_t first_unix_s_ = 0;
+  std::map<std::string, Record> records_;  // by location
+};
+
+}  // namespace raftkv::server

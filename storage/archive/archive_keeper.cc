@@ -1,0 +1,250 @@
+#include "storage/archive/archive_keeper.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <ranges>
+#include <sstream>
+#include <utility>
+
+namespace raftkv::storage {
+namespace {
+
+// Bounds the copies of a remote archive's segments on the local disk.
+constexpr uint64_t kFetchBytesMax = uint64_t{256} << 20;
+
+std::string name_of(const std::string& path) {
+  return std::filesystem::path(path).filename();
+}
+
+}  // namespace
+
+void ArchiveKeeper::set_listing(std::vector<StoredFile> listing) {
+  std::map<std::string, KnownFile> all;
+  for (StoredFile& listed : listing) {
+    KnownFile file;
+    if (const auto before = known_.find(listed.name); before != known_.end()) {
+      file = before->second;
+      if (file.size != listed.size || (!file.stamp.empty() && file.stamp != listed.stamp)) {
+        file = {.changed = true};
+      }
+    }
+    file.size = listed.size;
+    file.stamp = std::move(listed.stamp);
+    all.emplace(std::move(listed.name), std::move(file));
+  }
+  known_ = std::move(all);
+}
+
+void ArchiveKeeper::add_uploaded(const std::string& name, uint64_t size, LogPosition end) {
+  known_[name] = {.size = size, .read_at = Clock::now(), .end = end};
+}
+
+void ArchiveKeeper::distrust() {
+  for (auto& [name, file] : known_) file.read_at.reset();
+}
+
+ArchiveKeeper::KnownFile& ArchiveKeeper::known(const std::string& path) {
+  return known_[name_of(path)];
+}
+
+bool ArchiveKeeper::is_due(const KnownFile& file) const {
+  return !file.read_at || Clock::now() >= *file.read_at + options_.read_again_after;
+}
+
+void ArchiveKeeper::update_archive() {
+  std::vector<StoredFile> names;
+  for (const auto& [name, file] : known_) names.push_back({name, file.size, ""});
+  archive_ = archive_of(archive_.files, archive_.cluster_id, names);
+}
+
+// Fails only in an outage. A file that can't be downloaded is then missing, and so is not used.
+std::expected<void, Error> ArchiveKeeper::fetch(std::span<const std::string> paths) {
+  auto fetched = archive_.files->fetch(paths);
+  if (fetched || fetched.error().code != ErrorCode::kCorruption) return fetched;
+  damage_.push_back(fetched.error().text);
+  return {};
+}
+
+std::expected<Chain, Error> ArchiveKeeper::check(raft::Index written) {
+  update_archive();
+  Chain chain;
+  if (auto marked = check_marker(); !marked) return std::unexpected(marked.error());
+  if (auto found = find_base(chain); !found) return std::unexpected(found.error());
+  std::vector<const Segment*> due;
+  for (const Segment& segment : archive_.segments) {
+    if (segment.last > chain.base.index && is_due(known(segment.path))) due.push_back(&segment);
+  }
+  if (auto done = read(due); !done) return std::unexpected(done.error());
+
+  chain.end = chain.base;
+  for (const Segment& segment : archive_.segments) {
+    const LogPosition end = known(segment.path).end;
+    const bool follows = chain.base.index != 0 && segment.first <= chain.end.index + 1;
+    if (follows && end.index > chain.end.index) chain.end = end;
+    newest_ = std::max(newest_, end.index);
+  }
+  newest_ = std::max({newest_, written, chain.end.index});
+  chain.broken = chain.base.index == 0 || chain.end.index < newest_;
+  // A broken chain is reported without delay.
+  if (auto done = chain.broken ? std::expected<void, Error>() : check_older_files(chain.base.index);
+      !done) {
+    return std::unexpected(done.error());
+  }
+  chain.damage = std::exchange(damage_, {});
+  return chain;
+}
+
+std::expected<void, Error> ArchiveKeeper::check_marker() {
+  const std::string path = fmt::format("{}/{}", archive_.files->directory(), kArchiveFile);
+  if (!is_due(known(path))) return {};
+  const std::string marker = archive_marker(archive_.cluster_id);
+  std::stringstream content;
+  if (known(path).size == marker.size()) {
+    if (auto fetched = fetch({&path, 1}); !fetched) return fetched;
+    content << std::ifstream(path).rdbuf();
+    archive_.files->release();
+  }
+  if (content.str() == marker) {
+    known(path).read_at = Clock::now();
+    return {};
+  }
+  auto written = archive_.files->location().write(kArchiveFile, marker);
+  if (written) add_uploaded(name_of(path), marker.size(), {});
+  // A directory that is gone must be reported as a broken chain, and not as an outage.
+  return archive_.files->location().is_remote() ? written : std::expected<void, Error>();
+}
+
+std::expected<void, Error> ArchiveKeeper::find_base(Chain& chain) {
+  for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
+    if (is_due(known(snapshot.path))) {
+      if (auto done = read(snapshot); !done) return done;
+    }
+    chain.base = known(snapshot.path).end;
+    if (chain.base.index != 0) break;
+  }
+  return {};
+}
+
+std::expected<void, Error> ArchiveKeeper::check_older_files(raft::Index base) {
+  const auto deadline = Clock::now() + options_.time_for_older_files;
+  const bool remote = archive_.files->location().is_remote();
+  const auto wanted = [&](const std::string& path) {
+    const KnownFile& file = known(path);
+    return !file.read_at && (file.changed || !remote) && Clock::now() < deadline;
+  };
+  for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
+    if (!wanted(snapshot.path)) continue;
+    if (auto done = read(snapshot); !done) return done;
+  }
+  for (const Segment& segment : std::views::reverse(archive_.segments)) {
+    if (segment.last > base || !wanted(segment.path)) continue;
+    const Segment* one = &segment;
+    if (auto done = read({&one, 1}); !done) return done;
+  }
+  return {};
+}
+
+std::expected<void, Error> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {
+  if (auto fetched = fetch({&snapshot.path, 1}); !fetched) return fetched;
+  const auto header = verify_archived(snapshot, archive_.cluster_id);
+  archive_.files->release();
+  KnownFile& file = known(snapshot.path);
+  file.read_at = Clock::now();
+  file.end = header ? LogPosition{header->meta.index, header->meta.time_us} : LogPosition();
+  if (!header) set_aside(snapshot.path, header.error(), "");
+  return {};
+}
+
+std::expected<void, Error> ArchiveKeeper::read(std::span<const Segment* const> segments) {
+  while (!segments.empty()) {
+    std::vector<std::string> paths;
+    for (uint64_t bytes = 0; paths.size() < segments.size() && bytes < kFetchBytesMax;) {
+      paths.push_back(segments[paths.size()]->path);
+      bytes += known(paths.back()).size;
+    }
+    if (auto fetched = fetch(paths); !fetched) return fetched;
+    for (const Segment* segment : segments.first(paths.size())) {
+      KnownFile& file = known(segment->path);
+      file.read_at = Clock::now();
+      file.end = {};
+      const auto read = read_archived_segment(archive_, *segment, [&file](const auto& entry) {
+        file.end = {entry.index, entry.time_us};
+        return true;
+      });
+      if (read) continue;
+      if (segment->open) {  // only its writer may rename it
+        damage_.push_back(archive_.files->with_stored_names(read.error().text));
+      } else {
+        set_aside(segment->path, read.error(),
+                  file.end.index == 0 ? "" : segment_name(segment->first, file.end.index));
+      }
+    }
+    archive_.files->release();
+    segments = segments.subspan(paths.size());
+  }
+  return {};
+}
+
+// A segment whose first entries are intact gets `intact_name`, so that these can still be restored.
+void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
+                              std::string intact_name) {
+  std::string text = archive_.files->with_stored_names(error.text);
+  const std::string name = name_of(path);
+  // After any other error the file may be intact.
+  if (error.code == ErrorCode::kCorruption || error.code == ErrorCode::kRefused ||
+      error.code == ErrorCode::kUnsupportedFormat) {
+    const bool usable = !intact_name.empty() && !known_.contains(intact_name);
+    const std::string to = usable ? std::move(intact_name) : name + std::string(kDamagedSuffix);
+    const auto renamed = archive_.files->location().rename(name, to);
+    text += renamed ? "; it is now " + to : "; " + renamed.error().text;
+    if (renamed) {
+      known_[to] = known_[name];
+      known_[to].stamp.clear();
+    }
+  }
+  damage_.push_back(std::move(text));
+}
+
+std::expected<size_t, Error> ArchiveKeeper::remove_before(uint64_t time_us) {
+  update_archive();
+  raft::Index base = 0;
+  for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
+    const KnownFile& file = known(snapshot.path);
+    if (!file.read_at) {
+      const auto header = archive_.files->read_header(snapshot.path);
+      if (!header || header->meta.time_us > time_us) continue;
+    } else if (file.end.index == 0 || file.end.time_us > time_us) {
+      continue;
+    }
+    if (auto done = is_due(file) ? read(snapshot) : std::expected<void, Error>(); !done) {
+      return std::unexpected(done.error());
+    }
+    if ((base = file.end.index) != 0) break;
+  }
+  if (base == 0) return 0;
+  // Always keep the last segment: its last index tells the backup where to resume.
+  raft::Index end = 0;
+  for (const Segment& segment : archive_.segments) {
+    end = std::max(end, segment.open ? segment.first : segment.last);
+  }
+  std::vector<std::string> names;
+  for (const auto& [name, file] : known_) {
+    StoredFile plain{name, 0, ""};
+    if (name.ends_with(kDamagedSuffix)) plain.name.resize(name.size() - kDamagedSuffix.size());
+    const Archive one = archive_of(archive_.files, "", {&plain, 1});
+    if ((!one.snapshots.empty() && one.snapshots[0].id.index < base) ||
+        (!one.segments.empty() && one.segments[0].last < std::min(base + 1, end))) {
+      names.push_back(name);
+    }
+  }
+  if (auto removed = archive_.files->location().remove(names); !removed) {
+    return std::unexpected(removed.error());
+  }
+  for (const std::string& name : names) known_.erase(name);
+  return names.size();
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,91 @@
+// Looks after the files that are in an archive: finds the newest state that they can restore, sets
+// damaged files aside, and removes old ones. It remembers what it has read, so a check reads only
+// the files that are new, have changed, or are due again. Calls wait for the disk or the network.
+// One thread at a time; an ArchiveWriter may work meanwhile.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "storage/archive/archive.h"
+
+namespace raftkv::storage {
+
+// A state of the cluster. Index 0: none.
+struct LogPosition {
+  raft::Index index = 0;
+  uint64_t time_us = 0;  // on the log's clock
+};
+
+// The newest intact snapshot, and the intact entries that follow it without a gap.
+struct Chain {
+  LogPosition base;
+  LogPosition end;
+  bool broken = true;                 // it lacks a snapshot, or entries that the archive has had
+  std::vector<std::string> damage{};  // what this check has found, a sentence for each file
+};
+
+class ArchiveKeeper {
+ public:
+  struct Options {
+    // The files of the chain are read again after this time, even if they look unchanged.
+    std::chrono::seconds read_again_after{0};
+    // How long each check may spend on older files that it has never read. In a remote archive it
+    // reads older files only if they have changed.
+    std::chrono::milliseconds time_for_older_files{0};
+  };
+
+  ArchiveKeeper(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id, Options options)
+      : archive_{std::move(files), std::move(cluster_id)}, options_(options) {}
+
+  // Replaces what is known about which files exist.
+  void set_listing(std::vector<StoredFile> listing);
+  // Adds a file that was read before its upload, and ends with `end`. That spares a download.
+  void add_uploaded(const std::string& name, uint64_t size, LogPosition end);
+  // Makes the next check read the whole chain.
+  void distrust();
+  size_t file_count() const { return known_.size(); }
+
+  // `written`: the archive was given the entries up to this one. An error means that the store
+  // can't be reached, and says nothing about the archive.
+  [[nodiscard]] std::expected<Chain, Error> check(raft::Index written);
+  // Removes what is not needed to restore the state at `time_us`, or any later one. The snapshot
+  // that is needed for this is verified first. Returns the number of files.
+  [[nodiscard]] std::expected<size_t, Error> remove_before(uint64_t time_us);
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  struct KnownFile {
+    uint64_t size = 0;
+    std::string stamp{};  // empty until a listing has shown the file
+    bool changed = false;
+    std::optional<Clock::time_point> read_at{};
+    LogPosition end{};  // of the intact part, when it was read
+  };
+
+  KnownFile& known(const std::string& path);
+  bool is_due(const KnownFile& file) const;
+  void update_archive();
+  std::expected<void, Error> fetch(std::span<const std::string> paths);
+  std::expected<void, Error> check_marker();
+  std::expected<void, Error> find_base(Chain& chain);
+  std::expected<void, Error> check_older_files(raft::Index base);
+  std::expected<void, Error> read(const ArchivedSnapshot& snapshot);
+  std::expected<void, Error> read(std::span<const Segment* const> segments);
+  void set_aside(const std::string& path, const Error& error, std::string intact_name);
+
+  Archive archive_;
+  const Options options_;
+  std::map<std::string, KnownFile> known_;  // by name
+  raft::Index newest_ = 0;                  // the highest index that the archive has had
+  std::vector<std::string> damage_;         // not yet returned by check()
+};
+
+}  // namespace raftkv::storage

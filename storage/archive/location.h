@@ -1,0 +1,70 @@
+// Where backups are kept: a directory, s3://bucket/path, or remote:path of rclone. The program
+// rclone does all transfers, credentials and encryption. Calls wait for the disk or the network;
+// any thread. Errors name the location and say why.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+
+namespace raftkv::storage {
+
+struct StoredFile {
+  std::string name;  // that of a folder ends with '/'
+  uint64_t size = 0;
+  std::string stamp;  // changes when the file is written
+};
+
+class Location {
+ public:
+  // A text with ':' before its first '/' is remote.
+  [[nodiscard]] static std::expected<Location, Error> parse(const std::string& text);
+  static Location directory(const std::string& path) { return Location(path, "", path); }
+
+  bool is_remote() const { return !remote_.empty(); }
+  // For messages, and for the cluster's records. It lacks the options of an rclone connection
+  // string, which may be secrets.
+  const std::string& text() const { return text_; }
+  // The same for all spellings of a directory.
+  std::string canonical_text() const;
+  // What parse() takes; for a directory, its path.
+  std::string argument() const { return is_remote() ? remote_ + path_ : path_; }
+  std::string name() const;  // the last part of the path
+  Location operator/(std::string_view name) const;
+  Location parent() const;
+
+  // Ascending by name; empty if the folder does not exist.
+  [[nodiscard]] std::expected<std::vector<StoredFile>, Error> list() const;
+  [[nodiscard]] std::expected<void, Error> write(std::string_view name,
+                                                 std::string_view content) const;
+  [[nodiscard]] std::expected<void, Error> rename(std::string_view from, std::string_view to) const;
+  [[nodiscard]] std::expected<void, Error> remove(std::span<const std::string> names) const;
+
+  // Only for a remote location. download() skips files that do not exist.
+  [[nodiscard]] std::expected<void, Error> upload(const std::string& path) const;
+  [[nodiscard]] std::expected<void, Error> download(std::span<const std::string> names,
+                                                    const std::string& directory) const;
+  [[nodiscard]] std::expected<std::string, Error> read_start(std::string_view name,
+                                                             size_t bytes) const;
+
+ private:
+  Location(std::string text, std::string remote, std::string path)
+      : text_(std::move(text)), remote_(std::move(remote)), path_(std::move(path)) {}
+
+  Location with_path(std::string path) const;
+  std::expected<std::vector<StoredFile>, Error> list_directory() const;
+  std::expected<std::string, Error> rclone(std::string_view verb,
+                                           std::vector<std::string> arguments,
+                                           std::string_view input = "") const;
+
+  std::string text_;    // ends with path_
+  std::string remote_;  // as rclone wants it, up to the ':' before the path
+  std::string path_;
+};
+
+}  // namespace raftkv::storage

@@ -1,0 +1,179 @@
+"""What the cluster says about its backups is true: the age, the doctor's warning, and raftkv-cli backup verify."""
+
+import glob
+import os
+import pathlib
+import shutil
+import struct
+import subprocess
+import unittest.mock
+
+from tests.harness.archiver import Archiver, archive_in, backup_age, backup_warning, offline, online
+from tests.harness.cluster import Cluster, main, until
+from tests.harness.rdb_payloads import crc64
+from tests.integration.storage.backup_test import Case, files_of, write
+
+FAST = ("--interval", "1s")
+
+
+def snapshots(archive):
+    return sorted(glob.glob(archive + "/*/snapshot-*.rdb"), key=lambda path: int(path.split("-")[-2]))
+
+
+class Health(Case):
+    def verify(self, cluster):
+        return online(cluster, "backup", "verify", "--from", self.archive)
+
+    def test_a_broken_chain_is_reported_and_then_mended(self):
+        def truncate_the_log():
+            os.truncate(max(glob.glob(self.archive + "/*/log-*")), 60)
+
+        damages = (lambda: os.remove(snapshots(self.archive)[-1]), lambda: shutil.rmtree(self.archive))
+        with Cluster(1) as cluster, Archiver(cluster, self.archive, *FAST) as archiver:
+            node = cluster.nodes[0]
+            for damage in damages:
+                until(lambda: backup_age(cluster) >= 0, 30, "the first report")
+                write(node, "SET a 1", "ACL SETUSER default -raft.snapshot")
+                damage()
+                until(lambda: backup_age(cluster) == -1, 30, "the age says so")
+                self.assertIn("Nothing can be restored", backup_warning(cluster))
+                write(node, "ACL SETUSER default +@all")
+                until(lambda: backup_age(cluster) >= 0, 60, "a new snapshot")
+                self.assertEqual(backup_warning(cluster), "")
+                self.assertEqual(self.verify(cluster)["keys"], 1)
+            truncate_the_log()
+            index = write(node, "SET b 1")
+            archiver.wait_for(index)
+            until(lambda: offline("backup", "list", self.archive)["ok"], 30, "the archive is whole", 0.2)
+
+    def test_an_archiver_that_starts_on_a_truncated_snapshot_takes_a_new_one(self):
+        with Cluster(1) as cluster:
+            write(cluster.nodes[0], "SET a 1")
+            self.backup(cluster)
+            os.truncate(snapshots(self.archive)[0], 400)
+            with Archiver(cluster, self.archive, *FAST) as archiver:
+                self.assertEqual(self.verify(cluster)["keys"], 1)
+                self.assertRegex(archiver.told(), r"can't be used.*it is now snapshot-\S+\.damaged")
+            self.assertTrue(offline("backup", "list", self.archive)["ok"])
+
+    def test_a_backup_that_never_worked_or_has_stopped_is_a_warning_until_it_is_ended(self):
+        other = os.path.join(self.home, "other")
+        with Cluster(1) as cluster:
+            self.assertEqual(backup_warning(cluster), "")
+            online(cluster, "backup", "expect", self.archive + "/")
+            self.assertIn(f"Nothing can be restored from the backup at {self.archive}.", backup_warning(cluster))
+            self.backup(cluster)
+            self.assertEqual(backup_warning(cluster), "")
+            self.backup(cluster, "--max_age", "1s")
+            until(lambda: "only 1" in backup_warning(cluster), 30, "the backup is too old", 0.2)
+            self.assertTrue(online(cluster, "backup", "--to", other, "--max_age", "none")["ok"])
+            self.assertIn(f"backup end --to {self.archive}", backup_warning(cluster), "another backup does not hide it")
+            self.assertEqual(cluster.nodes[0].raft()["raft_backups_failing"], "1")
+            self.assertIn(f"only at {self.archive}", online(cluster, "backup", "end", "/elsewhere")["error"])
+            self.assertTrue(online(cluster, "backup", "end", self.archive)["ok"])
+            self.assertEqual(backup_warning(cluster), "")
+
+    def test_the_records_outlast_a_failover_a_snapshot_and_a_restart(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_leader()
+            self.assertEqual(backup_age(cluster), -1)
+            self.assertEqual(cluster.call("RAFT.BACKUP", "EXPECT", self.archive, 3600), "OK")
+            then_us = (int(leader.raft()["raft_log_time_ms"]) - 100_000_000) * 1000
+            self.assertEqual(cluster.call("RAFT.BACKUP", "DONE", self.archive, then_us, "no route"), 0)
+            leader.kill()
+            self.assertEqual(cluster.call("SAVE"), "OK")
+            cluster.kill_all()
+            cluster.start()
+            for node in cluster.nodes:
+                cluster.wait_caught_up(node)
+                self.assertIn(int(node.raft()["raft_backup_age_seconds"]), range(100_000, 101_000))
+            self.assertRegex(backup_warning(cluster), "is 27 h old.*no route")
+            self.assertTrue(self.backup(cluster)["ok"])
+            self.assertIn(backup_age(cluster), range(1000))
+            self.assertGreater(self.verify(cluster)["compared_index"], 0)
+
+    def test_the_number_and_size_of_records_are_limited(self):
+        with Cluster(1) as cluster:
+            cluster.call("RAFT.BACKUP", "EXPECT", "/expected", 60)
+            for number in range(20):
+                cluster.call("RAFT.BACKUP", "DONE", f"/{number}", 0, "")
+            self.assertEqual(sum("location=" in value for value in cluster.nodes[0].raft().values()), 16)
+            self.assertIn("/expected", backup_warning(cluster))
+            for wrong in (("EXPECT", "/a", -1), ("EXPECT", "a" * 513, 1), ("DONE", "/a", 1, "a\r\nb"), ("DONE", "/a", "x", "")):
+                self.assertIn("ERR", str(cluster.call("RAFT.BACKUP", *wrong)))
+
+    def test_verify_finds_wrong_data_behind_right_checksums_and_the_archiver_takes_a_new_snapshot(self):
+        with Cluster(1) as cluster:
+            write(cluster.nodes[0], "SET a genuine")
+            self.backup(cluster)
+            before = files_of(self.archive)
+            self.assertTrue(self.verify(cluster)["recorded"])
+            self.assertEqual(files_of(self.archive), before)
+            self.assertIn(int(cluster.nodes[0].raft()["raft_backup_verified_age_seconds"]), range(100))
+
+            snapshot = pathlib.Path(snapshots(self.archive)[0])
+            forged = snapshot.read_bytes()[:-8].replace(b"genuine", b"forgery")
+            snapshot.write_bytes(forged + struct.pack("<Q", crc64(forged)))
+            self.assertIn("other data than the cluster had", self.verify(cluster)["error"])
+            self.assertEqual(backup_age(cluster), -1)
+            with Archiver(cluster, self.archive, *FAST) as archiver:
+                until(lambda: "snapshot at index" in archiver.told(), 30, "a new snapshot")
+                until(lambda: "failed its verification" in backup_warning(cluster), 30, "only a verification ends it", 0.2)
+                self.assertTrue(self.verify(cluster)["ok"])
+                self.assertEqual(backup_warning(cluster), "")
+
+    def test_verify_notices_that_the_newest_writes_are_gone(self):
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            old = files_of(self.archive)
+            self.backup(cluster)
+            for path in files_of(self.archive).keys() - old.keys():
+                os.remove(path)
+            self.assertIn("lost its newest writes", self.verify(cluster)["error"])
+            self.assertIn("lost its newest writes", backup_warning(cluster))
+
+    def test_a_restore_needs_neither_the_marker_nor_write_access(self):
+        with Cluster(1) as cluster:
+            write(cluster.nodes[0], "SET a 1")
+            self.backup(cluster)
+        for name in ("ARCHIVE", ".lock"):
+            os.remove(os.path.join(archive_in(self.archive), name))
+        before = files_of(self.archive), os.stat(archive_in(self.archive)).st_mtime_ns
+        self.assertEqual(self.restored(self.archive)["keys"], 1)
+        self.assertEqual((files_of(self.archive), os.stat(archive_in(self.archive)).st_mtime_ns), before)
+
+
+class Rclone(Case):
+    def test_an_encrypting_remote_works_and_its_password_is_not_recorded(self):
+        password = subprocess.run(["rclone", "obscure", "open sesame"], check=True, capture_output=True, text=True).stdout.strip()
+        remote = f":crypt,remote='{self.archive}',password='{password}':raftkv"
+        os.mkdir(scratch := os.path.join(self.home, "scratch"))
+        with unittest.mock.patch.dict(os.environ, TMPDIR=scratch), Cluster(1) as cluster:
+            index = write(cluster.nodes[0], "SET secret plaintext")
+            self.assertTrue(online(cluster, "backup", "--to", remote)["ok"])
+            self.assertTrue(online(cluster, "backup", "verify", remote)["recorded"])
+            self.assertRegex(cluster.nodes[0].raft()["raft_backup0"], "location=:crypt:raftkv$")
+            self.assertNotIn(b"plaintext", b"".join(files_of(self.archive).values()))
+            self.assertIn("it begins after", offline("restore", remote, "--before_index", index, "--out", self.out)["error"])
+            self.assertEqual(os.listdir(scratch), [])
+
+            largest = pathlib.Path(max(files_of(self.archive), key=os.path.getsize))
+            largest.write_bytes(largest.read_bytes()[:-20] + bytes(20))
+            self.assertFalse(online(cluster, "backup", "verify", remote)["ok"])
+            archiver = Archiver(cluster, remote, *FAST, log=self.out + ".log")
+            archiver.start()
+            self.addCleanup(archiver.kill)
+            until(lambda: "snapshot at index" in archiver.told(), 60, "a file that rclone refuses is no outage")
+            self.assertTrue(online(cluster, "backup", "verify", remote)["ok"])
+
+    def test_a_wrong_location_is_explained(self):
+        with Cluster(1) as cluster:
+            self.assertIn("is not a location", cluster.run_cli("backup", "--to", "https://example.invalid/a").stderr)
+            failed = online(cluster, "backup", "--to", "unknown:a")
+            self.assertRegex(failed["error"], "cannot list unknown:a: rclone: .*config")
+            self.assertIn("cannot list unknown:a", backup_warning(cluster))
+        self.assertIn("apt install rclone", offline("backup", "list", "s3://a/b", PATH="/nowhere")["error"])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,100 @@
+"""Backups to s3://, with a real S3 server."""
+
+import glob
+import os
+import pathlib
+import unittest.mock
+
+from tests.harness.archiver import Archiver, backup_age, backup_warning, offline, online
+from tests.harness.cluster import Cluster, main, until
+from tests.harness.s3 import S3Server
+from tests.integration.storage.backup_test import Case, write
+
+LOCATION = "s3://backups/some/path"
+
+
+class S3(Case):
+    def setUp(self):
+        super().setUp()
+        self.s3 = self.enterContext(S3Server(os.path.join(self.home, "s3")))
+        os.mkdir(scratch := os.path.join(self.home, "scratch"))
+        self.scratch = scratch
+        self.enterContext(unittest.mock.patch.dict(os.environ, self.s3.environment, TMPDIR=scratch))
+        self.cluster = self.enterContext(Cluster(1))
+        self.node = self.cluster.nodes[0]
+
+    def archiver(self, *flags):
+        archiver = Archiver(self.cluster, LOCATION, "--interval", "1s", *flags, log=self.archive + ".log")
+        archiver.start()
+        self.addCleanup(archiver.kill)
+        return archiver
+
+    def objects(self):
+        listed = self.s3.rclone("lsf", "--format=pst", "--recursive", "--files-only", ":s3:backups/some/path", check=True)
+        return listed.stdout.splitlines()
+
+    def snapshots(self):
+        return [line.split(";")[0] for line in self.objects() if ".rdb;" in line]
+
+    def test_backup_list_verify_restore_retention_and_mending(self):
+        first = online(self.cluster, "backup", "--to", LOCATION)
+        index = write(self.node, "SET a 1", "SET b 1", "FLUSHALL")
+        write(self.node, "SET c 1")
+        self.assertTrue(online(self.cluster, "backup", "--to", LOCATION)["ok"])
+        before = self.objects()
+        listed = offline("backup", "list", "--from", LOCATION)
+        self.assertEqual((listed["archive"], listed["flushes"][0]["index"]), (first["archive"], index))
+        self.assertEqual(self.restored(LOCATION, "--before_index", index)["keys"], 2)
+        self.assertEqual(self.restored(LOCATION, "--until", listed["flushes"][0]["time"])["keys"], 0)
+        self.assertEqual(online(self.cluster, "backup", "verify", "--from", LOCATION)["keys"], 1)
+        self.assertEqual(self.objects(), before)
+        self.assertIn("SignatureDoesNotMatch", offline("backup", "list", LOCATION, AWS_SECRET_ACCESS_KEY="wrong")["error"])
+
+        old = self.snapshots()
+        archiver = self.archiver("--keep", "1s")
+        until(lambda: "writing to" in archiver.told() and backup_age(self.cluster) < 2, 60, "the archiver reports")
+        for snapshot in self.snapshots():
+            self.s3.rclone("rcat", f":s3:backups/some/path/{snapshot}", input="damaged", check=True)
+        until(lambda: "snapshot at index" in archiver.told(), 60, "a new snapshot")
+        archiver.kill()
+        self.assertEqual(online(self.cluster, "backup", "--to", LOCATION, "--keep", "1s")["keys"], 1)
+        self.assertGreater(online(self.cluster, "backup", "--to", LOCATION, "--keep", "1s")["snapshot_index"], 0)
+        self.assertFalse([line for line in self.objects() if any(name in line for name in old)])
+        self.assertTrue(offline("backup", "list", LOCATION)["ok"])
+        self.assertEqual(glob.glob(self.scratch + "/*/*"), [], "what the killed archiver has left is removed")
+
+    def test_no_write_is_lost_if_the_store_dies_during_uploads(self):
+        def is_uploading(archiver, name):
+            """True once rclone has read part of such a file."""
+            for children in glob.glob(f"/proc/{archiver.process.pid}/task/*/children"):
+                try:
+                    for child in pathlib.Path(children).read_text().split():
+                        if any(name in os.readlink(path) for path in glob.glob(f"/proc/{child}/fd/*")):
+                            return b"copyto" in pathlib.Path(f"/proc/{child}/cmdline").read_bytes()
+                except OSError:
+                    pass
+            return False
+
+        self.cluster.call("SET", "large", os.urandom(2 << 20))
+        with unittest.mock.patch.dict(os.environ, RCLONE_BWLIMIT="1M"):
+            archiver = self.archiver("--max_age", "3s")
+        until(lambda: is_uploading(archiver, "snapshot-"), 60, "the upload of the snapshot")
+        self.s3.kill()
+        until(lambda: "cannot" in backup_warning(self.cluster), 60, "the doctor names the error", 0.5)
+        self.assertEqual(backup_age(self.cluster), -1)
+        self.s3.start()
+        until(lambda: backup_age(self.cluster) >= 0, 120, "the snapshot has arrived", 0.2)
+
+        self.cluster.call("SET", "larger", os.urandom(3 << 20))
+        until(lambda: is_uploading(archiver, "log-") and any(os.path.getsize(path) > 3 << 20 for path in glob.glob(self.scratch + "/*/*.log")), 60, "the upload of the log")
+        self.s3.kill()
+        index = write(self.node, *[f"SET k{i} 1" for i in range(50)])
+        until(lambda: " old, and only 3" in backup_warning(self.cluster), 60, "the age says so", 0.5)
+        self.s3.start()
+        archiver.wait_for(index)
+        self.assertEqual(len(archiver.periods()), 1, archiver.told())
+        self.assertEqual(self.restored(LOCATION)["keys"], 52)
+
+
+if __name__ == "__main__":
+    main()
