@@ -50,6 +50,16 @@ void Flags::text(std::string_view name, std::string* value, std::string_view hel
   };
 }
 
+void Flags::texts(std::string_view name, std::vector<std::string>* values, std::string_view help) {
+  Flag& flag = add(name, help, "TEXT");
+  flag.help += " (may be given several times)";
+  flag.repeatable = true;
+  flag.set = [values](const std::string& text) {
+    values->push_back(text);
+    return true;
+  };
+}
+
 void Flags::required_text(std::string_view name, std::string* value, std::string_view help) {
   text(name, value, help);
   flags_.back().required = true;
@@ -153,7 +163,8 @@ std::expected<void, std::string> Flags::parse(std::span<const std::string> args)
     const std::string_view name = arg.substr(2, equals == arg.npos ? equals : equals - 2);
     Flag* flag = find(with_underscores(name));
     if (flag == nullptr) return std::unexpected(unknown(name));
-    if (flag->given) return std::unexpected(fmt::format("--{} is given twice", name));
+    if (flag->given && !flag->repeatable)
+      return std::unexpected(fmt::format("--{} is given twice", name));
     std::string value = "true";
     if (equals != arg.npos) {
       value = arg.substr(equals + 1);

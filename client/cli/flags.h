@@ -18,6 +18,8 @@ class Flags {
   // must outlive this object. `help` is one or more lines of plain text. A default is added to it.
   void text(std::string_view name, std::string* value, std::string_view help);
   void required_text(std::string_view name, std::string* value, std::string_view help);
+  // Like text(), for a flag that may be given several times.
+  void texts(std::string_view name, std::vector<std::string>* values, std::string_view help);
   // Like required_text(), but the user may give the value without the name.
   void argument(std::string_view name, std::string* value, std::string_view help);
   void number(std::string_view name, int64_t* value, int64_t min, int64_t max,
@@ -45,6 +47,7 @@ class Flags {
     std::string kind;  // stands for the value in the help: "N"; empty for a toggle
     bool required = false;
     bool positional = false;  // may be given without its name
+    bool repeatable = false;
     bool given = false;
     std::function<bool(const std::string&)> set;
     std::string allowed;  // "a number from 1 to 10"

@@ -2,6 +2,7 @@
 # Migrates a stock Redis or Valkey under concurrent writes, while the leader, raftkv-cli and the link to the source fail.
 #
 #   scripts/dev/migration.sh [--source PROGRAM] [--keys N] [--large_mb N] [--cluster] [--no_psync] [--speed]
+#   scripts/dev/migration.sh writes [--source PROGRAM] [--commands N] [--seed N]
 #
 #   --source PROGRAM  the source server; default: Debian's Redis. scripts/dev/newer_servers.sh installs newer ones
 #   --keys N          keys of all types; default: 1000000
@@ -11,6 +12,10 @@
 #   --speed           no writers and no faults: compare the time of the copy with the full sync of a stock replica
 #
 # It passes if compare finds no difference, all counters are exact, and the writers pause for less than a second.
+#
+# "writes" sends N writes (default: 1000000) that are generated from the source's COMMAND DOCS, and restarts raftkv-cli
+# once. It passes if only keys of other types are skipped, and neither compare nor its own comparison finds a difference.
+#
 # RAFTKV_BUILD_DIR=DIR uses the programs of another build.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -22,4 +27,7 @@ esac
 ensure_binaries
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"
+if [[ "${1:-}" == writes ]]; then
+  exec_python tests.chaos.migration_writes "${@:2}"
+fi
 exec_python tests.chaos.migration "$@"

@@ -3,36 +3,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <random>
 #include <utility>
 
+#include "client/cli/migrate/key_writer.h"
+#include "client/cli/migrate/same_value.h"
 #include "client/cli/migrate/skipped_data.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {
 
-Command set_command(const ImportedKey& key, bool replace) {
-  Command command;
-  command.args = {"SET", std::string(key.name), std::string(key.string)};
-  if (key.expiry_ms) {
-    command.args.insert(command.args.end(), {"PXAT", std::to_string(*key.expiry_ms)});
-  }
-  if (!replace) command.args.emplace_back("NX");
-  // Sending this twice is safe also with NX: compare_existing() finds the value that the first
-  // attempt has written.
-  command.retry = Retry::kSafe;
-  return command;
-}
-
-Command restore_command(const ImportedKey& key, bool replace) {
-  const int64_t expiry = key.expiry_ms.value_or(0);
-  Command command;
-  command.args = {"RESTORE", std::string(key.name), std::to_string(expiry),
-                  storage::dump_value(*key.container).str(), "ABSTTL"};
-  if (replace) command.args.emplace_back("REPLACE");
-  command.retry = Retry::kSafe;  // a retry finds the key, and compare_existing() accepts it
-  return command;
-}
+// A larger value is written in slices, which takes a round trip for each.
+constexpr size_t kWholeValueBytesMax = 4 * kSliceBytes;
 
 bool is_restore(const Command& command) {
   return command.args[0] == "RESTORE";
@@ -47,14 +30,73 @@ int64_t command_expiry_arg(const Command& command) {
   return args.size() > 3 && args[3] == "PXAT" ? std::stoll(args[4]) : -1;
 }
 
-// The name in the first line, "#!lua name=mine", fit for a message.
+// Executes writes in order and exactly once. After the first error it sends nothing.
+class WriteSequence {
+ public:
+  WriteSequence(ClusterClient& client, std::chrono::milliseconds stall_timeout)
+      : client_(client), stall_timeout_(stall_timeout) {}
+
+  void add(Words words) {
+    // A failover can reorder a pipeline. So only these small commands share one: XADD would then
+    // fail, and the order of HPEXPIREAT does not matter.
+    constexpr size_t kPipelineMax = 256;
+    const bool joins = (words[0] == "XADD" || words[0] == "HPEXPIREAT") && !open_.empty() &&
+                       open_[0].args[0] == words[0] && open_.size() < kPipelineMax;
+    if (!joins) flush();
+    if (last_) open_.push_back({.args = {words.begin(), words.end()}, .once = true});
+  }
+
+  // Returns the first error, or else the last reply.
+  const Result& flush() {
+    const auto give_up_at = Clock::now() + stall_timeout_;
+    while (!open_.empty()) {
+      std::vector<Result> results = client_.pipeline(open_);
+      std::vector<Command> again;
+      for (size_t i = 0; i < results.size() && last_; ++i) {
+        if (was_not_executed(results[i]) && Clock::now() < give_up_at) {
+          again.push_back(std::move(open_[i]));
+        } else {
+          last_ = std::move(results[i]);
+        }
+      }
+      open_ = last_ ? std::move(again) : std::vector<Command>();
+    }
+    return last_;
+  }
+
+ private:
+  static bool was_not_executed(const Result& result) {
+    return !result && (result.error().kind == ClientError::Kind::kDeadline ||
+                       result.error().kind == ClientError::Kind::kNoNodes);
+  }
+
+  ClusterClient& client_;
+  const std::chrono::milliseconds stall_timeout_;
+  std::vector<Command> open_;
+  Result last_ = Reply();
+};
+
+std::expected<bool, ClientError> have_equal_values(ClusterClient& client, const std::string& one,
+                                                   const std::string& other) {
+  std::vector<RedisSource::Dump> dumps;
+  for (const std::string& key : {one, other}) {
+    Result value = client.command({"DUMP", key}, Retry::kRead);
+    const Result expiry = client.command({"PEXPIRETIME", key}, Retry::kRead);
+    if (!value || !expiry) return std::unexpected(value ? expiry.error() : value.error());
+    dumps.push_back({.payload = std::move(value->text), .expiry_ms = {}});
+    if (expiry->integer >= 0) dumps.back().expiry_ms = expiry->integer;
+  }
+  return !mismatch_of(dumps[0], dumps[1], unix_now_ms());
+}
+
+// The name in the first line, "#!lua name=mine".
 std::string library_name(std::string_view code) {
   constexpr std::string_view kName = "name=";
   const std::string_view head = code.substr(0, code.find('\n'));
   const size_t at = head.find(kName);
-  if (at == std::string_view::npos) return storage::printable_key(head);
+  if (at == std::string_view::npos) return std::string(head);
   const std::string_view rest = head.substr(at + kName.size());
-  return storage::printable_key(rest.substr(0, rest.find_first_of(" \t\r")));
+  return std::string(rest.substr(0, rest.find_first_of(" \t\r")));
 }
 
 }  // namespace
@@ -89,13 +131,66 @@ bool ImportWriter::import_one_key(const ImportedKey& key) {
   }
   Database* const to = database(key.database);
   if (to == nullptr) return false;
-  to->batch.push_back(key.container == nullptr ? set_command(key, plan_.replace)
-                                               : restore_command(key, plan_.replace));
+  // Sending such a command twice is safe also without `replace`: compare_existing() finds the value
+  // that the first attempt has written.
+  const Emit add = [to](Words words) {
+    to->batch.push_back({.args = {words.begin(), words.end()}, .retry = Retry::kSafe});
+  };
+  if (!emit_whole_key(key, plan_.replace, kWholeValueBytesMax, add))
+    return import_in_slices(*to, key);
   to->batch_bytes += key.name.size() + command_value_arg(to->batch.back()).size();
   if (std::cmp_less(to->batch.size(), plan_.pipeline) && to->batch_bytes < kBatchBytesMax) {
     return true;
   }
   return send(*to);
+}
+
+// Builds the value under a temporary name and copies it, so that no client sees a part of it.
+bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
+  const std::string name(key.name);
+  const std::string temporary =
+      fmt::format("{}:raftkv-import-{:08x}", name, std::random_device()());
+  ImportedKey value = key;
+  value.name = temporary;
+  value.expiry_ms.reset();
+  WriteSequence writes(to.client, plan_.stall_timeout);
+  size_t count = 0;
+  emit_key_in_slices(value, [&](Words words) {
+    for (const std::string_view word : words.subspan(2)) outcome_.bytes += word.size();
+    writes.add(words);
+    // If this process dies, the cluster deletes the part. The first command may be a DEL.
+    if (++count <= 2) writes.add({{"EXPIRE", temporary, "86400"}});
+  });
+  if (key.expiry_ms) {
+    writes.add({{"PEXPIREAT", temporary, std::to_string(*key.expiry_ms)}});
+  } else {
+    writes.add({{"PERSIST", temporary}});
+  }
+  // COPY shares the value, and unlike RENAME does not fail if the key has just expired.
+  const std::string_view copy[] = {"COPY", temporary, name, "REPLACE"};
+  writes.add(Words(copy).first(plan_.replace ? 4 : 3));
+  const Result& copied = writes.flush();
+  std::expected<bool, ClientError> equal = true;
+  if (!copied) equal = std::unexpected(copied.error());
+  if (copied && copied->integer == 0) equal = have_equal_values(to.client, temporary, name);
+  static_cast<void>(to.client.command({"UNLINK", temporary}, Retry::kSafe));
+  if (!equal) return leave_out_key(name, equal.error());
+  if (*equal) {
+    ++outcome_.imported;
+  } else {
+    record_existing(to, name);
+  }
+  return true;
+}
+
+// Counts a key that the cluster refuses, for its size for example. Other errors than ERR, such as
+// OOM and NOAUTH, are not about this key, and fail the import.
+bool ImportWriter::leave_out_key(std::string_view key, const ClientError& error) {
+  if (error.kind != ClientError::Kind::kServer || !error.text.starts_with("ERR ")) {
+    return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
+  }
+  if (refused_keys_++ == 0) first_refusal_ = storage::printable_key(key) + ": " + error.text;
+  return true;
 }
 
 bool ImportWriter::import_library(const std::string& code) {
@@ -119,19 +214,14 @@ bool ImportWriter::import_library(const std::string& code) {
   }
 }
 
-// Handles the refusal of a library. If a library with its name exists, the error says so ("ERR
-// Library 'x' already exists"), and it may have the same code.
+// Handles the refusal of a library. If a library with its name exists, it may have the same code.
 bool ImportWriter::compare_existing_library(ClusterClient& client, const std::string& code,
                                             const std::string& refusal) {
-  const size_t begin = refusal.find('\'') + 1;
-  const size_t end = refusal.find('\'', begin);
-  if (!refusal.ends_with("already exists") || begin == 0 || end == std::string::npos) {
-    return leave_out_library(code, refusal);
-  }
-  const std::string name = refusal.substr(begin, end - begin);
+  const std::string name = library_name(code);
   const Result there =
       client.command({"FUNCTION", "LIST", "LIBRARYNAME", name, "WITHCODE"}, Retry::kRead);
   if (!there) return fail(there.error().text, false);
+  if (plan_.replace || there->elements.empty()) return leave_out_library(code, refusal);
   const bool same = std::ranges::any_of(there->elements, [&code](const Reply& library) {
     return !library.elements.empty() && library.elements.back().text == code;
   });
@@ -144,7 +234,8 @@ bool ImportWriter::compare_existing_library(ClusterClient& client, const std::st
 }
 
 bool ImportWriter::leave_out_library(const std::string& code, const std::string& refusal) {
-  std::string what = fmt::format("the library {} is refused: {}", library_name(code), refusal);
+  std::string what = fmt::format("the library {} is refused: {}",
+                                 storage::printable_key(library_name(code)), refusal);
   // Other errors, such as OOM and NOAUTH, are not about this library.
   if (!refusal.starts_with("ERR ")) return fail(std::move(what), false);
   if (!plan_.skip_unsupported) return fail(what + " (--skip_unsupported leaves it out)", false);
@@ -185,13 +276,10 @@ bool ImportWriter::send(Database& to) {
         refused.push_back(std::move(batch[i]));
         continue;
       }
-      if (last_error.contains("--max_entry_bytes")) {
-        if (too_large_++ == 0)
-          first_too_large_ = storage::printable_key(batch[i].args[1]) + ": " + last_error;
-        continue;
-      }
-      if (results[i].error().kind == ClientError::Kind::kServer)
+      if (results[i].error().kind == ClientError::Kind::kServer) {
+        if (leave_out_key(batch[i].args[1], results[i].error())) continue;
         return fail(last_error, outcome_unknown);
+      }
       outcome_unknown =
           outcome_unknown || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
       open.push_back(std::move(batch[i]));
@@ -250,12 +338,10 @@ bool ImportWriter::send_all() {
 }
 
 ImportOutcome ImportWriter::finish() {
-  if (outcome_.error.empty() && send_all() && too_large_ != 0) {
-    fail(
-        fmt::format("{} keys are too large and were left out. Raise --max_entry_bytes of the nodes "
-                    "and import again, or start a new cluster with --import_rdb. The first is {}",
-                    too_large_, first_too_large_),
-        false);
+  if (outcome_.error.empty() && send_all() && refused_keys_ != 0) {
+    fail(fmt::format("{} keys were refused and left out. The first is {}", refused_keys_,
+                     first_refusal_),
+         false);
   }
   outcome_.elapsed = Clock::now() - started_at_;
   return std::move(outcome_);

@@ -44,6 +44,8 @@ class ImportWriter {
   };
 
   Database* database(uint32_t number);
+  bool import_in_slices(Database& to, const ImportedKey& key);
+  bool leave_out_key(std::string_view key, const ClientError& error);
   bool compare_existing_library(ClusterClient& client, const std::string& code,
                                 const std::string& refusal);
   bool leave_out_library(const std::string& code, const std::string& refusal);
@@ -57,8 +59,8 @@ class ImportWriter {
   const ImportProgress& progress_;
   const Clock::time_point started_at_ = Clock::now();
   ImportOutcome outcome_;
-  uint64_t too_large_ = 0;                  // keys that the cluster has refused for their size
-  std::string first_too_large_;             // its name, with the refusal
+  uint64_t refused_keys_ = 0;
+  std::string first_refusal_;               // with the name of the key
   std::map<uint32_t, Database> databases_;  // by number
 };
 

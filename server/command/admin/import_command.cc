@@ -76,7 +76,8 @@ constexpr CommandSpec kImportSubcommands[] = {
      .complexity = "That of the commands.",
      .arguments = kImportApplyArguments,
      .remark = "RaftKV's own. The commands are in RESP. `NOIMPORT`: the token is not that of the "
-               "import. `OUTOFORDER`: an earlier batch is missing.",
+               "import. `OUTOFORDER`: an earlier batch is missing. `REFUSED 0,7 ...`: the commands "
+               "at these indexes fail, so the batch has changed nothing.",
      .validate = validate_import_apply},
     {.name = "end",
      .arity = 3,

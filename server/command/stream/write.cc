@@ -94,7 +94,8 @@ bool trim_options_valid_or_reply(DataContext& context, const Trim& trim, bool ad
     error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
   } else if (!add && trim.by == Trim::By::kNothing) {
     error = "ERR syntax error, XTRIM must be called with a trimming strategy";
-  } else if (trim.limit && !trim.approximate) {
+  } else if (trim.limit && !trim.approximate && !context.clock.imported) {
+    // A Redis primary turns "~" into "=" for its replicas, and leaves the LIMIT, which they ignore.
     error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
   }
   if (error != nullptr) context.reply.error(error);

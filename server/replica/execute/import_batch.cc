@@ -21,21 +21,29 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   is_import_batch_ = true;
   resp::RequestParser parser;
   uint32_t database = 0;
+  std::vector<size_t> refused;
+  std::string first_refusal;
   std::string_view rest = args[kImportCommandsAt];
-  for (; !rest.empty() && !stopped(); rest.remove_prefix(parser.consumed())) {
+  for (size_t index = 0; !rest.empty() && !stopped(); ++index) {
     if (parser.parse(rest) != resp::ParseStatus::kRequest) {
       return stop("ERR the batch is not a sequence of commands in RESP");
     }
+    rest.remove_prefix(parser.consumed());
     const Args words = parser.args();
     const std::string error = run_imported(words, database);
     if (error.empty()) continue;
-    stop(fmt::format("ERR the command {} {} in database {} fails here: {}",
-                     storage::printable_key(words[0]),
-                     storage::printable_key(words.size() > 1 ? words[1] : ""), database, error));
+    // The batch goes on, so that the client learns of all such commands in one round trip.
+    refused.push_back(index);
+    if (refused.size() > 1) continue;
+    first_refusal = fmt::format(
+        "the command {} {} in database {} fails here: {}", storage::printable_key(words[0]),
+        storage::printable_key(words.size() > 1 ? words[1] : ""), database, error);
   }
+  if (!refused.empty()) stop(fmt::format("REFUSED {} {}", fmt::join(refused, ","), first_refusal));
 }
 
-// Runs one command of a RAFT.IMPORT APPLY batch. Returns its error, or an empty string.
+// Runs one command of a RAFT.IMPORT APPLY batch. Returns its error, or an empty string. Stops the
+// item if the fault lies with the batch or its user, and not with the command.
 std::string Item::run_imported(Args args, uint32_t& database) {
   const CommandSpec* spec = nullptr;
   if (std::string error = CommandTable::instance().admission_error(args, &spec); !error.empty()) {
@@ -43,13 +51,14 @@ std::string Item::run_imported(Args args, uint32_t& database) {
   }
   if (spec->flags & kSelectsDatabase) {
     const auto number = parse_database(args[1], state_.database_count());
-    if (!number) return number.error() + " (raise --databases of the nodes)";
-    database = *number;
+    if (!number) stop(number.error() + " (raise --databases of the nodes)");
+    database = number.value_or(0);
     return "";
   }
   if (spec->data == nullptr) return "an import takes only commands on keys";
   if (const acl::Denial denial = check_permission(*spec, args, "multi")) {
-    return acl::denial_error(denial, requester_->client.login.user);
+    stop(acl::denial_error(denial, requester_->client.login.user));
+    return "";
   }
   imported_reply_.clear();
   resp::ReplyWriter reply(imported_reply_);

@@ -25,7 +25,7 @@ class Faults(unittest.TestCase):
             cluster.wait_compared(60)
 
 
-class Migrations(ClusterTestCase):
+class MigrationTestCase(ClusterTestCase):
     NODES = 1
     FLAGS = [*ONE_LEADER, "--max_entry_bytes=5000000"]
 
@@ -58,9 +58,12 @@ class Migrations(ClusterTestCase):
         self.assertEqual(result.returncode, 1)
 
     def cut_over(self, *flags, login=()):
-        cli(self.cluster, "migrate", "cutover", "--wait_ms", "60000", *flags, *login)
+        output = cli(self.cluster, "migrate", "cutover", "--wait_ms", "60000", *flags, *login)
         cli(self.cluster, "compare", "--from", self.source.address, *login)
+        return output
 
+
+class Migrations(MigrationTestCase):
     def test_the_operator_learns_why_writes_are_refused_until_the_abort(self):
         theirs = self.start_source()
         theirs.call("SET", "k", "v")
@@ -199,13 +202,72 @@ class Migrations(ClusterTestCase):
             self.assertEqual([client.call("AUTH", *login) == "OK" for login in logins], [False, False, False, True, True])
             self.assertEqual([client.call("SET", key, 1)[:6] for key in ("tmp:1", "app:1")], ["OK", "NOPERM"])
 
-    def test_what_the_cluster_lacks_stops_the_migration(self):
-        theirs = self.start_source("databases 20\n")
+    def test_migrate_neither_counts_for_wait_nor_is_chosen_by_a_failover(self):
+        theirs = self.start_source("repl-ping-replica-period 3600\n")
+        self.migrate().wait_following()
+        for write in (("PING",), ("SET", "k", 1)):
+            theirs.call(*write)
+            cli(self.cluster, "compare", "--from", self.source.address)
+            self.assertEqual(theirs.call("FAILOVER", "TIMEOUT", 300), "OK")
+            until(lambda: b"failover_state:no-failover" in theirs.call("INFO"), 30, "the failover gives up")
+            self.assertEqual(theirs.call("ROLE")[0], b"master")
+        self.assertEqual(theirs.call("WAIT", 1, 300), 0)
+
+    def test_migrate_warns_that_min_replicas_to_write_counts_it(self):
+        self.start_source("min-replicas-to-write 1\n")
+        self.migrate().wait_for_text("raise the setting by 1")
+
+    def test_a_copy_is_replaced_by_an_empty_one_only_on_request(self):
+        theirs = self.start_source("enable-debug-command yes\n")
+        theirs.pipeline([("MSET", "a", 1, "b", 2, "c", 3), ("FUNCTION", "LOAD", LIBRARY)])
         migrate = self.migrate().wait_following()
-        theirs.pipeline([("SELECT", 19), ("SET", "k", 1)])
+        restart = [("CLIENT", "KILL", "TYPE", "replica"), ("FLUSHALL",), ("FUNCTION", "FLUSH"), ("DEBUG", "CHANGE-REPL-ID")]
+        theirs.pipeline([("MULTI",), *restart, ("SET", "new", 1), ("EXEC",)])
         self.assertEqual(migrate.exit_code(), 1)
-        self.assertIn("'SELECT' '19'", migrate.output())
-        self.fails("bytes behind", "migrate", "cutover", "--wait_ms", "50")
+        self.assertIn("--copy_again", migrate.output())
+        self.fails("may have lost its data", "migrate", "--from", self.source.address)
+        self.fails("may have lost its data", "migrate", "cutover")
+        self.assertEqual((self.ours.call("DBSIZE"), len(self.ours.call("FUNCTION", "LIST"))), (3, 1))
+        self.migrate("--copy_again").wait_following()
+        self.cut_over()
+
+    def test_a_second_migrate_leaves_the_first_one_running(self):
+        theirs = self.start_source()
+        first = self.migrate().wait_following()
+        self.fails("not a successor", "migrate", "--from", Source(self).address)
+        self.fails("is running", "migrate", "--from", self.source.address)
+        theirs.call("SET", "k", 1)
+        first.wait(lambda: self.ours.call("GET", "k"), "the first one goes on")
+
+    def test_migrate_goes_on_with_the_new_primary_after_a_failover(self):
+        theirs, successor = self.start_source(), Source(self)
+        successor.servers[0].call("REPLICAOF", HOST, self.source.ports[0])
+        self.migrate().wait_following().kill()
+        until(lambda: theirs.pipeline([("INCR", "n"), ("WAIT", 1, 100)])[1], 30, "the replica follows")
+        successor.servers[0].pipeline([("REPLICAOF", "NO", "ONE"), ("INCR", "n")])
+        self.source = successor
+        self.migrate().wait_following()
+        self.cut_over()
+
+    def test_the_loser_of_two_cutovers_does_not_advise_to_lift_the_fence(self):
+        theirs = self.start_source(NO_PSYNC)
+        self.migrate().wait_following().kill()
+        with self.paused_writes():
+            loser = self.start_cutover(theirs)
+            loser.process.send_signal(signal.SIGSTOP)
+        until(lambda: self.cluster.run_cli("migrate", "cutover").returncode == 0, 60, "a cutover has the newest token")
+        loser.process.send_signal(signal.SIGCONT)
+        self.assertEqual(loser.exit_code(), 1)
+        self.assertIn("must stay fenced", loser.output())
+        self.assertNotIn("CONFIG SET", loser.output())
+
+    def test_one_user_can_be_skipped_and_a_deleted_user_is_named(self):
+        theirs = self.start_source()
+        theirs.pipeline([("ACL", "SETUSER", name, "on") for name in ("app", "gone", "own")])
+        self.migrate("--skip_user", "own").wait_following()
+        theirs.call("ACL", "DELUSER", "gone")
+        self.assertRegex(self.cluster.run_cli("migrate", "cutover").stderr, "(?s)'gone' is deleted.*skipped: user 'own'")
+        self.assertEqual(self.ours.call("ACL", "USERS"), [b"app", b"default"])
 
     def test_a_replica_is_no_source(self):
         self.start_source().call("REPLICAOF", HOST, free_port_base(1))

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,18 @@ namespace {
 constexpr size_t kImportBatchBytes = size_t{256} << 10;
 constexpr size_t kQueuedBatchesMax = 16;
 
+// Reads the indexes in "REFUSED 0,7 ...". Empty for another error.
+std::vector<size_t> refused_indexes(std::string_view error) {
+  constexpr std::string_view kCode = "REFUSED ";
+  if (!error.starts_with(kCode)) return {};
+  error.remove_prefix(kCode.size());
+  std::vector<size_t> indexes;
+  for (const auto part : std::views::split(error.substr(0, error.find(' ')), ',')) {
+    if (const auto index = info_number({part.begin(), part.end()})) indexes.push_back(*index);
+  }
+  return indexes;
+}
+
 }  // namespace
 
 BatchWriter::BatchWriter(Target target, std::string token)
@@ -20,11 +33,12 @@ BatchWriter::BatchWriter(Target target, std::string token)
       token_(std::move(token)),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
-void BatchWriter::add(uint32_t database, Words command) {
+size_t BatchWriter::add(uint32_t database, Words command) {
   if (std::exchange(database_, database) != database) {
     append({{"SELECT", std::to_string(database)}});
   }
   append(command);
+  return command_count_ - 1;
 }
 
 void BatchWriter::append(Words command) {
@@ -32,6 +46,7 @@ void BatchWriter::append(Words command) {
     const fmt::format_int digits(size);
     commands_.append(1, mark).append(digits.data(), digits.size()).append("\r\n");
   };
+  ++command_count_;
   append_size('*', command.size());
   for (const std::string_view word : command) {
     append_size('$', word.size());
@@ -44,69 +59,88 @@ bool BatchWriter::is_full() const {
 }
 
 void BatchWriter::send(const Progress& progress) {
-  Batch batch{
-      {.args = {"RAFT.IMPORT", "APPLY", token_, std::to_string(++sequence_), progress.encode()},
-       .retry = Retry::kSafe},
-      progress};
-  batch.command.args.push_back(std::exchange(commands_, {}));
+  Batch batch{progress.encode(), std::exchange(commands_, {})};
+  command_count_ = 0;
   database_ = 0;
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return queue_.size() < kQueuedBatchesMax || !status_; });
-  if (status_) queue_.push_back(std::move(batch));
+  changed_.wait(lock, [this] { return queue_.size() < kQueuedBatchesMax; });
+  if (!error_) queue_.push_back(std::move(batch));
   changed_.notify_all();
 }
 
 OrError<> BatchWriter::drain() {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return (queue_.empty() && !sending_) || !status_; });
-  return status_;
+  changed_.wait(lock, [this] { return queue_.empty() && !sending_; });
+  lock.unlock();
+  return status();
+}
+
+std::vector<size_t> BatchWriter::take_refused() {
+  const std::lock_guard lock(mutex_);
+  std::vector<size_t> indexes = refused_indexes(error_.value_or(""));
+  if (!indexes.empty()) error_.reset();
+  return indexes;
 }
 
 OrError<> BatchWriter::status() const {
   const std::lock_guard lock(mutex_);
-  return status_;
+  if (!error_) return {};
+  return std::unexpected(
+      fmt::format("the cluster has not taken a batch: {}{}", *error_,
+                  error_->starts_with("OOM ") ? " (raise maxmemory of the nodes)" : ""));
 }
 
-bool BatchWriter::is_idle() const {
+bool BatchWriter::was_taken_over() const {
   const std::lock_guard lock(mutex_);
-  return queue_.empty() && !sending_;
-}
-
-Progress BatchWriter::committed() const {
-  const std::lock_guard lock(mutex_);
-  return committed_;
+  return error_ && error_->starts_with("NOIMPORT ");
 }
 
 void BatchWriter::run(const std::stop_token& stop) {
+  std::string committed_progress;
   std::unique_lock lock(mutex_);
-  while (status_ && changed_.wait(lock, stop, [this] { return !queue_.empty(); })) {
-    std::vector<Command> commands;
-    for (Batch& batch : queue_) commands.push_back(std::move(batch.command));
-    Progress last = std::move(queue_.back().progress);
-    queue_.clear();
+  for (;;) {
+    changed_.wait_for(lock, stop, kHeartbeatInterval, [this] { return !queue_.empty(); });
+    if (stop.stop_requested()) return;
+    if (queue_.empty() && (error_ || committed_progress.empty())) continue;
+    if (queue_.empty()) queue_.push_back({committed_progress, ""});
+    std::deque<Batch> batches = std::exchange(queue_, {});
+    std::string progress = batches.back().progress;
     sending_ = true;
     changed_.notify_all();
     lock.unlock();
-    OrError<> done = commit(commands);
+    const auto done = commit(std::move(batches));
     lock.lock();
-    if (done) committed_ = std::move(last);
-    status_ = std::move(done);
+    if (done) {
+      committed_progress = std::move(progress);
+    } else {
+      error_ = done.error().text;
+      queue_.clear();
+    }
     sending_ = false;
     changed_.notify_all();
   }
 }
 
-OrError<> BatchWriter::commit(std::span<const Command> commands) {
-  while (!commands.empty()) {
+std::expected<void, ClientError> BatchWriter::commit(std::deque<Batch> batches) {
+  std::vector<Command> all;
+  for (Batch& batch : batches) {
+    const std::string sequence = std::to_string(sequence_ + all.size() + 1);
+    all.push_back({.args = {"RAFT.IMPORT", "APPLY", token_, sequence}, .retry = Retry::kSafe});
+    all.back().args.push_back(std::move(batch.progress));
+    all.back().args.push_back(std::move(batch.commands));
+  }
+  for (std::span<const Command> commands = all; !commands.empty();) {
     const std::vector<Result> results = target_.client().pipeline(commands);
     const auto failed = std::ranges::find(results, false, &Result::has_value);
+    const auto committed = static_cast<size_t>(failed - results.begin());
+    sequence_ += committed;
     // OUTOFORDER is retried, unless it is the first batch's reply: during a failover a batch can
     // overtake an earlier one, which ClusterClient has sent again by now.
     if (failed != results.end() &&
-        (failed == results.begin() || !failed->error().text.starts_with("OUTOFORDER"))) {
-      return std::unexpected("the cluster has not taken a batch: " + failed->error().text);
+        (committed == 0 || !failed->error().text.starts_with("OUTOFORDER"))) {
+      return std::unexpected(failed->error());
     }
-    commands = commands.subspan(static_cast<size_t>(failed - results.begin()));
+    commands = commands.subspan(committed);
   }
   return {};
 }

@@ -8,56 +8,64 @@
 #include <cstdint>
 #include <deque>
 #include <mutex>
-#include <span>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
+#include <vector>
 
+#include "client/cli/migrate/key_writer.h"
 #include "client/cli/migrate/live/target.h"
 
 namespace raftkv::client {
 
-using Words = std::span<const std::string_view>;
-
-// Once a batch has failed, all later ones are dropped, and status() returns the error.
+// Once a batch has failed, all later ones are dropped, and status() returns the error. While there
+// is nothing to send, the last progress is sent again each kHeartbeatInterval.
 class BatchWriter {
  public:
   // `token`: a new one, from Target::begin().
   BatchWriter(Target target, std::string token);
 
-  void add(uint32_t database, Words command);
+  // Returns the command's index in the batch.
+  size_t add(uint32_t database, Words command);
   bool is_full() const;
   // Ends the batch, which may be empty. Waits while too many are in flight.
   void send(const Progress& progress);
   // Waits until all batches are committed.
   OrError<> drain();
 
+  // If the failed batch has commands that the cluster refuses: returns their indexes, and clears
+  // the error. The cluster has applied nothing of that batch.
+  std::vector<size_t> take_refused();
+
   OrError<> status() const;
-  bool is_idle() const;        // true if no batch is in flight
-  Progress committed() const;  // as of the last committed batch
+  // True if the error is that the token has lost its validity.
+  bool was_taken_over() const;
 
  private:
   struct Batch {
-    Command command;
-    Progress progress;
+    std::string progress;
+    std::string commands;
   };
 
   void append(Words command);
   void run(const std::stop_token& stop);
-  OrError<> commit(std::span<const Command> commands);
+  std::expected<void, ClientError> commit(std::deque<Batch> batches);
 
-  Target target_;  // used only by the thread
+  // Used only by the thread.
+  Target target_;
   const std::string token_;
-  uint64_t sequence_ = 0;
+  uint64_t sequence_ = 0;  // of the last committed batch
+
   std::string commands_;
+  size_t command_count_ = 0;
   uint32_t database_ = 0;  // that commands_ has selected
 
   mutable std::mutex mutex_;  // guards the members below
   std::condition_variable_any changed_;
   std::deque<Batch> queue_;
   bool sending_ = false;
-  Progress committed_;
-  OrError<> status_;
+  std::optional<std::string> error_;  // the reply to the failed batch
 
   std::jthread thread_;
 };

@@ -7,15 +7,20 @@
 #include <utility>
 
 #include "client/cli/migrate/live/migration.h"
-#include "client/cli/migrate/live/slices.h"
 #include "client/cli/migrate/live/stream_applier.h"
-#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/source/replication_link.h"
 
 namespace raftkv::client {
 namespace {
 
 using Start = ReplicationLink::Start;
+
+// At offset 0 the server would take this process for a replica that has caught up, although that
+// acknowledges nothing. A message advances the offset, and changes no data. If it is refused, the
+// server's next PING does the same.
+void advance_replication_offset(RedisSource& server) {
+  static_cast<void>(server.call({"PUBLISH", "raftkv-cli migrate", ""}));
+}
 
 class PsyncRun {
  public:
@@ -24,32 +29,29 @@ class PsyncRun {
     const auto is_known = [this](const Shard& one) {
       return progress_.positions.contains(one.name());
     };
-    const bool resumes = std::ranges::all_of(shards, is_known);
-    for (const Shard& shard : shards) {
+    const bool resumes = !progress_.by_scan && std::ranges::all_of(shards, is_known);
+    for (Shard& shard : shards) {
       const Progress::Position from =
           resumes ? progress_.positions[shard.name()] : Progress::Position();
       feeds_.emplace_back(shard, ReplicationLink::Position{from.id, from.offset}, spool_dir);
     }
   }
 
-  OrError<Interruption> run(bool may_copy) {
+  OrError<Interruption> run() {
     size_t copies = 0;
     for (Feed& feed : feeds_) {
       const Start start = feed.link.start();
       if (start == Start::kForbidden)
         return Interruption{.reason = feed.link.end()->reason, .psync_forbidden = true};
       if (start == Start::kFailed) return interruption_of(feed);
-      if (start == Start::kCopy) ++copies;
+      if (start != Start::kCopy) continue;
+      ++copies;
+      if (feed.link.position().offset == 0) advance_replication_offset(feed.shard.server);
     }
     if (copies == 0) {
       progress_.trouble.clear();
       migration_.reporter().result("goes on where the migration has stopped");
       return follow_stream();
-    }
-    if (!may_copy) {
-      return std::unexpected(
-          "this server can't continue the migration that has begun. Start again with the old "
-          "--from, or run raftkv-cli migrate abort");
     }
     if (progress_.following) {
       migration_.reporter().warn(
@@ -62,9 +64,10 @@ class PsyncRun {
 
  private:
   struct Feed {
-    Feed(const Shard& shard, ReplicationLink::Position from, const std::string& spool_dir)
-        : name(shard.name()), link(shard.server.options(), std::move(from), spool_dir) {}
+    Feed(Shard& of, ReplicationLink::Position from, const std::string& spool_dir)
+        : shard(of), name(of.name()), link(of.server.options(), std::move(from), spool_dir) {}
 
+    Shard& shard;
     std::string name;
     ReplicationLink link;
     std::optional<StreamApplier> applier;
@@ -108,15 +111,13 @@ class PsyncRun {
   // PERSIST for them may follow in the replication stream.
   OrError<> load(Spool& rdb) {
     storage::RdbReader reader(rdb, {.report_unsupported = true});
-    const Emit emit = [&](Words command) { migration_.add_and_send(reader.database(), command); };
     for (;;) {
       const auto item = reader.next();
       if (!item) return std::unexpected("the data of the source: " + item.error().text);
       if (*item == storage::RdbReader::Item::kEnd) return {};
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
-        return std::unexpected(fmt::format("key {}: RaftKV can't hold keys {}",
-                                           key_in_database(reader.key(), reader.database()),
-                                           reader.value()));
+        const DatabaseKey key{std::string(reader.key()), reader.database()};
+        if (auto skipped = migration_.skip_key(key, reader.value()); !skipped) return skipped;
       }
       if (*item == storage::RdbReader::Item::kModuleData) {
         migration_.reporter().warn(
@@ -124,61 +125,53 @@ class PsyncRun {
       }
       if (*item != storage::RdbReader::Item::kKey) continue;
       ++progress_.keys_copied;
-      emit_key(current_rdb_key(reader), emit);
+      if (auto written = migration_.write_key(current_rdb_key(reader)); !written) return written;
       if (auto status = migration_.writer().status(); !status) return status;
     }
   }
 
   OrError<Interruption> follow_stream() {
-    for (Feed& feed : feeds_) {
-      feed.applier.emplace(migration_, progress_.positions[feed.name], feeds_.size() > 1);
-    }
-    for (bool unsent = false;;) {
+    for (Feed& feed : feeds_) feed.applier.emplace(migration_, feed.shard, feeds_.size() > 1);
+    for (;;) {
       bool moved = false;
       for (Feed& feed : feeds_) {
         const bool ended = feed.link.end().has_value();
-        const auto read = read_some(feed);
-        if (!read) return std::unexpected(read.error());
+        if (auto read = read_some(feed); !read) return std::unexpected(read.error());
         if (const std::string& name = feed.applier->unsupported_command(); !name.empty()) {
           return start_over(name + " at one primary needs a new copy");
         }
-        if (ended && !*read) return interruption_of(feed);
-        moved |= *read;
+        const auto applied = feed.applier->apply_some();
+        if (!applied) return std::unexpected(applied.error());
+        if (ended && !*applied) return interruption_of(feed);
+        moved |= *applied;
       }
-      unsent |= moved;
-      if (migration_.writer().is_idle() && std::exchange(unsent, false)) migration_.send();
       migration_.keep_alive();
       if (auto status = migration_.writer().status(); !status)
         return std::unexpected(status.error());
-      acknowledge_commits();
+      measure_lag();
       // Polls, because a spool file has no event for new bytes. Short: a cutover waits for it.
       if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
   }
 
-  // Applies up to 64 KiB of the shard's replication stream. False if no bytes have arrived.
-  OrError<bool> read_some(Feed& feed) {
+  // Hands the applier as much of the shard's replication stream as it wants, or as has arrived.
+  OrError<> read_some(Feed& feed) {
+    while (feed.link.stream().unread() != 0 && feed.applier->wants_bytes()) {
+      const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
+      if (!bytes) return std::unexpected(bytes.error().text);
+      if (auto taken = feed.applier->receive({buffer_.data(), *bytes}); !taken) return taken;
+    }
     // Store the current replication id: after a failover at the source, the new id is valid for the
     // earlier offsets, too.
     progress_.positions[feed.name].id = feed.link.position().id;
-    if (feed.link.stream().unread() == 0) return false;
-    const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
-    if (!bytes) return std::unexpected(bytes.error().text);
-    const auto taken = feed.applier->apply_bytes({buffer_.data(), *bytes});
-    if (!taken) return std::unexpected(taken.error());
-    return true;
+    return {};
   }
 
-  // Sets each source's REPLCONF ACK offset to what the cluster has committed. Also updates lag_ms,
-  // the time from receiving an offset to its commit.
-  void acknowledge_commits() {
-    Progress committed = migration_.writer().committed();
-    bool reached = true;
-    for (Feed& feed : feeds_) {
-      const uint64_t offset = committed.positions[feed.name].offset;
-      if (offset != 0) feed.link.acknowledge(offset);
-      reached &= offset >= feed.probe;
-    }
+  // Updates lag_ms, the time from receiving an offset to its commit.
+  void measure_lag() {
+    const bool reached = std::ranges::all_of(feeds_, [this](const Feed& feed) {
+      return progress_.positions[feed.name].offset >= feed.probe;
+    });
     const auto waited_ms =
         static_cast<uint64_t>((Clock::now() - lag_probed_at_) / std::chrono::milliseconds(1));
     progress_.lag_ms = reached ? waited_ms : std::max(progress_.lag_ms, waited_ms);
@@ -198,8 +191,8 @@ class PsyncRun {
 }  // namespace
 
 OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
-                                      const std::string& spool_dir, bool may_copy) {
-  return PsyncRun(migration, shards, spool_dir).run(may_copy);
+                                      const std::string& spool_dir) {
+  return PsyncRun(migration, shards, spool_dir).run();
 }
 
 }  // namespace raftkv::client

@@ -39,6 +39,10 @@ class ScanRun {
           migration_.progress().keys_copied += compared.count;
           return repair(compared);
         });
+    for (const Shard& shard : shards_) {
+      if (done)
+        migration_.progress().positions[shard.name()].id = shard.server.info().text("run_id");
+    }
     if (done) done = migration_.end_copy();
     if (!done) return std::unexpected(done.error());
     while (done) done = copy_changes();

@@ -11,7 +11,10 @@ namespace {
 
 class CompareCommand : public CliCommand {
  public:
-  void declare(Flags& flags) override { source_flags_.declare(flags, /*required=*/true); }
+  void declare(Flags& flags) override {
+    source_flags_.declare(flags, /*required=*/true);
+    skip_.declare_for_keys(flags);
+  }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -21,13 +24,18 @@ class CompareCommand : public CliCommand {
     Target target(nodes, source->timeout);
     auto shards = open_shards(*source);
     if (!shards) return reporter.fail(shards.error());
-    const auto found = verify(*shards, target, reporter);
+    const auto import = target.import();
+    if (!import) return reporter.fail(import.error());
+    if (*import) skip_.merge((*import)->progress.skip);
+    const auto found = verify(*shards, target, skip_, reporter);
     if (!found) return reporter.fail(found.error());
     if (common.json) {
       const nlohmann::json object = {{"equal", found->differences.empty()},
                                      {"keys", found->keys},
                                      {"changing", found->changing},
                                      {"late_ttls", found->late_ttls},
+                                     {"lagging_groups", found->lagging_groups},
+                                     {"skipped", found->skipped},
                                      {"differences", found->differences}};
       reporter.result(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
     } else {
@@ -38,6 +46,7 @@ class CompareCommand : public CliCommand {
 
  private:
   SourceFlags source_flags_;
+  SkipRules skip_;
 };
 
 }  // namespace

@@ -2,10 +2,12 @@
 #include <fmt/format.h>
 
 #include "client/cli/commands.h"
+#include "client/cli/migrate/live/consumer_groups.h"
 #include "client/cli/migrate/live/fence.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/live/reverse.h"
 #include "client/cli/migrate/live/users_and_functions.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/source/source_flags.h"
 
 namespace raftkv::client {
@@ -14,6 +16,7 @@ namespace {
 struct CutoverPlan {
   int64_t wait_ms = 3000;
   bool writers_stopped = false;
+  SkipRules skip;  // besides those of the migration
   ReverseReplication reverse;
 };
 
@@ -37,6 +40,9 @@ class Cutover {
     if (exit_code != kExitOk) return exit_code;
     reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
                                  import_.source, took_ms));
+    for (const DatabaseKey& key : import_.progress.skipped) {
+      reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
+    }
     if (plan_.reverse.wanted()) return reverse();
     if (plan_.writers_stopped) return kExitOk;
     reporter_.result(fmt::format(
@@ -50,7 +56,10 @@ class Cutover {
   // Does all that takes time or may fail, while the source still takes writes.
   OrError<> prepare(const CommonFlags& common) {
     const Progress& progress = import_.progress;
+    skip_.merge(progress.skip);
+    skip_.merge(plan_.skip);
     if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    if (auto intact = target_.check_source_intact(shards_, progress); !intact) return intact;
     if (const auto can = plan_.writers_stopped ? OrError<>() : fence_.prepare(); !can) {
       return std::unexpected(can.error() +
                              "\nIf the source can't be fenced, stop all programs that write to it, "
@@ -58,23 +67,32 @@ class Cutover {
     }
     if (plan_.reverse.wanted()) {
       if (auto ready = plan_.reverse.prepare(shards_, target_, common); !ready) return ready;
-      const auto found = verify(shards_, target_, reporter_);
+      // No key may be missing, because the source will lose it, too.
+      const auto found = verify(shards_, target_, SkipRules(), reporter_);
       if (!found) return std::unexpected(found.error());
       if (!found->differences.empty()) return std::unexpected(found->text());
     }
     if (auto caught = progress.by_scan ? OrError<>() : catch_up(); !caught) return caught;
-    if (!progress.skip_users) {
-      auto names = new_users(shards_, target_);
+    if (auto listed = list_streams(); !listed) return listed;
+    if (!skip_.all_users) {
+      auto names = new_users(shards_, target_, skip_);
       if (!names) return std::unexpected(names.error());
       names->insert(progress.users.begin(), progress.users.end());
-      if (auto copied = copy_users(shards_, target_, *names, reporter_); !copied) return copied;
+      if (auto copied = copy_users(shards_, target_, *names, skip_, reporter_); !copied)
+        return copied;
     }
     return copy_libraries();
   }
 
   int switch_over() {
     OrError<> done = stop_writes();
-    if (done) done = import_.progress.by_scan ? repair() : catch_up();
+    if (done && !import_.progress.by_scan) done = catch_up();
+    if (done) done = import_.progress.needs_comparison ? repair() : copy_groups();
+    if (done && writer_) done = writer_->commit();
+    if (done && plan_.reverse.wanted() &&
+        (!import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key()))) {
+      done = std::unexpected("--reverse would delete the skipped keys at the source");
+    }
     if (done) done = copy_libraries();
     if (done && fenced_) done = fence_.check();
     if (done) {
@@ -96,18 +114,30 @@ class Cutover {
   // Reports a failed cutover. Lets the source take writes again only if the cluster is still in
   // import mode: after another cutover has succeeded, both would take writes.
   int give_up(const std::string& error) {
+    if (const auto import = target_.import(); import && !*import) {
+      return reporter_.fail(
+          "Meanwhile another cutover, or an abort, has ended the migration, and the cluster takes "
+          "writes. After a cutover the source must stay fenced.");
+    }
     if (!fenced_ && fence_.was_already_raised()) {
-      return reporter_.fail(fmt::format(
-          "{}\nAnother cutover has fenced the source. If that has failed, undo it by: {}", error,
-          fence_.undo_command()));
+      return reporter_.fail(
+          fmt::format("{}\nAnother cutover has fenced the source. Wait until it has ended. Only if "
+                      "raftkv-cli migrate status then still shows the migration, undo it by: {}",
+                      error, fence_.undo_command()));
     }
     if (!fenced_) return reporter_.fail(error + "\nThe cutover has not taken place.");
     OrError<> lowered = without_value(target_.running_import());
     if (lowered) lowered = fence_.lower();
-    if (lowered) return reporter_.fail(error + "\nThe source takes the writes again.");
-    return reporter_.fail(fmt::format("{}\nThe source may still be fenced ({}). To undo that: {}",
-                                      error, lowered.error(), fence_.undo_command()),
-                          kExitUnknown);
+    if (lowered) {
+      return reporter_.fail(
+          fmt::format("{}\nThe source takes the writes again.{}", error,
+                      writer_ ? " Start raftkv-cli migrate again before the next cutover." : ""));
+    }
+    return reporter_.fail(
+        fmt::format("{}\nThe source may still be fenced ({}). Only if no other cutover runs, and "
+                    "raftkv-cli migrate status still shows the migration, undo that by: {}",
+                    error, lowered.error(), fence_.undo_command()),
+        kExitUnknown);
   }
 
   // Stops the source's writes: CLIENT PAUSE WRITE (Redis 6.2 and later; not after a copy by SCAN),
@@ -126,18 +156,48 @@ class Cutover {
 
   OrError<> catch_up() {
     const auto now = target_.catch_up(shards_, std::chrono::milliseconds(plan_.wait_ms));
-    if (now) import_.token = now->token;
-    return without_value(now);
+    if (!now) return std::unexpected(now.error() + ". A larger --wait_ms gives it more time");
+    import_ = *now;
+    return {};
   }
 
-  // Compares all keys and copies those that differ. A migration by SCAN needs this, because
-  // keyspace notifications can miss changes.
+  // Takes the import over from raftkv-cli migrate, which then exits.
+  OrError<Migration*> writer() {
+    if (writer_) return &*writer_;
+    writer_.emplace(target_, reporter_);
+    if (auto begun = writer_->begin(import_.source, import_); !begun)
+      return std::unexpected(begun.error());
+    import_.token = writer_->token();
+    writer_->hide_progress();
+    Progress& progress = writer_->progress();
+    progress.trouble = "a cutover has taken over; if it has failed, run migrate again";
+    // If this process dies, it may leave a part of a key.
+    progress.require_comparison();
+    return &*writer_;
+  }
+
+  // Scans the cluster only if a stream with consumer groups may have been added since the last
+  // call.
+  OrError<> list_streams() {
+    const Progress& progress = import_.progress;
+    if (progress.needs_comparison || progress.group_changes == listed_group_changes_) return {};
+    auto found = find_streams_with_groups(target_);
+    if (!found) return without_value(found);
+    streams_ = *std::move(found);
+    listed_group_changes_ = progress.group_changes;
+    return {};
+  }
+
+  OrError<> copy_groups() {
+    if (auto listed = list_streams(); !listed) return listed;
+    return copy_consumer_groups(shards_, target_, streams_, [this] { return writer(); });
+  }
+
+  // Compares all keys and copies those that differ.
   OrError<> repair() {
-    Migration migration(target_, reporter_);
-    if (auto begun = migration.begin(import_.source, import_); !begun) return begun;
-    import_.token = migration.token();
-    migration.progress().trouble = "a cutover has taken over; if it has failed, run migrate again";
-    migration.hide_progress();
+    const auto writing = writer();
+    if (!writing) return without_value(writing);
+    Migration& migration = **writing;
     uint64_t keys = 0;
     uint64_t repaired = 0;
     const auto repair = [&](const BatchComparison& compared) {
@@ -147,11 +207,11 @@ class Cutover {
     };
     if (auto compared = compare_all(shards_, target_, repair); !compared) return compared;
     reporter_.result(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired));
-    return migration.commit();
+    return {};
   }
 
   OrError<> copy_libraries() {
-    return import_.progress.skip_functions ? OrError<>() : copy_functions(shards_, target_);
+    return skip_.functions ? OrError<>() : copy_functions(shards_, target_);
   }
 
   // Sends `command` to each primary of the source, and ignores errors.
@@ -188,6 +248,10 @@ class Cutover {
   ImportStatus import_;
   Reporter& reporter_;
   Fence fence_;
+  SkipRules skip_;
+  std::optional<Migration> writer_;
+  KeysByDatabase streams_;  // with consumer groups
+  uint64_t listed_group_changes_ = 0;
   bool paused_ = false;
   bool fenced_ = false;
 };
@@ -200,6 +264,7 @@ class CutoverCommand : public CliCommand {
                  "give up if the migration does not catch up within this many milliseconds");
     flags.toggle("writers_stopped", &plan_.writers_stopped,
                  "do not fence the source: all programs that write to it have been stopped");
+    plan_.skip.declare_for_users_and_functions(flags);
     plan_.reverse.declare(flags);
   }
 

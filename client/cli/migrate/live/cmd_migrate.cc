@@ -2,6 +2,7 @@
 // migrate status, migrate abort.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <thread>
 
@@ -14,14 +15,56 @@
 namespace raftkv::client {
 namespace {
 
+// Another address than that of the migration must be a successor, as after a failover.
+OrError<> check_same_source(const Shards& shards, const std::string& name,
+                            const ImportStatus& running) {
+  const auto continues = [&](const Shard& shard) { return running.progress.is_history_of(shard); };
+  if (name == running.source || std::ranges::all_of(shards, continues)) return {};
+  return std::unexpected(fmt::format(
+      "a migration from {0} has begun, and {1} is not a successor of that server. Nothing was "
+      "changed.\nGive --from {0}, or end that migration with raftkv-cli migrate abort.",
+      running.source, name));
+}
+
+// Fails if another process keeps the migration going. Takes a few heartbeats to find out.
+OrError<> check_not_running(Target& target) {
+  constexpr auto kSilence = 3 * kHeartbeatInterval;
+  for (const Deadline deadline = Clock::now() + 2 * kSilence; Clock::now() < deadline;) {
+    const auto import = target.running_import();
+    if (!import) return without_value(import);
+    if (import->idle >= kSilence || !import->progress.trouble.empty()) return {};
+    std::this_thread::sleep_for(kHeartbeatInterval / 10);
+  }
+  return std::unexpected(
+      "another raftkv-cli migrate is running, and goes on. See raftkv-cli migrate status. To "
+      "replace "
+      "it, stop it first.");
+}
+
+void warn_of_min_replicas(const Shards& shards, Reporter& reporter) {
+  for (const Shard& shard : shards) {
+    // INFO has this field only if min-replicas-to-write is in effect.
+    if (!shard.server.info().number("min_slaves_good_slaves")) continue;
+    reporter.warn(
+        shard.server
+            .error(
+                "has min-replicas-to-write, and counts this process as a good replica. To keep its "
+                "protection, raise the setting by 1 while the migration follows")
+            .error());
+  }
+}
+
 class MigrateCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     source_flags_.declare(flags, /*required=*/true);
     flags.text("spool_dir", &spool_dir_,
                "a folder with room for the source's RDB file and for its writes during the copy");
-    flags.toggle("skip_users", &skip_users_, "do not copy the ACL users");
-    flags.toggle("skip_functions", &skip_functions_, "do not copy the function libraries");
+    skip_.declare_for_keys(flags);
+    skip_.declare_for_users_and_functions(flags);
+    flags.toggle(
+        "copy_again", &copy_again_,
+        "replace the copy that an earlier run has made, even if the source has lost its keys");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes, const CommonFlags&) override {
@@ -33,13 +76,16 @@ class MigrateCommand : public CliCommand {
     Target target(nodes, source->timeout);
     const auto running = target.import();
     if (!running) return reporter.fail(running.error());
-    // A --from that differs from the running migration's may only resume by partial resync, as
-    // after a failover. It must not start a full copy.
-    allows_full_copy_ = !*running || (*running)->source == source_name(*source);
+    if (*running) {
+      OrError<> may = check_same_source(*shards, source_name(*source), **running);
+      if (may) may = check_not_running(target);
+      if (!may) return reporter.fail(may.error());
+    }
+    warn_of_min_replicas(*shards, reporter);
     Migration migration(target, reporter);
-    const auto begun =
-        migration.begin(*running ? (*running)->source : source_name(*source), *running);
-    if (!begun) return reporter.fail(begun.error());
+    if (const auto begun = migration.begin(source_name(*source), *running); !begun) {
+      return reporter.fail(begun.error());
+    }
     OrError<> done = prepare(migration, *shards);
     if (done) done = replicate_source(migration, *std::move(shards));
     return report_migration_end(migration, done.error());
@@ -50,18 +96,22 @@ class MigrateCommand : public CliCommand {
   OrError<> prepare(Migration& migration, Shards& shards) const {
     Progress& progress = migration.progress();
     Target& target = migration.target();
-    progress.skip_users = skip_users_;
-    progress.skip_functions = skip_functions_;
-    if (!skip_users_) {
-      auto names = new_users(shards, target);
+    if (copy_again_) {
+      if (auto begun = migration.begin_copy(progress.by_scan, 0); !begun) return begun;
+    }
+    // Before the users and functions are copied: a source without its data has lost them, too.
+    if (auto intact = target.check_source_intact(shards, progress); !intact) return intact;
+    progress.skip.merge(skip_);
+    if (!progress.skip.all_users) {
+      auto names = new_users(shards, target, progress.skip);
       if (!names) return std::unexpected(names.error());
       progress.users.merge(*names);
     }
     OrError<> done = migration.commit();
-    if (!allows_full_copy_) return done;
-    if (done && !skip_users_)
-      done = copy_users(shards, target, progress.users, migration.reporter());
-    if (done && !skip_functions_) done = copy_functions(shards, target);
+    if (done && !progress.skip.all_users) {
+      done = copy_users(shards, target, progress.users, progress.skip, migration.reporter());
+    }
+    if (done && !progress.skip.functions) done = copy_functions(shards, target);
     return done;
   }
 
@@ -73,11 +123,9 @@ class MigrateCommand : public CliCommand {
     constexpr int kFailedCopiesMax = 5;
     int failed_copies = 0;
     for (bool by_scan = false;;) {
-      const auto ended = by_scan
-                             ? follow_by_scan(migration, shards)
-                             : follow_by_psync(migration, shards, spool_dir_, allows_full_copy_);
+      const auto ended = by_scan ? follow_by_scan(migration, shards)
+                                 : follow_by_psync(migration, shards, spool_dir_);
       if (!ended) return std::unexpected(ended.error());
-      if (ended->psync_forbidden && !allows_full_copy_) return std::unexpected(ended->reason);
       if (ended->psync_forbidden) {
         by_scan = true;
         reporter.warn(ended->reason +
@@ -106,18 +154,18 @@ class MigrateCommand : public CliCommand {
       auto found = open_primaries(shards[attempt % shards.size()].server.options());
       if (found) {
         shards = *std::move(found);
-        return {};
+        return migration.target().check_source_intact(shards, migration.progress());
       }
       migration.reporter().warn(found.error());
     }
   }
 
   static int report_migration_end(Migration& migration, const std::string& error) {
-    if (!error.contains("NOIMPORT")) {
-      return migration.reporter().fail(
-          error +
-          "\nThe cluster stays in import mode. Run this command again to go on, or "
-          "raftkv-cli migrate abort.");
+    if (!migration.writer().was_taken_over()) {
+      return migration.reporter().fail(error +
+                                       "\nThe cluster stays in import mode. When the cause is "
+                                       "removed, raftkv-cli migrate goes on. "
+                                       "raftkv-cli migrate abort ends the migration.");
     }
     migration.reporter().result(
         "done here: a cutover, an abort or another raftkv-cli migrate has taken over");
@@ -126,9 +174,8 @@ class MigrateCommand : public CliCommand {
 
   SourceFlags source_flags_;
   std::string spool_dir_ = "/var/tmp";
-  bool skip_users_ = false;
-  bool skip_functions_ = false;
-  bool allows_full_copy_ = true;
+  SkipRules skip_;
+  bool copy_again_ = false;
 };
 
 class MigrateStatusCommand : public CliCommand {

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "client/cli/migrate/imported_key.h"
-#include "client/cli/migrate/live/same_value.h"
 #include "client/cli/migrate/skipped_data.h"
 
 namespace raftkv::client {
@@ -18,6 +17,9 @@ using Dump = RedisSource::Dump;
 
 OrError<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
                                             RedisSource::Keys keys) {
+  const auto limits = target.limits();
+  if (!limits) return std::unexpected(limits.error());
+  if (database >= limits->databases) return std::vector<Dump>(keys.size());
   std::vector<Command> questions;
   for (const std::string& key : keys) {
     questions.push_back({.args = {"DUMP", key}, .retry = Retry::kRead});
@@ -37,11 +39,6 @@ OrError<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
 
 OrError<> compare_database(RedisSource& server, Target& target, uint32_t database,
                            const OnBatchComparison& visit) {
-  // Check that the cluster has this database: a ClusterClient would retry SELECT until its timeout.
-  if (const auto there = target.clone().call({"SELECT", std::to_string(database)}); !there) {
-    return server.error(fmt::format("has keys in database {}: {} (raise --databases of the nodes)",
-                                    database, there.error()));
-  }
   std::string cursor = "0";
   do {
     const auto page = server.scan(database, cursor);
@@ -66,47 +63,40 @@ OrError<> compare_if_absent(RedisSource& server, Target& target, uint32_t databa
 
 OrError<> find_target_only_keys(Shards& shards, Target& target, uint32_t database,
                                 const OnBatchComparison& visit) {
-  std::string cursor = "0";
-  do {
-    auto page = target.call({"SCAN", cursor, "COUNT", "1000"}, database);
-    if (!page) return std::unexpected(page.error());
-    cursor = page->elements.at(0).text;
-    std::vector<std::string> keys;
-    for (Reply& name : page->elements.at(1).elements) keys.push_back(std::move(name.text));
+  return target.scan(database, {"COUNT", "1000"}, [&](std::vector<std::string> keys) -> OrError<> {
     const auto sorted = keys_by_shard(shards, std::move(keys));
     if (!sorted) return std::unexpected(sorted.error());
     for (size_t i = 0; i < shards.size(); ++i) {
       auto done = compare_if_absent(shards[i].server, target, database, (*sorted)[i], visit);
       if (!done) return done;
     }
-  } while (cursor != "0");
-  return {};
+    return {};
+  });
 }
 
 class Verifier {
  public:
   static constexpr size_t kDifferencesListedMax = 10;
 
-  Verifier(Shards& shards, Target& target, bool migrating)
-      : shards_(shards), target_(target), migrating_(migrating) {}
+  Verifier(Shards& shards, Target& target, const SkipRules& skip, Reporter& reporter,
+           bool migrating)
+      : shards_(shards), target_(target), skip_(skip), reporter_(reporter), migrating_(migrating) {}
 
   // Records the differences in `result`. During a migration a key must differ in kAttempts
   // comparisons: a hot key can look unchanged at the source between two, but hardly between all.
   OrError<> check_differences(BatchComparison compared) {
     constexpr int kAttempts = 6;
     result.keys += compared.count;
+    remove_expected(compared);
     for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty();
          ++attempt) {
       if (auto done = compare_again(compared); !done) return done;
-    }
-    // Redis 6 sends relative TTLs, so they are late by the lag, as on its own replicas.
-    if (!compared.server.is_at_least(7, 0)) {
-      result.late_ttls += std::erase_if(
-          compared.differences, [](const Difference& one) { return is_late_ttl(one.what); });
+      remove_expected(compared);
     }
     for (const Difference& one : compared.differences) {
       if (result.differences.size() == kDifferencesListedMax) break;
-      result.differences.push_back(key_in_database(one.key, compared.database) + " " + one.what);
+      result.differences.push_back(key_in_database(one.key, compared.database) + " " +
+                                   one.what.text);
     }
     return {};
   }
@@ -114,6 +104,26 @@ class Verifier {
   Verification result;
 
  private:
+  // Counts and removes the differences that are no fault.
+  void remove_expected(BatchComparison& compared) {
+    using Kind = Mismatch::Kind;
+    const bool is_redis_6 = !compared.server.is_at_least(7, 0);
+    std::erase_if(compared.differences, [&](const Difference& one) {
+      const Kind kind = one.what.kind;
+      if (skip_.names_key(one.key) || (skip_.unsupported && kind == Kind::kUnsupported)) {
+        reporter_.warn("skipped: key " + key_in_database(one.key, compared.database));
+        ++result.skipped;
+      } else if (kind == Kind::kLateTtl && is_redis_6) {
+        ++result.late_ttls;  // it sends relative TTLs, so they are late by the lag
+      } else if (kind == Kind::kGroupState && migrating_) {
+        ++result.lagging_groups;
+      } else {
+        return false;
+      }
+      return true;
+    });
+  }
+
   // Lets the migration catch up, and compares the differing keys again. Keeps those that still
   // differ although the source has not changed them.
   OrError<> compare_again(BatchComparison& compared) {
@@ -143,6 +153,8 @@ class Verifier {
 
   Shards& shards_;
   Target& target_;
+  const SkipRules& skip_;
+  Reporter& reporter_;
   const bool migrating_;
 };
 
@@ -161,9 +173,9 @@ OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
     for (size_t i = 0; i < ours->size(); ++i) {
       Dump& dump = (*theirs)[i];
       if (!dump.payload.empty()) ++compared.count;
-      std::string what = difference_of(dump, (*ours)[i], now_ms, server.expiry_slack_ms());
-      if (!what.empty())
-        compared.differences.push_back({keys[i], std::move(what), std::move(dump)});
+      auto what = mismatch_of(dump, (*ours)[i], now_ms,
+                              {server.expiry_slack_ms(), !server.is_at_least(7, 0)});
+      if (what) compared.differences.push_back({keys[i], *std::move(what), std::move(dump)});
     }
     if (auto visited = visit(std::move(compared)); !visited) return visited;
     keys = keys.subspan(ours->size());
@@ -179,11 +191,9 @@ OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& v
       if (auto done = compare_database(shard.server, target, database, visit); !done) return done;
     }
   }
-  // Find the leader first, with RAFT.IMPORT STATE: a follower would answer INFO, not redirect it.
-  if (const auto found = target.import(); !found) return std::unexpected(found.error());
-  const auto info = target.call({"INFO", "keyspace"});
-  if (!info) return std::unexpected(info.error());
-  for (const uint32_t database : databases_in(InfoText(info->text))) {
+  const auto keyspace = target.keyspace();
+  if (!keyspace) return std::unexpected(keyspace.error());
+  for (const uint32_t database : databases_in(*keyspace)) {
     if (auto done = find_target_only_keys(shards, target, database, visit); !done) return done;
   }
   return {};
@@ -201,16 +211,24 @@ std::string Verification::text() const {
           ? ""
           : fmt::format(", except that {} expire later here: Redis 6 sends relative TTLs",
                         late_ttls);
-  return fmt::format("No difference in {} keys{}{}.", keys, busy, late);
+  std::string text =
+      fmt::format("No difference in {} keys{}{}.", keys - std::min(keys, skipped), busy, late);
+  if (skipped != 0) text += fmt::format(" {} keys were skipped.", skipped);
+  if (lagging_groups != 0) {
+    text +=
+        fmt::format(" The cutover will update the consumer groups of {} streams.", lagging_groups);
+  }
+  return text;
 }
 
-OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter) {
+OrError<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
+                             Reporter& reporter) {
   const auto import = target.import();
   if (!import) return std::unexpected(import.error());
   if (*import && !(*import)->progress.following) {
     return std::unexpected("the migration is still copying: compare when it follows the source");
   }
-  Verifier verifier(shards, target, import->has_value());
+  Verifier verifier(shards, target, skip, reporter, import->has_value());
   const auto has_enough = [&] {
     return verifier.result.differences.size() == Verifier::kDifferencesListedMax;
   };

@@ -8,12 +8,13 @@
 
 #include "client/cli/migrate/live/reporter.h"
 #include "client/cli/migrate/live/target.h"
+#include "client/cli/migrate/same_value.h"
 
 namespace raftkv::client {
 
 struct Difference {
   std::string key;
-  std::string what;          // as difference_of()
+  Mismatch what;
   RedisSource::Dump theirs;  // was read before the key of the cluster
 };
 
@@ -37,12 +38,15 @@ struct Verification {
   uint64_t keys = 0;
   uint64_t changing = 0;                 // keys that were written too often to be compared
   uint64_t late_ttls = 0;                // keys of a Redis 6 that only expire later here
+  uint64_t lagging_groups = 0;           // streams whose consumer groups the cutover will update
+  uint64_t skipped = 0;                  // keys that the rules allow to be missing
   std::vector<std::string> differences;  // "'k' has another value"; it stops after a few
 
   std::string text() const;
 };
 // Compares all keys. While a migration runs, a key differs only if it does so several times after
-// the migration has caught up.
-OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter);
+// the migration has caught up. Each skipped key is reported.
+OrError<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
+                             Reporter& reporter);
 
 }  // namespace raftkv::client

@@ -1,12 +1,33 @@
 #include "client/cli/migrate/live/migration.h"
 
+#include <fmt/format.h>
+
 #include <utility>
 
-#include "client/cli/migrate/live/slices.h"
+#include "client/cli/migrate/skipped_data.h"
+#include "storage/data/container.h"
+#include "storage/data/type/stream.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::client {
+namespace {
+
+// Of Progress::listed_key_bytes(). The cluster takes a progress of up to 1 MiB.
+constexpr size_t kListedKeyBytesMax = size_t{256} << 10;
+// What a batch may have besides its last command: the progress, and the commands before.
+constexpr size_t kBatchOverheadBytes = size_t{1} << 20;
+
+bool has_consumer_groups(const ImportedKey& key) {
+  return key.container != nullptr && key.container->type() == data::Type::kStream &&
+         data::view_of<data::Stream>(*key.container).groups().size() != 0;
+}
+
+}  // namespace
 
 OrError<> Migration::begin(const std::string& source, const std::optional<ImportStatus>& running) {
+  const auto limits = target_.limits();
+  if (!limits) return std::unexpected(limits.error());
+  limits_ = *limits;
   source_ = source;
   if (running) token_ = running->token;
   if (auto taken = acquire_import_token(); !taken) return taken;
@@ -28,12 +49,16 @@ OrError<> Migration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.by_scan = by_scan;
   progress_.following = false;
   progress_.trouble.clear();
+  progress_.needs_comparison = by_scan;
   progress_.positions.clear();
+  progress_.skipped.clear();
   progress_.keys_copied = 0;
   progress_.keys_expected = keys_expected;
   reporter_.progress(progress_.text(), /*at_once=*/true);
   if (auto committed = commit(); !committed) return committed;
-  return acquire_import_token();
+  if (auto acquired = acquire_import_token(); !acquired) return acquired;
+  send();  // starts the heartbeat, while the source prepares its RDB file
+  return {};
 }
 
 OrError<> Migration::end_copy() {
@@ -49,14 +74,72 @@ void Migration::add_and_send(uint32_t database, Words command) {
   if (writer_->is_full()) send();
 }
 
+OrError<> Migration::write_key(const ImportedKey& key) {
+  const auto skip = [&](std::string_view why) {
+    return skip_key({std::string(key.name), key.database}, why);
+  };
+  if (progress_.skip.names_key(key.name)) return skip("");
+  if (key.database >= limits_.databases) {
+    return skip("in this database (raise --databases of the nodes)");
+  }
+  bool fits = true;
+  const Emit emit = [&](Words command) {
+    size_t bytes = 0;
+    for (const std::string_view word : command) bytes += word.size();
+    fits &= bytes <= 2 * kSliceBytes || bytes + kBatchOverheadBytes <= limits_.entry_bytes;
+    if (fits) add_and_send(key.database, command);
+  };
+  if (!emit_whole_key(key, /*replace=*/true, kSliceBytes, emit)) emit_key_in_slices(key, emit);
+  if (!fits) return skip("with so large an element (raise --max_entry_bytes of the nodes)");
+  if (has_consumer_groups(key)) ++progress_.group_changes;
+  return {};
+}
+
+OrError<> Migration::write_dump(const DatabaseKey& key, const RedisSource::Dump& dump) {
+  if (dump.payload.empty()) {
+    if (key.database < limits_.databases) add_and_send(key.database, {{"DEL", key.name}});
+    progress_.skipped.erase(key);
+    return {};
+  }
+  const auto value = storage::restore_value(dump.payload);
+  if (!value) {
+    const bool known = value.error().kind == storage::PayloadError::Kind::kUnsupported;
+    return skip_key(key, known ? value.error().text : "in this format: " + value.error().text);
+  }
+  progress_.skipped.erase(key);
+  return write_key({.database = key.database,
+                    .name = key.name,
+                    .expiry_ms = dump.expiry_ms,
+                    .string = value->string(),
+                    .container = value->type() == data::Type::kString ? nullptr : &*value});
+}
+
+OrError<> Migration::skip_key(const DatabaseKey& key, std::string_view why) {
+  const std::string name = key_in_database(key.name, key.database);
+  if (!progress_.skip.unsupported && !progress_.skip.names_key(key.name)) {
+    return std::unexpected(fmt::format(
+        "key {}: RaftKV can't hold keys {}.\nDelete the key at the source, or give raftkv-cli "
+        "migrate --skip_key='{}', or --skip_unsupported for all such keys.",
+        name, why, escape_name(key.name)));
+  }
+  has_skipped_a_key_ = true;
+  if (!progress_.needs_comparison) progress_.skipped.insert(key);
+  reporter_.warn(fmt::format("skipped: key {}{}{}", name, why.empty() ? "" : " ", why));
+  if (key.database < limits_.databases) add_and_send(key.database, {{"DEL", key.name}});
+  keep_alive();
+  return {};
+}
+
+void Migration::require_comparison(std::string_view reason) {
+  if (progress_.needs_comparison) return;
+  progress_.require_comparison();
+  reporter_.warn(
+      fmt::format("{}. So writes will stop while the cutover compares all keys", reason));
+}
+
 OrError<> Migration::repair(const BatchComparison& compared) {
-  const Emit emit = [&](Words command) { add_and_send(compared.database, command); };
-  for (const auto& [key, what, theirs] : compared.differences) {
-    if (theirs.payload.empty()) {
-      emit({{"DEL", key}});
-    } else if (auto done = emit_payload(key, theirs.payload, theirs.expiry_ms, emit); !done) {
-      return done;
-    }
+  for (const Difference& one : compared.differences) {
+    if (auto done = write_dump({one.key, compared.database}, one.theirs); !done) return done;
   }
   count_writes(compared.differences.size());
   if (!compared.differences.empty()) send();
@@ -71,6 +154,9 @@ void Migration::send() {
     progress_.writes_per_s =
         static_cast<uint64_t>(static_cast<double>(std::exchange(writes_, 0)) / span.count());
     counted_since_ = last_sent_at_;
+  }
+  if (progress_.listed_key_bytes() > kListedKeyBytesMax) {
+    require_comparison("too many keys are skipped, or wait to be copied by value");
   }
   writer_->send(progress_);
   if (shows_progress_) reporter_.progress(progress_.text());

@@ -30,9 +30,18 @@ class Migration {
   OrError<> begin_copy(bool by_scan, uint64_t keys_expected);
   OrError<> end_copy();
 
-  void add(uint32_t database, Words command) { writer_->add(database, command); }
+  // Returns the command's index in the batch.
+  size_t add(uint32_t database, Words command) { return writer_->add(database, command); }
   // Like add(), and sends the batch if it is full.
   void add_and_send(uint32_t database, Words command);
+  // These replace or delete a key, and send batches as they fill up. They skip a key that RaftKV
+  // can't hold if the operator allows that, and otherwise fail with its name.
+  OrError<> write_key(const ImportedKey& key);
+  OrError<> write_dump(const DatabaseKey& key, const RedisSource::Dump& dump);
+  // `why` completes "RaftKV can't hold keys ...".
+  OrError<> skip_key(const DatabaseKey& key, std::string_view why);
+  // From now on the stale and the skipped keys are not listed, and the cutover compares all keys.
+  void require_comparison(std::string_view reason);
   // Copies the keys that differ.
   OrError<> repair(const BatchComparison& compared);
   // Sends the batch with the current progress, and prints the progress.
@@ -48,7 +57,9 @@ class Migration {
   void count_writes(uint64_t writes) { writes_ += writes; }
 
   Progress& progress() { return progress_; }
-  const BatchWriter& writer() const { return *writer_; }
+  BatchWriter& writer() { return *writer_; }
+  const TargetLimits& limits() const { return limits_; }
+  bool has_skipped_a_key() const { return has_skipped_a_key_; }
   const std::string& token() const { return token_; }
   Target& target() { return target_; }
   Reporter& reporter() { return reporter_; }
@@ -60,18 +71,20 @@ class Migration {
   Reporter& reporter_;
   std::string source_;
   std::string token_;
+  TargetLimits limits_;
   Progress progress_;
   std::unique_ptr<BatchWriter> writer_;
   Clock::time_point last_sent_at_;
   Clock::time_point counted_since_ = Clock::now();
   uint64_t writes_ = 0;
+  bool has_skipped_a_key_ = false;
   bool shows_progress_ = true;
 };
 
 // Both resume from the stored progress or else make a full copy, and then follow the source's
-// changes. `may_copy`: the cluster's keys may be replaced by a new copy.
+// changes.
 OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
-                                      const std::string& spool_dir, bool may_copy);
+                                      const std::string& spool_dir);
 OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards);
 
 }  // namespace raftkv::client

@@ -34,12 +34,15 @@ OrError<> ReverseReplication::prepare(Shards& shards, Target& target, const Comm
   if (!tls) return std::unexpected(tls.error());
   tls_ = static_cast<bool>(tls->context);
   // The old server gets only this login, never that of this process.
-  const auto login = RedisSource::open({.address = leader,
-                                        .tls = *tls,
-                                        .user = user_,
-                                        .password = password_,
-                                        .timeout = shards[0].server.options().timeout});
-  if (login || login.error().contains("NOPERM")) return {};
+  const Deadline deadline = Clock::now() + shards[0].server.options().timeout;
+  auto connection = Connection::connect_without_login(leader, *tls, deadline);
+  if (!connection) return std::unexpected("--reverse: " + connection.error());
+  std::vector<std::string> login = {"AUTH", user_.empty() ? "default" : user_, password_};
+  if (user_.empty() && password_.empty()) login = {"PING"};
+  connection->append(login);
+  const auto reply = connection->receive(deadline);
+  if (!reply) return std::unexpected("--reverse: " + reply.error());
+  if (!reply->is_error()) return {};
   return std::unexpected(
       "--reverse: the cluster refuses the login of the replica; give it with --reverse_user and "
       "--reverse_password_file");

@@ -1,25 +1,35 @@
 #include "client/cli/migrate/live/stream_applier.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <initializer_list>
-
-#include "client/cli/migrate/live/slices.h"
+#include <limits>
+#include <map>
+#include <utility>
 
 namespace raftkv::client {
 namespace {
 
-// A replicated command or MULTI above this size is split over several batches, so that each fits
-// into a log entry. It is then not applied atomically.
-constexpr size_t kAtomicUnitBytesMax = size_t{4} << 20;
+// A batch ends with the first write or transaction that reaches this size.
+constexpr uint64_t kBatchBytes = uint64_t{256} << 10;
+// A larger transaction is split over several batches, and a larger write is copied by value.
+constexpr uint64_t kAtomicBytesMax = uint64_t{4} << 20;
+
+using Arguments = std::vector<std::string>;
 
 bool is_any_of(std::string_view name, std::initializer_list<std::string_view> names) {
   return std::ranges::any_of(names, [name](std::string_view one) { return is_word(name, one); });
 }
 
+uint32_t database_number(std::string_view text) {
+  return static_cast<uint32_t>(info_number(text).value_or(UINT32_MAX));
+}
+
 // True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
 bool changes_no_key(std::string_view name) {
-  return is_any_of(
-      name, {"MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION"});
+  return is_any_of(name, {"SELECT", "MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH",
+                          "SCRIPT", "FUNCTION"});
 }
 
 // True for commands that can't be replayed from one shard of several. A flush would delete the
@@ -29,59 +39,273 @@ bool concerns_other_shards(std::string_view name) {
   return is_any_of(name, {"FLUSHALL", "FLUSHDB", "RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
 }
 
+// True for writes whose result depends on more than the values of their keys: on the order in which
+// a server happens to keep equal elements, on its locale, or on its floating-point arithmetic.
+bool result_may_differ(const Arguments& words) {
+  if (is_any_of(words[0], {"ZUNIONSTORE", "ZINTERSTORE"})) {
+    // A sum of three scores depends on their order. Servers also differ in how they treat inf * 0.
+    return words.size() > 2 &&
+           (info_number(words[2]) > 2 || std::ranges::any_of(words, [](const std::string& word) {
+              return is_word(word, "WEIGHTS");
+            }));
+  }
+  return is_any_of(words[0], {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE"});
+}
+
+// The database that MOVE or COPY writes to, if it names one.
+std::optional<uint32_t> destination_database(const Arguments& words) {
+  if (is_word(words[0], "MOVE") && words.size() > 2) return database_number(words[2]);
+  if (!is_word(words[0], "COPY")) return std::nullopt;
+  std::optional<uint32_t> database;
+  for (size_t i = 3; i + 1 < words.size(); ++i) {
+    if (is_word(words[i], "DB")) database = database_number(words[i + 1]);
+  }
+  return database;
+}
+
+// Gives each key of a set or map the database that `move` returns, or removes it for nothing.
+template <typename Keys>
+void move_keys(Keys& keys, const auto& move) {
+  Keys moved;
+  while (!keys.empty()) {
+    auto node = keys.extract(keys.begin());
+    DatabaseKey* key = nullptr;
+    if constexpr (requires { node.key(); }) {
+      key = &node.key();
+    } else {
+      key = &node.value();
+    }
+    const std::optional<uint32_t> database = move(key->database);
+    key->database = database.value_or(0);
+    if (database) moved.insert(std::move(node));
+  }
+  keys = std::move(moved);
+}
+
 }  // namespace
 
-OrError<> StreamApplier::apply_bytes(std::string_view bytes) {
+StreamApplier::StreamApplier(Migration& migration, const Shard& shard, bool of_several)
+    : migration_(migration),
+      shard_name_(shard.name()),
+      is_one_of_several_shards_(of_several),
+      source_(shard.server.options()),
+      last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
+  // The source has accepted these writes, under limits of its own.
+  parser_.set_limits({.bulk_bytes_max = std::numeric_limits<int64_t>::max() / 2,
+                      .request_bytes_max = std::numeric_limits<size_t>::max() / 2});
+}
+
+bool StreamApplier::wants_bytes() const {
+  return unsupported_command_.empty() &&
+         (last_parsed_.end_offset - position().offset < kBatchBytes || batch_size() == 0);
+}
+
+OrError<> StreamApplier::receive(std::string_view bytes) {
   input_ += bytes;
   std::string_view rest = input_;
-  while (unsupported_command_.empty()) {
+  for (;;) {
     const resp::ParseStatus status = parser_.parse(rest);
     if (status == resp::ParseStatus::kNeedMore) break;
     if (status == resp::ParseStatus::kError) {
       return std::unexpected("the replication stream can't be read: " + parser_.error());
     }
     rest.remove_prefix(parser_.consumed());
-    unit_bytes_ += parser_.consumed();
+    last_parsed_.end_offset += parser_.consumed();
     if (status == resp::ParseStatus::kRequest) {
-      const std::vector<std::string_view>& args = parser_.args();
-      atomic_unit_.emplace_back(args.begin(), args.end());
-      if (is_one_of_several_shards_ && concerns_other_shards(args[0]))
-        unsupported_command_ = args[0];
+      add_write({parser_.args().begin(), parser_.args().end()});
     }
-    const bool open = !atomic_unit_.empty() && is_word(atomic_unit_.front()[0], "MULTI") &&
-                      !is_word(atomic_unit_.back()[0], "EXEC");
-    if (open || !unsupported_command_.empty()) continue;
-    if (auto applied = apply_atomic_unit(); !applied) return applied;
   }
   input_.erase(0, input_.size() - rest.size());
   return {};
 }
 
-OrError<> StreamApplier::apply_atomic_unit() {
-  uint32_t database = position_.database;
-  uint64_t emitted = 0;
-  const Emit emit = [&](Words command) {
-    if (++emitted <= position_.commands_done) return;  // by an earlier run
-    position_.commands_done = emitted;
-    migration_.add(database, command);
-    if (unit_bytes_ > kAtomicUnitBytesMax && migration_.writer().is_full()) migration_.send();
-  };
-  for (const std::vector<std::string>& command : atomic_unit_) {
-    if (is_word(command[0], "SELECT")) {
-      database = static_cast<uint32_t>(info_number(command.back()).value_or(UINT32_MAX));
-    } else if (!changes_no_key(command[0])) {
-      const std::vector<std::string_view> words(command.begin(), command.end());
-      if (auto done = emit_write(words, emit); !done) return done;
-      migration_.count_writes(1);
+void StreamApplier::add_write(Arguments words) {
+  const std::string& name = words[0];
+  if (is_one_of_several_shards_ && concerns_other_shards(name)) unsupported_command_ = name;
+  if (is_word(name, "SELECT")) last_parsed_.database = database_number(words.back());
+  if (is_any_of(name, {"MULTI", "EXEC"})) last_parsed_.in_transaction = is_word(name, "MULTI");
+  const uint64_t begin = writes_.empty() ? position().offset : writes_.back().end_offset;
+  const TargetLimits& limits = migration_.limits();
+  Write& write = writes_.emplace_back(last_parsed_);
+  write.by_value = result_may_differ(words) || write.database >= limits.databases ||
+                   write.end_offset - begin > std::min(kAtomicBytesMax, limits.entry_bytes / 4);
+  write.words = std::move(words);
+}
+
+OrError<bool> StreamApplier::apply_some() {
+  if (values_.empty() && Clock::now() >= next_dump_at_) dump_stale_keys();
+  const bool value_is_due = !values_.empty() && values_.front().dump.offset <= position().offset;
+  const size_t count = value_is_due ? 0 : batch_size();
+  if (!value_is_due && count == 0) return false;
+  const OrError<> committed = value_is_due ? commit_values() : commit_writes(count);
+  if (!committed) return std::unexpected(committed.error());
+  return true;
+}
+
+// How many writes the next batch has. It ends where a value is due, and else between transactions.
+size_t StreamApplier::batch_size() const {
+  const uint64_t begin = position().offset;
+  const uint64_t atomic_bytes = std::min(kAtomicBytesMax, migration_.limits().entry_bytes / 4);
+  size_t count = 0;
+  for (size_t i = 0; i < writes_.size(); ++i) {
+    const Write& write = writes_[i];
+    const uint64_t bytes = write.end_offset - begin;
+    if (!values_.empty() && write.end_offset >= values_.front().dump.offset) return i + 1;
+    if (bytes > atomic_bytes) return count != 0 ? count : i + 1;
+    if (write.in_transaction) continue;
+    count = i + 1;
+    if (bytes >= kBatchBytes) break;
+  }
+  return count;
+}
+
+// If the cluster refuses some of the writes, it applies none, and they are sent again without
+// those.
+OrError<> StreamApplier::commit_writes(size_t count) {
+  const Progress before = migration_.progress();
+  for (;;) {
+    std::map<size_t, Write*> by_index;
+    for (size_t i = 0; i < count; ++i) {
+      if (const auto index = add_to_batch(writes_[i])) by_index[*index] = &writes_[i];
+    }
+    position().offset = writes_[count - 1].end_offset;
+    position().database = writes_[count - 1].database;
+    OrError<> committed = migration_.commit();
+    if (committed) {
+      migration_.count_writes(by_index.size());
+      writes_.erase(writes_.begin(), writes_.begin() + static_cast<ptrdiff_t>(count));
+      return {};
+    }
+    migration_.progress() = before;
+    const std::vector<size_t> refused = migration_.writer().take_refused();
+    if (refused.empty()) return committed;
+    for (const size_t index : refused) {
+      const auto write = by_index.find(index);
+      if (write == by_index.end() || write->second->by_value) return committed;
+      write->second->by_value = true;
+      migration_.reporter().warn(
+          fmt::format("some {} writes fail here, so their keys are copied by value",
+                      storage::printable_key(write->second->words[0])));
     }
   }
-  position_.offset += unit_bytes_;
-  position_.database = database;
-  position_.commands_done = 0;
-  atomic_unit_.clear();
-  unit_bytes_ = 0;
-  if (migration_.writer().is_full()) migration_.send();
-  return {};
+}
+
+// Returns the write's index in the batch, or nothing if it is not replayed.
+std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
+  const Arguments& words = write.words;
+  if (changes_no_key(words[0])) return std::nullopt;
+  Progress& progress = migration_.progress();
+  const auto listed = [this](const std::string& name) { return is_listed(name); };
+  if (is_any_of(words[0], {"FLUSHALL", "FLUSHDB"})) {
+    follow_database_command(write);
+    if (write.by_value && is_word(words[0], "FLUSHDB")) return std::nullopt;
+    const uint32_t database = write.by_value ? 0 : write.database;
+    return migration_.add(database, {{words[0]}});
+  }
+  if (is_word(words[0], "SWAPDB") && !write.by_value) {
+    follow_database_command(write);
+  } else if (write.by_value || std::any_of(words.begin() + 1, words.end(), listed)) {
+    if (progress.needs_comparison) return std::nullopt;
+    const auto keys = source_.keys_of(words);
+    // A script, which Redis 6 may send, can use keys that it does not declare.
+    if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"})) {
+      migration_.require_comparison(keys ? "the keys of the write " +
+                                               storage::printable_key(words[0]) + " are not known"
+                                         : keys.error());
+      return std::nullopt;
+    }
+    if (write.by_value || std::ranges::any_of(*keys, listed, &KeyReader::KeyArgument::name)) {
+      mark_stale(write, *keys);
+      return std::nullopt;
+    }
+  }
+  if ((is_word(words[0], "XGROUP") && words.size() > 1 && is_word(words[1], "CREATE")) ||
+      is_any_of(words[0], {"RESTORE", "RESTORE-ASKING"}) ||
+      (progress.group_changes != 0 &&
+       is_any_of(words[0], {"RENAME", "RENAMENX", "COPY", "MOVE", "SWAPDB"}))) {
+    ++progress.group_changes;
+  }
+  return migration_.add(write.database, std::vector<std::string_view>(words.begin(), words.end()));
+}
+
+// True if a key of this name is stale or skipped in any database.
+bool StreamApplier::is_listed(const std::string& name) const {
+  const Progress& progress = migration_.progress();
+  if (progress.skip.names_key(name)) return true;
+  const auto& stale = position().stale;
+  if (stale.empty() && progress.skipped.empty()) return false;
+  const DatabaseKey first{name, 0};
+  const auto in_stale = stale.lower_bound(first);
+  const auto in_skipped = progress.skipped.lower_bound(first);
+  return (in_stale != stale.end() && in_stale->first.name == name) ||
+         (in_skipped != progress.skipped.end() && in_skipped->name == name);
+}
+
+void StreamApplier::mark_stale(const Write& write,
+                               const std::vector<KeyReader::KeyArgument>& keys) {
+  auto& stale = position().stale;
+  for (const auto& [name, read_only] : keys) {
+    if (!read_only) stale.try_emplace({name, write.database}, write.end_offset);
+  }
+  if (const auto database = destination_database(write.words)) {
+    stale.try_emplace({keys.back().name, *database}, write.end_offset);
+  }
+}
+
+// Applies FLUSHALL, FLUSHDB or SWAPDB to the lists of stale and skipped keys.
+void StreamApplier::follow_database_command(const Write& write) {
+  const Arguments& words = write.words;
+  const auto move = [&](uint32_t database) -> std::optional<uint32_t> {
+    if (is_word(words[0], "FLUSHALL")) return std::nullopt;
+    if (is_word(words[0], "FLUSHDB")) {
+      return database == write.database ? std::nullopt : std::optional(database);
+    }
+    const uint32_t first = database_number(words.at(1));
+    const uint32_t second = database_number(words.at(2));
+    if (database == first) return second;
+    return database == second ? first : database;
+  };
+  move_keys(position().stale, move);
+  move_keys(migration_.progress().skipped, move);
+}
+
+// Dumps the keys that have been stale for the longest time, at most one batch from each database.
+void StreamApplier::dump_stale_keys() {
+  std::vector<std::pair<uint64_t, const DatabaseKey*>> oldest_first;
+  for (const auto& [key, since] : position().stale) oldest_first.emplace_back(since, &key);
+  std::ranges::sort(oldest_first);
+  std::map<uint32_t, Arguments> by_database;
+  for (const auto& [since, key] : oldest_first) by_database[key->database].push_back(key->name);
+  const Clock::time_point begun = Clock::now();
+  for (const auto& [database, names] : by_database) {
+    auto dumps = source_.dump_some(database, names);
+    if (!dumps) {
+      migration_.reporter().warn(dumps.error() + "; trying again");
+      next_dump_at_ = Clock::now() + std::chrono::seconds(1);
+      return;
+    }
+    for (size_t i = 0; i < dumps->size(); ++i) {
+      values_.push_back({{names[i], database}, std::move((*dumps)[i])});
+    }
+  }
+  // DUMP blocks the source, so it gets at most a quarter of the time, however hot a large key is.
+  next_dump_at_ = Clock::now() + 3 * (Clock::now() - begun);
+}
+
+// Writes the values that are due at the current position.
+OrError<> StreamApplier::commit_values() {
+  for (; !values_.empty() && values_.front().dump.offset <= position().offset;
+       values_.pop_front()) {
+    const auto& [key, dump] = values_.front();
+    // After a failover of the source, the same offset may stand for other writes.
+    if (dump.replication_id != position().id || dump.offset != position().offset) continue;
+    // The key may have been flushed, or moved to another database.
+    if (!position().stale.contains(key)) continue;
+    // The key stays stale until its last slice, in case this process dies before.
+    if (OrError<> written = migration_.write_dump(key, dump); !written) return written;
+    position().stale.erase(key);
+  }
+  return migration_.commit();
 }
 
 }  // namespace raftkv::client

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <random>
 #include <thread>
 #include <utility>
@@ -29,6 +30,7 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
   if (!progress.following) return "the copy is not complete";
   if (progress.by_scan) return progress.rounds >= rounds ? "" : "it is copying changed keys";
   uint64_t behind = 0;
+  int64_t stale = 0;
   for (const auto& [name, wanted] : goal) {
     const auto reached = progress.positions.find(name);
     if (reached == progress.positions.end()) {
@@ -37,8 +39,11 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
     if (reached->second.id != wanted.id)
       return "it follows another server, or an earlier run of it";
     behind += wanted.offset - std::min(wanted.offset, reached->second.offset);
+    stale += std::ranges::count_if(reached->second.stale,
+                                   [&](const auto& key) { return key.second <= wanted.offset; });
   }
-  return behind == 0 ? "" : fmt::format("it is {} bytes behind", behind);
+  if (behind != 0) return fmt::format("it is {} bytes behind", behind);
+  return stale == 0 ? "" : fmt::format("it still copies {} keys by value", stale);
 }
 
 }  // namespace
@@ -57,6 +62,46 @@ OrError<Reply> Target::call(std::vector<std::string> args, uint32_t database) {
   Result result = client(database).command(std::move(args), Retry::kSafe);
   if (!result) return std::unexpected(result.error().text);
   return *std::move(result);
+}
+
+OrError<TargetLimits> Target::limits() {
+  if (limits_) return *limits_;
+  // Find the leader first: a follower would answer CONFIG GET, not redirect it.
+  if (const auto found = import(); !found) return std::unexpected(found.error());
+  TargetLimits limits;
+  for (const auto& [name, value] : {std::pair("databases", &limits.databases),
+                                    std::pair("max_entry_bytes", &limits.entry_bytes)}) {
+    const auto reply = call({"CONFIG", "GET", name});
+    if (!reply) return std::unexpected(reply.error());
+    const auto number =
+        reply->elements.size() == 2 ? info_number(reply->elements[1].text) : std::nullopt;
+    if (!number) return std::unexpected(fmt::format("the cluster has no setting {}", name));
+    *value = *number;
+  }
+  return *(limits_ = limits);
+}
+
+OrError<InfoText> Target::keyspace() {
+  // Find the leader first: a follower would answer INFO, not redirect it.
+  if (const auto found = import(); !found) return std::unexpected(found.error());
+  const auto info = call({"INFO", "keyspace"});
+  if (!info) return std::unexpected(info.error());
+  return InfoText(info->text);
+}
+
+OrError<> Target::scan(uint32_t database, const std::vector<std::string>& options,
+                       const std::function<OrError<>(std::vector<std::string>)>& visit) {
+  std::vector<std::string> command = {"SCAN", "0"};
+  command.insert(command.end(), options.begin(), options.end());
+  do {
+    auto page = call(command, database);
+    if (!page) return std::unexpected(page.error());
+    command[1] = page->elements.at(0).text;
+    std::vector<std::string> keys;
+    for (Reply& name : page->elements.at(1).elements) keys.push_back(std::move(name.text));
+    if (auto visited = visit(std::move(keys)); !visited) return visited;
+  } while (command[1] != "0");
+  return {};
 }
 
 OrError<std::optional<ImportStatus>> Target::import() {
@@ -86,6 +131,23 @@ OrError<std::string> Target::begin(const std::string& source, const std::string&
   if (!previous.empty()) args.push_back(previous);
   if (const auto begun = call(std::move(args)); !begun) return std::unexpected(begun.error());
   return token;
+}
+
+OrError<> Target::check_source_intact(const Shards& shards, const Progress& progress) {
+  if (!progress.following) return {};
+  const auto info = keyspace();
+  if (!info) return std::unexpected(info.error());
+  const uint64_t ours = key_count(*info);
+  for (const Shard& shard : shards) {
+    const uint64_t theirs = key_count(shard.server.info());
+    if (progress.is_history_of(shard) || 2 * theirs * shards.size() >= ours) continue;
+    return shard.server.error(fmt::format(
+        "may have lost its data: it has restarted or been replaced, and has {} keys. The cluster "
+        "keeps its copy, with {} keys.\nTo use that copy as it is: raftkv-cli migrate abort. To "
+        "replace it by what the source has now: raftkv-cli migrate with --copy_again.",
+        theirs, ours));
+  }
+  return {};
 }
 
 OrError<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {

@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -14,13 +15,20 @@
 
 namespace raftkv::client {
 
+// A running migration commits a batch at least this often, also if the source has no writes.
+inline constexpr std::chrono::milliseconds kHeartbeatInterval{500};
+
+struct TargetLimits {
+  uint64_t databases = 0;
+  uint64_t entry_bytes = 0;  // max_entry_bytes
+};
+
 struct ImportStatus {
   std::string token;  // only its holder can write
   std::string source;
   Progress progress;
   std::chrono::milliseconds idle{0};  // since the last batch
 
-  // A running migration sends a batch each second, also if the source has no writes.
   bool is_stalled() const { return idle > std::chrono::seconds(10); }
 };
 
@@ -36,6 +44,14 @@ class Target {
   // Sends a command to the leader. It must be idempotent: it is retried after an unknown outcome.
   OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
 
+  // The leader's settings, as they were at the first call.
+  OrError<TargetLimits> limits();
+  // The leader's databases that have keys, and their number of keys: a reply to INFO keyspace.
+  OrError<InfoText> keyspace();
+  // Calls `visit` with each page of a SCAN of `database`. `options` follow the cursor.
+  OrError<> scan(uint32_t database, const std::vector<std::string>& options,
+                 const std::function<OrError<>(std::vector<std::string>)>& visit);
+
   // Nothing if the cluster is not in import mode.
   OrError<std::optional<ImportStatus>> import();
   // Like import(), but it is an error if no import runs.
@@ -43,6 +59,9 @@ class Target {
   // Sends RAFT.IMPORT BEGIN, and returns the new token, which permits writes in import mode.
   // `previous`: the token of the import to take over; empty to begin a new import.
   OrError<std::string> begin(const std::string& source, const std::string& previous);
+  // Fails if the copy is complete, and a shard has another history and much fewer keys, as after a
+  // restart without data. Call it with newly opened shards, before anything is copied from them.
+  OrError<> check_source_intact(const Shards& shards, const Progress& progress);
   // Waits until the cluster has all that the shards had written at the time of this call. By SCAN
   // that is only what the notifications have named.
   OrError<ImportStatus> catch_up(Shards& shards, std::chrono::milliseconds limit);
@@ -50,6 +69,7 @@ class Target {
  private:
   std::vector<Address> nodes_;
   std::chrono::milliseconds timeout_;
+  std::optional<TargetLimits> limits_;
   std::map<uint32_t, ClusterClient> clients_;  // by database
 };
 

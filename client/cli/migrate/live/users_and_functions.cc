@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <sstream>
@@ -46,7 +47,8 @@ Definitions parse_acl_list(const Reply& listed) {
 // Reads the ACL users or function libraries of all shards. Fails if two shards define a name
 // differently, because the cluster can keep only one definition.
 OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
-                                      Definitions (*parse)(const Reply&), std::string_view kind) {
+                                      const std::function<Definitions(const Reply&)>& parse,
+                                      std::string_view kind) {
   const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
   Definitions all;
   for (Shard& shard : shards) {
@@ -61,9 +63,14 @@ OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::str
   return all;
 }
 
-OrError<Definitions> source_users(Shards& shards) {
+OrError<Definitions> source_users(Shards& shards, const SkipRules& skip) {
   if (!shards[0].server.is_at_least(6, 0)) return Definitions();
-  return read_definitions(shards, {"ACL", "LIST"}, parse_acl_list, "users");
+  const auto parse = [&skip](const Reply& listed) {
+    Definitions users = parse_acl_list(listed);
+    std::erase_if(users, [&skip](const auto& user) { return skip.names_user(user.first); });
+    return users;
+  };
+  return read_definitions(shards, {"ACL", "LIST"}, parse, "users");
 }
 
 OrError<Definitions> target_users(Target& target) {
@@ -78,8 +85,9 @@ OrError<> set_user(Target& target, const std::string& name, const std::string& r
   args.insert(args.end(), std::istream_iterator<std::string>(words), {});
   const auto set = target.call(std::move(args));
   if (set) return {};
-  return std::unexpected(fmt::format("the user {} is refused: {} (--skip_users leaves users out)",
-                                     storage::printable_key(name), set.error()));
+  return std::unexpected(fmt::format(
+      "the user {} is refused: {}\nChange the user at the source, or add --skip_user='{}'.",
+      storage::printable_key(name), set.error(), escape_name(name)));
 }
 
 }  // namespace
@@ -107,8 +115,8 @@ OrError<> copy_functions(Shards& shards, Target& target) {
   return {};
 }
 
-OrError<std::set<std::string>> new_users(Shards& shards, Target& target) {
-  const auto theirs = source_users(shards);
+OrError<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip) {
+  const auto theirs = source_users(shards, skip);
   const auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
   std::set<std::string> names;
@@ -119,8 +127,8 @@ OrError<std::set<std::string>> new_users(Shards& shards, Target& target) {
 }
 
 OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
-                     Reporter& reporter) {
-  const auto theirs = source_users(shards);
+                     const SkipRules& skip, Reporter& reporter) {
+  const auto theirs = source_users(shards, skip);
   auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
   const auto self = target.call({"ACL", "WHOAMI"});
@@ -149,7 +157,11 @@ OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>
     if (theirs->contains(name) || !may_change(name)) continue;
     const auto deleted = target.call({"ACL", "DELUSER", name});
     if (!deleted) return std::unexpected(deleted.error());
+    reporter.warn(fmt::format(
+        "the copy of the user {} is deleted, because {}", storage::printable_key(name),
+        skip.names_user(name) ? "it is skipped" : "the source does not have that user now"));
   }
+  for (const std::string& name : skip.users) reporter.warn(fmt::format("skipped: user '{}'", name));
   return {};
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <utility>
 
 namespace raftkv::client {
@@ -88,14 +89,24 @@ OrError<RedisSource::Page> RedisSource::scan(uint32_t database, const std::strin
   return page;
 }
 
+OrError<std::vector<Reply>> RedisSource::pipeline(
+    std::span<const std::vector<std::string>> commands) {
+  for (const std::vector<std::string>& command : commands) queue(command);
+  return receive(commands.size());
+}
+
 OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> prefix, Keys keys) {
   prefix.emplace_back();
   for (const std::string& key : keys) {
     prefix.back() = key;
     queue(prefix);
   }
+  return receive(keys.size());
+}
+
+OrError<std::vector<Reply>> RedisSource::receive(size_t count) {
   std::vector<Reply> replies;
-  while (replies.size() < keys.size()) {
+  while (replies.size() < count) {
     auto reply = receive();
     if (!reply) return std::unexpected(reply.error());
     replies.push_back(*std::move(reply));
@@ -103,7 +114,7 @@ OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> 
   return replies;
 }
 
-OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys) {
+OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool with_offsets) {
   constexpr size_t kKeysMax = 1000;
   constexpr int64_t kBytesMax = 4 << 20;
   // MEMORY USAGE bounds the batch. An error reply counts as size 0: some providers forbid it.
@@ -117,20 +128,24 @@ OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys) {
     queue({"DUMP", keys[count]});
     queue({expiry_command(), keys[count]});
     queue({"TIME"});
+    if (with_offsets) queue({"INFO", "replication"});
     queue({"EXEC"});
   }
   std::vector<Dump> dumps;
   while (dumps.size() < count) {
-    auto next = receive_dump();
+    auto next = receive_dump(with_offsets);
     if (!next) return std::unexpected(next.error());
     dumps.push_back(*std::move(next));
   }
   return dumps;
 }
 
-OrError<RedisSource::Dump> RedisSource::receive_dump() {
+OrError<RedisSource::Dump> RedisSource::receive_dump(bool with_offset) {
   for (const char* command : {"MULTI", "DUMP", expiry_command(), "TIME"}) {
     if (const auto queued = reply_to(command); !queued) return std::unexpected(queued.error());
+  }
+  if (const auto queued = with_offset ? reply_to("INFO") : Reply(); !queued) {
+    return std::unexpected(queued.error());
   }
   auto executed = reply_to("EXEC");
   if (!executed) return std::unexpected(executed.error());
@@ -138,14 +153,25 @@ OrError<RedisSource::Dump> RedisSource::receive_dump() {
   for (const Reply& reply : replies) {
     if (reply.is_error()) return error("can't dump a key: " + reply.text);
   }
-  const auto time_ms = replies.size() == 3 ? source_time_ms(replies[2]) : std::nullopt;
+  const auto time_ms =
+      replies.size() == (with_offset ? 4 : 3) ? source_time_ms(replies[2]) : std::nullopt;
   if (!time_ms) return error("does not answer EXEC as Redis does");
   constexpr int64_t kNoTtl = -1;
   constexpr int64_t kNoKey = -2;
   const int64_t expiry = replies[1].integer;
-  if (expiry == kNoKey) return Dump();
-  Dump result{.payload = std::move(replies[0].text), .expiry_ms = {}};
-  if (expiry != kNoTtl) result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
+  Dump result;
+  if (expiry != kNoKey) result.payload = std::move(replies[0].text);
+  if (expiry != kNoKey && expiry != kNoTtl) {
+    result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
+  }
+  if (!with_offset) return result;
+  const InfoText replication(replies[3].text);
+  // A replica hides an expired key, which its primary may still make persistent.
+  if (replication.text("role") == "slave") {
+    return error("has become a replica: run raftkv-cli migrate with its primary");
+  }
+  result.replication_id = replication.text("master_replid");
+  result.offset = replication.number("master_repl_offset").value_or(0);
   return result;
 }
 
@@ -169,6 +195,10 @@ OrError<Reply> RedisSource::call(const std::vector<std::string>& args) {
 
 std::unexpected<std::string> RedisSource::error(std::string_view predicate) const {
   return std::unexpected(fmt::format("the source {} {}", options_.address.to_string(), predicate));
+}
+
+bool is_word(std::string_view given, std::string_view capitals) {
+  return std::ranges::equal(given, capitals, {}, [](unsigned char c) { return std::toupper(c); });
 }
 
 std::vector<uint32_t> databases_in(const InfoText& info) {

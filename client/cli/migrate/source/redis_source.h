@@ -7,6 +7,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "client/cli/info_text.h"
@@ -40,6 +41,10 @@ class RedisSource {
   struct Dump {
     std::string payload;  // empty: there is no such key
     std::optional<int64_t> expiry_ms;
+    // Only from dump_some() `with_offsets`: the value is the result of exactly the writes up to
+    // this position of the replication stream.
+    std::string replication_id{};
+    uint64_t offset = 0;
   };
   using Keys = std::span<const std::string>;
 
@@ -55,7 +60,9 @@ class RedisSource {
 
   // Sends a command and returns its reply. An error reply is returned as an error.
   OrError<Reply> call(const std::vector<std::string>& args);
-  // Sends `prefix` with each key. Error replies are returned as replies.
+  // Sends the commands without waiting in between. Error replies are returned as replies.
+  OrError<std::vector<Reply>> pipeline(std::span<const std::vector<std::string>> commands);
+  // Like pipeline(), for `prefix` with each key.
   OrError<std::vector<Reply>> call_for_each(std::vector<std::string> prefix, Keys keys);
   // Sends SELECT, unless `database` is selected already.
   OrError<> select(uint32_t database);
@@ -63,7 +70,7 @@ class RedisSource {
   OrError<Page> scan(uint32_t database, const std::string& cursor);
   // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. The value and the
   // expire time of a key are read atomically.
-  OrError<std::vector<Dump>> dump_some(Keys keys);
+  OrError<std::vector<Dump>> dump_some(Keys keys, bool with_offsets = false);
 
   // For unsolicited data: Pub/Sub messages and the replication stream.
   Connection& connection() { return connection_; }
@@ -73,9 +80,10 @@ class RedisSource {
   RedisSource(Options options, Connection connection);
 
   OrError<> read_info();
-  OrError<Dump> receive_dump();
+  OrError<Dump> receive_dump(bool with_offset);
   void queue(const std::vector<std::string>& args) { connection_.append(args); }
   OrError<Reply> receive();
+  OrError<std::vector<Reply>> receive(size_t count);
   OrError<Reply> reply_to(std::string_view command);
   const char* expiry_command() const { return is_at_least(7, 0) ? "PEXPIRETIME" : "PTTL"; }
 
@@ -85,6 +93,9 @@ class RedisSource {
   std::pair<uint64_t, uint64_t> version_;
   uint32_t selected_ = 0;
 };
+
+// Compares the name of a command or option with one in capitals.
+bool is_word(std::string_view given, std::string_view capitals);
 
 // The databases that have keys, by a reply to INFO.
 std::vector<uint32_t> databases_in(const InfoText& info);

@@ -21,7 +21,6 @@ ReplicationLink::ReplicationLink(RedisSource::Options source, Position from, std
     : options_(std::move(source)),
       spool_dir_(std::move(spool_dir)),
       received_(from.offset),
-      acknowledged_(from.offset),
       position_(std::move(from)),
       thread_([this](std::stop_token stop) {
         stop_ = std::move(stop);
@@ -106,7 +105,6 @@ OrError<ReplicationLink::Start> ReplicationLink::request_psync() {
     if (start_) return Start::kCopy;  // the spool still belongs to the old position
     position_ = offered;
     received_ = offered.offset;
-    acknowledged_ = 0;
     return Start::kCopy;
   }
   refusal_ = server_->error("refuses PSYNC: " + line->substr(1)).error();
@@ -137,6 +135,8 @@ OrError<> ReplicationLink::receive_rdb() {
 }
 
 // Spools the replication stream, and sends REPLCONF ACK each kLinkTick. Returns only with an error.
+// The ACK keeps the link alive, and always names offset 0: WAIT counts a replica that has caught
+// up, and FAILOVER makes such a replica the primary.
 OrError<> ReplicationLink::receive_stream() {
   for (Clock::time_point acknowledged_at;;) {
     const size_t bytes = input_.size();
@@ -144,8 +144,7 @@ OrError<> ReplicationLink::receive_stream() {
     received_ += bytes;
     if (Clock::now() - acknowledged_at >= kLinkTick) {
       acknowledged_at = Clock::now();
-      server_->connection().append(
-          std::vector<std::string>{"REPLCONF", "ACK", std::to_string(acknowledged_)});
+      server_->connection().append(std::vector<std::string>{"REPLCONF", "ACK", "0"});
     }
     if (auto received = receive_some(); !received) return received;
   }

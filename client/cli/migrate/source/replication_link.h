@@ -41,8 +41,6 @@ class ReplicationLink {
   // Returns the current replication id, and the offset at which stream() begins.
   Position position() const;
   uint64_t received_offset() const { return received_; }
-  // Sets the offset for the next REPLCONF ACK, which WAIT at the server relies on.
-  void acknowledge(uint64_t offset) { acknowledged_ = offset; }
   // Set when no more bytes will come. The link itself reconnects after short interruptions.
   std::optional<End> end() const;
 
@@ -62,7 +60,6 @@ class ReplicationLink {
   Spool rdb_;
   Spool stream_;
   std::atomic<uint64_t> received_;
-  std::atomic<uint64_t> acknowledged_;
 
   // Used only by the thread.
   std::stop_token stop_;

@@ -168,22 +168,20 @@ TEST_F(CliImport, OnlyTheFirstKeysThatAreLeftOutAreNamed) {
 
 TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
   write(
-      "\xf5\x04"
-      "same"
-      "\xf5\x05"
-      "other"
+      "\xf5\x0fsame name=xsame"
+      "\xf5\x11other name=xother"
       "\xf5\x03new"s +
       key("a", "1"));
   FakeNode node([](const Args& args) {
     if (args[0] != "FUNCTION" || args[2] == "new") return ok();
-    if (args[1] == "LOAD") return text("-ERR Library 'x" + args[2] + "' already exists");
-    return text("*1\r\n*2\r\n$12\r\nlibrary_code\r\n$4\r\nsame");
+    if (args[1] == "LOAD") return text("-ERR refused");
+    return text("*1\r\n*2\r\n$12\r\nlibrary_code\r\n$15\r\nsame name=xsame");
   });
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=0 libraries=2"));
   EXPECT_THAT(run.err, HasSubstr("with other code and were left alone ('xother')"));
-  EXPECT_EQ(node.requests_but_info()[1], (Args{"FUNCTION", "LOAD", "same"}));
+  EXPECT_EQ(node.requests_but_info()[1], (Args{"FUNCTION", "LOAD", "same name=xsame"}));
   EXPECT_EQ(node.requests_but_info()[2],
             (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
 }
@@ -191,7 +189,8 @@ TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
 TEST_F(CliImport, ARefusedLibraryIsNamedAndCanBeLeftOut) {
   write("\xf5\x11#!lua name=slow\nx"s + key("a", "1"));
   FakeNode node([](const Args& args) {
-    return args[0] == "FUNCTION" ? text("-ERR FUNCTION LOAD timeout") : ok();
+    if (args[0] != "FUNCTION") return ok();
+    return text(args[1] == "LOAD" ? "-ERR FUNCTION LOAD timeout" : "*0");
   });
   const CliRun refused = import(node);
   EXPECT_EQ(refused.exit_code, kExitFailed);

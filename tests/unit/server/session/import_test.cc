@@ -76,6 +76,18 @@ TEST_F(ImportMode, ACommandThatFailsUndoesItsBatchAndIsNamed) {
   EXPECT_EQ(state().digest(), before);
 }
 
+TEST_F(ImportMode, AllCommandsThatFailAreListedAndTheBatchCanBeSentAgainWithoutThem) {
+  EXPECT_THAT(apply(1, "NEW a\nINCR n\nSELECT 1\nSET a 1 NEWOPTION"), StartsWith("-REFUSED 0,3 "));
+  EXPECT_EQ(apply(1, "INCR n"), "+OK\r\n");
+  EXPECT_EQ(client.call("GET n"), "$1\r\n1\r\n");
+}
+
+TEST_F(ImportMode, AnExactTrimIgnoresItsLimit) {
+  EXPECT_EQ(apply(1, "XADD x 1-1 f v\nXADD x 1-2 f v\nXADD x MAXLEN = 1 LIMIT 1 1-3 f v"),
+            "+OK\r\n");
+  EXPECT_EQ(client.call("XLEN x"), ":1\r\n");
+}
+
 TEST_F(ImportMode, ABatchHasOnlyTheRightsOfItsUser) {
   client.call("ACL SETUSER narrow on nopass +@all ~a");
   client.call("AUTH narrow any");

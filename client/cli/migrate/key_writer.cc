@@ -1,9 +1,9 @@
-#include "client/cli/migrate/live/slices.h"
+#include "client/cli/migrate/key_writer.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
+#include <array>
 #include <string>
 #include <vector>
 
@@ -17,8 +17,6 @@
 
 namespace raftkv::client {
 namespace {
-
-constexpr size_t kSliceBytes = size_t{256} << 10;
 
 // Fills commands such as RPUSH with elements.
 class ElementBatcher {
@@ -46,15 +44,10 @@ class ElementBatcher {
   const Emit& emit_;
 };
 
-// Emits `write`, a SET or an APPEND. What exceeds kSliceBytes of its value follows as APPENDs.
-void emit_string_slices(Words write, const Emit& emit) {
-  const std::string_view value = write[2];
-  if (value.size() <= kSliceBytes) return emit(write);
-  std::vector<std::string_view> first(write.begin(), write.end());
-  first[2] = value.substr(0, kSliceBytes);
-  emit(first);
+void emit_string_slices(std::string_view value, std::string_view key, const Emit& emit) {
+  emit({{"SET", key, value.substr(0, kSliceBytes)}});
   for (size_t at = kSliceBytes; at < value.size(); at += kSliceBytes) {
-    emit({{"APPEND", write[1], value.substr(at, kSliceBytes)}});
+    emit({{"APPEND", key, value.substr(at, kSliceBytes)}});
   }
 }
 
@@ -132,64 +125,38 @@ void emit_container_slices(const data::ValueRef& value, std::string_view key, co
   }
 }
 
-// RESTORE key ttl payload [option ...]
-OrError<> emit_restore(Words write, const Emit& emit) {
-  const auto ttl = static_cast<int64_t>(info_number(write[2]).value_or(0));
-  const bool absolute = std::ranges::any_of(
-      write.subspan(4), [](std::string_view word) { return is_word(word, "ABSTTL"); });
-  std::optional<int64_t> expiry_ms;
-  if (ttl != 0) expiry_ms = absolute ? ttl : unix_now_ms() + ttl;
-  return emit_payload(write[1], write[3], expiry_ms, emit);
+// For RESTORE, 0 means no TTL.
+std::string expiry_argument(const ImportedKey& key) {
+  return std::to_string(key.expiry_ms ? std::max<int64_t>(*key.expiry_ms, 1) : 0);
 }
 
 }  // namespace
 
-bool is_word(std::string_view given, std::string_view capitals) {
-  return std::ranges::equal(given, capitals, {}, [](unsigned char c) { return std::toupper(c); });
-}
-
-void emit_key(const ImportedKey& key, const Emit& emit) {
-  // For RESTORE, 0 means no TTL.
-  const std::string expiry =
-      std::to_string(key.expiry_ms ? std::max<int64_t>(*key.expiry_ms, 1) : 0);
+bool emit_whole_key(const ImportedKey& key, bool replace, size_t bytes_max, const Emit& emit) {
+  const std::string expiry = expiry_argument(key);
   if (key.container == nullptr) {
-    const std::string_view set[] = {"SET", key.name, key.string, "PXAT", expiry};
-    return emit_string_slices(Words(set).first(key.expiry_ms ? 5 : 3), emit);
+    if (key.string.size() > bytes_max) return false;
+    std::array<std::string_view, 6> set = {"SET", key.name, key.string, "PXAT", expiry};
+    size_t count = key.expiry_ms ? 5 : 3;
+    if (!replace) set.at(count++) = "NX";
+    emit(Words(set).first(count));
+    return true;
   }
-  if (const auto dump = storage::dump_value(*key.container); dump.head.size() <= kSliceBytes) {
-    return emit({{"RESTORE", key.name, expiry, dump.str(), "ABSTTL", "REPLACE"}});
-  }
-  emit_container_slices(*key.container, key.name, emit);
-  if (key.expiry_ms) emit({{"PEXPIREAT", key.name, expiry}});
+  const storage::ValueDump dump = storage::dump_value(*key.container);
+  if (dump.head.size() > bytes_max) return false;
+  const std::string payload = dump.str();
+  const std::string_view restore[] = {"RESTORE", key.name, expiry, payload, "ABSTTL", "REPLACE"};
+  emit(Words(restore).first(replace ? 6 : 5));
+  return true;
 }
 
-OrError<> emit_payload(std::string_view key, std::string_view payload,
-                       std::optional<int64_t> expiry_ms, const Emit& emit) {
-  const auto value = storage::restore_value(payload);
-  if (!value) {
-    const bool unsupported = value.error().kind == storage::PayloadError::Kind::kUnsupported;
-    return std::unexpected(fmt::format("key {}: {}{}", storage::printable_key(key),
-                                       unsupported ? "RaftKV can't hold keys " : "",
-                                       value.error().text));
-  }
-  emit_key({.name = key,
-            .expiry_ms = expiry_ms,
-            .string = value->string(),
-            .container = value->type() == data::Type::kString ? nullptr : &*value},
-           emit);
-  return {};
-}
-
-OrError<> emit_write(Words write, const Emit& emit) {
-  if (write.size() > 3 && write[3].size() > kSliceBytes && is_word(write[0], "RESTORE")) {
-    return emit_restore(write, emit);
-  }
-  if (write.size() > 2 && (is_word(write[0], "SET") || is_word(write[0], "APPEND"))) {
-    emit_string_slices(write, emit);
+void emit_key_in_slices(const ImportedKey& key, const Emit& emit) {
+  if (key.container == nullptr) {
+    emit_string_slices(key.string, key.name, emit);
   } else {
-    emit(write);
+    emit_container_slices(*key.container, key.name, emit);
   }
-  return {};
+  if (key.expiry_ms) emit({{"PEXPIREAT", key.name, expiry_argument(key)}});
 }
 
 }  // namespace raftkv::client

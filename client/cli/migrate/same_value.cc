@@ -1,4 +1,4 @@
-#include "client/cli/migrate/live/same_value.h"
+#include "client/cli/migrate/same_value.h"
 
 #include <fmt/format.h>
 
@@ -61,19 +61,38 @@ bool same_entry(const data::Stream::Iterator& a, const data::Stream::Iterator& b
   return true;
 }
 
-// Compares the entries, groups and pending entries. The numeric ids of consumers can be compared
-// across streams, because they are hashes of the names.
+// Compares the entries, and the names and positions of the groups.
 bool same_stream(const data::Stream& a, const data::Stream& b) {
-  const auto same_owner = [](const auto& one, const auto& other) {
-    return one.id() == other.id() && one.delivery().consumer == other.delivery().consumer;
-  };
-  const auto same_group = [&](const auto& one, const auto& other) {
-    return one.name == other.name && one.info.last_id == other.info.last_id &&
-           same_sequence(a.groups().pending(one.info.number, data::StreamId{}),
-                         b.groups().pending(other.info.number, data::StreamId{}), same_owner);
+  const auto same_group = [](const auto& one, const auto& other) {
+    return one.name == other.name && one.info.last_id == other.info.last_id;
   };
   return a.head().last_id == b.head().last_id && same_sequence(a.at(0), b.at(0), same_entry) &&
          std::ranges::equal(a.groups().all(), b.groups().all(), same_group);
+}
+
+// Compares what same_stream() leaves out. The numbers of consumers can be compared across streams,
+// because they are hashes of the names.
+std::optional<Mismatch> mismatch_of_counters(const data::Stream& a, const data::Stream& b,
+                                             const Tolerance& tolerance) {
+  const auto same_delivery = [](const auto& one, const auto& other) {
+    return one.id() == other.id() && one.delivery().consumer == other.delivery().consumer &&
+           one.delivery().count == other.delivery().count;
+  };
+  const auto same_name = [](const auto& one, const auto& other) { return one.name == other.name; };
+  const auto same_group = [&](const auto& one, const auto& other) {
+    return (tolerance.ignores_stream_counters ||
+            one.info.entries_read == other.info.entries_read) &&
+           std::ranges::equal(a.groups().consumers(one.info.number),
+                              b.groups().consumers(other.info.number), same_name) &&
+           same_sequence(a.groups().pending(one.info.number, data::StreamId{}),
+                         b.groups().pending(other.info.number, data::StreamId{}), same_delivery);
+  };
+  if (!tolerance.ignores_stream_counters && (a.head().entries_added != b.head().entries_added ||
+                                             a.head().max_deleted_id != b.head().max_deleted_id)) {
+    return Mismatch{Mismatch::Kind::kValue, "has other counters"};
+  }
+  if (std::ranges::equal(a.groups().all(), b.groups().all(), same_group)) return std::nullopt;
+  return Mismatch{Mismatch::Kind::kGroupState, "has other consumers or counters in its groups"};
 }
 
 // True if `a` and `b`, which must have the same type, have equal contents.
@@ -112,24 +131,33 @@ std::expected<data::ValueRef, storage::PayloadError> live_value(const RedisSourc
 
 }  // namespace
 
-std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
-                          int64_t now_ms, int64_t expiry_slack_ms) {
+std::optional<Mismatch> mismatch_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
+                                    int64_t now_ms, const Tolerance& tolerance) {
+  using Kind = Mismatch::Kind;
+  const auto differs = [](std::string text) { return Mismatch{Kind::kValue, std::move(text)}; };
   const auto there = live_value(theirs, now_ms);
   const auto here = live_value(ours, now_ms);
-  if (!there || !here) return "can't be read: " + (there ? here : there).error().text;
-  if (!*there) return *here ? "is only here" : "";
-  if (!*here) return "is missing here";
-  if (there->type() != here->type()) return "has another type";
-  if (!same_value(*there, *here, now_ms)) return "has another value";
-  if (!theirs.expiry_ms) return ours.expiry_ms ? "has a TTL only here" : "";
-  if (!ours.expiry_ms) return "has no TTL here";
-  const int64_t later = *ours.expiry_ms - *theirs.expiry_ms;
-  if (std::abs(later) <= expiry_slack_ms) return "";
-  return fmt::format("expires {} ms {} here", std::abs(later), later > 0 ? "later" : "earlier");
-}
-
-bool is_late_ttl(std::string_view difference) {
-  return difference.starts_with("expires ") && difference.ends_with(" later here");
+  if (!here) return differs("can't be read: " + here.error().text);
+  if (!there) {
+    return Mismatch{*here ? Kind::kValue : Kind::kUnsupported,
+                    "has a value that RaftKV can't hold: " + there.error().text};
+  }
+  if (!*there) return *here ? std::optional(differs("is only here")) : std::nullopt;
+  if (!*here) return differs("is missing here");
+  if (there->type() != here->type()) return differs("has another type");
+  if (!same_value(*there, *here, now_ms)) return differs("has another value");
+  if (theirs.expiry_ms.has_value() != ours.expiry_ms.has_value()) {
+    return differs(ours.expiry_ms ? "has a TTL only here" : "has no TTL here");
+  }
+  const int64_t later = ours.expiry_ms.value_or(0) - theirs.expiry_ms.value_or(0);
+  if (std::abs(later) > tolerance.expiry_slack_ms) {
+    return Mismatch{
+        later > 0 ? Kind::kLateTtl : Kind::kValue,
+        fmt::format("expires {} ms {} here", std::abs(later), later > 0 ? "later" : "earlier")};
+  }
+  if (there->type() != data::Type::kStream) return std::nullopt;
+  return mismatch_of_counters(data::view_of<data::Stream>(*there),
+                              data::view_of<data::Stream>(*here), tolerance);
 }
 
 }  // namespace raftkv::client

@@ -1,0 +1,94 @@
+#include "client/cli/migrate/source/key_reader.h"
+
+#include <algorithm>
+#include <cctype>
+
+namespace raftkv::client {
+namespace {
+
+bool has_flag(const Reply& flags, std::string_view flag) {
+  return std::ranges::find(flags.elements, flag, &Reply::text) != flags.elements.end();
+}
+
+std::string lowercase(std::string text) {
+  for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  return text;
+}
+
+}  // namespace
+
+OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
+    const std::vector<std::string>& command) {
+  if (!has_ranges_) {
+    const auto commands = ask({"COMMAND"});
+    if (!commands) return std::unexpected(commands.error());
+    add_ranges(*commands);
+    has_ranges_ = true;
+  }
+  auto range = ranges_.find(lowercase(command[0]));
+  if (range == ranges_.end() && command.size() > 1) {
+    range = ranges_.find(lowercase(command[0] + "|" + command[1]));
+  }
+  std::vector<KeyArgument> keys;
+  if (range != ranges_.end()) {
+    const auto [first, last, step] = range->second;
+    const int64_t size = std::ssize(command);
+    for (int64_t i = first; i < size && i <= (last < 0 ? size + last : last); i += step) {
+      keys.push_back({command[static_cast<size_t>(i)]});
+    }
+    return keys;
+  }
+  if (auto connected = connect(); !connected) return std::unexpected(connected.error());
+  const bool with_flags = server_->is_at_least(7, 0);
+  std::vector<std::string> question = {"COMMAND", with_flags ? "GETKEYSANDFLAGS" : "GETKEYS"};
+  question.insert(question.end(), command.begin(), command.end());
+  const auto answer = ask(question);
+  if (!answer) return std::unexpected(answer.error());
+  for (const Reply& key : answer->elements) {
+    keys.push_back(key.elements.size() == 2
+                       ? KeyArgument{key.elements[0].text, has_flag(key.elements[1], "RO")}
+                       : KeyArgument{key.text});
+  }
+  return keys;
+}
+
+OrError<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,
+                                                             RedisSource::Keys keys) {
+  OrError<> ready = connect();
+  if (ready) ready = server_->select(database);
+  auto dumps =
+      ready ? server_->dump_some(keys, /*with_offsets=*/true) : std::unexpected(ready.error());
+  if (!dumps) server_.reset();
+  return dumps;
+}
+
+OrError<> KeyReader::connect() {
+  // The server may have closed an idle connection.
+  if (server_ && server_->connection().usable()) return {};
+  auto opened = RedisSource::open(options_);
+  if (opened) server_ = std::move(*opened);
+  return without_value(opened);
+}
+
+// An error reply is returned as a reply.
+OrError<Reply> KeyReader::ask(const std::vector<std::string>& command) {
+  if (auto connected = connect(); !connected) return std::unexpected(connected.error());
+  auto replies = server_->pipeline({&command, 1});
+  if (replies) return std::move(replies->front());
+  server_.reset();
+  return std::unexpected(replies.error());
+}
+
+// Reads a reply to COMMAND: name, arity, flags, first key, last key, step, and later subcommands.
+void KeyReader::add_ranges(const Reply& commands) {
+  constexpr size_t kSubcommandsAt = 9;
+  for (const Reply& command : commands.elements) {
+    const std::vector<Reply>& row = command.elements;
+    if (row.size() > kSubcommandsAt) add_ranges(row[kSubcommandsAt]);
+    if (row.size() < 6 || has_flag(row[2], "movablekeys")) continue;
+    const KeyRange range{row[3].integer, row[4].integer, row[5].integer};
+    if (range.first > 0 && range.step > 0) ranges_[lowercase(row[0].text)] = range;
+  }
+}
+
+}  // namespace raftkv::client

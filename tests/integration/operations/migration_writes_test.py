@@ -1,0 +1,139 @@
+"""No write at the source ends a migration or makes it wrong."""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import unittest
+
+from tests.chaos.migration import cli
+from tests.chaos.migration_writes import migrate_any_writes
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, main
+from tests.integration.commands.differential_newer_test import INSTALL
+from tests.integration.operations import migration_test
+
+# A renamed command is replicated under its new name, which RaftKV does not know.
+NEW_COMMANDS = "rename-command INCRBY NEWINCR\nrename-command FLUSHDB NEWFLUSH\n"
+
+
+class ByValue(migration_test.MigrationTestCase):
+    def start(self, *flags, config=""):
+        theirs = self.start_source(NEW_COMMANDS + config)
+        self.running = self.migrate(*flags).wait_following()
+        return theirs
+
+    def send(self, server, lines):
+        return server.pipeline([line.split() for line in lines.split(",")])
+
+    def test_stale_keys_are_followed_through_other_writes_and_a_restart(self):
+        theirs = self.start()
+        theirs.call("ACL", "SETUSER", "default", "-dump")  # so the keys stay stale
+        self.send(theirs, "SET n 1, SET \xff 1, NEWINCR \xff 1, MULTI, NEWINCR n 5, INCR n, EXEC, COPY n copy, BITOP NOT inverse copy")
+        self.send(theirs, "COPY n far DB 1, RENAME copy renamed, MOVE renamed 2, SWAPDB 1 3, SET last 1")
+        self.running.wait(lambda: self.ours.call("GET", "last"), "the writes have arrived")
+        self.fails("keys by value", "migrate", "cutover", "--wait_ms", "200")
+        self.running.kill()
+        self.send(theirs, "INCR n, ACL SETUSER default +dump")
+        self.migrate().wait_for_text("goes on")
+        self.assertNotIn("Compared all", self.cut_over())
+        self.assertEqual(self.ours.call("GET", "n"), b"8")
+
+    def test_a_value_takes_its_place_in_the_stream_of_a_hot_key(self):
+        theirs = self.start()
+        for _ in range(20):
+            theirs.pipeline([("NEWINCR", "n", 1)] + [("INCR", "n")] * 2000)
+        self.assertNotIn("Compared all", self.cut_over())
+        self.assertEqual(self.ours.call("GET", "n"), b"40020")
+
+    def test_writes_whose_result_may_differ_arrive_as_the_source_has_them(self):
+        theirs = self.start()
+        theirs.call("SADD", "set", *(f"m{i}" for i in range(100)))
+        self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
+        self.assertNotIn("Compared all", self.cut_over())
+
+    def test_the_cutover_compares_all_keys_after_a_write_with_unknown_keys(self):
+        self.send(self.start(), "SET a 1, NEWFLUSH, SET b 1")
+        self.assertIn("Compared all", self.cut_over())
+
+    def test_the_cutover_compares_all_keys_if_too_many_are_stale(self):
+        theirs = self.start()
+        theirs.call("ACL", "SETUSER", "default", "-dump")
+        theirs.pipeline([("NEWINCR", f"{i:0500}", i) for i in range(600)])
+        self.running.wait_for_text("too many keys")
+        theirs.call("ACL", "SETUSER", "default", "+dump")
+        self.assertIn("Compared all", self.cut_over())
+
+    def test_the_cutover_copies_what_the_stream_leaves_out_of_consumer_groups(self):
+        theirs = self.start()
+        for key in ("x", "deleted"):
+            self.send(theirs, f"XADD {key} 1 f v, XADD {key} 2 f v, XGROUP CREATE {key} g 0, XREADGROUP GROUP g c STREAMS {key} >")
+            theirs.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", key, 0)
+        theirs.call("XDEL", "deleted", 1)
+        self.assertIn("groups of 2 streams", cli(self.cluster, "compare", "--from", self.source.address))
+        self.assertNotIn("Compared all", self.cut_over())
+        self.assertEqual([row[3] for row in self.ours.call("XPENDING", "x", "g", "-", "+", 9)], [2, 2])
+        for change in ("XGROUP CREATECONSUMER x g idle", "XCLAIM x g c 0 1", "XGROUP SETID x g 2 ENTRIESREAD 1", "XSETID x 2 ENTRIESADDED 9"):
+            before = self.ours.call("DUMP", "x")
+            self.send(self.ours, change)
+            self.fails("'x' has other", "compare", "--from", self.source.address)
+            self.ours.call("RESTORE", "x", 0, before, "REPLACE")
+
+    def test_a_key_that_the_cluster_cannot_hold_stops_the_migration_until_it_is_skipped(self):
+        theirs = self.start(config="databases 20\n")
+        flags = []
+        for database, key, value in ((19, b"far '\xff", 1), (0, "huge", os.urandom(6_000_000))):
+            theirs.pipeline([("SELECT", database), ("RPUSH", key, value)])
+            self.assertEqual(self.running.exit_code(), 1)
+            flags += shlex.split(re.search("--skip_key='.*'", self.running.output())[0])
+            self.running = self.migrate(flags[-1]).wait_for_text("skipped: key")
+        self.send(theirs, "RPUSH huge small, RPOPLPUSH huge popped")
+        self.fails("The data differ", "migrate", "cutover", "--reverse")
+        cutover = self.cluster.run_cli("migrate", "cutover", "--wait_ms", "60000")
+        self.assertRegex(cutover.stderr, r"skipped: key 'far \\x27\\xff' in database 19\n.*skipped: key 'huge'")
+        self.assertEqual(self.ours.pipeline([("KEYS", "*"), ("LINDEX", "popped", 0)]), [[b"popped"], b"small"])
+        self.assertIn("2 keys were skipped", cli(self.cluster, "compare", "--from", self.source.address, *flags))
+
+    def test_import_writes_large_values_in_slices(self):
+        theirs = self.start_source()
+        self.source.fill(keys=0, large_mb=6)
+        theirs.call("SET", "string", os.urandom(6_000_000))
+        theirs.pipeline([("XADD", "stream", "*", "f", os.urandom(2000)) for _ in range(600)])
+        theirs.call("SAVE")
+        dump = os.path.join(theirs.call("CONFIG", "GET", "dir")[1].decode(), "dump.rdb")
+        for _ in range(2):
+            self.assertIn("imported=8", cli(self.cluster, "import", dump))
+        self.ours.call("APPEND", "string", "x")
+        self.fails("left alone ('string')", "import", dump)
+        cli(self.cluster, "import", dump, "--replace")
+        cli(self.cluster, "compare", "--from", self.source.address)
+
+
+class DocumentedWrites(unittest.TestCase):
+    """scripts/dev/migration.sh writes is the long form."""
+
+    def run_with(self, program):
+        with Cluster(1, ONE_LEADER) as cluster:
+            accepted, names = migrate_any_writes(self, cluster, program, commands=15_000, seed=1, say=lambda text: None)
+        self.assertGreater(len(accepted), 0.9 * len(names))
+
+    def newer_server(self, name):
+        program = os.path.join(BUILD_DIR, "newer_servers", name, "bin", f"{name}-server")
+        if not os.path.exists(program):
+            if not shutil.which("micromamba"):
+                self.skipTest("micromamba is needed to install the server")
+            subprocess.run([INSTALL], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
+        return program
+
+    def test_debians_redis(self):
+        self.run_with(None)
+
+    def test_redis_8(self):
+        self.run_with(self.newer_server("redis"))
+
+    def test_valkey_9(self):
+        self.run_with(self.newer_server("valkey"))
+
+
+if __name__ == "__main__":
+    main()
