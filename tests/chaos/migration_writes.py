@@ -144,7 +144,11 @@ class Writes:
         while name.startswith("flush") and not may_flush:
             name = self.random.choice(self.names)
         group, arguments, _ = self.commands[name]
-        return name, name.split("|") + self.words(name, group, arguments, self.random.choice((1, 1, 2, 3)))
+        words = name.split("|") + self.words(name, group, arguments, self.random.choice((1, 1, 2, 3)))
+        if name == "bitfield" and "FAIL" in words:
+            # Redis replicates nothing if all operations fail, although it pads the key. Only --compare_all finds that.
+            words += ["OVERFLOW", "WRAP", "INCRBY", "u8", 0, 1]
+        return name, words
 
     def send_generation(self, server, number, may_flush, accepted):
         """Sends GENERATION writes: alone, in transactions and in scripts. Counts those without an error in `accepted`."""

@@ -213,6 +213,12 @@ class Migrations(MigrationTestCase):
             self.assertEqual(theirs.call("ROLE")[0], b"master")
         self.assertEqual(theirs.call("WAIT", 1, 300), 0)
 
+    def test_the_source_does_not_wait_for_migrate_when_it_shuts_down(self):
+        theirs = self.start_source("shutdown-timeout 3600\n")
+        migrate = self.migrate().wait_following()
+        theirs.pipeline([("SET", "k", 1), ("SHUTDOWN",)])
+        migrate.wait(lambda: self.ours.call("GET", "k"), "the last write has arrived")
+
     def test_migrate_warns_that_min_replicas_to_write_counts_it(self):
         self.start_source("min-replicas-to-write 1\n")
         self.migrate().wait_for_text("raise the setting by 1")

@@ -47,7 +47,8 @@ class ByValue(migration_test.MigrationTestCase):
         self.assertEqual(self.ours.call("GET", "n"), b"40020")
 
     def test_writes_whose_result_may_differ_arrive_as_the_source_has_them(self):
-        theirs = self.start()
+        theirs = self.start(config="hll-sparse-max-bytes 0\n")
+        theirs.call("PFADD", "dense", 1)
         theirs.call("SADD", "set", *(f"m{i}" for i in range(100)))
         self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
         self.assertNotIn("Compared all", self.cut_over())
@@ -55,6 +56,11 @@ class ByValue(migration_test.MigrationTestCase):
     def test_the_cutover_compares_all_keys_after_a_write_with_unknown_keys(self):
         self.send(self.start(), "SET a 1, NEWFLUSH, SET b 1")
         self.assertIn("Compared all", self.cut_over())
+
+    def test_a_write_that_redis_does_not_replicate_gets_a_warning_whose_advice_works(self):
+        self.send(self.start(), "BITFIELD a OVERFLOW FAIL INCRBY u1 0 1, BITFIELD b OVERFLOW FAIL INCRBY u1 0 2")
+        self.running.wait_for_text("cutover --compare_all")
+        self.cut_over("--compare_all")
 
     def test_the_cutover_compares_all_keys_if_too_many_are_stale(self):
         theirs = self.start()

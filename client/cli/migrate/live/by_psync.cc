@@ -151,6 +151,13 @@ class PsyncRun {
       measure_lag();
       // Polls, because a spool file has no event for new bytes. Short: a cutover waits for it.
       if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+      // Each batch carries the lists of keys. So long lists make the batches fewer and larger.
+      constexpr size_t kListedKeyBytesPerMs = 4096;
+      const auto has_backlog = [](Feed& feed) { return feed.link.stream().unread() != 0; };
+      if (moved && std::ranges::none_of(feeds_, has_backlog)) {
+        std::this_thread::sleep_for(
+            std::chrono::milliseconds(progress_.listed_key_bytes() / kListedKeyBytesPerMs));
+      }
     }
   }
 

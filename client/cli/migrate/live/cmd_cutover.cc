@@ -16,6 +16,7 @@ namespace {
 struct CutoverPlan {
   int64_t wait_ms = 3000;
   bool writers_stopped = false;
+  bool compare_all = false;
   SkipRules skip;  // besides those of the migration
   ReverseReplication reverse;
 };
@@ -87,7 +88,8 @@ class Cutover {
   int switch_over() {
     OrError<> done = stop_writes();
     if (done && !import_.progress.by_scan) done = catch_up();
-    if (done) done = import_.progress.needs_comparison ? repair() : copy_groups();
+    if (done)
+      done = plan_.compare_all || import_.progress.needs_comparison ? repair() : copy_groups();
     if (done && writer_) done = writer_->commit();
     if (done && plan_.reverse.wanted() &&
         (!import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key()))) {
@@ -117,7 +119,8 @@ class Cutover {
     if (const auto import = target_.import(); import && !*import) {
       return reporter_.fail(
           "Meanwhile another cutover, or an abort, has ended the migration, and the cluster takes "
-          "writes. After a cutover the source must stay fenced.");
+          "writes. After a cutover the source must stay fenced. Only after an abort, set its "
+          "min-replicas-to-write back.");
     }
     if (!fenced_ && fence_.was_already_raised()) {
       return reporter_.fail(
@@ -264,6 +267,8 @@ class CutoverCommand : public CliCommand {
                  "give up if the migration does not catch up within this many milliseconds");
     flags.toggle("writers_stopped", &plan_.writers_stopped,
                  "do not fence the source: all programs that write to it have been stopped");
+    flags.toggle("compare_all", &plan_.compare_all,
+                 "compare and repair all keys while the writes are stopped");
     plan_.skip.declare_for_users_and_functions(flags);
     plan_.reverse.declare(flags);
   }

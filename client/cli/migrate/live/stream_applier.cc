@@ -52,6 +52,19 @@ bool result_may_differ(const Arguments& words) {
   return is_any_of(words[0], {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE"});
 }
 
+// True for BITFIELD with OVERFLOW FAIL. If all operations of such a call fail, Redis still creates
+// or extends the key, but does not replicate the call.
+bool has_unreplicated_effects(const Arguments& words) {
+  const auto is_fail = [](const std::string& word) { return is_word(word, "FAIL"); };
+  return is_word(words[0], "BITFIELD") && std::ranges::any_of(words, is_fail);
+}
+
+// True if the server turns a sparse HyperLogLog into a dense one at another size than RaftKV.
+bool has_other_hll_limit(RedisSource& server) {
+  const auto setting = server.call({"CONFIG", "GET", "hll-sparse-max-bytes"});
+  return setting && setting->elements.size() == 2 && setting->elements[1].text != "3000";
+}
+
 // The database that MOVE or COPY writes to, if it names one.
 std::optional<uint32_t> destination_database(const Arguments& words) {
   if (is_word(words[0], "MOVE") && words.size() > 2) return database_number(words[2]);
@@ -84,10 +97,11 @@ void move_keys(Keys& keys, const auto& move) {
 
 }  // namespace
 
-StreamApplier::StreamApplier(Migration& migration, const Shard& shard, bool of_several)
+StreamApplier::StreamApplier(Migration& migration, Shard& shard, bool of_several)
     : migration_(migration),
       shard_name_(shard.name()),
       is_one_of_several_shards_(of_several),
+      has_other_hll_limit_(has_other_hll_limit(shard.server)),
       source_(shard.server.options()),
       last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
   // The source has accepted these writes, under limits of its own.
@@ -129,6 +143,15 @@ void StreamApplier::add_write(Arguments words) {
   Write& write = writes_.emplace_back(last_parsed_);
   write.by_value = result_may_differ(words) || write.database >= limits.databases ||
                    write.end_offset - begin > std::min(kAtomicBytesMax, limits.entry_bytes / 4);
+  write.by_value |= has_other_hll_limit_ && is_any_of(name, {"PFADD", "PFMERGE"});
+  if (has_unreplicated_effects(words)) {
+    migration_.reporter().warn(
+        "the source gets BITFIELD with OVERFLOW FAIL. If all operations of a call fail, the source "
+        "pads "
+        "the key with zeros, and does not tell its replicas. raftkv-cli migrate cutover "
+        "--compare_all "
+        "copies those zeros, too");
+  }
   write.words = std::move(words);
 }
 

@@ -23,7 +23,7 @@ namespace raftkv::client {
 class StreamApplier {
  public:
   // `of_several`: there are other shards.
-  StreamApplier(Migration& migration, const Shard& shard, bool of_several);
+  StreamApplier(Migration& migration, Shard& shard, bool of_several);
 
   // True if receive() should be called before apply_some().
   bool wants_bytes() const;
@@ -62,6 +62,7 @@ class StreamApplier {
   Migration& migration_;
   const std::string shard_name_;
   const bool is_one_of_several_shards_;
+  const bool has_other_hll_limit_;
   KeyReader source_;
   std::string unsupported_command_;
 

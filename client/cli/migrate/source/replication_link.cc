@@ -14,6 +14,13 @@ constexpr std::chrono::milliseconds kLinkTick{100};
 // primary.
 constexpr std::chrono::seconds kReconnectTime{5};
 constexpr size_t kLinkLineBytesMax = 4096;
+// How long the link stays away from a server that shuts down, which looks for replicas each 100 ms.
+constexpr std::chrono::seconds kShutdownTime{1};
+
+bool is_shutting_down(const RedisSource::Options& options) {
+  const auto server = RedisSource::open(options);
+  return server && server->info().number("shutdown_in_milliseconds");
+}
 
 }  // namespace
 
@@ -138,8 +145,18 @@ OrError<> ReplicationLink::receive_rdb() {
 // The ACK keeps the link alive, and always names offset 0: WAIT counts a replica that has caught
 // up, and FAILOVER makes such a replica the primary.
 OrError<> ReplicationLink::receive_stream() {
+  bool asked = false;
   for (Clock::time_point acknowledged_at;;) {
     const size_t bytes = input_.size();
+    // A server that shuts down sends GETACK, pauses its writes, and waits for all its replicas.
+    const bool silent_after_getack =
+        std::exchange(asked, input_.ends_with("GETACK\r\n$1\r\n*\r\n")) && bytes == 0;
+    if (silent_after_getack && is_shutting_down(options_)) {
+      const auto error = server_->error("shuts down");
+      server_.reset();
+      std::this_thread::sleep_for(kShutdownTime);
+      return error;
+    }
     if (auto stored = store(stream_, bytes); !stored) return stored;
     received_ += bytes;
     if (Clock::now() - acknowledged_at >= kLinkTick) {
