@@ -22,6 +22,11 @@ bool is_any_of(std::string_view name, std::initializer_list<std::string_view> na
   return std::ranges::any_of(names, [name](std::string_view one) { return is_word(name, one); });
 }
 
+bool has_word(const Arguments& words, std::string_view capitals) {
+  return std::ranges::any_of(words,
+                             [&](const std::string& word) { return is_word(word, capitals); });
+}
+
 uint32_t database_number(std::string_view text) {
   return static_cast<uint32_t>(info_number(text).value_or(UINT32_MAX));
 }
@@ -44,10 +49,11 @@ bool concerns_other_shards(std::string_view name) {
 bool result_may_differ(const Arguments& words) {
   if (is_any_of(words[0], {"ZUNIONSTORE", "ZINTERSTORE"})) {
     // A sum of three scores depends on their order. Servers also differ in how they treat inf * 0.
-    return words.size() > 2 &&
-           (info_number(words[2]) > 2 || std::ranges::any_of(words, [](const std::string& word) {
-              return is_word(word, "WEIGHTS");
-            }));
+    return (words.size() > 2 && info_number(words[2]) > 2) || has_word(words, "WEIGHTS");
+  }
+  if (is_any_of(words[0], {"XADD", "XTRIM"})) {
+    // With these options, Redis 8.8 turns "MINID ~" into a "MINID =" that trims less than it has.
+    return has_word(words, "MINID") && (has_word(words, "DELREF") || has_word(words, "ACKED"));
   }
   return is_any_of(words[0], {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE"});
 }
@@ -55,8 +61,7 @@ bool result_may_differ(const Arguments& words) {
 // True for BITFIELD with OVERFLOW FAIL. If all operations of such a call fail, Redis still creates
 // or extends the key, but does not replicate the call.
 bool has_unreplicated_effects(const Arguments& words) {
-  const auto is_fail = [](const std::string& word) { return is_word(word, "FAIL"); };
-  return is_word(words[0], "BITFIELD") && std::ranges::any_of(words, is_fail);
+  return is_word(words[0], "BITFIELD") && has_word(words, "FAIL");
 }
 
 // True if the server turns a sparse HyperLogLog into a dense one at another size than RaftKV.
