@@ -9,7 +9,9 @@
 // length followed by that many bytes, or has one of the special forms.
 //
 // A later version adds types and records, but never changes what an existing one means. So the
-// reader accepts any version, and refuses the types and records that it does not know.
+// reader accepts any version, and refuses the types and records that it does not know. Other
+// servers have given their own meanings to some numbers; the version tells which one applies
+// (dialect_of()).
 #pragma once
 
 #include <cstddef>
@@ -26,8 +28,19 @@ inline constexpr unsigned kVersionWithFieldTtls = 12;
 inline constexpr unsigned kVersionOfValkey = 80;
 inline constexpr unsigned kVersionWithChecksum = 5;
 
+// KeyDB and Dragonfly write version 9, with additions whose numbers Redis did not use before
+// version 12. The additions of the two don't overlap.
+enum class Dialect : uint8_t { kEarly, kRedis, kValkey };
+
+constexpr Dialect dialect_of(unsigned version) {
+  if (version >= kVersionOfValkey) return Dialect::kValkey;
+  return version >= kVersionWithFieldTtls ? Dialect::kRedis : Dialect::kEarly;
+}
+
 enum Opcode : uint8_t {
-  kKeyMetadata = 0xf3,  // in Redis; the same byte in Valkey begins the state of a slot migration
+  kDragonflyKeyFlags = 0xdc,
+  kHashTemplate = 0xf2,  // in Redis 8.10
+  kKeyMetadata = 0xf3,   // in Redis; the same byte in Valkey begins the state of a slot migration
   kSlotInfo = 0xf4,
   kFunction2 = 0xf5,
   kFunctionPreGa = 0xf6,

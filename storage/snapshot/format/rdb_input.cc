@@ -114,6 +114,16 @@ bool RdbInput::take(std::string_view& value, size_t bytes, const char* what) {
   return true;
 }
 
+bool RdbInput::skip(uint64_t bytes, const char* what) {
+  while (bytes != 0) {
+    if (!ensure(1, what)) return false;
+    const size_t count = std::min<uint64_t>(bytes, end_ - begin_);
+    begin_ += count;
+    bytes -= count;
+  }
+  return true;
+}
+
 bool RdbInput::byte(uint8_t& value, const char* what) {
   if (!ensure(1, what)) return false;
   value = static_cast<uint8_t>(buffer_[begin_++]);

@@ -33,6 +33,7 @@ class RdbInput {
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
   // Skips a string of any form, without decompressing it.
   [[nodiscard]] bool skip_string(const char* what);
+  [[nodiscard]] bool skip(uint64_t bytes, const char* what);
   // Consumes `bytes` (at most kRawReadBytesMax) and returns true if the input continues with them.
   // Otherwise consumes nothing and returns false, which is not an error.
   [[nodiscard]] bool skip_if(std::string_view bytes);

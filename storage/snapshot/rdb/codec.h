@@ -7,8 +7,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
+#include <unordered_map>
+#include <vector>
 
 #include "storage/data/value_ref.h"
 #include "storage/snapshot/format/rdb_input.h"
@@ -16,16 +19,25 @@
 
 namespace raftkv::storage {
 
+// Added to the type bytes that have another meaning in another dialect. No type byte has this bit.
+inline constexpr uint8_t kForeignType = 0x80;
+
+// The field names that hashes in a file of Redis 8.10 share, by the id of their template.
+using HashTemplates = std::unordered_map<uint64_t, std::vector<std::string>>;
+
 // The input of decode().
 struct ValueInput {
-  uint8_t code;  // the RDB type byte of the value
+  uint8_t code;  // the RDB type byte of the value, from known_type()
   RdbInput& bytes;
   // For our own files: a container that was written as a large one stays large. Otherwise it is
   // small if it can be, as when Redis loads it.
   bool exact;
   // Some releases of Redis wrote containers without elements, and Redis skips them in a file.
   bool may_be_empty = false;
-  data::TimeMs unix_epoch = 0;  // of the dataset that gets the value
+  data::TimeMs unix_epoch = 0;               // of the dataset that gets the value
+  const HashTemplates* templates = nullptr;  // null in a DUMP payload
+  // The TTLs of KeyDB's EXPIREMEMBER may follow the value: see next_member_ttl().
+  bool member_ttls_follow = false;
   // Set by the decoder if the value is sound, but RaftKV can't hold all of it. The decoder still
   // reads to the value's end. The text completes "keys ...": "of the type array".
   std::string unsupported = {};
@@ -57,13 +69,26 @@ const TypeCodec& codec_of(data::Type type);
 // The codec that can decode `code`, null if there is none.
 const TypeCodec* codec_for(uint8_t code);
 
-// True if `code` is a type that decode_value() knows, in a file or payload of this version.
-bool is_known_type(uint8_t code, unsigned version);
+// The code for decode_value() of a type byte in a file or payload of this version; nothing if the
+// type is not known.
+std::optional<uint8_t> known_type(uint8_t type, unsigned version);
 // Reads a value of a known type other than a string, as TypeCodec::decode() does. `value` must not
 // be used if that sets `input.unsupported`.
 [[nodiscard]] bool decode_value(ValueInput& input, data::ValueRef& value);
 
-// A hash with TTLs of fields, as Valkey writes it.
+// KeyDB writes the TTL of a field or member as two AUX records after the value. Reads the next
+// pair. False if there is none, or if the input has failed.
+[[nodiscard]] bool next_member_ttl(ValueInput& input, std::string& member, uint64_t& unix_ms);
+// Reads the expiry that Dragonfly writes after a field or member. `unix_ms` is empty if it has
+// none.
+[[nodiscard]] bool read_dragonfly_ttl(ValueInput& input, std::optional<uint64_t>& unix_ms);
+// The text of ValueInput::unsupported for a set or sorted set with such TTLs.
+inline constexpr char kWithMemberTtls[] = "whose members have TTLs";
+
+// Reads the record rdb::kHashTemplate, after its opcode.
+[[nodiscard]] bool read_hash_template(RdbInput& input, HashTemplates& templates);
+
+// A hash with TTLs of fields, as Valkey and newer releases of Dragonfly write it.
 inline constexpr uint8_t kTypeHashOfValkey = 22;
 void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
 bool has_field_ttls(const data::ValueRef& value);

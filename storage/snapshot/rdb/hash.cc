@@ -1,5 +1,6 @@
 // Hashes: a small one is a listpack of fields and values. A large one has each field and its value.
 // Redis 7.4 and Valkey 9 have further forms, in which each field has a TTL or a mark for none.
+// Redis 8.10 can write only the values, and take the field names from a template.
 
 #include "storage/data/type/hash.h"
 
@@ -24,9 +25,30 @@ constexpr uint8_t kHashListpack = 16;
 // the last TTL is gone.
 constexpr uint8_t kTypeHashWithTtls = 24;
 constexpr uint8_t kListpackWithTtls = 25;
-constexpr uint8_t kHashCodes[] = {kTypeHashPlain,   kZipmap,           kHashZiplist,
-                                  kHashListpack,    kTypeHashOfValkey, kTypeHashWithTtls,
-                                  kListpackWithTtls};
+// The same without the earliest expiry, from the release candidates of Redis 7.4.
+constexpr uint8_t kHashWithAbsoluteTtls = kForeignType | 22;
+constexpr uint8_t kListpackWithAbsoluteTtls = 23;
+constexpr uint8_t kHashOfDragonfly = kForeignType | 31;
+// The values of a template's fields, in a listpack or one by one. In a file the template is named
+// by its id; a DUMP payload contains it.
+constexpr uint8_t kTemplateAndListpack = 29;
+constexpr uint8_t kTemplateIdInListpack = 30;
+constexpr uint8_t kTemplateAndValues = 31;
+constexpr uint8_t kTemplateIdAndValues = 32;
+constexpr uint8_t kHashCodes[] = {kTypeHashPlain,
+                                  kZipmap,
+                                  kHashZiplist,
+                                  kHashListpack,
+                                  kTypeHashOfValkey,
+                                  kTypeHashWithTtls,
+                                  kListpackWithTtls,
+                                  kHashWithAbsoluteTtls,
+                                  kListpackWithAbsoluteTtls,
+                                  kHashOfDragonfly,
+                                  kTemplateAndListpack,
+                                  kTemplateIdInListpack,
+                                  kTemplateAndValues,
+                                  kTemplateIdAndValues};
 
 uint8_t hash_code(const data::ValueRef& value) {
   if (has_field_ttls(value)) return kTypeHashWithTtls;
@@ -84,16 +106,18 @@ bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, st
   RdbInput& in = input.bytes;
   uint64_t time = 0;
   field.expiry_unix_ms.reset();
-  if (input.code == kTypeHashWithTtls) {
+  if (input.code == kTypeHashWithTtls || input.code == kHashWithAbsoluteTtls) {
     if (!in.length(time, kTtl)) return false;
-    if (time != 0) field.expiry_unix_ms = earliest_ms + time - 1;
+    if (time != 0)
+      field.expiry_unix_ms = input.code == kTypeHashWithTtls ? earliest_ms + time - 1 : time;
   }
   std::string_view name;
   if (!in.string(name, field.name, "a field")) return false;
   if (name.data() != field.name.data()) field.name.assign(name);
   if (!in.string(field.value, memory, "the value of a field")) return false;
-  if (input.code != kTypeHashOfValkey) return true;
+  if (input.code != kTypeHashOfValkey && input.code != kHashOfDragonfly) return true;
   if (field.value.data() != memory.data()) field.value = memory.assign(field.value);
+  if (input.code == kHashOfDragonfly) return read_dragonfly_ttl(input, field.expiry_unix_ms);
   if (!in.integer(time, 8, kTtl)) return false;
   if (static_cast<int64_t>(time) != -1) field.expiry_unix_ms = time;
   return true;
@@ -117,7 +141,8 @@ bool decode_packed(ValueInput& input, Hash::Editor& hash) {
   std::string memory;
   std::string_view packed;
   if (!input.bytes.string(packed, memory, "a packed hash")) return false;
-  const size_t elements_of_field = input.code == kListpackWithTtls ? 3 : 2;
+  const size_t elements_of_field =
+      input.code == kListpackWithTtls || input.code == kListpackWithAbsoluteTtls ? 3 : 2;
   size_t elements = 0;
   DecodedField field;
   std::string value;
@@ -138,26 +163,116 @@ bool decode_packed(ValueInput& input, Hash::Editor& hash) {
   return (whole && elements % elements_of_field == 0) || input.refuse("a packed hash is damaged");
 }
 
-bool decode_hash(ValueInput& input, data::ValueRef& value) {
-  const uint8_t code = input.code;
+using Strings = std::vector<std::string>;
+
+bool read_strings(RdbInput& in, uint64_t count, Strings& strings) {
+  std::string memory;
+  for (std::string_view text; count != 0; --count) {
+    if (!in.string(text, memory, "a hash with a template")) return false;
+    strings.emplace_back(text);
+  }
+  return true;
+}
+
+bool read_counted_strings(RdbInput& in, Strings& strings) {
+  uint64_t count = 0;
+  return in.length(count, "the number of fields") && read_strings(in, count, strings);
+}
+
+bool read_packed_strings(ValueInput& input, Strings& strings) {
+  std::string memory;
+  std::string_view packed;
+  const auto keep = [&](std::string_view text) {
+    strings.emplace_back(text);
+    return true;
+  };
+  return input.bytes.string(packed, memory, "a packed hash") &&
+         (read_listpack(packed, keep) || input.refuse("a packed hash is damaged"));
+}
+
+// Reads the field names that a DUMP payload contains.
+bool read_own_template(ValueInput& input, Strings& names) {
+  enum Form : uint8_t { kPacked, kOneByOne };
+  uint64_t form = 0;
+  if (!input.bytes.length(form, "the template of a hash")) return false;
+  if (form == kPacked) return read_packed_strings(input, names);
+  if (form == kOneByOne) return read_counted_strings(input.bytes, names);
+  return input.refuse("the template of a hash has a form that is not known here");
+}
+
+bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
+  const bool has_own = input.code == kTemplateAndListpack || input.code == kTemplateAndValues;
+  const bool packed = input.code == kTemplateAndListpack || input.code == kTemplateIdInListpack;
+  Strings own_names;
+  Strings values;
+  uint64_t id = 0;
+  if (has_own && !read_own_template(input, own_names)) return false;
+  if (packed) {  // the id is the first element
+    if (!read_packed_strings(input, values)) return false;
+    if (values.empty() || !parse_number(values.front(), id))
+      return input.refuse("a packed hash is damaged");
+    values.erase(values.begin());
+  } else if (!has_own && !input.bytes.length(id, "the id of a template")) {
+    return false;
+  }
+  if (!has_own && (input.templates == nullptr || !input.templates->contains(id))) {
+    return input.refuse("the template of a hash is missing");
+  }
+  const Strings& names = has_own ? own_names : input.templates->at(id);
+  if (!packed && !read_strings(input.bytes, names.size(), values)) return false;
+  if (values.size() != names.size()) return input.refuse("a hash does not match its template");
+  for (size_t i = 0; i < names.size(); ++i) {
+    if (!hash.set(names[i], values[i])) return input.refuse("a field comes twice");
+  }
+  return true;
+}
+
+bool decode_content(ValueInput& input, Hash::Editor& hash) {
   uint64_t earliest_ms = 0;
-  if ((code == kTypeHashWithTtls || code == kListpackWithTtls) &&
+  if ((input.code == kTypeHashWithTtls || input.code == kListpackWithTtls) &&
       !input.bytes.integer(earliest_ms, 8, "the TTL of a field")) {
     return false;
   }
+  switch (input.code) {
+    case kZipmap:
+    case kHashZiplist:
+    case kHashListpack:
+    case kListpackWithTtls:
+    case kListpackWithAbsoluteTtls:
+      return decode_packed(input, hash);
+    case kTemplateAndListpack:
+    case kTemplateIdInListpack:
+    case kTemplateAndValues:
+    case kTemplateIdAndValues:
+      return decode_with_template(input, hash);
+    default:
+      return decode_fields(input, earliest_ms, hash);
+  }
+}
+
+bool decode_hash(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   Hash::Editor hash(trees, lazy_free);
-  const bool packed =
-      code != kTypeHashPlain && code != kTypeHashWithTtls && code != kTypeHashOfValkey;
-  if (!(packed ? decode_packed(input, hash) : decode_fields(input, earliest_ms, hash)))
-    return false;
+  if (!decode_content(input, hash)) return false;
+  std::string field;
+  for (uint64_t unix_ms = 0; next_member_ttl(input, field, unix_ms);) {
+    if (hash.find(field)) hash.set_expiry(field, field_expiry(input, unix_ms));
+  }
   if (hash.size() == 0) return input.accept_empty("a hash has no fields");
   value = data::ValueRef(data::Type::kHash, std::move(trees));
   return true;
 }
 
 }  // namespace
+
+bool read_hash_template(RdbInput& input, HashTemplates& templates) {
+  uint64_t id = 0;
+  if (!input.length(id, "the id of a template")) return false;
+  const auto [place, is_new] = templates.try_emplace(id);
+  if (!is_new) return input.fail(input.offset(), "a hash template comes twice");
+  return read_counted_strings(input, place->second);
+}
 
 bool has_field_ttls(const data::ValueRef& value) {
   return value.type() == Hash::kType && data::view_of<Hash>(value).size_with_expiry() != 0;

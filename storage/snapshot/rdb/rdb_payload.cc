@@ -29,7 +29,8 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
     unsupported = kWithKeyMetadata;
     return true;
   }
-  if (!is_known_type(type, version)) {
+  const std::optional<uint8_t> code = known_type(type, version);
+  if (!code) {
     return input.fail(
         0, fmt::format("the type {:#04x} of RDB version {} is not known here", type, version));
   }
@@ -40,10 +41,16 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
     value = data::ValueRef(text);
     return true;
   }
-  ValueInput bytes{.code = type, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
+  ValueInput bytes{.code = *code, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
   if (!decode_value(bytes, value)) return false;
   unsupported = std::move(bytes.unsupported);
   return true;
+}
+
+// KeyDB appends the time of the last write, for its active replication.
+bool ends_after_value(RdbInput& input) {
+  if (input.skip_if("\xfa\x0bmvcc-tstamp") && !input.skip_string("a time")) return false;
+  return input.at_end();
 }
 
 }  // namespace
@@ -97,7 +104,7 @@ std::expected<data::ValueRef, PayloadError> restore_value(std::string_view paylo
   data::ValueRef value;
   std::string unsupported;
   if (read_value(input, version, unix_epoch, value, unsupported) && unsupported.empty() &&
-      !input.at_end()) {
+      !ends_after_value(input)) {
     input.fail(input.offset(), "bytes follow behind the value");
   }
   if (input.failed())

@@ -65,7 +65,6 @@ bool RdbReader::header() {
 
 bool RdbReader::item(Item& item) {
   if (input_.failed()) return false;
-  expiry_ms_ = kNoExpiry;
   std::optional<Item> found;
   while (!found) {
     uint8_t opcode = 0;
@@ -89,11 +88,11 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       return resize(found);
     case rdb::kExpireTime:
       if (!input_.integer(time, 4, "a deadline")) return false;
-      expiry_ms_ = int64_t{static_cast<int32_t>(time)} * 1000;
+      next_expiry_ms_ = int64_t{static_cast<int32_t>(time)} * 1000;
       return true;
     case rdb::kExpireTimeMs:
       if (!input_.integer(time, 8, "a deadline")) return false;
-      expiry_ms_ = shift_expiry(static_cast<int64_t>(time), unix_epoch_);
+      next_expiry_ms_ = shift_expiry(static_cast<int64_t>(time), unix_epoch_);
       return true;
     case rdb::kIdle:
       return input_.length(ignored, "an idle time");
@@ -112,6 +111,12 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       return input_.fail(input_.offset() - 1,
                          "the file was saved while slots were moved to this node, and has only a "
                          "part of their keys: save it again when the migration has ended");
+    case rdb::kHashTemplate:
+      if (rdb::dialect_of(version_) != rdb::Dialect::kRedis) break;
+      return read_hash_template(input_, hash_templates_);
+    case rdb::kDragonflyKeyFlags:
+      if (rdb::dialect_of(version_) != rdb::Dialect::kEarly) break;
+      return skip_key_flags();
     case rdb::kModuleAux:
       found = Item::kModuleData;
       return module_data();
@@ -119,14 +124,20 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       found = Item::kEnd;
       return end();
     default:
-      return read_key_of_type(opcode, "", found);
+      break;
   }
+  return read_key_of_type(opcode, "", found);
 }
 
 bool RdbReader::aux() {
   std::string_view name;
   if (!input_.string(name, key_, "the name of an AUX field")) return false;
   if (name.data() != key_.data()) key_.assign(name);
+  if (key_ == "shard-id" || key_ == "shard-count") {
+    return input_.fail(input_.offset(),
+                       "this is one of several files of a Dragonfly snapshot (.dfs), with only a "
+                       "part of the keys: send Dragonfly SAVE RDB, and use that file");
+  }
   return input_.string(value_, value_memory_, "an AUX field");
 }
 
@@ -146,6 +157,14 @@ bool RdbReader::resize(std::optional<Item>& found) {
   found = Item::kResize;
   return input_.length(keys_announced_, "the number of keys") &&
          input_.length(keys_with_expiry_announced_, "the number of keys with a TTL");
+}
+
+// The flags say that the key is never evicted, or that it has flags for memcached's clients.
+bool RdbReader::skip_key_flags() {
+  constexpr uint64_t kMemcachedFlagsFollow = 2;
+  uint64_t flags = 0;
+  return input_.integer(flags, 4, "the flags of a key") &&
+         input_.skip((flags & kMemcachedFlagsFollow) != 0 ? 4 : 0, "the flags of a key");
 }
 
 bool RdbReader::key_with_metadata(std::optional<Item>& found) {
@@ -168,15 +187,20 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   std::string_view key;
   if (!input_.string(key, key_, "a key")) return false;
   if (key.data() != key_.data()) key_.assign(key);
-  if (!is_known_type(type, version_)) return unknown("key " + printable_key(key_) + ": the type");
+  const std::optional<uint8_t> code = known_type(type, version_);
+  if (!code) return unknown("key " + printable_key(key_) + ": the type");
+  expiry_ms_ = std::exchange(next_expiry_ms_, kNoExpiry);
   container_ = {};
   value_ = {};
-  ValueInput value{.code = type,
-                   .bytes = input_,
-                   .exact = options_.own,
-                   .may_be_empty = !options_.own,
-                   .unix_epoch = unix_epoch_,
-                   .unsupported = std::move(unsupported)};
+  ValueInput value{
+      .code = *code,
+      .bytes = input_,
+      .exact = options_.own,
+      .may_be_empty = !options_.own,
+      .unix_epoch = unix_epoch_,
+      .templates = &hash_templates_,
+      .member_ttls_follow = !options_.own && rdb::dialect_of(version_) == rdb::Dialect::kEarly,
+      .unsupported = std::move(unsupported)};
   const bool is_string = type == rdb::kTypeString;
   if (is_string && !input_.string(value_, value_memory_, "a value")) return false;
   if (!is_string && !decode_value(value, container_))
@@ -188,11 +212,8 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
            input_.fail(
                at, fmt::format("key {}: RaftKV can't hold keys {}", printable_key(key_), value_));
   }
-  if (is_string || container_.type() != data::Type::kString) {
-    found = Item::kKey;
-  } else {  // an empty container
-    expiry_ms_ = kNoExpiry;
-  }
+  const bool is_empty_container = !is_string && container_.type() == data::Type::kString;
+  if (!is_empty_container) found = Item::kKey;
   return true;
 }
 
@@ -234,9 +255,22 @@ bool RdbReader::end() {
   if (checksum_missing_ && options_.own) {
     return input_.fail(at, "the file has no checksum, but must have one");
   }
-  if (!input_.at_end()) return input_.fail(input_.offset(), "bytes follow behind the end mark");
+  const uint64_t end = input_.offset();
+  if (!input_.at_end() && !skip_padding())
+    return input_.fail(end, "bytes follow behind the end mark");
   ended_ = true;
   return true;
+}
+
+// Dragonfly writes no checksum, and with direct I/O it fills the last page with arbitrary bytes.
+// True if the rest of the file is such a padding.
+bool RdbReader::skip_padding() {
+  constexpr uint64_t kPageBytes = 4096;
+  if (!checksum_missing_ || rdb::dialect_of(version_) != rdb::Dialect::kEarly) return false;
+  while (input_.offset() % kPageBytes != 0) {
+    if (input_.at_end() || !input_.skip(1, "the padding")) return false;
+  }
+  return input_.at_end();
 }
 
 bool store_key(const RdbReader& reader, data::Databases& databases) {

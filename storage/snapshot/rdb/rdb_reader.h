@@ -1,9 +1,11 @@
 // Reads an RDB file from a stream, in bounded memory. The file was written by RaftKV or by a stock
-// Redis (1 to 8.8) or Valkey (up to 9.1). A later file is read if it holds nothing new.
+// Redis (1 to 8.10), Valkey (up to 9.1), KeyDB or Dragonfly. A later file is read if it holds
+// nothing new.
 //
 // Data that RaftKV can't hold (a key of a module, an array) is never skipped
 // silently, and no key is returned in part. The reader skips only the access times and counts of
-// keys (LRU, LFU), the sizes of slots, and containers without elements in the files of others.
+// keys (LRU, LFU), Dragonfly's flags of keys, the sizes of slots, and containers without elements
+// in the files of others.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +13,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
+#include <vector>
 
 #include "base/error.h"
 #include "storage/data/databases.h"
@@ -78,11 +82,13 @@ class RdbReader {
   bool aux();
   bool select_database();
   bool resize(std::optional<Item>& found);
+  bool skip_key_flags();
   bool key_with_metadata(std::optional<Item>& found);
   bool read_key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
   bool read_old_format_library();
   bool module_data();
   bool end();
+  bool skip_padding();
 
   RdbInput input_;
   RdbReaderOptions options_;
@@ -90,6 +96,9 @@ class RdbReader {
   bool ended_ = false;
   bool checksum_missing_ = false;
   uint32_t database_ = 0;
+  // Of the key that comes next. Other records may stand between the two.
+  int64_t next_expiry_ms_ = kNoExpiry;
+  std::unordered_map<uint64_t, std::vector<std::string>> hash_templates_;
 
   std::string key_;
   std::string value_memory_;

@@ -23,8 +23,9 @@ using data::Set;
 
 constexpr uint8_t kTypeSetPlain = 2;
 constexpr uint8_t kTypeSetIntset = 11;
-constexpr uint8_t kSetListpack = 20;  // since Redis 7.2
-constexpr uint8_t kSetCodes[] = {kTypeSetPlain, kTypeSetIntset, kSetListpack};
+constexpr uint8_t kSetListpack = 20;                    // since Redis 7.2
+constexpr uint8_t kSetOfDragonfly = kForeignType | 32;  // each member may have a TTL
+constexpr uint8_t kSetCodes[] = {kTypeSetPlain, kTypeSetIntset, kSetListpack, kSetOfDragonfly};
 
 constexpr uint64_t kLongLengthBytes = 5;
 
@@ -81,6 +82,9 @@ bool decode_members(ValueInput& input, Set::Editor& set) {
   for (; members != 0; --members) {
     if (!input.bytes.string(member, memory, "a member")) return false;
     if (!set.add(member)) return input.refuse("a member comes twice");
+    std::optional<uint64_t> expiry;
+    if (input.code == kSetOfDragonfly && !read_dragonfly_ttl(input, expiry)) return false;
+    if (expiry) input.unsupported = kWithMemberTtls;
   }
   return true;
 }
@@ -114,9 +118,8 @@ bool decode_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   Set::Editor set(trees, lazy_free);
-  if (!(input.code == kTypeSetPlain ? decode_members(input, set) : decode_packed(input, set))) {
-    return false;
-  }
+  const bool packed = input.code == kTypeSetIntset || input.code == kSetListpack;
+  if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
   if (set.size() == 0) return input.accept_empty("a set has no members");
   value = data::ValueRef(data::Type::kSet, std::move(trees));
   return true;

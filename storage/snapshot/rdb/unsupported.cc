@@ -2,6 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
+#include "storage/snapshot/rdb/codec.h"
+
 namespace raftkv::storage {
 namespace {
 
@@ -57,6 +61,87 @@ bool skip_array_element(RdbInput& in) {
   return in.fail(in.offset(), fmt::format("an array has no element of kind {}", form));
 }
 
+bool skip_array(RdbInput& in) {
+  uint64_t left = 0;
+  uint64_t has_cursor = 0;
+  uint64_t cursor = 0;
+  if (!in.length(left, "the size of an array") || !in.length(has_cursor, "an array")) return false;
+  if (has_cursor != 0 && !in.length(cursor, "an array")) return false;
+  for (; left != 0; --left) {
+    if (!skip_array_element(in)) return false;
+  }
+  return true;
+}
+
+constexpr const char* kSkippedValue = "a value";
+
+// Skips one field for each letter of `layout`: `l` a length, `8` eight bytes, `s` a string, `r` a
+// length and that many raw bytes, `c` a length and pieces like `r` that add up to it.
+bool skip_fields(RdbInput& in, std::string_view layout) {
+  return std::ranges::all_of(layout, [&in](char field) {
+    if (field == '8') return in.skip(8, kSkippedValue);
+    if (field == 's') return in.skip_string(kSkippedValue);
+    uint64_t left = 0;
+    if (!in.length(left, kSkippedValue)) return false;
+    if (field == 'r') return in.skip(left, kSkippedValue);
+    for (uint64_t piece = 0; field == 'c' && left != 0; left -= std::min(left, piece)) {
+      if (!in.length(piece, kSkippedValue) || !in.skip(piece, kSkippedValue)) return false;
+    }
+    return true;
+  });
+}
+
+// Skips a count, and then `layout` that often.
+bool skip_list(RdbInput& in, std::string_view layout) {
+  uint64_t left = 0;
+  if (!in.length(left, kSkippedValue)) return false;
+  for (; left != 0; --left) {
+    if (!skip_fields(in, layout)) return false;
+  }
+  return true;
+}
+
+bool skip_count_min_sketch(RdbInput& in) {
+  uint64_t width = 0;
+  uint64_t depth = 0;
+  return in.length(width, kSkippedValue) && in.length(depth, kSkippedValue) &&
+         skip_fields(in, "l") && in.skip(width * depth * 8, kSkippedValue);
+}
+
+struct UnsupportedType {
+  uint8_t code;
+  std::string_view name;
+  bool (*skip)(RdbInput& in);
+};
+
+constexpr uint8_t kTypeModule = 7;
+constexpr UnsupportedType kUnsupportedTypes[] = {
+    {28, "array", skip_array},
+    // Dragonfly's
+    {kForeignType | 30, "JSON", [](RdbInput& in) { return skip_fields(in, "s"); }},
+    {kForeignType | 33, "Bloom filter",
+     [](RdbInput& in) { return skip_fields(in, "l88lll") && skip_list(in, "ls"); }},
+    {kForeignType | 34, "Bloom filter",
+     [](RdbInput& in) { return skip_fields(in, "l88lll") && skip_list(in, "lc"); }},
+    {kForeignType | 35, "count-min sketch", skip_count_min_sketch},
+    {kForeignType | 36, "top-k",
+     [](RdbInput& in) {
+       return skip_fields(in, "llll8") && skip_list(in, "sl") && skip_fields(in, "r");
+     }},
+    {kForeignType | 37, "cuckoo filter",
+     [](RdbInput& in) { return skip_fields(in, "llllll") && skip_list(in, "c"); }},
+    // KeyDB's
+    {kForeignType | 64, "cron job",
+     [](RdbInput& in) {
+       return skip_fields(in, "s88") && skip_list(in, "s") && skip_list(in, "s");
+     }},
+};
+
+const UnsupportedType* find_unsupported_type(uint8_t code) {
+  const auto* const found = std::ranges::find(kUnsupportedTypes, code, &UnsupportedType::code);
+  return found == std::end(kUnsupportedTypes) ? nullptr : found;
+}
+
 }  // namespace
 
 bool skip_module_data(RdbInput& in, std::string& module_name) {
@@ -76,15 +161,18 @@ bool skip_key_metadata(RdbInput& in) {
   return true;
 }
 
-bool skip_array(RdbInput& in) {
-  uint64_t left = 0;
-  uint64_t has_cursor = 0;
-  uint64_t cursor = 0;
-  if (!in.length(left, "the size of an array") || !in.length(has_cursor, "an array")) return false;
-  if (has_cursor != 0 && !in.length(cursor, "an array")) return false;
-  for (; left != 0; --left) {
-    if (!skip_array_element(in)) return false;
+bool is_unsupported_type(uint8_t code) {
+  return code == kTypeModule || find_unsupported_type(code) != nullptr;
+}
+
+bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what) {
+  if (const UnsupportedType* type = find_unsupported_type(code)) {
+    what = fmt::format("of the type {}", type->name);
+    return type->skip(in);
   }
+  std::string name;
+  if (!skip_module_data(in, name)) return false;
+  what = "of the module " + name;
   return true;
 }
 

@@ -171,7 +171,7 @@ TEST(RdbReader, RedisAndValkeyNumberTheirNewTypesAndRecordsIndependently) {
   };
   const std::string hash_of_valkey = "\x16\x01q\x01\x01x\x01y" + std::string(8, '\xff');
   EXPECT_EQ(in_valkey(hash_of_valkey), "");
-  EXPECT_THAT(error_of(hash_of_valkey), HasSubstr("the type 0x16"));
+  EXPECT_NE(read_rdb(rdb_file(hash_of_valkey, "0012")).error, "");
   const std::string hash_of_redis = "\x18\x01q" + std::string(8, '\0') + "\x01\0\x01x\x01y"s;
   EXPECT_EQ(error_of(hash_of_redis), "");
   EXPECT_THAT(in_valkey(hash_of_redis), HasSubstr("the type 0x18"));
