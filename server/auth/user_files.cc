@@ -55,6 +55,20 @@ std::expected<void, std::string> remember_applied_users(const std::string& path,
   return {};
 }
 
+uint64_t no_user_id(std::string_view) {
+  return 0;
+}
+
+// The users of the aclfile; only `default` if its name is empty.
+std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file) {
+  if (acl_file.empty()) return acl::UserSet();
+  const auto text = read_acl_text(acl_file);
+  if (!text) return std::unexpected(text.error());
+  auto users = acl::parse_acl_file(*text, no_user_id);
+  if (!users) return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, users.error()));
+  return std::move(*users);
+}
+
 }  // namespace
 
 std::expected<std::string, std::string> read_acl_text(const std::string& acl_file) {
@@ -82,22 +96,22 @@ std::expected<void, std::string> write_applied_users(const std::string& data_dir
       applied_users_path(data_dir), std::to_string(index) + "\n" + encoded, S_IRUSR | S_IWUSR));
 }
 
-std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file) {
-  if (acl_file.empty()) return acl::UserSet();
-  const auto text = read_acl_text(acl_file);
-  if (!text) return std::unexpected(text.error());
-  auto users = acl::parse_acl_file(*text, [](std::string_view) { return uint64_t{0}; });
-  if (!users) return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, users.error()));
-  return std::move(*users);
-}
-
-std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
-                                                     const std::string& acl_file,
-                                                     acl::Users& users) {
+std::expected<std::string, std::string> read_users_at_start(const std::string& data_dir,
+                                                            const std::string& acl_file,
+                                                            acl::Users& users) {
+  if (auto read = remember_applied_users(applied_users_path(data_dir), users); !read)
+    return std::unexpected(read.error());
   auto initial = read_initial_users(acl_file);
-  if (!initial) return std::unexpected(initial.error());
-  users.set_initial(std::move(*initial));
-  return remember_applied_users(applied_users_path(data_dir), users);
+  if (initial) {
+    users.set_initial(std::move(*initial));
+    return "";
+  }
+  if (!users.remembers()) return std::unexpected(initial.error());
+  // Should the cluster's users be lost after all, nobody is let in.
+  users.set_initial(*acl::parse_acl_file("user default off", no_user_id));
+  return initial.error() +
+         ". The node starts, because the cluster has users of its own; ACL SAVE writes a valid "
+         "file";
 }
 
 }  // namespace raftkv::server

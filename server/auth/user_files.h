@@ -22,12 +22,10 @@ std::expected<std::vector<std::string>, std::string> read_operator_passwords(
 std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
                                                      const std::string& encoded);
 
-// The users of the aclfile; only `default` if its name is empty.
-std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file);
-
-// Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users.
-std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
-                                                     const std::string& acl_file,
-                                                     acl::Users& users);
+// Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users. An invalid aclfile
+// is no error once the cluster has users of its own; the result is then a warning, else empty.
+std::expected<std::string, std::string> read_users_at_start(const std::string& data_dir,
+                                                            const std::string& acl_file,
+                                                            acl::Users& users);
 
 }  // namespace raftkv::server

@@ -60,8 +60,10 @@ std::string Authentication::why_peers_impossible() const {
 std::expected<void, std::string> Authentication::read_client_files() {
   // Only validates the ACL file, so that a mistake is a configuration error. start_users() loads
   // it.
-  if (auto users = read_initial_users(config_.acl_file); !users)
-    return std::unexpected(users.error());
+  if (acl::Users users; !config_.acl_file.empty()) {
+    const auto read = read_users_at_start(config_.data_dir, config_.acl_file, users);
+    if (!read) return std::unexpected(read.error());
+  }
   return read_passwords();
 }
 
@@ -122,7 +124,8 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
 
 std::expected<void, std::string> Authentication::start_users(Host& host) {
   auto read = read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users());
-  if (!read) return read;
+  if (!read) return std::unexpected(read.error());
+  if (!read->empty()) LOG(WARNING) << *read;
   replica_->access().set_passwords(passwords_);
   replica_->access().denials().set_length_max(config_.acl_log_length);
   replica_->access().audit().set_sink(

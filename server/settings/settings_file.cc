@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <climits>
 #include <string_view>
 
 #include "storage/disk/replace_file.h"
@@ -25,6 +26,14 @@ std::expected<std::vector<SettingLine>, std::string> read_settings_file(const st
 
 std::expected<void, std::string> rewrite_settings_file(
     const std::string& path, const std::map<std::string, std::string>& values) {
+  for (const auto& [name, value] : values) {
+    const auto read = settings_text::parse_line(fmt::format("{} = {}", name, value));
+    if (read && read->value == value && !value.contains('\n') && value.size() <= PATH_MAX) continue;
+    return std::unexpected(
+        fmt::format("the file can't hold the value of {}: it is too long, or has a line break, a "
+                    "blank before '#' or a blank at an end",
+                    name));
+  }
   const auto before = read_text(path);
   if (!before) return std::unexpected(before.error());
   std::map<std::string, std::string> missing = values;

@@ -34,6 +34,13 @@ std::string acl_file_line(const User& user, Args flags) {
   return line + " " + user.permissions_text();
 }
 
+bool survives_acl_file(const User& user) {
+  const auto read = parse_acl_file(acl_file_line(user, user.flags()),
+                                   [&](std::string_view) { return user.id(); });
+  const UserRef same = read ? read->find(user.name()) : nullptr;
+  return same != nullptr && same->encode() == user.encode();
+}
+
 std::expected<UserSet, std::string> parse_acl_file(
     std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of) {
   UserSet users;

@@ -26,4 +26,8 @@ std::string acl_file_line(const User& user, Args flags);
 std::expected<UserSet, std::string> parse_acl_file(
     std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of);
 
+// False if the user's line would be refused or read as another user: the name is empty, or a rule
+// comes from a later release.
+bool survives_acl_file(const User& user);
+
 }  // namespace raftkv::server::acl

@@ -14,9 +14,9 @@ constexpr std::string_view kCategories[] = {
     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
 
-constexpr std::string_view kUnsupportedCategories[] = {"array", "bloom",    "cms",     "cuckoo",
-                                                       "json",  "search",   "tdigest", "timeseries",
-                                                       "topk",  "vectorset"};
+constexpr std::string_view kUnsupportedCategories[] = {
+    "array",      "bloom", "cms",       "cuckoo",        "json",      "search",  "tdigest",
+    "timeseries", "topk",  "vectorset", "cuckoo_filter", "ft_search", "throttle"};
 
 }  // namespace
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/command/acl/absent_commands.h"
 #include "server/command/core/describe.h"
 #include "server/command/core/local_text.h"
 
@@ -63,7 +64,9 @@ RuleResult Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
     return add_channel_pattern(rule.substr(1));
   } else if (rule.starts_with('+') || rule.starts_with('-')) {
     return add_command_rule(rule, unknown);
-  } else {
+  } else if (is("resetdbs") || same_word(rule.substr(0, 3), "db=")) {
+    return std::unexpected("A user can't be restricted to some databases here; use key patterns");
+  } else if (!is("alldbs")) {  // Valkey's word for what each user has here
     return std::unexpected(kBadRule);
   }
   return {};
@@ -112,7 +115,7 @@ RuleResult Selector::resolve(CommandRule& rule) {
   }
   const CommandTable& table = CommandTable::instance();
   rule.command = find_by_full_name(table, name).spec;
-  if (rule.command != nullptr) return {};
+  if (rule.command != nullptr || (is_absent_command(name) && !has_blanks(name))) return {};
   const size_t bar = name.rfind('|');
   const NamedCommand before = find_by_full_name(table, name.substr(0, bar));
   if (!rule.allows || before.spec == nullptr) return std::unexpected(kUnknownName);

@@ -130,6 +130,10 @@ RuleResult User::change_password(std::string_view rule) {
 RuleResult User::add_selector(std::string_view rules, UnknownNamePolicy unknown) {
   Selector selector;
   for (const std::string_view rule : split_words(rules, " ")) {
+    // In an ACL file and in ACL LIST, such a word would end the selector.
+    if (rule.ends_with(')') && unknown == UnknownNamePolicy::kRefused) {
+      return std::unexpected("A rule in a selector can't end with ')'; in a pattern, write [)]");
+    }
     if (RuleResult applied = selector.apply(rule, unknown); !applied) return applied;
   }
   selectors_.push_back(std::move(selector));

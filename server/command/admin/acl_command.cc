@@ -51,6 +51,12 @@ void save(LocalContext& context) {
   if (refuse_at_standalone_port(context, "ACL SAVE")) return;
   std::string text;
   for (const auto& [name, user] : accounts_of(context).users().all()) {
+    if (!survives_acl_file(*user)) {
+      return context.reply.error(
+          fmt::format("ERR the ACL file is unchanged, because the user '{}' could not be read from "
+                      "it again. Change or delete that user",
+                      name));
+    }
     text += acl_file_line(*user, user->flags()) + "\n";
   }
   const auto written = context.host.settings.write_acl_file(text);

@@ -287,8 +287,15 @@ class Persistence(unittest.TestCase):
                 listed = node.call("ACL", "LIST")
                 self.assertEqual([node.call("ACL", *words) for words in (["SAVE"], ["DELUSER", "old"], ["LOAD"])], ["OK", 1, "OK"])
                 self.assertEqual(node.call("ACL", "LIST"), listed)
+                until(lambda: read_if_there(node, "users"), 20, "the node has written its users")
                 node.kill()
+                # An invalid file stops a node only if it may count.
                 path.write_text("user admin on >admin-sesame +@nothing\n")
+                node.start()
+                until(lambda: node.answers() and node.call("ACL", "LIST") == listed, 20, "the node has its users")
+                self.assertIn("The node starts, because the cluster has users of its own", node.log_tail(200))
+                node.kill()
+                os.remove(os.path.join(node.data_dir, "users"))
                 node.start().expected_to_end = True
                 self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
                 self.assertIn("line 1: Error in applying operation '+@nothing'", node.log_tail())

@@ -48,6 +48,34 @@ TEST_F(ReplicatedUsers, TheLogHasNoPassword) {
   }
 }
 
+TEST_F(ReplicatedUsers, RulesAboutCommandsOfOtherServersAreKeptAndPermitNothing) {
+  const std::string rules =
+      "+arcount -hotkeys +commandlog|len +cluster|migrateslots +json.get -@throttle";
+  EXPECT_EQ(client.call("ACL SETUSER u on alldbs ~* " + rules + " (alldbs +vadd)"), "+OK\r\n");
+  EXPECT_THAT(client.call("ACL GETUSER u"), HasSubstr("-@all " + rules));
+  EXPECT_THAT(client.call("ACL DRYRUN u CLUSTER INFO"), HasSubstr("no permissions"));
+  for (const std::string rule : {"-flushal", "-raft.tranfer", "-cluster|nonsense", "+@nonsense"}) {
+    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("Unknown command")) << rule;
+  }
+  for (const std::string rule : {"db=0", "resetdbs"}) {
+    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("can't be restricted")) << rule;
+  }
+}
+
+TEST_F(ReplicatedUsers, NoRuleEndsItsSelectorInAnAclFile) {
+  for (const std::string rule : {"(~a))", "(&a))", "(+select|0))"}) {
+    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("can't end with ')'")) << rule;
+  }
+  EXPECT_EQ(client.call("ACL SETUSER u ~a) (~(a[)])"), "+OK\r\n");
+  EXPECT_TRUE(server::acl::survives_acl_file(*access().users().in_force().find("u")));
+}
+
+TEST_F(ReplicatedUsers, AclSaveWritesNoFileThatCannotBeRead) {
+  follow_change("later", "9\non\n+command-of-a-later-release");
+  EXPECT_THAT(client.call("ACL SAVE"), HasSubstr("the user 'later' could not be read"));
+  EXPECT_FALSE(server::acl::survives_acl_file(server::acl::User("", 1)));
+}
+
 TEST_F(ReplicatedUsers, ALoginFollowsTheCommit) {
   hold_commits();
   send_all(client, {"ACL SETUSER new on nopass +@all", "ACL SETUSER app resetpass"});

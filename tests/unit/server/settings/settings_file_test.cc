@@ -48,5 +48,14 @@ TEST_F(SettingsFileTest, AFileThatIsNotThereIsNotMade) {
   EXPECT_EQ(written.error(), "--config=" + path_ + ": No such file or directory");
 }
 
+TEST_F(SettingsFileTest, AValueThatWouldBeReadAsAnotherIsNotWritten) {
+  for (const std::string& value :
+       std::vector<std::string>{"a\nnonsense", "a #b", " a", std::string(1 << 20, 'a')}) {
+    const auto written = rewrite_settings_file(path_, {{"tls_cert_file", value}});
+    ASSERT_FALSE(written);
+    EXPECT_TRUE(written.error().contains("can't hold the value of tls_cert_file"));
+  }
+}
+
 }  // namespace
 }  // namespace raftkv::server
