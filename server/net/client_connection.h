@@ -66,6 +66,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Frees the buffers that are empty, and were kept for the next commands.
   void trim();
   const ClientMemory& memory() const { return memory_; }
+  ClientRoute route() const { return route_; }
   uint64_t id() const { return id_; }
   const ClientState& state() const { return sink_->state(); }
 

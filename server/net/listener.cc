@@ -279,6 +279,7 @@ void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection>
   ClientState state = initial_state(connection);
   if (source != nullptr) {
     state.standalone = true;
+    state.proxied = connection.route() == ClientRoute::kProxied;
     state.address = source->address;
     state.local_address = source->local_address;
   }

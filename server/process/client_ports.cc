@@ -30,6 +30,11 @@ std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
       loop_, config_.clients, host.node.stats(),
       ClientListener::Views{.dataset = host.dataset, .services = host.services, .node = host.node},
       [this, &host](SessionOwner& owner, ClientState state) {
+        if (state.proxied && sentinel_ && sentinel_->is_replica_client(state.address)) {
+          const Endpoint master = sentinel_->view().master.standalone;
+          state.shown_master_host = master.host;
+          state.shown_master_port = master.port;
+        }
         return Session::open(*replica_, host, owner, std::move(state));
       });
   return listener_->start();

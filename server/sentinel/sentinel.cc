@@ -6,10 +6,16 @@
 #include <utility>
 
 #include "server/command/cluster/cluster_view.h"
+#include "server/command/core/local_text.h"
 #include "server/net/loopback_name.h"
 
 namespace raftkv::server {
 namespace {
+
+// How long after SENTINEL REPLICAS the new connections of a host find replicas, and for how many
+// hosts.
+constexpr uint64_t kReplicaClientMs = 10'000;
+constexpr size_t kReplicaClientsMax = 65'536;
 
 Endpoint with_default_host(const Endpoint& endpoint, std::string_view host) {
   return is_wildcard_host(endpoint.host) ? Endpoint{std::string(host), endpoint.port} : endpoint;
@@ -25,6 +31,8 @@ Sentinel::Sentinel(Host& host, SentinelOptions options, Peers peers)
 void Sentinel::tick(uint64_t interval_ms) {
   for (auto& [id, node] : other_nodes_) node.silent_ms += interval_ms;
   if (!has_leader_) leaderless_ms_ += interval_ms;
+  for (auto& [host, left_ms] : replica_clients_) left_ms -= std::min(left_ms, interval_ms);
+  std::erase_if(replica_clients_, [](const auto& one) { return one.second == 0; });
   broadcast_hello();
   update();
 }
@@ -80,6 +88,7 @@ bool Sentinel::on_side_message(uint64_t from, std::string_view bytes) {
     wake_clients();
   }
   if (!leads() || stopping_) return true;
+  if (!message->replica_client.empty()) remember_replica_client(message->replica_client);
   if (message->transfer_term == term_) host_.cluster.transfer_leadership(0);
   if (message->probe != 0) {
     SentinelMessage answer = own_message();
@@ -156,6 +165,24 @@ bool Sentinel::confirm_master(SessionOwner& client, uint64_t& probe) {
   }
   probe = 0;
   return true;
+}
+
+void Sentinel::expect_replica_client(std::string_view client_address) {
+  const std::string host(split_address(client_address).host);
+  if (leads()) return remember_replica_client(host);
+  // Nobody waits for a busy leader, so nothing would limit the number of these messages.
+  if (remote_leader() == nullptr || leader_is_busy()) return;
+  SentinelMessage message = own_message();
+  message.replica_client = host;
+  peers_.send(leader_, message.encode());
+}
+
+void Sentinel::remember_replica_client(const std::string& host) {
+  if (replica_clients_.size() < kReplicaClientsMax) replica_clients_[host] = kReplicaClientMs;
+}
+
+bool Sentinel::is_replica_client(std::string_view client_address) const {
+  return replica_clients_.contains(split_address(client_address).host);
 }
 
 void Sentinel::wake_clients() {

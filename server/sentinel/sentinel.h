@@ -76,6 +76,12 @@ class Sentinel {
   // that the client has connected to, is used if this node knows only a wildcard address of its
   // own.
   SentinelView view(std::string_view local_host = {}) const;
+  // A client that has asked for the replicas checks that their role is `slave`, whereas a client
+  // with one address needs `master` at the same ports. The leader answers both, so it learns here
+  // which hosts have just asked. Call this before confirm_master(), whose probe then follows it.
+  void expect_replica_client(std::string_view client_address);
+  // On the leader: true if a client that another node proxies from this address expects a replica.
+  bool is_replica_client(std::string_view client_address) const;
   // Requests a leadership transfer without waiting for it. Returns the error, or an empty text.
   std::string_view fail_over();
 
@@ -94,6 +100,7 @@ class Sentinel {
   void send_hello(uint64_t member);
   void broadcast_hello();
   void update_peer(const Member& member, const SentinelMessage& message);
+  void remember_replica_client(const std::string& host);
   void update();
   void wake_clients();
   void announce_master();
@@ -115,6 +122,8 @@ class Sentinel {
 
   std::optional<Endpoint> announced_master_;  // the master, as subscribers know it
   bool claimed_master_as_follower_ = false;   // has since named itself as master while not leading
+
+  std::map<std::string, uint64_t, std::less<>> replica_clients_;  // host -> ms that it still counts
 
   // One probe of the leader serves all clients that have asked before it was sent.
   uint64_t last_probe_sent_ = 0;

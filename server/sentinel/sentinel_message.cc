@@ -19,6 +19,7 @@ enum SentinelTag : uint8_t {
   kAnswer,
   kTransferTerm,
   kOnLoopback,
+  kReplicaClient,
 };
 
 }  // namespace
@@ -34,6 +35,7 @@ std::string SentinelMessage::encode() const {
   put_field(message, kAnswer, answer);
   put_field(message, kTransferTerm, transfer_term);
   put_field(message, kOnLoopback, static_cast<uint8_t>(on_loopback));
+  put_field(message, kReplicaClient, replica_client);
   return message;
 }
 
@@ -49,7 +51,8 @@ std::optional<SentinelMessage> SentinelMessage::decode(std::string_view bytes) {
       fields->get(kSentinelPort, message.sentinel.port) &&
       fields->get(kRunId, kSentinelTextMax, message.run_id) &&
       fields->get(kProbeNumber, message.probe) && fields->get(kAnswer, message.answer) &&
-      fields->get(kTransferTerm, message.transfer_term) && fields->get(kOnLoopback, on_loopback);
+      fields->get(kTransferTerm, message.transfer_term) && fields->get(kOnLoopback, on_loopback) &&
+      fields->get(kReplicaClient, kSentinelTextMax, message.replica_client);
   message.on_loopback = on_loopback != 0;
   return whole ? std::optional(message) : std::nullopt;
 }

@@ -4,6 +4,7 @@
 
 #include "server/command/connection/access.h"
 #include "server/command/connection/tracking.h"
+#include "server/sentinel/sentinel_replies.h"
 #include "server/session/admission.h"
 
 namespace raftkv::server {
@@ -67,6 +68,8 @@ Execution SentinelSession::execute(Args args) {
     return Execution::kDone;
   }
   const SentinelCommand& command = **found;
+  if (command.run == sentinel_replies::replicas && probe_ == 0)
+    sentinel_.expect_replica_client(state_.address);
   if (command.needs == SentinelCommand::Needs::kMaster &&
       !sentinel_.confirm_master(owner_, probe_)) {
     return Execution::kWait;

@@ -40,23 +40,16 @@ void role_of_leader(const ClusterView& view, resp::ReplyWriter& reply) {
   }
 }
 
-void role_of_follower(const ClusterView& view, uint64_t applied, resp::ReplyWriter& reply) {
-  const ClusterViewNode* leader = view.leader();
+void role(LocalContext& context) {
+  resp::ReplyWriter& reply = context.reply;
+  const std::optional<Endpoint> master = shown_master(context.host, context.client);
+  if (!master) return role_of_leader(view_cluster(context.host, context.client), reply);
   reply.array(5);
   reply.bulk("slave");
-  reply.bulk(leader ? leader->host : "");
-  reply.integer(leader ? leader->port : 0);
-  reply.bulk(leader ? "connected" : "connect");
-  reply.integer(static_cast<int64_t>(applied));
-}
-
-void role(LocalContext& context) {
-  const ClusterView view = view_cluster(context.host, context.client);
-  if (context.host.cluster.raft_status().role == raft::Role::kLeader) {
-    role_of_leader(view, context.reply);
-  } else {
-    role_of_follower(view, context.host.dataset.applied_index(), context.reply);
-  }
+  reply.bulk(master->host);
+  reply.integer(master->port);
+  reply.bulk(master->host.empty() ? "connect" : "connected");
+  reply.integer(static_cast<int64_t>(context.host.dataset.applied_index()));
 }
 
 void replicaof(LocalContext& context) {

@@ -6,10 +6,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "server/command/cluster/member_context.h"
 #include "server/command/core/host.h"
 
 namespace raftkv::server {
@@ -43,6 +45,10 @@ struct ClusterView {
 // `client`: the client that asks. If this node listens on all addresses, it is shown under the one
 // that this client has connected to.
 ClusterView view_cluster(const Host& host, const ClientState& client);
+
+// The master of which ROLE and INFO call this node a replica, with an empty host if no
+// leader is known. Nothing if they call it a master.
+std::optional<Endpoint> shown_master(const Host& host, const ClientState& client);
 
 // True for a wildcard address, such as "0.0.0.0".
 bool is_wildcard_host(std::string_view host);

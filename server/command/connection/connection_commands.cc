@@ -105,8 +105,8 @@ void hello_reply(LocalContext& context) {
   } else {
     reply.bulk(context.client.standalone ? kStandaloneMode : kClusterMode);
     reply.bulk("role");
-    reply.bulk(context.host.cluster.raft_status().role == raft::Role::kLeader ? "master"
-                                                                              : "replica");
+    const bool leads = context.host.cluster.raft_status().role == raft::Role::kLeader;
+    reply.bulk(leads && context.client.shown_master_host.empty() ? "master" : "replica");
   }
   reply.bulk("modules");
   reply.array(0);

@@ -47,6 +47,11 @@ struct ClientState {
   // never redirected to another node. When this node stops leading, it closes the connection, and
   // the client has to connect again.
   bool standalone = false;
+  bool proxied = false;  // by another node, whose standalone port the client uses
+  // Not empty: the client came from Sentinel to read from a replica. It is told that this port is
+  // a replica of the one at this address (Sentinel::expect_replica_client()).
+  std::string shown_master_host;
+  uint16_t shown_master_port = 0;
   bool sentinel = false;  // the client uses the Sentinel port
   // No password is needed, but the limits for unauthenticated clients apply.
   bool password_optional = false;

@@ -55,10 +55,10 @@ void write_external_replicas(const CommandServices& services, InfoText& text) {
   }
 }
 
-void write_master(const ClusterView& view, const Host& host, InfoText& text) {
-  if (const ClusterViewNode* leader = view.leader()) {
-    text.field("master_host", leader->host);
-    text.field("master_port", leader->port);
+void write_master(const Endpoint& master, const Host& host, InfoText& text) {
+  if (!master.host.empty()) {
+    text.field("master_host", master.host);
+    text.field("master_port", master.port);
     text.field("master_link_status", "up");
     text.field("master_last_io_seconds_ago", 0);  // a silent leader is soon forgotten
   } else {
@@ -197,13 +197,12 @@ std::string digest_text(const data::Keyspace::Digest& digest) {
 void write_info_replication(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
   const raft::Status status = host.cluster.raft_status();
-  const ClusterView view = view_cluster(host, source.client);
-  if (status.role == raft::Role::kLeader) {
-    text.field("role", "master");
-    write_replicas(view, status, text);
-  } else {
+  if (const std::optional<Endpoint> master = shown_master(host, source.client)) {
     text.field("role", "slave");
-    write_master(view, host, text);
+    write_master(*master, host, text);
+  } else {
+    text.field("role", "master");
+    write_replicas(view_cluster(host, source.client), status, text);
   }
   write_external_replicas(host.services, text);
   const DiskStats disk = host.persistence.disk();

@@ -17,7 +17,7 @@ from tests.harness.wire import Connection
 HERE = os.path.dirname(os.path.abspath(__file__))
 NODE_SOURCES = os.path.join(HERE, "node")
 PYTHON = "/usr/bin/python3"  # Debian's own interpreter, for which the packages are installed
-INTERPRETERS = {".js": "node", ".py": PYTHON, ".rb": "ruby"}
+INTERPRETERS = {".js": "node", ".php": "php", ".py": PYTHON, ".rb": "ruby"}
 LOSE_LEADER = "lose the leader"
 INSTALL_S = 900
 SCENARIO_S = 200
@@ -32,6 +32,8 @@ class Scenario(NamedTuple):
 SCENARIOS = {
     "ioredis": Scenario("node/ioredis_writes.js", ("ioredis",)),
     "node-redis": Scenario("node/node_redis_writes.js", ("redis",)),
+    "predis": Scenario("predis_replicas.php", ("php-nrk-predis",)),
+    "redis-rb": Scenario("redis_rb_replicas.rb", ("ruby-redis",)),
     "bullmq": Scenario("node/bullmq.js", ("bullmq",)),
     "bull": Scenario("node/bull.js", ("bull",)),
     "bee-queue": Scenario("node/bee_queue.js", ("bee-queue",)),

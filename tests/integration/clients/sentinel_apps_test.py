@@ -1,4 +1,4 @@
-"""ioredis, node-redis, BullMQ and Celery know only the Sentinel ports. They go on soon after the leader's node is
+"""Client libraries, BullMQ and Celery know only the Sentinel ports. They go on soon after the leader's node is
 killed, and lose no acknowledged write. The scenarios are in tests/compat/apps."""
 
 import os
@@ -33,6 +33,12 @@ class SentinelApps(unittest.TestCase):
 
     def test_node_redis(self):
         self.check("node-redis")
+
+    def test_predis(self):
+        self.check("predis")
+
+    def test_redis_rb(self):
+        self.check("redis-rb")
 
     def test_bullmq(self):
         self.check("bullmq")

@@ -1,5 +1,7 @@
 """--sentinel_listen: its replies beside those of a real Sentinel, its events, and redis-py through a failover."""
 
+import re
+import socket
 import time
 import unittest
 
@@ -139,6 +141,29 @@ class Replies(ClusterTestCase):
             self.assertEqual(subscriber.read()[2:], [b"+switch-master", f"{NAME} {HOST} {old} {HOST} {new}".encode()])
             demoted = [b"+slave", f"slave {HOST}:{old} {HOST} {old} @ {NAME} {HOST} {new}".encode()]
             self.assertIn(demoted, [subscriber.read()[2:] for _ in self.followers])
+
+
+class Roles(ClusterTestCase):
+    NODES = 3
+    SENTINEL = True
+    FLAGS = ONE_LEADER
+
+    @staticmethod
+    def roles(node, source):
+        """What ROLE, INFO and HELLO say at the node's standalone port, to a client on the host `source`."""
+        with socket.create_connection((HOST, node.single_port), 20 * TIME_FACTOR, (source, 0)) as client:
+            client.sendall(encode("ROLE") + encode("INFO", "replication") + encode("HELLO") + encode("QUIT"))
+            text = client.makefile("rb").read().decode()
+        return re.findall(r"(?:^\*\d\r\n\$\d\r\n|role:|role\r\n\$\d\r\n|master_port:)(\w+)", text)
+
+    def test_a_replica_says_so_only_to_a_host_that_has_asked_for_replicas(self):
+        leader = wait_acquainted(self.cluster)
+        first, second = self.cluster.followers()
+        self.assertEqual(self.roles(first, HOST), ["master"] * 3)
+        ask(second, "REPLICAS", NAME)
+        self.assertEqual(self.roles(first, HOST), ["slave", "slave", str(leader.single_port), "replica"])
+        self.assertEqual(self.roles(leader, HOST), ["master"] * 3)
+        self.assertEqual(self.roles(first, "127.0.0.2"), ["master"] * 3)
 
 
 class NodeFailures(unittest.TestCase):

@@ -8,5 +8,8 @@ run(async () => {
   const client = new Redis(address);
   client.on('error', () => {}); // lost connections: the library connects again
   const acknowledged = await whileLeaderIsLost((number) => client.sadd('numbers', number).then(() => number));
-  assert.ok((await client.smismember('numbers', acknowledged)).every(Boolean));
+  // With Sentinel this connects to a replica, and checks its role.
+  const reader = new Redis({...address, role: 'slave'});
+  reader.on('error', () => {});
+  assert.ok((await reader.smismember('numbers', acknowledged)).every(Boolean));
 });

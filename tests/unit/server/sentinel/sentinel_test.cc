@@ -22,8 +22,11 @@ constexpr uint64_t kDownAfterMs = 2000;
 
 class SentinelClient final : public SessionOwner {
  public:
-  SentinelClient(Sentinel& sentinel, Host& host)
-      : session_(SentinelSession::open(sentinel, host, *this, {})) {}
+  SentinelClient(Sentinel& sentinel, Host& host) {
+    ClientState state;
+    state.address = "app:50000";
+    session_ = SentinelSession::open(sentinel, host, *this, std::move(state));
+  }
   ~SentinelClient() override { session_->close(); }
 
   void output_ready() override {}
@@ -178,6 +181,21 @@ TEST_F(SentinelTest, ClientsThatGotTheNodesOwnPortAreToldToReturnToTheSameLeader
   EXPECT_EQ(client_of(2).ask(), address_of(2));
   elect(1, 7);
   EXPECT_THAT(subscriber.take(), HasSubstr("m h2 6002 h1 6001"));
+}
+
+TEST_F(SentinelTest, TheLeaderKnowsForAWhileWhichHostsHaveAskedForReplicas) {
+  client_of(2).ask();
+  turn();
+  deliver();
+  EXPECT_FALSE(nodes_[1]->is_replica_client("app:50001"));
+  for (const uint64_t asked : {2U, 1U}) {
+    client_of(asked).call({"SENTINEL", "REPLICAS", "m"});
+    deliver();
+    EXPECT_TRUE(nodes_[1]->is_replica_client("app:50001"));
+    EXPECT_FALSE(nodes_[1]->is_replica_client("other:50001"));
+    nodes_[1]->tick(10'000);
+    EXPECT_FALSE(nodes_[1]->is_replica_client("app:50001"));
+  }
 }
 
 TEST_F(SentinelTest, AMemberThatFailsIsDownUntilItIsBack) {
