@@ -17,7 +17,8 @@ SessionStats ReplicaDatasetView::sessions() const {
 
 ObservedKeys ReplicaCommandServices::observed_keys() const {
   return {.watched = replica_->observers().watches().key_count(),
-          .blocking = replica_->observers().key_waits().key_count()};
+          .blocking = replica_->observers().key_waits().key_count(),
+          .blocking_on_deletion = replica_->observers().key_waits().group_key_count()};
 }
 
 }  // namespace raftkv::server

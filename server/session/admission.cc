@@ -33,8 +33,9 @@ bool is_queued(const ClientState& client, const CommandSpec& spec) {
 Needs needs_of(const CommandSpec& spec) {
   const bool may_write = spec.is_write() || spec.runs_script();
   if (spec.is_data()) {
-    return kNeedsData | kNeedsLoaded | (may_write ? kNeedsDisk : 0) |
-           (spec.flags & kDenyOom ? kNeedsMemory : 0) | (spec.runs_script() ? kNeedsScripts : 0);
+    return kNeedsData | kNeedsLoaded | (spec.keys.empty() ? 0 : kNeedsSlot) |
+           (may_write ? kNeedsDisk : 0) | (spec.flags & kDenyOom ? kNeedsMemory : 0) |
+           (spec.runs_script() ? kNeedsScripts : 0);
   }
   if (spec.session == nullptr) return 0;
   return (may_write ? kNeedsDisk : 0) | (spec.flags & kLeaderOnly ? kNeedsLeader : 0) |
@@ -100,11 +101,9 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);
-  // Whatever a queued command is, it takes memory in the queue of the transaction.
-  const bool needs_memory = (verdict.needs & kNeedsMemory) != 0 || is_queued(client, spec);
   if (redirects(verdict.route)) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
-  } else if (needs_memory && lacks_memory() && !is_duplicate(spec, args)) {
+  } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
              !lack.empty()) {
@@ -134,15 +133,12 @@ Route Admission::route(const ClientState& client, Needs needs) const {
   if ((needs & (kNeedsLeader | kNeedsDisk)) != 0) return Route::kElsewhere;
   if (!replica_.members().belongs() || replica_.dataset().diverged()) return Route::kElsewhere;
   if (replica_.options().read_mode == ReadMode::kStale) return Route::kStale;
-  if (!client.readonly) return Route::kElsewhere;
-  switch (replica_.options().follower_reads) {
-    case FollowerReads::kOff:
-      return Route::kElsewhere;
-    case FollowerReads::kStale:
-      return Route::kStale;
-    case FollowerReads::kLinearizable:
-      break;
-  }
+  // Cluster clients send a read without keys, such as SCAN, to the node that they mean, and expect
+  // no redirect.
+  if (!client.readonly && (needs & kNeedsSlot) != 0) return Route::kElsewhere;
+  const FollowerReads mode = replica_.options().follower_reads;
+  if (mode == FollowerReads::kOff) return Route::kElsewhere;
+  if (mode == FollowerReads::kStale && client.readonly) return Route::kStale;
   // A follower uses ReadIndex only for single reads, not within MULTI, and only if it knows a
   // leader.
   const bool may_ask = !in_transaction(client) && replica_.node().leader() != 0;

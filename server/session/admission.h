@@ -33,6 +33,7 @@ enum Need : uint8_t {
   kNeedsLoaded = 1u << 3,   // the whole dataset
   kNeedsMemory = 1u << 4,   // it is refused above `maxmemory`
   kNeedsScripts = 1u << 5,  // the interpreter
+  kNeedsSlot = 1u << 6,     // it names keys, so a follower serves it only after READONLY
 };
 
 // Which node can execute the command.

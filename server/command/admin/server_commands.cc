@@ -93,8 +93,15 @@ constexpr ArgDoc kShutdownArguments[] = {
     {.name = "now", .type = "pure-token", .token = "NOW", .flags = ArgDoc::kOptional},
     {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional},
     {.name = "abort", .type = "pure-token", .token = "ABORT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kReplicaofArguments[] = {{.name = "host", .type = "string"},
-                                          {.name = "port", .type = "integer"}};
+constexpr ArgDoc kMasterAddress[] = {{.name = "host", .type = "string"},
+                                     {.name = "port", .type = "integer"}};
+constexpr ArgDoc kNoOne[] = {{.name = "no", .type = "pure-token", .token = "NO"},
+                             {.name = "one", .type = "pure-token", .token = "ONE"}};
+constexpr ArgDoc kReplicaofForms[] = {
+    {.name = "host-port", .type = "block", .children = kMasterAddress},
+    {.name = "no-one", .type = "block", .children = kNoOne}};
+constexpr ArgDoc kReplicaofArguments[] = {
+    {.name = "args", .type = "oneof", .children = kReplicaofForms}};
 
 }  // namespace
 

@@ -34,9 +34,18 @@ constexpr ArgDoc kBitposArguments[] = {
     {.name = "bit", .type = "integer"},
     {.name = "index", .type = "block", .flags = ArgDoc::kOptional, .children = kPositionRange}};
 
-constexpr ArgDoc kBitopArguments[] = {{.name = "operation", .type = "string"},
-                                      {.name = "destkey", .type = "key"},
-                                      {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kBitOperations[] = {{.name = "and", .type = "pure-token", .token = "AND"},
+                                     {.name = "or", .type = "pure-token", .token = "OR"},
+                                     {.name = "xor", .type = "pure-token", .token = "XOR"},
+                                     {.name = "not", .type = "pure-token", .token = "NOT"},
+                                     {.name = "diff", .type = "pure-token", .token = "DIFF"},
+                                     {.name = "diff1", .type = "pure-token", .token = "DIFF1"},
+                                     {.name = "andor", .type = "pure-token", .token = "ANDOR"},
+                                     {.name = "one", .type = "pure-token", .token = "ONE"}};
+constexpr ArgDoc kBitopArguments[] = {
+    {.name = "operation", .type = "oneof", .children = kBitOperations},
+    {.name = "destkey", .type = "key"},
+    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
 
 constexpr ArgDoc kEncodingAndOffset[] = {kEncoding, kOffset};
 constexpr ArgDoc kFieldValue[] = {kEncoding, kOffset, kValue};

@@ -48,6 +48,26 @@ constexpr FixedSetting kFixedSettings[] = {
 // of the node that the client means, so that port neither lists it nor sets it.
 constexpr char kPerNodeSetting[] = "leader_priority";
 
+// Programs ask for less durability than they get here, to save time. That succeeds without effect.
+// Returns Redis's reason if `value` is not valid for the setting, and nothing if the setting is not
+// about durability.
+std::optional<std::string_view> check_durability_setting(std::string_view name,
+                                                         std::string_view value) {
+  const auto is = [value](std::string_view word) { return same_word(value, word); };
+  if (name == "appendonly") return is("yes") || is("no") ? "" : "argument must be 'yes' or 'no'";
+  if (name == "appendfsync") {
+    return is("everysec") || is("always") || is("no")
+               ? ""
+               : "argument(s) must be one of the following: everysec, always, no";
+  }
+  if (name != "save") return std::nullopt;
+  // Pairs of seconds and changes.
+  const bool numbers = value.find_first_not_of("0123456789 ") == std::string_view::npos;
+  return numbers && (value.empty() || std::ranges::count(value, ' ') % 2 == 1)
+             ? ""
+             : "Invalid save parameters";
+}
+
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
 std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
   const std::vector<Setting> settings = all_settings(host);
@@ -63,8 +83,11 @@ std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& 
     if (!named.insert(name).second) {
       return std::unexpected(config_set_failure(name, "duplicate parameter"));
     }
-    // Tools set the values that they need, such as "save" to "". That succeeds if the setting has
-    // this value already.
+    if (const auto problem = check_durability_setting(name, pairs[i + 1])) {
+      if (!problem->empty()) return std::unexpected(config_set_failure(name, *problem));
+      continue;
+    }
+    // Tools set the values that they need. That succeeds if the setting has this value already.
     if (!setting->writable && !same_word(setting->value, pairs[i + 1])) {
       return std::unexpected(config_set_failure(name, "can't set immutable config"));
     }

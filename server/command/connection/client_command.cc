@@ -110,6 +110,7 @@ constexpr ArgDoc kCapaArguments[] = {
 constexpr ArgDoc kClientTypeChoice[] = {
     {.name = "normal", .type = "pure-token", .token = "NORMAL"},
     {.name = "master", .type = "pure-token", .token = "MASTER"},
+    {.name = "slave", .type = "pure-token", .token = "SLAVE"},
     {.name = "replica", .type = "pure-token", .token = "REPLICA"},
     {.name = "pubsub", .type = "pure-token", .token = "PUBSUB"}};
 constexpr ArgDoc kSkipMe[] = {{.name = "yes", .type = "pure-token", .token = "YES"},

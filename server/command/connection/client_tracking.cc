@@ -8,6 +8,7 @@
 #include <set>
 #include <vector>
 
+#include "server/command/connection/access.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/tracking.h"
 #include "server/command/core/local_text.h"
@@ -148,7 +149,7 @@ std::string validate_tracking(const ClientTrackingArgs& call, const Tracker* bef
 
 void client_tracking(LocalContext& context) {
   ClientState& client = context.client;
-  const auto call = tracking_args_or_reply(context);
+  auto call = tracking_args_or_reply(context);
   if (!call) return;
   if (same_word(context.args[2], "off")) {
     stop_tracking(context.host.services.tracking(), client);
@@ -157,6 +158,9 @@ void client_tracking(LocalContext& context) {
   if (!same_word(context.args[2], "on")) return context.reply.error(kSyntaxError);
   const std::string error = validate_tracking(*call, client.tracker);
   if (!error.empty()) return context.reply.error(error);
+  call->options.user = [&access = context.host.services.access(), &client] {
+    return access.accounts()->find(client.login);
+  };
   client.tracker = context.host.services.tracking().start(
       client.id, *client.listener, call->options, call->redirect, call->prefixes);
   context.reply.ok();

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "server/command/acl/user.h"
 #include "server/command/pubsub/registered_bytes.h"
 
 namespace raftkv::server {
@@ -155,6 +156,14 @@ void Tracking::broadcast(const Prefix& prefix) {
   const std::string_view keys = buffer.text();
   for (const uint64_t id : prefix.clients) {
     Tracker& tracker = trackers_.at(id);
+    if (tracker.options.user) {
+      const acl::User* user = tracker.options.user();
+      if (user == nullptr) continue;
+      if (std::ranges::none_of(user->selectors(), &acl::Selector::reads_all_keys)) {
+        broadcast_readable(prefix, tracker, *user);
+        continue;
+      }
+    }
     std::span<const Span> left_out;
     if (tracker.options.no_loop) left_out = spans_by_author[id];
     if (left_out.size() == prefix.changed.size()) continue;
@@ -168,6 +177,22 @@ void Tracking::broadcast(const Prefix& prefix) {
       message.buffer().text() += keys.substr(from);
     });
   }
+}
+
+void Tracking::broadcast_readable(const Prefix& prefix, Tracker& tracker, const acl::User& user) {
+  std::vector<std::string_view> keys;
+  for (const auto& [key, author] : prefix.changed) {
+    if (tracker.options.no_loop && author == tracker.id) continue;
+    const auto reads = [&key](const acl::Selector& one) {
+      return one.permits_key(key, acl::kMayRead);
+    };
+    if (std::ranges::any_of(user.selectors(), reads)) keys.push_back(key);
+  }
+  if (keys.empty()) return;
+  send(tracker, [&](resp::ReplyWriter& message) {
+    message.array(keys.size());
+    for (const std::string_view key : keys) message.bulk(key);
+  });
 }
 
 void Tracking::all_changed() {

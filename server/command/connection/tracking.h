@@ -33,12 +33,19 @@ struct TrackingStats {
   size_t prefixes = 0;
 };
 
+namespace acl {
+class User;
+}
+
 struct TrackingOptions {
   bool broadcast = false;  // BCAST: notified of all keys with its prefixes, read or not
   bool opt_in = false;     // OPTIN: it caches only what it reads after CLIENT CACHING YES
   bool opt_out = false;    // OPTOUT: it caches all but what it reads after CLIENT CACHING NO
   bool no_loop = false;    // NOLOOP: it is not notified of its own changes
   uint64_t redirect = 0;   // REDIRECT: the client that gets the messages instead, 0: none
+  // BCAST: returns the client's present user, null if that is deleted. The client learns only of
+  // the keys that this user may read. Empty: of all keys.
+  std::function<const acl::User*()> user{};
 };
 
 // A client with tracking on.
@@ -99,6 +106,7 @@ class Tracking {
   void remove_prefixes(const Tracker& tracker);
   void record_for_prefixes(std::string_view key, uint64_t by);
   void broadcast(const Prefix& prefix);
+  void broadcast_readable(const Prefix& prefix, Tracker& tracker, const acl::User& user);
   void forget(Keys::iterator at, uint64_t by);
   void enforce_limit();
   // Sends an invalidation message to the client or its REDIRECT target. `write` writes its keys.

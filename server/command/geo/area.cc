@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "server/command/geo/portable_math.h"
 
@@ -36,6 +37,11 @@ struct Bounds {
 };
 
 Bounds bounds_of(const Area& area) {
+  if (!area.vertices.empty()) {
+    const auto [west, east] = std::ranges::minmax(area.vertices, {}, &Point::longitude);
+    const auto [south, north] = std::ranges::minmax(area.vertices, {}, &Point::latitude);
+    return {west.longitude, east.longitude, south.latitude, north.latitude};
+  }
   const double height = area.is_box ? area.height / 2 : area.radius;
   const double width = area.is_box ? area.width / 2 : area.radius;
   const double rows = height / kEarthRadius / kDegree;
@@ -52,7 +58,54 @@ bool reaches_beyond_neighbours(const Bounds& bounds, const Cell& cell) {
          cell.moved(1, 0).east() < bounds.east || cell.moved(-1, 0).west() > bounds.west;
 }
 
+// Like !reaches_beyond_neighbours(), but the neighbours do not wrap around the edges of the map.
+bool neighbours_cover(const Bounds& bounds, const Cell& cell) {
+  const double width = cell.east() - cell.west();
+  const double height = cell.north() - cell.south();
+  return cell.west() - width <= bounds.west && bounds.east <= cell.east() + width &&
+         cell.south() - height <= bounds.south && bounds.north <= cell.north() + height;
+}
+
+// The distance from the center to the farthest corner, in meters.
+double reach_of(const Area& area) {
+  if (area.is_box)
+    return std::sqrt(area.width / 2 * (area.width / 2) + area.height / 2 * (area.height / 2));
+  if (area.vertices.empty()) return area.radius;
+  const Bounds box = bounds_of(area);
+  return std::max(
+      {distance(area.center, {box.west, box.north}), distance(area.center, {box.east, box.north}),
+       distance(area.center, {box.west, box.south}), distance(area.center, {box.east, box.south})});
+}
+
+// A point is inside if a ray from it to the east crosses an odd number of edges.
+bool polygon_contains(const std::vector<Point>& vertices, Point point) {
+  bool inside = false;
+  Point from = vertices.back();
+  for (const Point to : vertices) {
+    if ((to.latitude > point.latitude) != (from.latitude > point.latitude)) {
+      const double run = (from.longitude - to.longitude) * (point.latitude - to.latitude);
+      inside ^= point.longitude < run / (from.latitude - to.latitude) + to.longitude;
+    }
+    from = to;
+  }
+  return inside;
+}
+
 }  // namespace
+
+Area polygon_of(std::vector<Point> vertices) {
+  double x = 0;
+  double y = 0;
+  double z = 0;
+  for (const Point vertex : vertices) {
+    const double from_axis = cosine(vertex.latitude * kDegree);
+    x += from_axis * cosine(vertex.longitude * kDegree);
+    y += from_axis * sine(vertex.longitude * kDegree);
+    z += sine(vertex.latitude * kDegree);
+  }
+  return {.center = {arctangent(y, x) / kDegree, arctangent(z, std::sqrt(x * x + y * y)) / kDegree},
+          .vertices = std::move(vertices)};
+}
 
 double distance(Point a, Point b) {
   const double from = a.latitude * kDegree;
@@ -68,6 +121,10 @@ double distance(Point a, Point b) {
 }
 
 std::optional<double> distance_within(const Area& area, Point point) {
+  if (!area.vertices.empty()) {
+    if (!polygon_contains(area.vertices, point)) return std::nullopt;
+    return distance(area.center, point);
+  }
   if (!area.is_box) {
     const double found = distance(area.center, point);
     return found <= area.radius ? std::optional(found) : std::nullopt;
@@ -81,18 +138,21 @@ std::optional<double> distance_within(const Area& area, Point point) {
 }
 
 std::vector<Cell> covering_cells(const Area& area) {
-  const double reach =
-      area.is_box
-          ? std::sqrt(area.width / 2 * (area.width / 2) + area.height / 2 * (area.height / 2))
-          : area.radius;
-  const Point center = area.center;
-  Cell cell = cell_of(center, geohash_steps_for_radius(reach, center.latitude));
+  // The center of a polygon around a pole is not on the map.
+  const Point center = {area.center.longitude,
+                        std::clamp(area.center.latitude, -kLatitudeMax, kLatitudeMax)};
+  Cell cell = cell_of(center, geohash_steps_for_radius(reach_of(area), center.latitude));
   Bounds bounds{};
   // With one step the map has only four cells, and all are searched: bounds_of() would be wrong for
   // so large an area.
   if (cell.steps > 1) {
     bounds = bounds_of(area);
     if (reaches_beyond_neighbours(bounds, cell)) cell = cell_of(center, cell.steps - 1);
+  }
+  // A polygon may span far more degrees than its size suggests, near a pole or across the date
+  // line.
+  while (!area.vertices.empty() && cell.steps > 1 && !neighbours_cover(bounds, cell)) {
+    cell = cell_of(center, cell.steps - 1);
   }
   const bool may_leave_out = cell.steps > 1;
   const bool no_south = may_leave_out && cell.south() < bounds.south;

@@ -1,4 +1,5 @@
-// A circle or a box on the earth, the cells that cover it, and whether a point lies in it.
+// A circle, a box or a polygon on the earth, the cells that cover it, and whether a point lies in
+// it.
 #pragma once
 
 #include <optional>
@@ -17,7 +18,12 @@ struct Area {
   double radius = 0;  // in meters, like width and height
   double width = 0;
   double height = 0;
+  // Not empty for a polygon. Its edges are straight in longitude and latitude, as in Valkey.
+  std::vector<Point> vertices{};
 };
+
+// The center of a polygon is the mean direction of its vertices, seen from the earth's center.
+Area polygon_of(std::vector<Point> vertices);
 
 // The distance from the center, if the point lies in the area.
 std::optional<double> distance_within(const Area& area, Point point);

@@ -63,13 +63,20 @@ constexpr ArgDoc kFromWords[] = {{.name = "member", .type = "string", .token = "
                                   .type = "block",
                                   .token = "FROMLONLAT",
                                   .children = kLongitudeLatitude}};
-constexpr ArgDoc kFrom = {.name = "from", .type = "oneof", .children = kFromWords};
+constexpr ArgDoc kFrom = {
+    .name = "from", .type = "oneof", .flags = kOptional, .children = kFromWords};
 constexpr ArgDoc kCircle[] = {{.name = "radius", .type = "double", .token = "BYRADIUS"}, kUnit};
 constexpr ArgDoc kBox[] = {{.name = "width", .type = "double", .token = "BYBOX"},
                            {.name = "height", .type = "double"},
                            kUnit};
+constexpr ArgDoc kPolygon[] = {{.name = "num-vertices", .type = "integer", .token = "BYPOLYGON"},
+                               {.name = "vertex",
+                                .type = "block",
+                                .flags = ArgDoc::kMultiple,
+                                .children = kLongitudeLatitude}};
 constexpr ArgDoc kByWords[] = {{.name = "circle", .type = "block", .children = kCircle},
-                               {.name = "box", .type = "block", .children = kBox}};
+                               {.name = "box", .type = "block", .children = kBox},
+                               {.name = "polygon", .type = "block", .children = kPolygon}};
 constexpr ArgDoc kBy = {.name = "by", .type = "oneof", .children = kByWords};
 
 constexpr ArgDoc kGeosearchArguments[] = {kKey,   kFrom,      kBy,       kOrder,
@@ -175,7 +182,7 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::geosearch,
        .group = "geo",
-       .summary = "Returns the members within a circle or a box.",
+       .summary = "Returns the members within a circle, a box or a polygon.",
        .since = "6.2.0",
        .complexity = kSearchComplexity,
        .arguments = kGeosearchArguments},
@@ -185,7 +192,7 @@ std::span<const CommandSpec> commands() {
        .keys = {key_at(1, kKeyOw | kKeyUpdate), key_at(2, kKeyRo | kKeyAccess)},
        .data = geo::geosearchstore,
        .group = "geo",
-       .summary = "Stores the members within a circle or a box as a sorted set.",
+       .summary = "Stores the members within a circle, a box or a polygon as a sorted set.",
        .since = "6.2.0",
        .complexity = kSearchComplexity,
        .arguments = kGeosearchstoreArguments},

@@ -1,5 +1,6 @@
 #include "server/command/geo/portable_math.h"
 
+#include <algorithm>
 #include <cmath>
 
 // Compiled with -ffp-contract=off: fused multiply-add would change the rounding on some machines.
@@ -135,6 +136,15 @@ double arcsine(double sine) {
   const double rest = half > 0 ? ((square - back.high) - back.low) / (2 * half) : 0;
   const DoubleDouble missing = small_arcsine({half, rest});
   return (kHalfPi + DoubleDouble{-2 * missing.high, -2 * missing.low}).high;
+}
+
+double arctangent(double y, double x) {
+  const double length = std::sqrt(x * x + y * y);
+  if (length == 0) return 0;
+  // The arcsine of the shorter side is the more precise one.
+  const double near = arcsine(std::min(std::min(std::abs(x), std::abs(y)) / length, 1.0));
+  const double in_quadrant = std::abs(y) <= std::abs(x) ? near : kHalfPi.high - near;
+  return std::copysign(x < 0 ? 2 * kHalfPi.high - in_quadrant : in_quadrant, y);
 }
 
 }  // namespace raftkv::server::geo

@@ -1,4 +1,4 @@
-// Sine, cosine and arcsine with the same last bit on every machine. Those of the C library differ
+// Trigonometric functions with the same last bit on every machine. Those of the C library differ
 // between its versions, and between processors with and without fused multiplication. Replicas that
 // store a distance, or the members within a distance, would then hold different data.
 //
@@ -14,5 +14,8 @@ double sine(double angle);
 double cosine(double angle);
 // `sine`: from 0 to 1.
 double arcsine(double sine);
+// The angle of the vector (x, y), from -pi to pi. Its last few bits may differ from the C
+// library's.
+double arctangent(double y, double x);
 
 }  // namespace raftkv::server::geo

@@ -1,4 +1,4 @@
-// Commands that return or store the members in a circle or a box.
+// Commands that return or store the members in a circle, a box or a polygon.
 
 #include <algorithm>
 #include <vector>

@@ -31,6 +31,7 @@ class SearchArgsParser {
 
  private:
   bool is_search() const { return form_ == Form::kSearch || form_ == Form::kSearchStore; }
+  bool by_polygon() const { return !search_.area.vertices.empty(); }
 
   // If the next word is `name`, with `arguments` words after it, moves these to option_args_ and
   // returns true.
@@ -101,6 +102,23 @@ class SearchArgsParser {
     area.height *= search_.unit;
   }
 
+  // `count`: the word after BYPOLYGON. The coordinates follow in words_.
+  void read_polygon(std::string_view count) {
+    const auto size = parse_integer(count);
+    if (!size) {
+      error_ = "ERR invalid number of vertices";
+    } else if (*size < 3 || static_cast<uint64_t>(*size) > words_.size() / 2) {
+      error_ = "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices";
+    } else {
+      std::vector<Point> vertices(static_cast<size_t>(*size));
+      for (Point& vertex : vertices) {
+        assign_or_record_error(vertex, parse_point(words_[0], words_[1]));
+        words_ = words_.subspan(2);
+      }
+      search_.area = polygon_of(std::move(vertices));
+    }
+  }
+
   // Each read_*() below consumes the next option if it is one that it knows, and then returns true.
 
   bool read_with_option() {
@@ -143,6 +161,12 @@ class SearchArgsParser {
 
   bool read_area() {
     if (!is_search()) return false;
+    const bool has_other_area = from_point_ || from_member_ || by_radius_ || by_box_;
+    if (!has_other_area && words_.size() > 2 && consume_option("BYPOLYGON", 1)) {
+      read_polygon(option_args_[0]);
+      return true;
+    }
+    if (by_polygon()) return false;
     if (!from_point_ && consume_option("FROMMEMBER", 1)) {
       read_member(option_args_[0]);
       return from_member_ = true;
@@ -167,11 +191,11 @@ class SearchArgsParser {
       return fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
                          is_search() ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
     }
-    if (is_search() && !from_member_ && !from_point_) {
+    if (is_search() && !by_polygon() && !from_member_ && !from_point_) {
       return fmt::format("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {}",
                          args_[0]);
     }
-    if (is_search() && !by_radius_ && !by_box_) {
+    if (is_search() && !by_polygon() && !by_radius_ && !by_box_) {
       return fmt::format("ERR exactly one of BYRADIUS and BYBOX can be specified for {}", args_[0]);
     }
     if (search_.any && search_.count == 0) return "ERR the ANY argument requires COUNT argument";

@@ -38,6 +38,7 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   const ObservedKeys keys = host.services.observed_keys();
   text.field("total_watched_keys", keys.watched);
   text.field("total_blocking_keys", keys.blocking);
+  text.field("total_blocking_keys_on_nokey", keys.blocking_on_deletion);
 }
 
 namespace {

@@ -22,7 +22,7 @@ using data::Set;
 using data::SortedSet;
 
 enum class Operation : uint8_t { kUnion, kIntersection, kDifference };
-enum class Aggregate : uint8_t { kSum, kLowest, kHighest };
+enum class Aggregate : uint8_t { kSum, kLowest, kHighest, kCount };
 
 // One of the sets that are combined. Members of a plain set have the score 1.
 class Source {
@@ -40,7 +40,7 @@ class Source {
   std::optional<double> score(std::string_view member) const {
     if (const auto* sorted = std::get_if<SortedSet>(&set_)) {
       const auto score = sorted->score(member);
-      return score ? std::optional(weight_ * *score) : std::nullopt;
+      return score ? std::optional(weighted(*score)) : std::nullopt;
     }
     return std::get<Set>(set_).has(member) ? std::optional(weight_) : std::nullopt;
   }
@@ -48,7 +48,7 @@ class Source {
   void for_each(const std::function<bool(std::string_view member, double score)>& visit) const {
     if (const auto* sorted = std::get_if<SortedSet>(&set_)) {
       for (SortedSet::Iterator at = sorted->at(0); at; at.next()) {
-        const double product = weight_ * at.score();
+        const double product = weighted(at.score());
         // Infinity times 0 is 0, as in Redis.
         if (!visit(at.member(), std::isnan(product) ? 0.0 : product)) return;
       }
@@ -59,10 +59,15 @@ class Source {
     }
   }
   void set_weight(double weight) { weight_ = weight; }
+  // AGGREGATE COUNT: each member has the score 1, as in a plain set.
+  void ignore_scores() { ignores_scores_ = true; }
 
  private:
+  double weighted(double score) const { return ignores_scores_ ? weight_ : weight_ * score; }
+
   std::variant<SortedSet, Set> set_;
   double weight_ = 1;
+  bool ignores_scores_ = false;
 };
 
 struct CombineCall {
@@ -87,6 +92,7 @@ std::optional<Aggregate> aggregate_named(std::string_view word) {
   if (same_word(word, "SUM")) return Aggregate::kSum;
   if (same_word(word, "MIN")) return Aggregate::kLowest;
   if (same_word(word, "MAX")) return Aggregate::kHighest;
+  if (same_word(word, "COUNT")) return Aggregate::kCount;
   return std::nullopt;
 }
 
@@ -163,6 +169,8 @@ std::optional<CombineCall> call_or_reply(DataContext& context, Args words, Opera
   }
   const Args options = words.subspan(1 + call.sources.size());
   if (!read_options(context, options, purpose, call)) return std::nullopt;
+  if (call.aggregate == Aggregate::kCount)
+    std::ranges::for_each(call.sources, &Source::ignore_scores);
   // Begin with the smallest set, as Redis does: a floating-point sum depends on the order of terms.
   if (operation != Operation::kDifference) call.sources = smallest_first(call.sources);
   return call;

@@ -156,7 +156,8 @@ constexpr ArgDoc kZscanArguments[] = {
 constexpr ArgDoc kZunionAggregateArguments[] = {
     {.name = "sum", .type = "pure-token", .token = "SUM"},
     {.name = "min", .type = "pure-token", .token = "MIN"},
-    {.name = "max", .type = "pure-token", .token = "MAX"}};
+    {.name = "max", .type = "pure-token", .token = "MAX"},
+    {.name = "count", .type = "pure-token", .token = "COUNT"}};
 constexpr ArgDoc kZunionArguments[] = {{.name = "numkeys", .type = "integer"},
                                        {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
                                        {.name = "weight",
@@ -292,7 +293,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Returns how many members have a lower score.",
        .since = "2.0.0",
        .complexity = "O(log N) with N members in the set",
-       .arguments = kZscoreArguments},
+       .arguments = kRankArguments},
       {.name = "zrevrank",
        .arity = -3,
        .flags = kReadonly | kFast,
@@ -302,7 +303,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Returns how many members have a higher score.",
        .since = "2.0.0",
        .complexity = "O(log N) with N members in the set",
-       .arguments = kZscoreArguments},
+       .arguments = kRankArguments},
       {.name = "zrange",
        .arity = -4,
        .flags = kReadonly,

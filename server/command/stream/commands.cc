@@ -392,7 +392,7 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N) with N entries",
        .arguments = kXtrimArguments,
-       .remark = "`~` keeps up to 99 entries more, which follow from their number alone.",
+       .remark = "`~` keeps up to 99 entries more, with less than 4096 bytes together.",
        .tips = "nondeterministic_output"},
       {.name = "xsetid",
        .arity = -3,

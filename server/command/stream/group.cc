@@ -1,5 +1,7 @@
 // Commands that create, change and remove groups of consumers, and acknowledge entries.
 
+#include <utility>
+
 #include "server/command/core/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
@@ -33,6 +35,16 @@ std::optional<GroupOptions> group_options_or_reply(DataContext& context, bool cr
     }
   }
   return options;
+}
+
+// A group can't have read more entries than were added; its lag would be negative. Older servers
+// allow that, and a migration keeps their number.
+int64_t entries_read_of(const DataContext& context, const GroupOptions& options,
+                        const Stream& stream) {
+  if (context.clock.imported) return options.entries_read;
+  const uint64_t added = stream.head().entries_added;
+  return std::cmp_greater(options.entries_read, added) ? static_cast<int64_t>(added)
+                                                       : options.entries_read;
 }
 
 // The stream of the key, to be changed. Empty after an error reply.
@@ -73,7 +85,7 @@ void xgroup_create(DataContext& context) {
   if (!stream.groups().is_collision_free(args[3]))
     return context.reply.error(kConsumerNameCollision);
   auto edited = context.keyspace.edit<Stream>(args[2]);
-  edited->groups().create(args[3], *id, options->entries_read);
+  edited->groups().create(args[3], *id, entries_read_of(context, *options, *edited));
   notify_value_set(context, EventClass::kStream, "xgroup-create", args[2], entry);
   context.reply.ok();
 }
@@ -88,8 +100,8 @@ void xgroup_setid(DataContext& context) {
   if (args[4].starts_with('(')) return context.reply.error(kInvalidId);  // this is not a range
   if (args[4] != "$") id = bound_or_reply(context, args[4], RangeEnd::kFirst);
   if (!id) return;
-  context.keyspace.edit<Stream>(args[2])->groups().set(
-      {found->group.number, *id, options->entries_read});
+  const int64_t entries_read = entries_read_of(context, *options, found->stream);
+  context.keyspace.edit<Stream>(args[2])->groups().set({found->group.number, *id, entries_read});
   context.notify(EventClass::kStream, "xgroup-setid", args[2]);
   context.reply.ok();
 }

@@ -62,15 +62,13 @@ void reply_producers(DataContext& context, const data::StreamProducers& producer
   reply_number(context, "iids-duplicates", state.duplicates);
 }
 
-// Begins the map of XINFO STREAM, to which the caller adds `more` fields. The IDMP fields appear
-// only if the stream has used idempotent producers, because Valkey clients don't expect them.
+// Begins the map of XINFO STREAM, to which the caller adds `more` fields.
 void reply_stream_info_header(DataContext& context, const Stream& stream, size_t more) {
   // Redis keeps a stream in a radix tree. We don't, and report the size of a tree with full nodes.
   constexpr uint64_t kEntriesOfNode = 100;
   const uint64_t nodes = (stream.size() + kEntriesOfNode - 1) / kEntriesOfNode;
   const Stream::Head head = stream.head();
-  const bool has_producers = stream.producers().used();
-  context.reply.map((has_producers ? 13 : 7) + more);
+  context.reply.map(13 + more);
   reply_number(context, "length", stream.size());
   reply_number(context, "radix-tree-keys", nodes);
   reply_number(context, "radix-tree-nodes", nodes + 1);
@@ -78,7 +76,7 @@ void reply_stream_info_header(DataContext& context, const Stream& stream, size_t
   reply_id_field(context, "max-deleted-entry-id", head.max_deleted_id);
   reply_number(context, "entries-added", head.entries_added);
   reply_id_field(context, "recorded-first-entry-id", stream.first_id());
-  if (has_producers) reply_producers(context, stream.producers());
+  reply_producers(context, stream.producers());
 }
 
 void reply_summary(DataContext& context, const Stream& stream) {
@@ -129,13 +127,15 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
                          RepeatedBytesBudget& repeats) {
   const StreamGroups groups = stream.groups();
   const uint64_t pending = groups.pending_count(group.number);
-  context.reply.map(7);
+  context.reply.map(8);
   context.reply.bulk("name");
   context.reply.bulk(name);
   reply_id_field(context, "last-delivered-id", group.last_id);
   reply_entries_read(context, group);
   reply_lag(context, stream, group);
   reply_number(context, "pel-count", pending);
+  reply_number(context, "nacked-count",
+               groups.pending_count(group.number, StreamGroups::kReleased));
   context.reply.bulk("pending");
   uint64_t left = limit_by_count_option(count, pending);
   context.reply.array(left);

@@ -134,9 +134,24 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
                                                                  : std::nullopt;
 }
 
+// True if the `count` entries from `rank` on would fill a node of Redis by their size.
+bool fill_a_node(const Stream& stream, uint64_t rank, uint64_t count) {
+  constexpr size_t kNodeBytes = 4096;
+  if (count == 0) return false;
+  size_t bytes = 0;
+  for (Stream::Iterator entry = stream.at(rank); count != 0; entry.next(), --count) {
+    for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
+      const Stream::Field field = fields.next();
+      bytes += field.name.size() + field.value.size();
+      if (bytes >= kNodeBytes) return true;
+    }
+  }
+  return false;
+}
+
 // Returns how many of the oldest entries MAXLEN or MINID removes. With "~", Redis removes only
 // whole radix tree nodes, whose sizes depend on earlier writes. Here "~" rounds down to a multiple
-// of 100, as if all nodes were full, unless all entries go.
+// of 100, as if all nodes were full, unless all entries go or the rest is large.
 uint64_t count_entries_to_trim(const Stream& stream, const Trim& trim) {
   constexpr uint64_t kTogether = 100;
   constexpr uint64_t kLimit = 100 * kTogether;
@@ -147,7 +162,8 @@ uint64_t count_entries_to_trim(const Stream& stream, const Trim& trim) {
   if (!trim.approximate) return more;
   const uint64_t limit = trim.limit.value_or(kLimit);
   if (limit != 0 && more > limit) more = limit;
-  return more == size ? more : more / kTogether * kTogether;
+  const uint64_t rounded = more / kTogether * kTogether;
+  return more == size || fill_a_node(stream, rounded, more - rounded) ? more : rounded;
 }
 
 // Trims the stream of the command's key, and returns how many entries were removed.

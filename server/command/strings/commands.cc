@@ -12,6 +12,12 @@ constexpr KeySpec kSetKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate | kKeyVaria
 
 constexpr ArgDoc kNxOrXx[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
                               {.name = "xx", .type = "pure-token", .token = "XX"}};
+constexpr ArgDoc kSetConditions[] = {kNxOrXx[0],
+                                     kNxOrXx[1],
+                                     {.name = "ifeq-value", .type = "string", .token = "IFEQ"},
+                                     {.name = "ifne-value", .type = "string", .token = "IFNE"},
+                                     {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},
+                                     {.name = "ifdne-digest", .type = "string", .token = "IFDNE"}};
 constexpr ArgDoc kSetTtlOptions[] = {
     {.name = "seconds", .type = "integer", .token = "EX"},
     {.name = "milliseconds", .type = "integer", .token = "PX"},
@@ -21,7 +27,7 @@ constexpr ArgDoc kSetTtlOptions[] = {
 constexpr ArgDoc kSetArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "value", .type = "string"},
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
+    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetConditions},
     {.name = "get", .type = "pure-token", .token = "GET", .flags = ArgDoc::kOptional},
     {.name = "expiration",
      .type = "oneof",

@@ -1,5 +1,7 @@
 #include "server/replica/observers/key_waits.h"
 
+#include <algorithm>
+
 namespace raftkv::server {
 
 KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue,
@@ -27,6 +29,12 @@ void KeyWaits::remove(Ticket ticket) {
 void KeyWaits::set_deadline(Ticket ticket, uint64_t deadline_us) {
   deadlines_.erase({std::exchange(waits_.at(ticket).deadline_us, deadline_us), ticket});
   deadlines_.emplace(deadline_us, ticket);
+}
+
+size_t KeyWaits::group_key_count() const {
+  const auto of_group = [](const auto& queue) { return queue.first.group.has_value(); };
+  return static_cast<size_t>(std::ranges::count_if(
+      keys_, [&](const auto& key) { return std::ranges::any_of(key.second.queues, of_group); }));
 }
 
 void KeyWaits::mark_ready(const DatabaseKeyView& key) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -40,7 +41,7 @@ class KeyWaits {
     // True if serving a client consumes elements, as BLPOP does. Then later clients are not tried
     // once one finds nothing.
     bool competes = true;
-    std::string group{};  // of XREADGROUP
+    std::optional<std::string> group{};  // of XREADGROUP
 
     friend auto operator<=>(const Queue&, const Queue&) = default;
   };
@@ -55,6 +56,7 @@ class KeyWaits {
   bool empty() const { return waits_.empty(); }
   size_t size() const { return waits_.size(); }
   size_t key_count() const { return keys_.size(); }
+  size_t group_key_count() const;  // the keys on which an XREADGROUP waits; O(key_count())
   bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
   uint64_t next_deadline() const {
     return deadlines_.empty() ? UINT64_MAX : deadlines_.begin()->first;

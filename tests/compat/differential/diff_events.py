@@ -2,12 +2,15 @@
 
     python3 -m tests.compat.differential.diff_events --redis-port 6379 --node-port 7001 [--other-port 7002 ...] [--seed 1] [--rounds 20]
 
+The reference is Redis 7.0, or Redis 8 with --newer.
+
 After each command comes a SET of another key. Its event marks the end of the command's events, so each command is
 compared separately. The other nodes must send the same events to their subscribers, except for misses. Exit code 0:
 no difference; 1: differences, each printed with its command.
 """
 
 import argparse
+import random
 import sys
 
 from tests.compat.differential import diff_bitmap
@@ -16,15 +19,18 @@ from tests.compat.differential import diff_containers
 from tests.compat.differential import diff_databases
 from tests.compat.differential import diff_geo
 from tests.compat.differential import diff_hyperloglog
+from tests.compat.differential import diff_newer
 from tests.compat.differential import diff_redis
+from tests.compat.differential import diff_redis_8
 from tests.compat.differential import diff_scripts
 from tests.compat.differential import diff_sort
 from tests.compat.differential import diff_stream
 
 MARK = b"the-end-of-a-command"
 
-# Commands that a stock Redis does not have, or that differ on purpose.
-OURS = {b"msetex", b"delex", b"delifeq", b"digest"}
+# Commands that the reference does not have.
+NOT_IN_REDIS_8 = {b"delifeq"}
+NOT_IN_REDIS_7 = {b"msetex", b"delex", b"digest", *NOT_IN_REDIS_8}
 
 # SORT looks up other keys in the order of hash tables, and XREAD looks up keys more than once.
 LOOKS_AROUND = {b"sort", b"sort_ro", b"xread", b"eval", b"eval_ro", b"evalsha", b"evalsha_ro"}
@@ -151,6 +157,35 @@ FLUSHDB
 FLUSHALL
 """
 
+NEWER_BY_HAND = """
+MSETEX 2 a 1 b 2 EX 100
+MSETEX 1 a 1 PXAT 1
+MSETEX 1 b 1 NX
+SET b 3 IFEQ 2
+SET b 4 IFEQ 2
+DELEX b IFNE 3
+DELEX b IFEQ 3
+HSETEX h EX 100 FIELDS 2 a 1 b 2
+HSETEX h KEEPTTL FIELDS 1 a 2
+HSETEX h FIELDS 2 c 3 d 4
+HSETEX h FNX FIELDS 1 c 3
+HSETEX h PXAT 1 FIELDS 1 c 3
+HSETEX gone PXAT 1 FIELDS 1 c 3
+HEXPIRE h 100 FIELDS 2 d absent
+HEXPIRE h 100 NX FIELDS 1 d
+HEXPIRE absent 100 FIELDS 1 d
+HPERSIST h FIELDS 1 d
+HPERSIST h FIELDS 1 d
+HTTL absent FIELDS 1 d
+HGETEX h EX 100 FIELDS 1 d
+HGETEX h PERSIST FIELDS 1 d
+HGETEX h PXAT 1 FIELDS 1 d
+HGETEX absent PERSIST FIELDS 1 d
+HGETDEL h FIELDS 1 a
+HGETDEL absent FIELDS 1 a
+HEXPIRE h 0 FIELDS 1 b
+"""
+
 
 def by_hand():
     import shlex
@@ -199,7 +234,8 @@ class Listener:
 
 
 class Comparison:
-    def __init__(self, redis_port, node_port, other_ports):
+    def __init__(self, redis_port, node_port, other_ports, newer):
+        self.newer = newer
         self.servers = [diff_redis.Connection(port) for port in (redis_port, node_port)]
         for server in self.servers:
             assert server.call(b"CONFIG", b"SET", b"notify-keyspace-events", b"KEAmn")[0] == b"+OK\r\n"
@@ -208,8 +244,13 @@ class Comparison:
         self.listeners = [Listener(port) for port in [redis_port, node_port] + other_ports]
         self.compared = self.events = self.differences = 0
 
+    def can_compare(self, args):
+        if not self.newer:
+            return args[0].lower() not in NOT_IN_REDIS_7
+        return args[0].lower() not in NOT_IN_REDIS_8 and not diff_newer.is_left_out(args)
+
     def run(self, label, commands):
-        calls = list(calls_of([args for args in commands if args and args[0].lower() not in OURS]))
+        calls = list(calls_of([args for args in commands if args and self.can_compare(args)]))
         for at in range(0, len(calls), 100):
             part = calls[at : at + 100]
             sent = [args for call in part for args in call + [[b"SET", MARK, b""]]]
@@ -249,9 +290,10 @@ def main():
     parser.add_argument("--other-port", type=int, action="append", default=[])
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=20)
+    parser.add_argument("--newer", action="store_true")
     options = parser.parse_args()
 
-    comparison = Comparison(options.redis_port, options.node_port, options.other_port)
+    comparison = Comparison(options.redis_port, options.node_port, options.other_port, options.newer)
     comparison.run("by hand", by_hand())
     families = [diff_commands, diff_containers, diff_stream, diff_scripts]
     families += [diff_bitmap, diff_databases, diff_hyperloglog, diff_geo, diff_sort]
@@ -260,6 +302,13 @@ def main():
         generator = family.Generator(f"{options.seed}/2")
         for number in range(options.rounds):
             comparison.run(f"seed {options.seed} {family.__name__} {number}", generator.round())
+    if options.newer:
+        r, queues = random.Random(options.seed), diff_redis_8.Queues(options.seed)
+        for text in (NEWER_BY_HAND, diff_redis_8.BY_HAND):
+            comparison.run("Redis 8 by hand", diff_newer.lines(text))
+        for number in range(options.rounds):
+            for commands in (queues.round(), diff_redis_8.messages(r), diff_redis_8.strings(r)):
+                comparison.run(f"seed {options.seed} Redis 8 {number}", commands)
     print(f"{comparison.compared} commands, {comparison.events} events, {comparison.differences} differences")
     return 1 if comparison.differences else 0
 

@@ -41,14 +41,24 @@ UNSUBSCRIBE c
 EXEC
 """
 
+POLYGONS_BY_HAND = """
+GEOADD g 1 1 a 2 2 b 4 4 c
+GEOSEARCH g BYPOLYGON 3 0 0 5 0 0 5 WITHDIST WITHHASH DESC
+GEOSEARCH g BYPOLYGON 3 0 0 1 0 0 1 BYPOLYGON 3 0 0 5 0 0 5 COUNT 1
+GEOSEARCH g BYPOLYGON 3 1 1 1 1 1 1
+GEOSEARCH absent BYPOLYGON 3 0 0 5 0 0 5
+GEOSEARCH g BYPOLYGON 2 0 0 5 0
+GEOSEARCH g BYPOLYGON x 0 0 5 0 0 5
+GEOSEARCH g BYPOLYGON 4 0 0 5 0 0 5
+GEOSEARCH g BYPOLYGON 3 0 0 5 0 0 99
+GEOSEARCH g FROMLONLAT 1 1 BYPOLYGON 3 0 0 5 0 0 5
+GEOSEARCH g BYPOLYGON 3 0 0 5 0 0 5 BYRADIUS 1 m
+"""
+
 
 def is_left_out(args):
     # Redis 8.8 puts these line ends into its error, which breaks the protocol.
     if b"X\r\n+Y" in args or rb"error({err='my x\r\ny'})" in args:
-        return True
-    # Redis lowers this number to that of the added entries, and Valkey and we don't. But our lag is that of Redis, so
-    # a reply of XINFO would be that of neither.
-    if b"ENTRIESREAD" in args[:-1] and args[-1] not in (b"-1", b"0"):
         return True
     return args[:2] == [b"SCAN", b" 0"]  # they skip the space
 
@@ -76,8 +86,33 @@ def small_sets(r):
     return commands
 
 
+def polygons(r):
+    """Of all sizes and in all quarters of the earth, with edges that may cross."""
+    size, longitude, latitude = r.choice([0.001, 0.3, 10]), r.uniform(-160, 160), r.uniform(-60, 60)
+
+    def point():
+        return [b"%.6f" % (center + r.uniform(-size, size)) for center in (longitude, latitude)]
+
+    commands = [[b"FLUSHALL"], [b"GEOADD", b"g", *(word for n in range(100) for word in (*point(), b"%d" % n))]]
+    for _ in range(10):
+        count = r.randrange(3, 8)
+        polygon = [b"BYPOLYGON", b"%d" % count, *(word for _ in range(count) for word in point())]
+        commands += [[b"GEOSEARCH", b"g", *polygon, *r.choice([[], [b"ASC", b"WITHDIST"], [b"COUNT", b"3"]])]]
+        commands += [[b"GEOSEARCHSTORE", b"found", b"g", *polygon], [b"ZRANGE", b"found", b"0", b"-1"]]
+    return commands
+
+
+def of_valkey(pair, commands, label):
+    """For options that Redis refuses, so that a refusal here is no match."""
+    references, pair.references = pair.references, pair.references[1:]
+    pair.run(commands, label)
+    pair.references = references
+
+
 def compare(pair, seed, rounds):
     r = random.Random(seed)
     pair.run(lines(BY_HAND), "newer commands by hand")
+    of_valkey(pair, lines(POLYGONS_BY_HAND), "polygons by hand")
     for number in range(rounds):
+        of_valkey(pair, polygons(r), f"seed {seed} polygons {number}")
         pair.run(small_sets(r), f"seed {seed} small sets {number}", special={b"smembers": lambda a, b: a == b})

@@ -286,6 +286,7 @@ command|help command|info command|list
 
 # Later releases have added arguments to these, or changed their flags.
 CHANGED = b"wait command command|getkeys command|getkeysandflags hscan bitcount xadd xtrim xreadgroup".split()
+CHANGED += b"set bitop geosearch geosearchstore".split()
 
 
 def pairs_of(values):
@@ -326,6 +327,36 @@ def compare_descriptions(pair):
             pair.report("COMMAND DOCS", [], [name], (repr(a).encode(),), (repr(b).encode(),))
 
 
+def described(server):
+    """By full name, for each command and subcommand: the facts by which clients route it, and its options."""
+
+    def tokens(docs):
+        parts = [pairs_of(argument) for argument in docs.get(b"arguments", [])]
+        return {part[b"token"].upper() for part in parts if b"token" in part}.union(*map(tokens, parts))
+
+    def each(infos, documents):
+        for info in infos:
+            docs = pairs_of(pairs_of(documents)[info[0]])
+            flags = {flag for _, flag in info[2]} & {b"write", b"blocking", b"movablekeys"}
+            yield info[0].lower(), ((info[1], info[3:6], flags), tokens(docs))
+            yield from each(info[9], docs.get(b"subcommands", []))
+
+    return dict(each(server.call(b"COMMAND")[1], server.call(b"COMMAND", b"DOCS")[1]))
+
+
+def compare_newer_descriptions(pair):
+    """Each command that we have is described with all options of Redis 8, and with none that neither server has."""
+    redis, valkey, ours = map(described, (*pair.references, pair.node))
+    for name in ours.keys() & redis.keys():
+        pair.sent += 1
+        (our_facts, our_tokens), stock = ours[name], [side[name] for side in (redis, valkey) if name in side]
+        if all(our_facts != facts for facts, _ in stock):
+            pair.report("COMMAND INFO", [], [name], (repr(stock[0][0]).encode(),), (repr(our_facts).encode(),))
+        missing, unknown = stock[0][1] - our_tokens, our_tokens - stock[0][1] - stock[-1][1]
+        if missing or unknown:
+            pair.report("COMMAND DOCS", [], [name], (b" ".join(missing),), (b" ".join(unknown),))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--redis-port", type=int, required=True)
@@ -350,6 +381,7 @@ def main():
                 commands = [[b"FLUSHALL"]] + list(family.by_hand())
                 pair.run(commands, f"{family.__name__} by hand, RESP" + protocol.decode())
         if pair.newer:
+            compare_newer_descriptions(pair)
             diff_newer.compare(pair, f"{options.seed}/{protocol.decode()}", options.rounds // 2)
             with pair.without_valkey():
                 diff_redis_8.compare(pair, f"{options.seed}/{protocol.decode()}", options.rounds // 2)

@@ -318,7 +318,7 @@ def timeless(value, ignored, dropped):
     return [timeless(part, ignored, dropped) for part in value]
 
 
-def without_times(a, b, ignored=(), dropped=OF_REDIS_8):
+def without_times(a, b, ignored=(), dropped=()):
     if not isinstance(a[1], list) or not isinstance(b[1], list):
         return a[0] == b[0]
     return a[0][:1] == b[0][:1] and timeless(a[1], ignored, dropped) == timeless(b[1], ignored, dropped)
@@ -331,7 +331,7 @@ def unbalanced(a, b):
 
 COMPARE = {b"xinfo": without_times, b"xpending": without_times}
 COMPARE_WITH_REDIS_7 = {
-    b"xinfo": lambda a, b: without_times(a, b, MISCOUNTED, NEWER),
+    b"xinfo": lambda a, b: without_times(a, b, MISCOUNTED, (*NEWER, *OF_REDIS_8)),
     b"xread": unbalanced,
     b"xreadgroup": unbalanced,
 }

@@ -31,6 +31,14 @@ class NewerReplies(BesideRedis):
             with self.subTest(seed=seed):
                 self.compare("diff_redis", leader, "--valkey-port", valkey_port, "--seed", seed, "--rounds", rounds(30))
 
+    def test_keyspace_notifications_are_those_of_redis_8(self):
+        leader = self.cluster.wait_leader(agreed=True)
+        self.addCleanup(leader.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        self.compare("diff_events", leader, "--newer", "--seed", seeds()[-1], "--rounds", rounds(2))
+
+    def test_the_same_commands_are_refused_at_maxmemory(self):
+        self.compare("diff_maxmemory", self.cluster.wait_leader(agreed=True))
+
     def test_both_read_an_export_or_it_warns(self):
         leader = self.cluster.wait_leader(agreed=True)
         folder = self.enterContext(tempfile.TemporaryDirectory())

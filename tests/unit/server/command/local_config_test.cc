@@ -67,9 +67,9 @@ TEST(ConfigSet, ChangesAllOrNothing) {
 TEST(ConfigSet, RefusesToChangeWhatIsFixed) {
   ConfigWorld world;
   const std::string refusal =
-      "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - can't set immutable "
+      "-ERR CONFIG SET failed (possibly related to argument 'daemonize') - can't set immutable "
       "config\r\n";
-  EXPECT_EQ(world.run({"CONFIG", "SET", "appendonly", "no"}), refusal);
+  EXPECT_EQ(world.run({"CONFIG", "SET", "daemonize", "yes"}), refusal);
   EXPECT_EQ(
       world.run({"CONFIG", "SET", "data_dir", "/tmp"}),
       "-ERR CONFIG SET failed (possibly related to argument 'data_dir') - can't set immutable "
@@ -78,8 +78,19 @@ TEST(ConfigSet, RefusesToChangeWhatIsFixed) {
 
 TEST(ConfigSet, AcceptsTheValueThatAFixedSettingHas) {
   ConfigWorld world;
+  EXPECT_EQ(world.run({"CONFIG", "SET", "daemonize", "no"}), "+OK\r\n");
+}
+
+TEST(ConfigSet, AcceptsLessDurabilityWithoutEffect) {
+  ConfigWorld world;
   EXPECT_EQ(world.run({"CONFIG", "SET", "save", ""}), "+OK\r\n");
-  EXPECT_EQ(world.run({"CONFIG", "SET", "appendonly", "yes"}), "+OK\r\n");
+  EXPECT_EQ(
+      world.run({"CONFIG", "SET", "appendonly", "no", "save", "60 1", "appendfsync", "everysec"}),
+      "+OK\r\n");
+  EXPECT_EQ(world.run({"CONFIG", "GET", "appendonly"}), "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
+  for (const char* name : {"appendonly", "save", "appendfsync"}) {
+    EXPECT_TRUE(world.run({"CONFIG", "SET", name, "60"}).starts_with("-ERR CONFIG SET failed"));
+  }
 }
 
 TEST(ConfigSet, WantsPairs) {
