@@ -77,6 +77,11 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
                    fmt::format("{} has refused a reload: {}.", who, report.reload_error),
                    "Correct the file and reload again. Until then a restart may fail."});
   }
+  if (!report.replica_problem.empty()) {
+    all.push_back({Severity::kWarning, Rule::kExternalReplica, id,
+                   fmt::format("The external replica {}.", report.replica_problem),
+                   "Do not move programs to that server before it has all the data."});
+  }
   if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(
         {Severity::kWarning, Rule::kProcessMemory, id,

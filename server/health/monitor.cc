@@ -180,6 +180,7 @@ NodeReport Monitor::build_own_report() {
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error,
+      .replica_problem = process_.replica_problem,
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
       .keys = host_.dataset.databases().size()};

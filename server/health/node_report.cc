@@ -66,6 +66,7 @@ enum NodeReportTag : uint8_t {
   kRolledBack,
   kTlsExpiringAuthority,
   kTlsMissingHost,
+  kReplicaProblem,
 };
 
 struct NumberField {
@@ -197,6 +198,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.tls_error.empty())
     put_field(message, kTlsError, truncate_report_text(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
+  if (!report.replica_problem.empty())
+    put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
   if (!report.reload_error.empty())
     put_field(message, kReloadError, truncate_report_text(report.reload_error));
   if (report.flush_index != 0) {
@@ -249,6 +252,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kTlsError, kTextMax, report.tls_error);
   fields->get(kTlsExpiringAuthority, kTextMax, report.tls_expiring_authority);
   fields->get(kTlsMissingHost, kTextMax, report.tls_missing_host);
+  fields->get(kReplicaProblem, kTextMax, report.replica_problem);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   std::string settings;

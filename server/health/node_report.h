@@ -65,6 +65,7 @@ struct NodeReport {
   uint64_t tls_expiry_s = 0;                  // Unix time at which its certificate expires, 0: none
   std::string tls_error{};                    // why its TLS files failed to load; empty: no error
   std::string reload_error{};                 // why its last SIGHUP was refused; empty: it was not
+  std::string replica_problem{};              // of an external replica; empty: none has one
   // The largest FLUSHALL or FLUSHDB that can still be undone from the node's data directory.
   uint64_t flush_index = 0;  // 0: none
   uint64_t flush_keys = 0;

@@ -59,6 +59,7 @@ struct ProcessStatus {
   bool open_to_network = false;          // no password keeps other machines out
   bool admits_operator = false;          // it has a password for the user `operator`
   PeerError proxy_error{};               // StandalonePort::proxy_error()
+  std::string replica_problem{};         // ChangeFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
   TlsStatus tls{};
   std::vector<PeerLink> links{};

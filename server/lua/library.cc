@@ -1,11 +1,13 @@
 #include "server/lua/library.h"
 
 #include <algorithm>
+#include <memory>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "resp/inline_request.h"
+#include "server/lua/context.h"
 
 namespace raftkv::lua {
 
@@ -25,6 +27,18 @@ std::string lower_name(std::string_view name) {
   std::string text(name);
   std::ranges::transform(text, text.begin(), lower);
   return text;
+}
+
+// Compiles the code as a function inside of a scope with a local `server`, and does not run it. The
+// function then has an upvalue exactly if the code refers to the global.
+bool uses_valkey_name(std::string_view code) {
+  const auto head = read_library_head(code);
+  if (!head || !code.contains("server")) return false;
+  const std::string chunk =
+      "local server return function(...) " + std::string(code.substr(head->bytes)) + "\nend";
+  const std::unique_ptr<lua_State, decltype(&lua_close)> lua(luaL_newstate(), lua_close);
+  return lua != nullptr && luaL_loadbuffer(lua.get(), chunk.data(), chunk.size(), "library") == 0 &&
+         lua_pcall(lua.get(), 0, 1, 0) == 0 && lua_getupvalue(lua.get(), -1, 1) != nullptr;
 }
 
 bool is_library_name(std::string_view name) {

@@ -43,6 +43,9 @@ struct LibraryHead {
 // Parses a library's first line ("#!lua name=mylib"). The error is the reply for the client.
 std::expected<LibraryHead, std::string> read_library_head(std::string_view code);
 
+// True if the library refers to the global `server`, Valkey's name for `redis`. Any thread.
+bool uses_valkey_name(std::string_view code);
+
 // True if this is a valid name for a library or a function.
 bool is_library_name(std::string_view name);
 inline constexpr char kBadLibraryName[] =

@@ -73,6 +73,7 @@ void ProcessSampler::sample() {
                              !replica_->access().password_required();
   process_.admits_operator = authentication_.admits_operator();
   process_.proxy_error = client_ports_.standalone_port().proxy_error();
+  process_.replica_problem = replica_->feed().problem();
   process_.links.clear();
   for (PeerLinkStatus& link : peers_.link_status()) {
     if (!link.member) continue;

@@ -23,11 +23,16 @@ class EditWatcher {
   virtual void entry_added(StreamId id) = 0;
   // A stream entry is about to be deleted. Not called for trimming (erase_oldest()).
   virtual void entry_erased(StreamId id) = 0;
+  virtual void group_added(uint64_t group) = 0;
   // The last delivered ID or entries-read count of consumer group number `group` is about to be
   // set.
   virtual void on_group_position_change(uint64_t group) = 0;
   virtual void consumer_added(uint64_t group, std::string_view name) = 0;
   virtual void on_pending_entry_change(uint64_t group, StreamId id) = 0;
+  // XADD IDMP is about to remember that the entry `id` is the message `name` of `producer`.
+  virtual void message_added(std::string_view producer, std::string_view name, StreamId id) = 0;
+  // The remembered messages are about to be dropped, because their settings change.
+  virtual void on_messages_cleared() = 0;
 
  protected:
   ~EditWatcher() = default;

@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import time
 
 from tests.compat.differential import diff_commands, diff_containers, diff_newer, diff_redis, diff_redis_8, diff_scripts, diff_stream
@@ -13,6 +14,8 @@ from tests.harness.wire import Connection
 # For a longer campaign.
 ROUNDS = int(os.environ.get("RAFTKV_REPLICA_ROUNDS", "3"))
 FAR = 4102444800000
+# The state of XADD IDMP. Redis sends its own replicas no count of duplicates either.
+PRODUCERS = (b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added")
 
 
 def pairs(flat):
@@ -27,7 +30,7 @@ def info(server, section):
     return dict(line.split(":", 1) for line in server.call("INFO", section).decode().splitlines() if ":" in line)
 
 
-def stream_of(server, key):
+def stream_of(server, key, producers):
     """Without times, and without entries-read, which Redis 8 corrects in its own way."""
     stream = pairs(server.call("XINFO", "STREAM", key, "FULL", "COUNT", 0))
     groups = [
@@ -39,10 +42,10 @@ def stream_of(server, key):
         )
         for group in map(pairs, stream[b"groups"])
     ]
-    return [stream[name] for name in (b"last-generated-id", b"entries-added", b"entries")], groups
+    return [stream[name] for name in (b"last-generated-id", b"entries-added", b"entries", *PRODUCERS * producers)], groups
 
 
-def value_of(server, key, field_ttls):
+def value_of(server, key, field_ttls, producers=False):
     kind = server.call("TYPE", key)
     if kind == "string":
         text = server.call("GET", key)
@@ -56,17 +59,17 @@ def value_of(server, key, field_ttls):
         return [(member, float(score)) for member, score in pairs(server.call("ZRANGE", key, 0, -1, "WITHSCORES")).items()]
     if kind == "set":
         return set(server.call("SMEMBERS", key))
-    return stream_of(server, key) if kind == "stream" else server.call("LRANGE", key, 0, -1)
+    return stream_of(server, key, producers) if kind == "stream" else server.call("LRANGE", key, 0, -1)
 
 
-def contents(server, field_ttls):
+def contents(server, field_ttls, producers=False):
     """The numbers of keys also count those that have expired, but were not deleted."""
     found = {"functions": sorted(pairs(one)[b"library_code"] for one in server.call("FUNCTION", "LIST", "WITHCODE"))}
     for name, facts in info(server, "keyspace").items():
         server.call("SELECT", name[2:])
         found[name] = facts.split(",")[:2]
         for key in server.call("KEYS", "*"):
-            found[name, key] = server.call("PEXPIRETIME", key), value_of(server, key, field_ttls)
+            found[name, key] = server.call("PEXPIRETIME", key), value_of(server, key, field_ttls, producers)
     server.call("SELECT", 0)
     return found
 
@@ -143,6 +146,7 @@ class Followed(ClusterTestCase):
     SINGLE = True
     PROGRAM = None
     FIELD_TTLS = False
+    NEWER_STREAMS = False  # XNACK and XADD IDMP
 
     def setUp(self):
         super().setUp()
@@ -168,15 +172,21 @@ class Followed(ClusterTestCase):
         end = time.monotonic() + 5 * TIME_FACTOR
         while True:
             self.catch_up(replica)
-            ours, theirs = (contents(server, self.FIELD_TTLS) for server in (self.ours, replica))
+            ours, theirs = (contents(server, self.FIELD_TTLS, self.NEWER_STREAMS) for server in (self.ours, replica))
             different = {key: (ours.get(key), theirs.get(key)) for key in {*ours, *theirs} if ours.get(key) != theirs.get(key)}
             if not different or time.monotonic() > end:
                 return self.assertFalse(different, about)
 
+    def wait_until_reported(self, replica, text):
+        """In the leader's log, and by the doctor."""
+        port = replica.call("CONFIG", "GET", "port")[1].decode()
+        until(lambda: re.search(f":{port} .*{text}", self.leader.log_tail(200)), 20, "the leader logs it")
+        until(lambda: re.search(f":{port} .*{text}", " ".join(self.cluster.run_cli("doctor").stdout.split())), 20, "the doctor says it")
+
     def run_round(self, commands):
         def can_be_held(words):
             name = name_of(words)
-            return name != b"XNACK" and (self.FIELD_TTLS or not name.startswith((b"HSETEX", b"HGETEX", b"HEXPIRE", b"HPEXPIRE")))
+            return (self.NEWER_STREAMS or name != b"XNACK") and (self.FIELD_TTLS or not name.startswith((b"HSETEX", b"HGETEX", b"HEXPIRE", b"HPEXPIRE")))
 
         commands = list(filter(can_be_held, commands))
         with self.leader.connect() as client:

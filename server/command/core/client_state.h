@@ -18,8 +18,10 @@ enum class ReplyMode : uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
 // What an external replica has announced with REPLCONF.
 struct ReplicaHandshake {
-  // Inferred from the handshake. Redis before 8, and tools, count as kRedis7.
-  enum class Server : uint8_t { kRedis7, kRedis8, kValkey8, kValkey9 };
+  // Inferred from the handshake. Redis before 8, and tools, count as kRedis7. Redis 8 does not tell
+  // its minor version: kRedis80 (before 8.8) and kRedis88 are inferred later, from whether it loads
+  // a file of 8.8.
+  enum class Server : uint8_t { kRedis7, kRedis8, kRedis80, kRedis88, kValkey8, kValkey9 };
 
   Server server = Server::kRedis7;
   uint16_t port = 0;      // at which it listens

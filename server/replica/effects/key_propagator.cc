@@ -16,9 +16,9 @@ namespace raftkv::server {
 
 namespace {
 
-// A payload for RESTORE in the format of Redis 7.0: without the IDs that XADD IDMP remembers.
+// A stream's payload for RESTORE in the format of Redis 7.0: without the IDs that XADD IDMP
+// remembers.
 std::string redis70_dump_payload(const data::ValueRef& value, data::TimeMs unix_epoch) {
-  if (!storage::has_newer_stream_state(value)) return storage::dump_value(value, unix_epoch).str();
   storage::RdbBlock block;
   block.unix_epoch = unix_epoch;
   storage::RdbEncoder encoder(block);
@@ -42,6 +42,16 @@ void KeyPropagator::send_each(std::string_view command, Words words) {
   if (words.empty()) return;
   words.insert(words.begin(), {command, key_});
   out_.add(database_, words);
+}
+
+// Sends a command of Redis 8.8 inside of a script that ignores errors. All replicas get the same
+// bytes, and an older one would discard a whole transaction for a command that it does not know.
+void KeyPropagator::send_if_known(ReplicationObstacle obstacle,
+                                  std::initializer_list<std::string_view> words) {
+  out_.add_obstacle(std::move(obstacle));
+  Words call = {"EVAL", "redis.pcall(unpack(ARGV))", "0"};
+  call.insert(call.end(), words);
+  out_.add(database_, call);
 }
 
 void KeyPropagator::send_ttl() {
@@ -82,13 +92,22 @@ void KeyPropagator::send_container() {
     return send_fields(fields);
   }
   if (value.type() == data::Type::kStream) {
-    if (storage::has_released_entries(value))
-      return out_.add_obstacle(ReplicationObstacle::released_entries(key_));
     if (storage::has_unportable_text(value))
       return out_.add_obstacle(ReplicationObstacle::unportable_text(key_));
+    if (storage::has_newer_stream_state(value)) return send_stream(value);
   }
-  send({"RESTORE", key_, "0", redis70_dump_payload(value, context_.databases.unix_epoch()),
+  send({"RESTORE", key_, "0", storage::dump_value(value, context_.databases.unix_epoch()).str(),
         "REPLACE"});
+}
+
+// Sends a stream that only Redis 8.8 can hold in full: first what the others can hold of it.
+void KeyPropagator::send_stream(const data::ValueRef& value) {
+  const data::TimeMs epoch = context_.databases.unix_epoch();
+  const bool released = storage::has_released_entries(value);
+  if (!released) send({"RESTORE", key_, "0", redis70_dump_payload(value, epoch), "REPLACE"});
+  send_if_known(
+      released ? ReplicationObstacle::released_entries(key_) : ReplicationObstacle::idempotency(),
+      {"RESTORE", key_, "0", storage::dump_value(value, epoch).str(), "REPLACE"});
 }
 
 // --- elements ------------------------------------------------------------------------------------
@@ -183,6 +202,7 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
     }
     send_each("XADD", std::move(words));
   }
+  send_messages(edited);  // their entries must still exist
   // Unlike XDEL, XTRIM leaves max-deleted-entry-id alone.
   std::vector<std::string> deleted;
   for (const data::StreamId id : edited.erased) {
@@ -193,8 +213,27 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
   if (trimmed) send({"XTRIM", key_, "MAXLEN", std::to_string(entries.size())});
 }
 
+void KeyPropagator::send_messages(const EditedKey& edited) {
+  if (edited.messages_cleared) {
+    const auto state = data::view_of<data::Stream>(entry_).producers().state();
+    send_if_known(ReplicationObstacle::idempotency(),
+                  {"XCFGSET", key_, "IDMP-DURATION", std::to_string(state.duration_s),
+                   "IDMP-MAXSIZE", std::to_string(state.messages_max)});
+  }
+  for (const auto& [producer, name, id] : edited.messages) {
+    send_if_known(ReplicationObstacle::idempotency(),
+                  {"XIDMPRECORD", key_, producer, name, stream::id_text(id)});
+  }
+}
+
 void KeyPropagator::send_groups(const EditedKey& edited) {
   const data::StreamGroups groups = data::view_of<data::Stream>(entry_).groups();
+  for (const uint64_t number : edited.groups) {
+    const std::string_view name = groups.name_of(number);
+    const data::StreamGroups::Group group = *groups.find(name);
+    send({"XGROUP", "CREATE", key_, name, stream::id_text(group.last_id), "MKSTREAM", "ENTRIESREAD",
+          std::to_string(group.entries_read)});
+  }
   for (const auto& [group, consumer] : edited.consumers) {
     send({"XGROUP", "CREATECONSUMER", key_, groups.name_of(group), consumer});
   }
@@ -204,7 +243,9 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
     if (!delivery) {
       send({"XACK", key_, name, stream::id_text(id)});
     } else if (delivery->released()) {
-      out_.add_obstacle(ReplicationObstacle::released_entries(key_));
+      send_if_known(ReplicationObstacle::released_entries(key_),
+                    {"XNACK", key_, name, "FAIL", "IDS", "1", stream::id_text(id), "RETRYCOUNT",
+                     std::to_string(delivery->count), "FORCE"});
     } else {
       send({"XCLAIM", key_, name, groups.consumer_name(group, delivery->consumer), "0",
             stream::id_text(id), "TIME", unix_text(delivery->time_ms), "RETRYCOUNT",

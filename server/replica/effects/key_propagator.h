@@ -22,9 +22,18 @@ struct EditedKey {
   std::vector<data::StreamId> added{};
   std::vector<data::StreamId> erased{};
   // Changes of stream consumer groups, by group number. `moved`: the last delivered ID has changed.
+  std::vector<uint64_t> groups{};
   std::vector<uint64_t> moved{};
   std::vector<std::pair<uint64_t, std::string>> consumers{};
   std::vector<std::pair<uint64_t, data::StreamId>> pending{};
+  // The state of XADD IDMP.
+  struct Message {
+    std::string producer;
+    std::string name;
+    data::StreamId id;
+  };
+  std::vector<Message> messages{};
+  bool messages_cleared = false;
 };
 
 // Writes the commands that bring one key up to date on an external replica; DEL if it is absent.
@@ -43,15 +52,18 @@ class KeyPropagator {
   using Words = std::vector<std::string_view>;
 
   void send(std::initializer_list<std::string_view> words) { out_.add(database_, words); }
+  void send_if_known(ReplicationObstacle obstacle, std::initializer_list<std::string_view> words);
   void send_each(std::string_view command, Words words);
   std::string unix_text(data::TimeMs time) const { return std::to_string(context_.to_unix(time)); }
 
   void send_string();
   void send_container();
+  void send_stream(const data::ValueRef& value);
   void send_fields(const Words& fields);
   void send_members(const Words& members);
   void send_scores(const Words& members);
   void send_entries(const EditedKey& edited, bool trimmed);
+  void send_messages(const EditedKey& edited);
   void send_groups(const EditedKey& edited);
 
   const DataContext& context_;

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "server/lua/library.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::server {
@@ -17,9 +18,9 @@ ReplicationObstacle ReplicationObstacle::field_ttls(std::string_view key) {
 }
 
 ReplicationObstacle ReplicationObstacle::released_entries(std::string_view key) {
-  return {Kind::kForAll,
-          "a stream has pending entries that XNACK has released, which can't be sent to a replica; "
-          "XCLAIM or XACK them",
+  return {Kind::kReleasedEntries,
+          "a stream has pending entries that XNACK has released, which need Redis 8.8 as the "
+          "replica; XCLAIM or XACK them",
           storage::printable_key(key)};
 }
 
@@ -30,10 +31,35 @@ ReplicationObstacle ReplicationObstacle::unportable_text(std::string_view key) {
           storage::printable_key(key)};
 }
 
-bool ReplicationObstacle::stops(ReplicaHandshake::Server server) const {
-  using Server = ReplicaHandshake::Server;
-  if (kind != Kind::kFieldTtls) return kind == Kind::kForAll;
-  return server != Server::kRedis8 && server != Server::kValkey9;
+ReplicationObstacle ReplicationObstacle::idempotency() {
+  return {Kind::kIdempotency,
+          "a stream has state of XADD IDMP or XCFGSET, which needs Redis 8.8 as the replica"};
+}
+
+std::optional<ReplicationObstacle> ReplicationObstacle::of_library(std::string_view code) {
+  if (!lua::uses_valkey_name(code)) return std::nullopt;
+  return ReplicationObstacle{Kind::kValkeyLibrary,
+                             fmt::format("the function library '{}' uses the name `server`, which "
+                                         "only Valkey knows; write `redis`",
+                                         lua::read_library_head(code)->name)};
+}
+
+ReplicationObstacle::Effect ReplicationObstacle::effect_on(ReplicaHandshake::Server server) const {
+  using enum ReplicaHandshake::Server;
+  switch (kind) {
+    case Kind::kForAll:
+      break;
+    case Kind::kFieldTtls:
+      return server == kRedis7 || server == kValkey8 ? Effect::kStops : Effect::kNone;
+    case Kind::kReleasedEntries:
+    case Kind::kIdempotency:
+      if (server == kRedis88) return Effect::kNone;
+      if (server == kRedis8) return Effect::kMayLack;
+      return kind == Kind::kIdempotency ? Effect::kLacks : Effect::kStops;
+    case Kind::kValkeyLibrary:
+      return server == kValkey8 || server == kValkey9 ? Effect::kNone : Effect::kLacks;
+  }
+  return Effect::kStops;
 }
 
 std::string ReplicationObstacle::text_with_key() const {
@@ -64,11 +90,11 @@ void RecordingWriter::add(uint32_t database, Args words) {
 }
 
 void RecordingWriter::add_obstacle(ReplicationObstacle obstacle) {
-  if (obstacle.kind > item_.obstacle.kind) item_.obstacle = std::move(obstacle);
+  item_.obstacles.try_emplace(obstacle.kind, std::move(obstacle));
 }
 
 bool RecordingWriter::has_room_for(size_t bytes) {
-  if (item_.obstacle.kind == ReplicationObstacle::Kind::kForAll) return false;
+  if (stops_all()) return false;
   if (item_.bytes.size() + bytes <= bytes_max_) return true;
   add_obstacle(ReplicationObstacle::for_all(
       "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
@@ -77,7 +103,7 @@ bool RecordingWriter::has_room_for(size_t bytes) {
 }
 
 Recording RecordingWriter::take() {
-  if (item_.obstacle.kind == ReplicationObstacle::Kind::kForAll) {
+  if (stops_all()) {
     // Replaces the commands with one placeholder byte, which is never sent. It gives the obstacle
     // an offset in the backlog, at which each replica is dropped.
     std::string("\n").swap(item_.bytes);

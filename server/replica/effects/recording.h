@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,12 +14,18 @@
 
 namespace raftkv::server {
 
-// Why an external replica can't be served.
+// Data that some or all external replicas can't hold, or another reason not to serve one.
 struct ReplicationObstacle {
-  // Which external replicas can't be served: none, those without hash field TTLs, or all.
-  enum class Kind : uint8_t { kNone, kFieldTtls, kForAll };
+  enum class Kind : uint8_t { kForAll, kFieldTtls, kReleasedEntries, kIdempotency, kValkeyLibrary };
+  // What it means for a replica.
+  enum class Effect : uint8_t {
+    kNone,
+    kMayLack,  // it follows, and has these data only if it is Redis 8.8, which we can't tell
+    kLacks,    // it follows without these data
+    kStops,
+  };
 
-  Kind kind = Kind::kNone;
+  Kind kind = Kind::kForAll;
   std::string reason{};
   std::string key{};  // printable, or empty. Only the replica is told: events show no keys
 
@@ -28,16 +35,23 @@ struct ReplicationObstacle {
   static ReplicationObstacle field_ttls(std::string_view key);
   static ReplicationObstacle released_entries(std::string_view key);
   static ReplicationObstacle unportable_text(std::string_view key);
+  static ReplicationObstacle idempotency();
+  // Nothing if Redis can run the library.
+  static std::optional<ReplicationObstacle> of_library(std::string_view code);
 
-  bool stops(ReplicaHandshake::Server server) const;
+  Effect effect_on(ReplicaHandshake::Server server) const;
+  bool stops(ReplicaHandshake::Server server) const { return effect_on(server) == Effect::kStops; }
   std::string text_with_key() const;
 };
+
+// At most one of each kind.
+using ReplicationObstacles = std::map<ReplicationObstacle::Kind, ReplicationObstacle>;
 
 // The RESP commands that external replicas get for one or more complete items (commands,
 // transactions or scripts).
 struct Recording {
   std::string bytes;
-  ReplicationObstacle obstacle{};
+  ReplicationObstacles obstacles{};
 };
 
 // Builds a Recording from the writes of one item (command, transaction or script) at a time.
@@ -61,6 +75,7 @@ class RecordingWriter {
 
  private:
   void append(Args words);
+  bool stops_all() const { return item_.obstacles.contains(ReplicationObstacle::Kind::kForAll); }
 
   Recording item_;
   size_t commands_ = 0;

@@ -92,6 +92,8 @@ void WriteRecorder::send(const DataContext& context) {
     case Propagation::kElements:
       return send_elements(context);
     case Propagation::kLibrary:  // the log has the names of its functions after the code
+      if (auto obstacle = ReplicationObstacle::of_library(args[3]))
+        out_.add_obstacle(*std::move(obstacle));
       return out_.add(context.database, args.first(4));
     case Propagation::kNothing:
     case Propagation::kExpiration:

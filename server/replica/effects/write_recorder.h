@@ -49,6 +49,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void on_element_change(std::string_view name) override;
   void entry_added(data::StreamId id) override { edits_.back().added.push_back(id); }
   void entry_erased(data::StreamId id) override { edits_.back().erased.push_back(id); }
+  void group_added(uint64_t group) override { edits_.back().groups.push_back(group); }
   void on_group_position_change(uint64_t group) override { edits_.back().moved.push_back(group); }
   void consumer_added(uint64_t group, std::string_view name) override {
     edits_.back().consumers.emplace_back(group, name);
@@ -56,6 +57,10 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void on_pending_entry_change(uint64_t group, data::StreamId id) override {
     edits_.back().pending.emplace_back(group, id);
   }
+  void message_added(std::string_view producer, std::string_view name, data::StreamId id) override {
+    edits_.back().messages.push_back({std::string(producer), std::string(name), id});
+  }
+  void on_messages_cleared() override { edits_.back().messages_cleared = true; }
 
   void send_expired_fields(uint32_t database, std::string_view key);
   void send(const DataContext& context);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <ranges>
 #include <utility>
 
 #include "base/check.h"
@@ -10,7 +11,8 @@ namespace raftkv::server {
 
 bool merge_recordings(Recording& last, const Recording& next) {
   constexpr size_t kMergedBytesMax = size_t{64} << 10;
-  if (last.obstacle.kind != next.obstacle.kind) return false;
+  if (!std::ranges::equal(std::views::keys(last.obstacles), std::views::keys(next.obstacles)))
+    return false;
   if (last.bytes.size() + next.bytes.size() > kMergedBytesMax) return false;
   last.bytes += next.bytes;
   return true;
@@ -36,7 +38,7 @@ Backlog::Slice Backlog::at(uint64_t offset) const {
   RAFTKV_CHECK(begin() <= offset && offset < end_, "the backlog is kept for its readers");
   const Chunk& chunk = *std::prev(std::ranges::upper_bound(chunks_, offset, {}, &Chunk::offset));
   return {std::string_view(chunk.recording.bytes).substr(offset - chunk.offset),
-          chunk.recording.obstacle};
+          chunk.recording.obstacles};
 }
 
 }  // namespace raftkv::server

@@ -21,8 +21,8 @@ class Backlog {
   void drop_before(uint64_t offset);
 
   struct Slice {
-    std::string_view bytes;               // never empty
-    const ReplicationObstacle& obstacle;  // of each of them
+    std::string_view bytes;                 // never empty
+    const ReplicationObstacles& obstacles;  // of each of them
   };
   // Returns some bytes from `offset` on, which must be in [begin(), end()). Valid until the next
   // change.

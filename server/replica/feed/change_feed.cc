@@ -24,11 +24,15 @@ constexpr uint64_t kLinkPollUs = 2'000;
 // The backoff of a dropped replica doubles each time, and resets after kReplicaBackoffMaxUs.
 constexpr uint64_t kReplicaBackoffMinUs = 10'000'000;
 constexpr uint64_t kReplicaBackoffMaxUs = 3'600'000'000;
-constexpr size_t kBackoffsMax = 256;
+constexpr size_t kKnownReplicasMax = 256;
 
-// The key of a replica's backoff: its address and kind of server, so an upgrade ends the backoff.
-std::string replica_backoff_key(const ReplicaLink& link) {
-  return fmt::format("{} {}", link.name(), static_cast<int>(link.handshake().server));
+// A replica is known by its address and by the kind of server that it announces, so an upgrade ends
+// the backoff.
+std::string known_replica_key(const ReplicaLink& link) {
+  using enum ReplicaHandshake::Server;
+  const ReplicaHandshake::Server server = link.handshake().server;
+  return fmt::format("{} {}", link.name(),
+                     static_cast<int>(server == kRedis80 || server == kRedis88 ? kRedis8 : server));
 }
 
 bool is_open_link(const ReplicaLink& link) {
@@ -59,13 +63,22 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
                                                             Args args) {
   if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
   const bool has_offsets = args.size() > 1;
+  ReplicaHandshake& handshake = connection.client.replica;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us());
   if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {
     return std::unexpected(fmt::format(
         "ERR this node serves {} external replicas already; let others follow those", kLinksMax));
   }
-  const auto offset = resumable_offset(args, link.handshake().server);
+  const ReplicaHandshake::Server announced = handshake.server;
+  KnownReplica& replica = known(link);
+  handshake.server = replica.server.value_or(announced);
+  const auto offset = resumable_offset(args, handshake.server);
+  // Each file of Redis 8.8 tests the version anew: another server may have this address by now.
+  if (!offset) {
+    handshake.server =
+        std::exchange(replica.refused_file, false) ? ReplicaHandshake::Server::kRedis80 : announced;
+  }
   if (std::string error = offset ? "" : validate_full_sync(link); !error.empty()) {
     return std::unexpected(std::move(error));
   }
@@ -73,6 +86,10 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
   Stats& stats = state_.counter().stats();
   ++(offset ? stats.partial_syncs : stats.full_syncs);
   if (offset) attached.resume(*offset);
+  if (!offset) {
+    replica.lacks.clear();
+    replica.may_lack.clear();
+  }
   if (!offset && has_offsets && args[1] != "?") ++stats.refused_partial_syncs;
   consensus_.ports().log_external_replica(
       false, fmt::format("external replica {} {}", attached.name(),
@@ -80,18 +97,25 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
   return &attached;
 }
 
-std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) const {
+std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
   if (link.handshake().rdb_only) return "";
   const uint64_t now_us = consensus_.monotonic_us();
-  const auto known = backoffs_.find(replica_backoff_key(link));
-  if (known != backoffs_.end() && now_us < known->second.until_us) {
+  KnownReplica& replica = known(link);
+  if (replica.dropped_for && now_us < replica.until_us) {
     return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
-                       (known->second.until_us - now_us) / 1'000'000 + 1, known->second.reason);
+                       (replica.until_us - now_us) / 1'000'000 + 1,
+                       replica.dropped_for->text_with_key());
   }
   // Refuses a replica that lacks hash field TTLs now. RdbTransfer would, too, but after a snapshot.
-  if (state_.databases().fields_with_expiry() == 0) return "";
-  const ReplicationObstacle obstacle = ReplicationObstacle::field_ttls("");
-  return obstacle.stops(link.handshake().server) ? "ERR " + obstacle.reason : "";
+  ReplicationObstacle obstacle = ReplicationObstacle::field_ttls("");
+  if (state_.databases().fields_with_expiry() == 0 || !obstacle.stops(link.handshake().server))
+    return "";
+  obstacle.key.clear();
+  if (!std::exchange(replica.dropped_for, obstacle)) {
+    consensus_.ports().log_external_replica(
+        true, fmt::format("external replica {} is refused: {}", link.name(), obstacle.reason));
+  }
+  return "ERR " + obstacle.reason;
 }
 
 // PSYNC counts offsets from 1.
@@ -104,7 +128,9 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
   }
   for (uint64_t offset = next - 1; offset < backlog_.end();) {
     const Backlog::Slice slice = backlog_.at(offset);
-    if (slice.obstacle.stops(server)) return std::nullopt;
+    for (const auto& [kind, obstacle] : slice.obstacles) {
+      if (obstacle.stops(server)) return std::nullopt;
+    }
     offset += slice.bytes.size();
   }
   return next - 1;
@@ -115,7 +141,11 @@ void ChangeFeed::detach(const ReplicaLink& link) {
     consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} has disconnected", link.name()));
   }
-  if (link.awaits_first_ack()) back_off(link, "it has not loaded its file; see its log");
+  if (link.tests_version()) {
+    known(link).refused_file = true;  // and it may try again at once
+  } else if (link.awaits_first_ack()) {
+    back_off(link, ReplicationObstacle::for_all("it has not loaded its file; see its log"));
+  }
   links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
 }
 
@@ -123,20 +153,59 @@ void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   consensus_.ports().log_external_replica(
       true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
-  if (!link.handshake().rdb_only) back_off(link, obstacle.text_with_key());
+  if (!link.handshake().rdb_only) back_off(link, obstacle);
 }
 
-void ChangeFeed::back_off(const ReplicaLink& link, std::string reason) {
-  if (backoffs_.size() == kBackoffsMax) {
-    backoffs_.erase(std::ranges::min_element(backoffs_, {},
-                                             [](const auto& one) { return one.second.until_us; }));
+ChangeFeed::KnownReplica& ChangeFeed::known(const ReplicaLink& link) {
+  const std::string key = known_replica_key(link);
+  if (known_.size() == kKnownReplicasMax && !known_.contains(key)) {
+    known_.erase(
+        std::ranges::min_element(known_, {}, [](const auto& one) { return one.second.seen_us; }));
   }
+  KnownReplica& replica = known_[key];
+  replica.name = link.name();
+  replica.seen_us = consensus_.monotonic_us();
+  return replica;
+}
+
+void ChangeFeed::back_off(const ReplicaLink& link, ReplicationObstacle obstacle) {
   const uint64_t now_us = consensus_.monotonic_us();
-  Backoff& backoff = backoffs_[replica_backoff_key(link)];
-  if (now_us >= backoff.until_us + kReplicaBackoffMaxUs) backoff.pause_us = 0;
-  backoff.pause_us = std::clamp(2 * backoff.pause_us, kReplicaBackoffMinUs, kReplicaBackoffMaxUs);
-  backoff.until_us = now_us + backoff.pause_us;
-  backoff.reason = std::move(reason);
+  KnownReplica& replica = known(link);
+  if (now_us >= replica.until_us + kReplicaBackoffMaxUs) replica.pause_us = 0;
+  replica.pause_us = std::clamp(2 * replica.pause_us, kReplicaBackoffMinUs, kReplicaBackoffMaxUs);
+  replica.until_us = now_us + replica.pause_us;
+  replica.dropped_for = std::move(obstacle);
+}
+
+// Logs each kind of data that the replica does not get, once for each file.
+void ChangeFeed::report_missing_data(ReplicaLink& link) {
+  using Effect = ReplicationObstacle::Effect;
+  for (const auto& [kind, obstacle] : link.take_obstacles_met()) {
+    const Effect effect = obstacle.effect_on(link.handshake().server);
+    if (effect == Effect::kNone) continue;
+    KnownReplica& replica = known(link);
+    const bool certain = effect == Effect::kLacks;
+    if (certain ? replica.lacks.emplace(kind, obstacle.reason).second
+                : replica.may_lack.insert(kind).second) {
+      consensus_.ports().log_external_replica(
+          certain, fmt::format("external replica {} {}: {}", link.name(),
+                               certain ? "lacks data" : "lacks data if it is older than Redis 8.8",
+                               obstacle.reason));
+    }
+  }
+}
+
+std::string ChangeFeed::problem() const {
+  const KnownReplica* last = nullptr;
+  for (const auto& [key, replica] : known_) {
+    const bool recent = consensus_.monotonic_us() - replica.seen_us < kBacklogRetentionUs;
+    if (!recent || (!replica.dropped_for && replica.lacks.empty())) continue;
+    if (last == nullptr || replica.seen_us > last->seen_us) last = &replica;
+  }
+  if (last == nullptr) return "";
+  if (last->dropped_for)
+    return fmt::format("{} does not follow: {}", last->name, last->dropped_for->reason);
+  return fmt::format("{} lacks data: {}", last->name, last->lacks.begin()->second);
 }
 
 std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
@@ -207,10 +276,17 @@ void ChangeFeed::advance(bool current) {
   if (now_us - ping_us_ >= kPingUs) {
     ping_us_ = now_us;
     backlog_.append({"*1\r\n$4\r\nPING\r\n"});
+    for (const ReplicaLink& link : links_) {
+      if (link.phase() != LinkPhase::kOnline || link.awaits_first_ack()) continue;
+      KnownReplica& replica = known(link);
+      replica.dropped_for.reset();
+      replica.server = link.handshake().server;
+    }
   }
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
     if (const auto advanced = advance_link(link); !advanced) drop(link, advanced.error());
+    report_missing_data(link);
   }
   snapshot_failures_ = dataset_.snapshots().status().failures;
   if (now_us >= keep_backlog_until_us_ && std::ranges::none_of(links_, is_open_link)) return stop();

@@ -13,6 +13,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +40,9 @@ class ChangeFeed {
   std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
   void detach(const ReplicaLink& link);
   std::vector<ExternalReplicaStatus> replicas() const;
+  // Says which replica is dropped or lacks data, and why; empty if none does. Of several it names
+  // the one that was seen last. A replica counts for a minute after it has left.
+  std::string problem() const;
 
   // --- for the executor
 
@@ -68,15 +72,23 @@ class ChangeFeed {
     BatchNumber batch = 0;
     Recording recording;
   };
-  // The backoff of a dropped replica, which retries each second although a full sync is costly.
-  struct Backoff {
-    std::string reason;
+  // What is known of a replica beyond one link.
+  struct KnownReplica {
+    std::string name;
+    uint64_t seen_us = 0;
+    std::optional<ReplicaHandshake::Server> server;  // as its last file has shown
+    bool refused_file = false;                       // of Redis 8.8, so it gets an older one next
+    // What it lacks or may lack since its last file.
+    std::map<ReplicationObstacle::Kind, std::string> lacks;
+    std::set<ReplicationObstacle::Kind> may_lack;
+    // The backoff of a dropped replica, which retries each second although a full sync is costly.
+    std::optional<ReplicationObstacle> dropped_for;  // until it follows again
     uint64_t pause_us = 0;
     uint64_t until_us = 0;
   };
 
   size_t bytes_max() const;
-  std::string validate_full_sync(const ReplicaLink& link) const;
+  std::string validate_full_sync(const ReplicaLink& link);
   std::optional<uint64_t> resumable_offset(Args args, ReplicaHandshake::Server server) const;
   void start(const NodeControl& node);
   void record_item(BatchNumber batch);
@@ -85,7 +97,9 @@ class ChangeFeed {
   std::expected<void, ReplicationObstacle> advance_link(ReplicaLink& link);
   std::expected<void, ReplicationObstacle> find_snapshot(ReplicaLink& link);
   void drop(ReplicaLink& link, const ReplicationObstacle& obstacle);
-  void back_off(const ReplicaLink& link, std::string reason);
+  KnownReplica& known(const ReplicaLink& link);
+  void back_off(const ReplicaLink& link, ReplicationObstacle obstacle);
+  void report_missing_data(ReplicaLink& link);
   void trim_and_schedule();
 
   Consensus& consensus_;
@@ -98,7 +112,7 @@ class ChangeFeed {
 
   WriteRecorder recorder_;
   std::list<ReplicaLink> links_;
-  std::map<std::string, Backoff> backoffs_;  // by the replica's name and kind of server
+  std::map<std::string, KnownReplica> known_;  // by the replica's name and kind of server
   uint64_t start_count_ = 0;
   raft::MonotonicUs deadline_us_ = UINT64_MAX;
 

@@ -38,10 +38,20 @@ std::unexpected<ReplicationObstacle> unreadable_snapshot_error(std::string_view 
 
 }  // namespace
 
+bool needs_redis_88(const ReplicationObstacles& met, ReplicaHandshake::Server server) {
+  return std::ranges::any_of(met, [server](const auto& one) {
+    return one.second.effect_on(server) == ReplicationObstacle::Effect::kMayLack;
+  });
+}
+
 // One pass over the file.
 class RdbTransfer::Pass final : private storage::ByteSource {
  public:
-  Pass(RdbTransfer& transfer, bool sends) : transfer_(transfer), sends_(sends) {}
+  // The first pass only measures. The second one sends, and knows what the first one has met.
+  explicit Pass(RdbTransfer& transfer, const Pass* first = nullptr)
+      : transfer_(transfer),
+        sends_(first != nullptr),
+        met_(sends_ ? first->met_ : ReplicationObstacles()) {}
 
   // The records from `decode_until` on are copied as they are.
   std::expected<void, ReplicationObstacle> run(uint64_t decode_until) {
@@ -71,9 +81,11 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   uint64_t size() const { return size_; }
   // Where the last record ends that was left out or converted.
   uint64_t last_change() const { return last_change_; }
+  const ReplicationObstacles& met() const { return met_; }
 
  private:
   using Item = storage::RdbReader::Item;
+  using Effect = ReplicationObstacle::Effect;
   using Server = ReplicaHandshake::Server;
   // The bytes to send instead of an RDB record; nullopt if the record is copied unchanged.
   using Replacement = std::expected<std::optional<std::string>, ReplicationObstacle>;
@@ -108,40 +120,57 @@ class RdbTransfer::Pass final : private storage::ByteSource {
       version = storage::rdb::kVersionWritten;
     } else if (replica_.server == Server::kValkey9) {
       version = storage::rdb::kVersionOfValkey;
+    } else if (needs_redis_88(met_, replica_.server)) {
+      // An older Redis refuses this version, whereas it would exit at a type that it does not know.
+      version = storage::rdb::kVersionWithNewerStreams;
     }
     storage::RdbBlock block;
     storage::RdbEncoder(block).header(version);
     write(block.bytes);
   }
 
-  Replacement replacement_for(Item item) const {
+  Replacement replacement_for(Item item) {
     bool wanted = replica_.keys;
     if (item == Item::kLibrary) wanted = replica_.functions;
     if (item == Item::kAux) wanted = std::ranges::count(kForwardedAuxFields, reader_.name()) != 0;
     if (!wanted) return "";
-    return item == Item::kKey && converts() ? converted_key() : std::nullopt;
+    if (!converts()) return std::nullopt;
+    if (item == Item::kKey) return converted_key();
+    // Redis exits if its file has a library that it can't load.
+    const auto obstacle =
+        item == Item::kLibrary ? ReplicationObstacle::of_library(reader_.value()) : std::nullopt;
+    return obstacle && meet(*obstacle) == Effect::kLacks ? Replacement("") : std::nullopt;
   }
 
-  Replacement converted_key() const {
+  Effect meet(const ReplicationObstacle& obstacle) {
+    met_.try_emplace(obstacle.kind, obstacle);
+    return obstacle.effect_on(replica_.server);
+  }
+
+  Replacement converted_key() {
     const data::ValueRef& value = reader_.container();
     const std::string_view key = reader_.key();
     storage::RdbBlock block;
     storage::RdbEncoder out(block);
     if (value.type() == data::Type::kStream) {
-      if (storage::has_released_entries(value)) {
-        return std::unexpected(ReplicationObstacle::released_entries(key));
-      }
       if (replica_.server != Server::kRedis7 && storage::has_unportable_text(value)) {
         return std::unexpected(ReplicationObstacle::unportable_text(key));
       }
       if (!storage::has_newer_stream_state(value)) return std::nullopt;
+      const auto obstacle = storage::has_released_entries(value)
+                                ? ReplicationObstacle::released_entries(key)
+                                : ReplicationObstacle::idempotency();
+      const Effect effect = meet(obstacle);
+      if (effect == Effect::kStops) return std::unexpected(obstacle);
+      if (effect != Effect::kLacks) return std::nullopt;
       out.database(reader_.database());
       storage::write_stream_for_valkey(key, value, reader_.expiry_ms(), out);
       return std::move(block.bytes);
     }
-    if (!storage::has_field_ttls(value) || replica_.server == Server::kRedis8) return std::nullopt;
-    if (replica_.server != Server::kValkey9)
-      return std::unexpected(ReplicationObstacle::field_ttls(key));
+    if (!storage::has_field_ttls(value)) return std::nullopt;
+    if (auto obstacle = ReplicationObstacle::field_ttls(key); obstacle.stops(replica_.server))
+      return std::unexpected(std::move(obstacle));
+    if (replica_.server != Server::kValkey9) return std::nullopt;
     out.database(reader_.database());
     out.begin_entry(key, storage::kTypeHashOfValkey, reader_.expiry_ms());
     storage::encode_hash_for_valkey(value, out);
@@ -169,6 +198,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   RdbTransfer& transfer_;
   const bool sends_;
+  ReplicationObstacles met_;
   const ReplicaHandshake& replica_ = transfer_.replica_;
   std::unique_lock<std::mutex> large_record_{large_record_mutex, std::defer_lock};
   uint64_t record_bytes_ = 0;  // read since the current record began
@@ -195,11 +225,15 @@ RdbTransfer::~RdbTransfer() {
 
 void RdbTransfer::run() {
   pthread_setname_np(pthread_self(), "rdb-transfer");
-  Pass measured(*this, /*sends=*/false);
+  Pass measured(*this);
   std::expected<void, ReplicationObstacle> result = measured.run(UINT64_MAX);
   if (result) {
+    {
+      const std::lock_guard lock(mutex_);
+      met_ = measured.met();
+    }
     put(fmt::format("${}\r\n", measured.size()));
-    result = Pass(*this, /*sends=*/true).run(measured.last_change());
+    result = Pass(*this, &measured).run(measured.last_change());
   }
   const std::lock_guard lock(mutex_);
   result_ = std::move(result);
@@ -225,6 +259,11 @@ std::expected<std::string, ReplicationObstacle> RdbTransfer::take() {
   pieces_.pop_front();
   has_room_.notify_one();
   return piece;
+}
+
+ReplicationObstacles RdbTransfer::met() const {
+  const std::lock_guard lock(mutex_);
+  return met_;
 }
 
 bool RdbTransfer::done() const {

@@ -24,6 +24,10 @@
 
 namespace raftkv::server {
 
+// True if a replica gets a file with these contents in the format of Redis 8.8, although it may be
+// older. Whether it loads the file then tells its version.
+bool needs_redis_88(const ReplicationObstacles& met, ReplicaHandshake::Server server);
+
 class RdbTransfer {
  public:
   RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file, ReplicaHandshake replica);
@@ -34,6 +38,8 @@ class RdbTransfer {
   std::expected<std::string, ReplicationObstacle> take();
   // True once all bytes are taken.
   bool done() const;
+  // What the file has that not all replicas can hold. Complete from the first piece on.
+  ReplicationObstacles met() const;
 
  private:
   class Pass;
@@ -48,6 +54,7 @@ class RdbTransfer {
   mutable std::mutex mutex_;
   std::condition_variable has_room_;
   std::deque<std::string> pieces_;
+  ReplicationObstacles met_;
   std::optional<std::expected<void, ReplicationObstacle>> result_;
 
   std::thread thread_;

@@ -90,6 +90,8 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
     const auto piece = transfer_->take();
     if (!piece) return std::unexpected(piece.error());
     if (piece->empty()) break;
+    if (phase_ == Phase::kChecking)
+      tests_version_ = needs_redis_88(transfer_->met(), handshake().server);
     // Sends +FULLRESYNC only with the file's first bytes, because the replica forgets its old
     // offset at this reply.
     if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty()) {
@@ -98,6 +100,9 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
     send(*piece);
   }
   if (!transfer_->done()) return {};
+  met_ = transfer_->met();
+  // If it loads the file, it has all of it.
+  if (tests_version_) connection_.client.replica.server = ReplicaHandshake::Server::kRedis88;
   transfer_.reset();
   phase_ = Phase::kOnline;
   if (handshake().rdb_only) end("");
@@ -107,7 +112,10 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
 std::expected<void, ReplicationObstacle> ReplicaLink::send_backlog(const Backlog& backlog) {
   while (offset_ < backlog.end() && output_room() != 0) {
     const Backlog::Slice slice = backlog.at(offset_);
-    if (slice.obstacle.stops(handshake().server)) return std::unexpected(slice.obstacle);
+    for (const auto& [kind, obstacle] : slice.obstacles) {
+      if (obstacle.stops(handshake().server)) return std::unexpected(obstacle);
+    }
+    met_.insert(slice.obstacles.begin(), slice.obstacles.end());
     const std::string_view bytes = slice.bytes.substr(0, output_room());
     send(bytes);
     offset_ += bytes.size();

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "resp/reply_buffer.h"
 #include "server/command/core/host.h"
@@ -52,6 +53,10 @@ class ReplicaLink {
   bool awaits_first_ack() const {
     return phase_ == Phase::kOnline && !replication_id_.empty() && !acked_offset_;
   }
+  // True from the first byte of a file that only Redis 8.8 loads, until the replica has loaded it.
+  bool tests_version() const { return tests_version_ && !acked_offset_ && phase_ != Phase::kEnded; }
+  // Returns what was sent, or left out, since the last call and that the replica may not hold.
+  ReplicationObstacles take_obstacles_met() { return std::exchange(met_, {}); }
   uint64_t offset() const { return offset_; }
   storage::SnapshotId snapshot() const { return snapshot_; }
 
@@ -82,6 +87,8 @@ class ReplicaLink {
   std::unique_ptr<RdbTransfer> transfer_;
   uint64_t offset_ = 0;  // of the next byte to send
   std::optional<uint64_t> acked_offset_;
+  bool tests_version_ = false;
+  ReplicationObstacles met_;
   uint64_t last_keepalive_us_;  // when the last keep-alive newline was sent
   uint64_t last_activity_us_;   // when bytes last moved, or the connection had room
   uint64_t traffic_bytes_ = 0;  // bytes read and written on the connection at last_activity_us_

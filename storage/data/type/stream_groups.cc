@@ -234,6 +234,7 @@ std::optional<StreamId> StreamGroups::last_pending(uint64_t group) const {
 uint64_t StreamGroups::Editor::create(std::string_view name, StreamId last_id,
                                       int64_t entries_read) {
   const uint64_t number = number_of(name);
+  notify_watcher<&EditWatcher::group_added>(number);
   std::string value;
   append_plain(value, GroupState{last_id, entries_read});
   metadata_tree_.put({record_key(Kind::kGroup, number), value.append(name)});

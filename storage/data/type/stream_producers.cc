@@ -1,5 +1,6 @@
 #include "storage/data/type/stream_producers.h"
 
+#include "storage/data/edit_watcher.h"
 #include "storage/data/type/stream_record.h"
 
 namespace raftkv::data {
@@ -85,6 +86,7 @@ void StreamProducers::Editor::set_state(const State& state) {
 }
 
 void StreamProducers::Editor::add(const Message& message) {
+  notify_watcher<&EditWatcher::message_added>(message.producer, message.name, message.id);
   if (const auto id = find(message.producer, message.name)) {
     erase({message.producer, message.name, *id});
   } else if (count(message.producer) >= state().messages_max) {
@@ -103,6 +105,7 @@ void StreamProducers::Editor::erase(const Message& message) {
 }
 
 void StreamProducers::Editor::clear() {
+  notify_watcher<&EditWatcher::on_messages_cleared>();
   for (const StreamRecord kind : {StreamRecord::kMessage, StreamRecord::kProduced}) {
     const RecordSpan records = records_of(metadata_tree_, record_key(kind));
     metadata_tree_.erase(records.first, records.size, lazy_free_);

@@ -23,6 +23,8 @@ namespace raftkv::storage::rdb {
 inline constexpr unsigned kVersionWritten = 10;
 // The RDB version of Redis 7.4, written if a file or DUMP payload has hash fields with a TTL.
 inline constexpr unsigned kVersionWithFieldTtls = 12;
+// The RDB version of Redis 8.8, which has the state of XADD IDMP and XNACK.
+inline constexpr unsigned kVersionWithNewerStreams = 14;
 // Valkey 9 numbers its versions from here on. Since version 11, it and Redis give different
 // meanings to new types and records.
 inline constexpr unsigned kVersionOfValkey = 80;

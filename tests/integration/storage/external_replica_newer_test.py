@@ -9,6 +9,8 @@ from tests.harness.cluster import BUILD_DIR, SCRIPTS, main
 from tests.harness.external_replica import Followed, Follows
 
 SERVERS = os.path.join(BUILD_DIR, "newer_servers")
+OF_VALKEY = "#!lua name=valkey\nserver.register_function('f', function() return 1 end)"
+OWN_VARIABLE = "#!lua name=own\nlocal server = {name = 'g'} redis.register_function(server.name, function() return 1 end) -- server.x"
 
 
 def setUpModule():
@@ -20,11 +22,49 @@ def setUpModule():
 class Redis8(Follows, Followed):
     PROGRAM = os.path.join(SERVERS, "redis/bin/redis-server")
     FIELD_TTLS = True
+    NEWER_STREAMS = True
+
+    def test_its_first_copy_has_the_state_of_producers_and_released_entries(self):
+        entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
+        self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FATAL", "IDS", 1, entry, "FORCE")])
+        replica = self.start_replica()
+        self.assert_equal_data(replica)
+        later = self.ours.call("XADD", "s", "IDMP", "producer", "second", "*", "f", "v")
+        self.ours.call("COPY", "s", "copy")
+        self.assert_equal_data(replica)
+        port = replica.call("CONFIG", "GET", "port")[1].decode()
+        self.assertNotIn(f":{port} lacks", self.leader.log_tail(200))
+        replica.call("REPLICAOF", "NO", "ONE")
+        for key in ("s", "copy"):
+            retried = [replica.call("XADD", key, "IDMP", "producer", name, "*", "f", "v") for name in ("first", "second")]
+            self.assertEqual(retried, [entry, later])
+
+    def test_a_library_of_valkey_is_reported_whenever_it_comes(self):
+        early = self.start_replica()
+        self.catch_up(early)
+        self.assertEqual(self.ours.call("FUNCTION", "LOAD", OWN_VARIABLE), b"own")
+        self.assertEqual(self.ours.call("FUNCTION", "LOAD", OF_VALKEY), b"valkey")
+        for connect in (lambda: early, self.start_replica):
+            replica = connect()
+            self.catch_up(replica)
+            self.assertEqual([one[1] for one in replica.call("FUNCTION", "LIST")], [b"own"])
+            self.wait_until_reported(replica, "lacks data: the function library 'valkey'")
+            replica.call("REPLICAOF", "NO", "ONE")
 
 
 class Valkey9(Follows, Followed):
     PROGRAM = os.path.join(SERVERS, "valkey/bin/valkey-server")
     FIELD_TTLS = True
+
+    def test_it_gets_its_libraries_and_what_it_lacks_is_reported(self):
+        self.ours.call("FUNCTION", "LOAD", OF_VALKEY)
+        replica = self.start_replica()
+        self.assert_equal_data(replica)
+        entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
+        self.assert_equal_data(replica)
+        self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
+        self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FAIL", "IDS", 1, entry, "FORCE")])
+        self.wait_until_reported(replica, "XNACK has released")
 
 
 if __name__ == "__main__":

@@ -159,6 +159,17 @@ class Redis7(Follows, Followed):
         self.assertRegex(reader.psync(), r"-ERR a stream has .* XNACK .* \(key 'x'\)")
         self.assertIn("may try again in", self.reader(port=reader.port).psync())
 
+    def test_a_redis_8_that_refuses_a_file_of_8_8_gets_an_older_one_at_once(self):
+        self.ours.call("XADD", "x", "IDMP", "producer", "message", "*", "f", "v")
+        first = self.following_reader("capa", "rdb-channel-repl")
+        self.assertEqual(first.file[:9], b"REDIS0014")
+        first.close()
+        until(lambda: self.leader.info("replication")["external_replicas"] == "0", 20, "the leader notices")
+        second = self.reader("capa", "rdb-channel-repl", port=first.port)
+        self.assertRegex(second.psync(), "^.FULLRESYNC")
+        self.assertEqual((second.file[:9], b"producer" in second.file), (b"REDIS0010", False))
+        until(lambda: f":{first.port} lacks data: a stream" in self.leader.log_tail(), 20, "the leader logs the loss")
+
     def test_a_replica_that_fails_to_load_its_file_must_pause(self):
         reader = self.following_reader()
         self.ours.call("SET", "online", 1)
