@@ -148,14 +148,13 @@ bool type_or_reply(DataContext& context, const data::Entry* entry, data::Type ty
 
 void store_string(DataContext& context, std::string_view key, std::string_view value,
                   data::TimeMs expiry, bool given) {
+  if (data::is_due(expiry, context.clock.due_until())) {
+    erase_live(context, key);
+    return;
+  }
   notify_value_set(context, EventClass::kString, "set", key);
   if (given) context.notify(EventClass::kGeneric, "expire", key);
-  if (data::is_due(expiry, context.clock.due_until())) {
-    context.keyspace.erase(key);
-    context.notify(EventClass::kExpired, "expired", key);
-  } else {
-    context.keyspace.set_string(key, value, expiry);
-  }
+  context.keyspace.set_string(key, value, expiry);
 }
 
 }  // namespace raftkv::server

@@ -138,9 +138,11 @@ std::optional<double> distance_within(const Area& area, Point point) {
 }
 
 std::vector<Cell> covering_cells(const Area& area) {
-  // The center of a polygon around a pole is not on the map.
-  const Point center = {area.center.longitude,
-                        std::clamp(area.center.latitude, -kLatitudeMax, kLatitudeMax)};
+  Point center = area.center;
+  if (!area.vertices.empty()) {  // its center may be on the edge of the map, or beyond it at a pole
+    center = {std::min(center.longitude, kLongitudeMax - 1e-6),
+              std::clamp(center.latitude, -kLatitudeMax, kLatitudeMax - 1e-6)};
+  }
   Cell cell = cell_of(center, geohash_steps_for_radius(reach_of(area), center.latitude));
   Bounds bounds{};
   // With one step the map has only four cells, and all are searched: bounds_of() would be wrong for

@@ -63,29 +63,33 @@ constexpr ArgDoc kFromWords[] = {{.name = "member", .type = "string", .token = "
                                   .type = "block",
                                   .token = "FROMLONLAT",
                                   .children = kLongitudeLatitude}};
-constexpr ArgDoc kFrom = {
-    .name = "from", .type = "oneof", .flags = kOptional, .children = kFromWords};
+constexpr ArgDoc kFrom = {.name = "from", .type = "oneof", .children = kFromWords};
 constexpr ArgDoc kCircle[] = {{.name = "radius", .type = "double", .token = "BYRADIUS"}, kUnit};
 constexpr ArgDoc kBox[] = {{.name = "width", .type = "double", .token = "BYBOX"},
                            {.name = "height", .type = "double"},
                            kUnit};
+constexpr ArgDoc kByWords[] = {{.name = "circle", .type = "block", .children = kCircle},
+                               {.name = "box", .type = "block", .children = kBox}};
+constexpr ArgDoc kAroundCenter[] = {kFrom, {.name = "by", .type = "oneof", .children = kByWords}};
+constexpr ArgDoc kVertex = {.name = "vertex", .type = "block", .children = kLongitudeLatitude};
 constexpr ArgDoc kPolygon[] = {{.name = "num-vertices", .type = "integer", .token = "BYPOLYGON"},
+                               kVertex,
+                               kVertex,
                                {.name = "vertex",
                                 .type = "block",
                                 .flags = ArgDoc::kMultiple,
                                 .children = kLongitudeLatitude}};
-constexpr ArgDoc kByWords[] = {{.name = "circle", .type = "block", .children = kCircle},
-                               {.name = "box", .type = "block", .children = kBox},
-                               {.name = "polygon", .type = "block", .children = kPolygon}};
-constexpr ArgDoc kBy = {.name = "by", .type = "oneof", .children = kByWords};
+constexpr ArgDoc kAreaForms[] = {
+    {.name = "around-center", .type = "block", .children = kAroundCenter},
+    {.name = "polygon", .type = "block", .children = kPolygon}};
+constexpr ArgDoc kArea = {.name = "area", .type = "oneof", .children = kAreaForms};
 
-constexpr ArgDoc kGeosearchArguments[] = {kKey,   kFrom,      kBy,       kOrder,
-                                          kCount, kWithCoord, kWithDist, kWithHash};
+constexpr ArgDoc kGeosearchArguments[] = {kKey,       kArea,     kOrder,   kCount,
+                                          kWithCoord, kWithDist, kWithHash};
 constexpr ArgDoc kGeosearchstoreArguments[] = {
     {.name = "destination", .type = "key"},
     {.name = "source", .type = "key"},
-    kFrom,
-    kBy,
+    kArea,
     kOrder,
     kCount,
     {.name = "storedist", .type = "pure-token", .token = "STOREDIST", .flags = kOptional}};

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/command/args/container_args.h"
 #include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
@@ -63,8 +64,13 @@ std::expected<XnackArgs, std::string> parse_xnack_args(Args args) {
 
 void xnack(DataContext& context) {
   const std::string_view key = context.args[1];
-  const auto found = group_or_reply(context, key, context.args[2]);
-  if (!found) return;
+  const data::Entry* entry = lookup_write(context, key);  // unlike XCLAIM, it counts no miss
+  if (!type_or_reply(context, entry, Stream::kType)) return;
+  const auto found = find_group(entry, context.args[2]);
+  if (!found) {
+    return context.reply.error(
+        fmt::format("NOGROUP No such key '{}' or consumer group '{}'", key, context.args[2]));
+  }
   const auto release = parse_xnack_args(context.args);
   if (!release) return context.reply.error(release.error());
   const std::vector<StreamId> ids = ids_or_reply(context, release->ids);

@@ -116,6 +116,22 @@ void set_pairs(DataContext& context) {
   }
 }
 
+// Sets a key of MSETEX. Redis sends other events for it than for SET, and in another order.
+void set_one_of_many(DataContext& context, std::string_view key, std::string_view value,
+                     TtlOption ttl_option, TimeMs expiry) {
+  const data::Entry* old = context.keyspace.find(key, context.clock);
+  if (ttl_option == TtlOption::kKeep && old) expiry = data::expiry_of(*old);
+  if (old == nullptr) context.notify(EventClass::kNew, "new", key);
+  if (takes_time(ttl_option)) context.notify(EventClass::kGeneric, "expire", key);
+  context.notify(EventClass::kString, "set", key);
+  if (data::is_due(expiry, context.clock.due_until())) {
+    context.keyspace.erase(key);
+    context.notify(EventClass::kExpired, "expired", key);
+  } else {
+    context.keyspace.set_string(key, value, expiry);
+  }
+}
+
 }  // namespace
 
 void set(DataContext& context) {
@@ -217,10 +233,7 @@ void msetex(DataContext& context) {
     }
   }
   for (size_t i = 0; i < words; i += 2) {
-    const data::Entry* old = context.keyspace.find(pairs[i], context.clock);
-    const bool keeps = options->ttl_option == TtlOption::kKeep && old;
-    store_string(context, pairs[i], pairs[i + 1], keeps ? data::expiry_of(*old) : expiry,
-                 takes_time(options->ttl_option));
+    set_one_of_many(context, pairs[i], pairs[i + 1], options->ttl_option, expiry);
   }
   context.reply.integer(1);
 }

@@ -11,6 +11,7 @@ no difference; 1: differences, each printed with its command.
 
 import argparse
 import random
+import re
 import sys
 
 from tests.compat.differential import diff_bitmap
@@ -31,6 +32,8 @@ MARK = b"the-end-of-a-command"
 # Commands that the reference does not have.
 NOT_IN_REDIS_8 = {b"delifeq"}
 NOT_IN_REDIS_7 = {b"msetex", b"delex", b"digest", *NOT_IN_REDIS_8}
+# A SET whose time has passed. Redis 7 sets the key, and Redis 8 deletes it.
+IN_THE_PAST = re.compile(rb"set .* (exat \d{1,9}|pxat \d{1,12})( |$)", re.IGNORECASE | re.DOTALL)
 
 # SORT looks up other keys in the order of hash tables, and XREAD looks up keys more than once.
 LOOKS_AROUND = {b"sort", b"sort_ro", b"xread", b"eval", b"eval_ro", b"evalsha", b"evalsha_ro"}
@@ -246,7 +249,7 @@ class Comparison:
 
     def can_compare(self, args):
         if not self.newer:
-            return args[0].lower() not in NOT_IN_REDIS_7
+            return args[0].lower() not in NOT_IN_REDIS_7 and not IN_THE_PAST.match(b" ".join(args))
         return args[0].lower() not in NOT_IN_REDIS_8 and not diff_newer.is_left_out(args)
 
     def run(self, label, commands):

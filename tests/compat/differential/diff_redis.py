@@ -352,7 +352,8 @@ def compare_newer_descriptions(pair):
         (our_facts, our_tokens), stock = ours[name], [side[name] for side in (redis, valkey) if name in side]
         if all(our_facts != facts for facts, _ in stock):
             pair.report("COMMAND INFO", [], [name], (repr(stock[0][0]).encode(),), (repr(our_facts).encode(),))
-        missing, unknown = stock[0][1] - our_tokens, our_tokens - stock[0][1] - stock[-1][1]
+        # Both servers take TYPE SLAVE in CLIENT LIST, and describe it only for CLIENT KILL.
+        missing, unknown = stock[0][1] - our_tokens, our_tokens - stock[0][1] - stock[-1][1] - {b"SLAVE"}
         if missing or unknown:
             pair.report("COMMAND DOCS", [], [name], (b" ".join(missing),), (b" ".join(unknown),))
 

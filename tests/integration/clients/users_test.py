@@ -275,6 +275,16 @@ class Persistence(unittest.TestCase):
             obstacle.rmdir()
             until(lambda: b"off" in read_if_there(node, "users").partition(b"default")[2], 20, "the node has written its users")
 
+    def test_broadcast_tracking_names_only_the_keys_that_the_user_may_read_now(self):
+        with Cluster(1) as cluster, cluster.wait_leader().connect() as app:
+            node = cluster.nodes[0]
+            node.call("ACL", "SETUSER", "app", "on", ">sesame", "~app:*", "+@all")
+            app.pipeline([("HELLO", 3, "AUTH", "app", "sesame"), ("CLIENT", "TRACKING", "ON", "BCAST")])
+            for rule, told in (("on", [b"app:k"]), ("%W~secret", [b"app:k"]), ("(%R~secret)", [b"app:k", b"secret"])):
+                node.call("ACL", "SETUSER", "app", rule)
+                node.call("MSET", "secret", 1, "app:k", 1)
+                self.assertEqual(app.read(), [b"invalidate", told])
+
     def test_an_aclfile_applies_from_the_start_and_can_be_saved_and_loaded(self):
         with tempfile.TemporaryDirectory() as home:
             path = pathlib.Path(home, "users.acl")

@@ -39,6 +39,10 @@ class InfoAndConfig(ClusterTestCase):
             self.connect().call(*command.split())
         self.connect().send("BLPOP", "p", "q", 0)
         until(lambda: self.number("total_blocking_keys") == 2, 20, "the client blocks")
+        self.assertEqual(self.number("total_blocking_keys_on_nokey"), 0)
+        self.leader.call("XGROUP", "CREATE", "stream", "g", 0, "MKSTREAM")
+        self.connect().send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "stream", ">")
+        until(lambda: self.number("total_blocking_keys_on_nokey") == 1, 20, "the consumer blocks")
         self.connect().pipeline([("EVAL", f"return {number}", 0) for number in range(503)])
         expected = {
             **{"pubsub_clients": 3, "pubsub_channels": 1, "pubsub_patterns": 1, "pubsubshard_channels": 1},

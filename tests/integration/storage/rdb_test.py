@@ -35,6 +35,8 @@ VALUES = {
     "noise": os.urandom(5000),
 }
 
+# The first seven fields of XINFO STREAM. Those of Redis 8 follow them.
+OLDER_STREAM_INFO = "return {unpack(redis.call('XINFO', 'STREAM', KEYS[1]), 1, 14)}"
 # Commands that make a container, and a command that shows all of it in the same order as a stock Redis.
 CONTAINERS = [
     (("HSET", "hash", "b", "1", "a", "two", "c", "-300"), ("HGETALL", "hash")),
@@ -45,7 +47,7 @@ CONTAINERS = [
     (("ZADD", "sorted", "1.5", "a", "-2", "b"), ("ZRANGE", "sorted", 0, -1, "WITHSCORES")),
     (("ZADD", "large sorted", "1", "a", "0.125", "x" * 70), ("ZRANGE", "large sorted", 0, -1, "WITHSCORES")),
     (("XADD", "stream", "5-1", "a", "1", "b", "x" * 300), ("XRANGE", "stream", "-", "+")),
-    (("XADD", "empty stream", "MAXLEN", "0", "5-1", "a", "1"), ("XINFO", "STREAM", "empty stream")),
+    (("XADD", "empty stream", "MAXLEN", "0", "5-1", "a", "1"), ("EVAL", OLDER_STREAM_INFO, 1, "empty stream")),
 ]
 
 

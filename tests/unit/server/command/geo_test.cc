@@ -60,5 +60,20 @@ TEST(Geosearchstore, StoresTheseDistancesOnEveryMachine) {
             "['Catania', '56.4412578701582', 'Palermo', '190.44242984775784']");
 }
 
+TEST(PortableMath, TheArctangentIsNearThatOfTheLibraryInEachQuadrant) {
+  for (const double y : {-3.0, -1e-9, 0.0, 0.4, 1.0}) {
+    for (const double x : {-2.0, -1.0, 0.0, 1e-7, 0.5}) {
+      EXPECT_NEAR(geo::arctangent(y, x), std::atan2(y, x), 1e-15) << y << " " << x;
+    }
+  }
+}
+
+TEST(Geosearch, FindsAllOfAPolygonThatSpansTheMap) {
+  DataWorld world;
+  world.run("GEOADD g -170 84.5 west 0 84.5 middle 170 84.5 east 0 80 outside");
+  world.run("GEOSEARCHSTORE d g BYPOLYGON 4 -179 84 179 84 179 85 -179 85");
+  EXPECT_EQ(world.run("ZRANGE d 0 -1"), "['west', 'middle', 'east']");
+}
+
 }  // namespace
 }  // namespace raftkv::test

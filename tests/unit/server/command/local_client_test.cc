@@ -241,7 +241,7 @@ TEST(ClientHelp, NamesEverySubcommand) {
       << help;
   EXPECT_NE(help.find("+SETNAME <connection-name>\r\n"), std::string::npos) << help;
   EXPECT_NE(help.find("+REPLY ON|OFF|SKIP\r\n"), std::string::npos) << help;
-  EXPECT_NE(help.find("+LIST [ID <client-id> [...]] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] ["),
+  EXPECT_NE(help.find("+LIST [ID <client-id> [...]] [TYPE NORMAL|MASTER|SLAVE|REPLICA|PUBSUB] ["),
             std::string::npos)
       << help;
 }

@@ -38,6 +38,37 @@ TEST_F(StreamGroup, HasNoLagAfterItReadPastADeletedEntry) {
   EXPECT_EQ(progress(), "'entries-read', 3, 'lag', 0]]");
 }
 
+TEST_F(StreamGroup, HasNotReadMoreEntriesThanWereAdded) {
+  world.run("XGROUP SETID s g 3-0 ENTRIESREAD 7");
+  EXPECT_EQ(progress(), "'entries-read', 3, 'lag', 0]]");
+  world.run("XGROUP DESTROY s g");
+  world.run("XGROUP CREATE s g 3-0 ENTRIESREAD 7");
+  EXPECT_EQ(progress(), "'entries-read', 3, 'lag', 0]]");
+}
+
+TEST(ApproximateTrim, KeepsLessThanANodeOfRedisBeyondTheLimit) {
+  const auto longest = [](size_t bytes) {
+    DataWorld world;
+    int length = 0;
+    for (int i = 0; i < 250; ++i) {
+      world.call({"XADD", "s", "MAXLEN", "~", "10", "*", "f", std::string(bytes, 'v')});
+      length = std::max(length, std::stoi(world.run("XLEN s")));
+    }
+    return length;
+  };
+  EXPECT_EQ(longest(10), 109);
+  EXPECT_EQ(longest(1000), 14);
+  EXPECT_EQ(longest(5000), 10);
+}
+
+TEST(ApproximateTrim, RemovesLargeEntriesByIdUpToItsLimit) {
+  DataWorld world;
+  for (const char* id : {"1", "2", "3", "4"})
+    world.call({"XADD", "s", id, "f", std::string(5000, 'v')});
+  EXPECT_EQ(world.run("XTRIM s MINID ~ 4 LIMIT 2"), "2");
+  EXPECT_EQ(world.run("XTRIM s MINID ~ 4"), "1");
+}
+
 TEST_F(StreamGroup, HasNoLagInAnEmptyStream) {
   world.run("XTRIM s MAXLEN 0");
   EXPECT_EQ(progress(), "'entries-read', 1, 'lag', 0]]");

@@ -81,6 +81,16 @@ TEST_F(FollowerReads, WithoutReadonlyTheLeaderIsNamed) {
   EXPECT_THAT(client_.call("WATCH a"), StartsWith("-MOVED "));
 }
 
+TEST_F(FollowerReads, AReadWithoutKeysNeedsNoReadonlyAndAsksTheLeader) {
+  client_.call("READWRITE");
+  for (const char* read : {"DBSIZE", "SCAN 0", "KEYS *", "RANDOMKEY", "FUNCTION LIST"}) {
+    const size_t before = node_.read_requests;
+    EXPECT_THAT(receive({read}), testing::MatchesRegex("[:*$].*")) << read;
+    EXPECT_EQ(node_.read_requests, before + 1) << read;
+  }
+  EXPECT_THAT(client_.call("FLUSHALL"), StartsWith("-MOVED "));
+}
+
 TEST_F(FollowerReads, ALeaderThatDoesNotAnswerIsGivenUp) {
   node_.answer_reads(false);
   EXPECT_EQ(receive({"GET a", "PING"}), "");

@@ -71,26 +71,10 @@ TEST_F(ReplicatedUsers, NoRuleEndsItsSelectorInAnAclFile) {
 }
 
 TEST_F(ReplicatedUsers, AclSaveWritesNoFileThatCannotBeRead) {
+  depose();
   follow_change("later", "9\non\n+command-of-a-later-release");
   EXPECT_THAT(client.call("ACL SAVE"), HasSubstr("the user 'later' could not be read"));
   EXPECT_FALSE(server::acl::survives_acl_file(server::acl::User("", 1)));
-}
-
-TEST_F(ReplicatedUsers, BroadcastTrackingNamesOnlyTheKeysThatTheUserMayReadNow) {
-  other.call("HELLO 3");
-  EXPECT_EQ(other.call("CLIENT TRACKING ON BCAST"), "+OK\r\n");
-  const auto told_after = [this](const std::string& write) {
-    client.call(write);
-    node.settle();
-    return other.call("PING");
-  };
-  EXPECT_EQ(told_after("SET secret 1"), "+PONG\r\n");
-  EXPECT_EQ(told_after("MSET secret 2 app:k 1"),
-            ">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\napp:k\r\n+PONG\r\n");
-  client.call("ACL SETUSER app %W~secret");
-  EXPECT_EQ(told_after("SET secret 3"), "+PONG\r\n");
-  client.call("ACL SETUSER app (%R~secret)");
-  EXPECT_THAT(told_after("SET secret 4"), HasSubstr("secret"));
 }
 
 TEST_F(ReplicatedUsers, ALoginFollowsTheCommit) {
