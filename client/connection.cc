@@ -61,11 +61,11 @@ Reply to_reply(const redisReply& from) {
   return reply;
 }
 
-// True if `reply` answers AUTH. If not, the node refuses this connection as a whole, for example
-// because of too many clients. A node without a password answers AUTH with an error, too.
-bool is_auth_reply(const Reply& reply) {
-  return !reply.is_error() || reply.text.starts_with("WRONGPASS ") ||
-         reply.text.starts_with("ERR AUTH ") || reply.text.starts_with("ERR Client sent AUTH");
+// True unless the node has refused the login, or the connection as a whole. A node without a
+// password answers AUTH with an error, too.
+bool is_logged_in(const Reply& reply) {
+  return !reply.is_error() || reply.text.starts_with("ERR AUTH ") ||
+         reply.text.starts_with("ERR Client sent AUTH");
 }
 
 }  // namespace
@@ -129,9 +129,13 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
     if (!done) co_return std::unexpected("TLS: " + done.error());
   }
   if (!login.empty()) {
-    // The reply to AUTH is read together with that to the first command. This saves a round trip.
+    // No command is sent before the reply. After a failed login it would run as another user: as
+    // `default`, or as the user that the certificate names.
     connection.append(login);
-    connection.logging_in_ = true;
+    auto reply = co_await connection.receive(loop, deadline);
+    if (!reply && failure != nullptr) *failure = connection.failure();
+    if (!reply) co_return std::unexpected(std::move(reply).error());
+    if (!is_logged_in(*reply)) connection.refusal_ = *std::move(reply);
   }
   co_return connection;
 }
@@ -160,6 +164,9 @@ void Connection::append(std::span<const std::string> args) {
     out_ += "\r\n";
   }
   appended_bytes_ += out_.size() - before;
+  if (!refusal_) return;
+  out_.clear();
+  ++refused_commands_;
 }
 
 void Connection::append_size(char mark, size_t size) {
@@ -207,25 +214,17 @@ Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadli
 std::optional<std::expected<Reply, std::string>> Connection::received() {
   const redisReader& reader = *context_->reader;
   if (!first_byte_ && reader.pos < reader.len) first_byte_ = reader.buf[reader.pos];
+  if (refused_commands_ != 0) {
+    --refused_commands_;
+    return *refusal_;
+  }
   void* raw = nullptr;
   if (redisGetReplyFromReader(context_.get(), &raw) != REDIS_OK) {
     return std::unexpected(fmt::format("not the Redis protocol: {}", context_->errstr));
   }
   if (raw == nullptr) return std::nullopt;
   const std::unique_ptr<void, decltype(&freeReplyObject)> owned(raw, &freeReplyObject);
-  Reply reply = to_reply(*static_cast<const redisReply*>(raw));
-  if (std::exchange(logging_in_, false) && is_auth_reply(reply)) {
-    if (reply.is_error()) login_error_ = std::move(reply.text);
-    return received();
-  }
-  // The error from AUTH tells the user more than NOAUTH, which only says that a password is needed.
-  // NOPERM would be about the user `default`.
-  if (reply.is_error() &&
-      (reply.text.starts_with("NOAUTH ") || reply.text.starts_with("NOPERM ")) &&
-      login_error_.starts_with("WRONGPASS ")) {
-    reply.text = login_error_;
-  }
-  return reply;
+  return to_reply(*static_cast<const redisReply*>(raw));
 }
 
 // Waits until the socket is ready to send or to receive, and does so once.
@@ -340,7 +339,7 @@ Connection::Failure Connection::failure() const {
 }
 
 bool Connection::usable() const {
-  if (!closed_.empty() || has_output()) return false;
+  if (!closed_.empty() || refusal_ || has_output()) return false;
   pollfd entry = {.fd = context_->fd, .events = POLLIN, .revents = 0};
   if (poll(&entry, 1, 0) == 0) return true;
   // Readable input is harmless if it is only TLS's own messages, such as session tickets.

@@ -94,8 +94,8 @@ class Connection {
   uint64_t appended_bytes() const { return appended_bytes_; }
   uint64_t sent_bytes() const { return sent_bytes_; }
 
-  // False if the node has closed the connection, or has sent unsolicited bytes. Callers check it
-  // before they send a command: afterwards, its outcome might be unknown.
+  // False if the login has failed, or the node has closed the connection or has sent unsolicited
+  // bytes. Callers check it before they send a command: afterwards, its outcome might be unknown.
   [[nodiscard]] bool usable() const;
   // Of the error that flush() or receive() has returned.
   Failure failure() const;
@@ -129,10 +129,11 @@ class Connection {
   uint64_t appended_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
   bool received_data_ = false;  // data has been received over TLS
-  bool logging_in_ = false;     // the next reply is that of AUTH
   bool timed_out_ = false;
   std::optional<char> first_byte_;  // that the other side has sent
-  std::string login_error_;
+  // The error of a failed login. No command is sent then, and each gets this reply.
+  std::optional<Reply> refusal_;
+  size_t refused_commands_ = 0;     // whose replies the caller has not taken yet
   std::optional<std::string> raw_;  // see bypass_parser()
   std::string closed_;  // why nothing more can be read; replies already read are still given
 };

@@ -2,6 +2,7 @@
 #include <gflags/gflags.h>
 #include <glog/logging.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sysexits.h>
 
 #include <algorithm>
@@ -152,6 +153,8 @@ int main(int argc, char** argv) {
                 raftkv::data::newest_cluster_version());
     return 0;
   }
+  // Logs and snapshots have all values, and the hashes of all passwords.
+  umask(S_IRWXG | S_IRWXO);
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error(), EX_CONFIG);

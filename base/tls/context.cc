@@ -213,6 +213,8 @@ void set_context_options(SSL_CTX* context) {
   // Key exchange with elliptic curves only: with a large finite-field group, any ClientHello could
   // cost 100 ms of CPU time.
   SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521");
+  // OpenSSL allocates the size that the other side announces for its chain, by default 100 KiB.
+  SSL_CTX_set_max_cert_list(context, 32 << 10);
   // Send the certificate chain as it is in the file. By default OpenSSL would build and verify a
   // chain in each handshake.
   SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);

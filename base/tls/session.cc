@@ -18,6 +18,8 @@ namespace {
 // The limit for unsent output. Only replies to TLS control messages can take it beyond one batch,
 // so a peer that provokes such replies and never reads is disconnected.
 constexpr size_t kOutputBytesMax = 2 * Session::kBatchBytes;
+// OpenSSL would take 128 KiB, and keep several copies. Real hellos have up to 2 KiB.
+constexpr size_t kHelloBytesMax = size_t{8} << 10;
 constexpr size_t kChannelBindingBytes = 32;
 
 Session& session_of(BIO* bio) {
@@ -132,6 +134,7 @@ int Session::receive(BIO* bio, char* bytes, int size) {
     // After a short read the socket is empty.
     self.receives_left_ = got == size ? self.receives_left_ - 1 : 0;
     self.socket_eof_ = got == 0;
+    if (got > 0) self.received_bytes_ += static_cast<size_t>(got);
     if (got >= 0) return static_cast<int>(got);
     if (errno != EAGAIN && errno != EINTR) {
       self.socket_error_ = errno;
@@ -192,9 +195,18 @@ std::expected<bool, std::string> Session::step_handshake(int socket) {
     has_input_ = SSL_has_pending(ssl_) == 1;
     return true;
   }
-  if (SSL_get_error(ssl_, result) == SSL_ERROR_WANT_READ) return false;
-  fail();
-  return std::unexpected(error_);
+  if (SSL_get_error(ssl_, result) != SSL_ERROR_WANT_READ) {
+    fail();
+  } else if (is_reading_hello() && received_bytes_ > kHelloBytesMax) {
+    error_ = "its ClientHello is too long";
+  }
+  if (failed()) return std::unexpected(error_);
+  return false;
+}
+
+bool Session::is_reading_hello() const {
+  const OSSL_HANDSHAKE_STATE state = SSL_get_state(ssl_);
+  return SSL_is_server(ssl_) == 1 && (state == TLS_ST_BEFORE || state == TLS_ST_SR_CLNT_HELLO);
 }
 
 size_t Session::read(int socket, std::span<char> space) {

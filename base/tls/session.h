@@ -51,6 +51,8 @@ class Session {
   // Performs one step of the handshake. False: call again when the socket is readable. After an
   // error, output() may have an alert that tells the other side why.
   std::expected<bool, std::string> step_handshake(int socket);
+  // True while a server has not got a whole ClientHello.
+  bool is_reading_hello() const;
 
   // --- after the handshake
   // Fills the beginning of `space`, and returns the number of bytes, which may be 0.
@@ -95,7 +97,8 @@ class Session {
   std::string error_;
   int socket_ = -1;
   size_t receives_left_ = 0;  // system calls that the present call may still make
-  int socket_error_ = 0;      // an errno
+  size_t received_bytes_ = 0;
+  int socket_error_ = 0;  // an errno
   bool socket_eof_ = false;
   bool has_input_ = false;
   bool input_over_ = false;

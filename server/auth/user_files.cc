@@ -37,9 +37,10 @@ std::expected<std::string, std::string> read_user_file(const std::string& path) 
   return std::unexpected(fmt::format("{} can't be read", path));
 }
 
-std::expected<void, std::string> remember_applied_users(const std::string& path,
-                                                        acl::Users& users) {
-  if (std::error_code error; !std::filesystem::exists(path, error) && !error) return {};
+std::expected<UsersFile, std::string> remember_applied_users(const std::string& path,
+                                                             acl::Users& users) {
+  if (std::error_code error; !std::filesystem::exists(path, error) && !error)
+    return UsersFile::kMissing;
   const auto text = read_user_file(path);
   if (!text) return std::unexpected(text.error());
   const size_t end = text->find('\n');
@@ -47,12 +48,12 @@ std::expected<void, std::string> remember_applied_users(const std::string& path,
   auto applied = acl::UserSet::decode(std::string_view(*text).substr(end + 1));
   if (end == std::string::npos || !parse_number(text->substr(0, end), index) || !applied) {
     return std::unexpected(
-        fmt::format("{} is damaged. Remove it, and keep clients away from this node until it is "
-                    "ready: it knows its users only when it has applied its log",
+        fmt::format("{} is damaged. Remove it: this node then admits no client until it has "
+                    "learned the users from the cluster",
                     path));
   }
   if (applied->changes != 0) users.remember(std::move(*applied), index);
-  return {};
+  return index == 0 ? UsersFile::kInitial : UsersFile::kApplied;
 }
 
 uint64_t no_user_id(std::string_view) {
@@ -96,22 +97,24 @@ std::expected<void, std::string> write_applied_users(const std::string& data_dir
       applied_users_path(data_dir), std::to_string(index) + "\n" + encoded, S_IRUSR | S_IWUSR));
 }
 
-std::expected<std::string, std::string> read_users_at_start(const std::string& data_dir,
-                                                            const std::string& acl_file,
-                                                            acl::Users& users) {
-  if (auto read = remember_applied_users(applied_users_path(data_dir), users); !read)
-    return std::unexpected(read.error());
+std::expected<UsersAtStart, std::string> read_users_at_start(const std::string& data_dir,
+                                                             const std::string& acl_file,
+                                                             acl::Users& users) {
+  const auto file = remember_applied_users(applied_users_path(data_dir), users);
+  if (!file) return std::unexpected(file.error());
   auto initial = read_initial_users(acl_file);
   if (initial) {
     users.set_initial(std::move(*initial));
-    return "";
+    return UsersAtStart{*file};
   }
   if (!users.remembers()) return std::unexpected(initial.error());
   // Should the cluster's users be lost after all, nobody is let in.
   users.set_initial(*acl::parse_acl_file("user default off", no_user_id));
-  return initial.error() +
-         ". The node starts, because the cluster has users of its own; ACL SAVE writes a valid "
-         "file";
+  return UsersAtStart{
+      *file,
+      initial.error() +
+          ". The node starts, because the cluster has users of its own; ACL SAVE writes a valid "
+          "file"};
 }
 
 }  // namespace raftkv::server

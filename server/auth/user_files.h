@@ -22,10 +22,22 @@ std::expected<std::vector<std::string>, std::string> read_operator_passwords(
 std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
                                                      const std::string& encoded);
 
+// What DATA_DIR/users says about the node.
+enum class UsersFile : uint8_t {
+  kMissing,
+  kInitial,  // it is from the first start: index 0
+  kApplied,
+};
+
+struct UsersAtStart {
+  UsersFile file;
+  std::string warning{};
+};
+
 // Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users. An invalid aclfile
-// is no error once the cluster has users of its own; the result is then a warning, else empty.
-std::expected<std::string, std::string> read_users_at_start(const std::string& data_dir,
-                                                            const std::string& acl_file,
-                                                            acl::Users& users);
+// is only a warning once the cluster has users of its own.
+std::expected<UsersAtStart, std::string> read_users_at_start(const std::string& data_dir,
+                                                             const std::string& acl_file,
+                                                             acl::Users& users);
 
 }  // namespace raftkv::server

@@ -130,7 +130,6 @@ std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const Stan
   if (auto refusal = connection_refusal(cluster, accounts, request, access.protected_mode)) {
     return refusal;
   }
-  if (!access.guesses->admits(request.address, "", access.now_us)) return ask_for_password(request);
   acl::Login login;
   if (const auto given = basic_credentials(request.authorization)) {
     login = {.user = given->user,
@@ -140,8 +139,6 @@ std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const Stan
   const acl::User* user = accounts.verify(login, request.from_loopback);
   if (user != nullptr && !status_page_acl_denial(*user, /*shows_events=*/false))
     return std::nullopt;
-  access.guesses->count_failure(request.address, "", login.user + login.password_hash,
-                                access.now_us);
   return ask_for_password(request);
 }
 

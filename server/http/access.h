@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "server/command/acl/accounts.h"
-#include "server/command/acl/guess_limiter.h"
 #include "server/command/core/host.h"
 #include "server/http/http_server.h"
 
@@ -35,8 +34,6 @@ std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
 // What the standby thread has instead of acl::Access, which belongs to the main thread.
 struct StandbyAccess {
   const acl::Accounts* accounts = nullptr;
-  acl::GuessLimiter* guesses = nullptr;
-  uint64_t now_us = 0;  // monotonic
   bool protected_mode = true;
 };
 // Like the http_refusal() above, but for the standby thread: it reads only the members from

@@ -97,7 +97,10 @@ class HttpServer::Connection final : private ByteStream::Owner {
     const std::optional<HttpResponse> response = answer(request);
     if (is_closing()) return true;
     if (!response) return false;
-    send(http_response_text(*response, request.head, request.keep_alive), !request.keep_alive);
+    // A refusal ends the connection, so that each guess of a password costs a new one.
+    const bool keep_alive =
+        request.keep_alive && response->status != 401 && response->status != 403;
+    send(http_response_text(*response, request.head, keep_alive), !keep_alive);
     return true;
   }
 

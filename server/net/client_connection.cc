@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <sys/ioctl.h>
 #include <algorithm>
 #include <utility>
 
@@ -22,6 +23,17 @@ constexpr size_t kLoginOverheadBytes = 128;
 constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
+constexpr uint64_t kGuessPauseMs = 1000;
+// What OpenSSL keeps for a connection, with the buffer for an incomplete record.
+constexpr size_t kTlsSessionBytes = size_t{32} << 10;
+
+// The bytes that the kernel holds for the socket, in both directions.
+size_t queued_bytes(int socket) {
+  int received = 0;
+  int unsent = 0;
+  if (ioctl(socket, FIONREAD, &received) != 0 || ioctl(socket, TIOCOUTQ, &unsent) != 0) return 0;
+  return static_cast<size_t>(received) + static_cast<size_t>(unsent);
+}
 
 // The client's origin for load shedding (source_of()). For a proxied client it comes from the
 // client's own address, not from that of the proxying node.
@@ -60,7 +72,10 @@ void ClientConnection::start(RequestSink* sink) {
   sink_ = sink;
   started_ms_ = received_ms_ = uv_now(context_.loop);
   logged_in_ = sink->state().authenticated;
-  if (!logged_in_) context_.not_logged_in.push(*this, source_of_client(sink->state()));
+  if (!logged_in_) {
+    context_.not_logged_in.push(*this, source_of_client(sink->state()));
+    account_memory();
+  }
   stream_.set_reading(true);
 }
 
@@ -164,8 +179,10 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
   account_memory();
   if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
   if (!is_execution_paused() && input_.size() > context_.options.query_buffer_bytes_max) {
-    LOG(WARNING) << "client " << name_in_log(state()) << " closed: its request takes more than "
-                 << context_.options.query_buffer_bytes_max << " bytes (client-query-buffer-limit)";
+    LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state())
+                            << " closed: its request takes more than "
+                            << context_.options.query_buffer_bytes_max
+                            << " bytes (client-query-buffer-limit)";
     ++context_.stats->query_limit_disconnections;
     kill();
   }
@@ -215,6 +232,14 @@ bool ClientConnection::execute_next(std::string_view& input) {
 void ClientConnection::on_login() {
   logged_in_ = sink_->state().authenticated;
   if (logged_in_) context_.not_logged_in.remove(*this);
+}
+
+void ClientConnection::end_pause_after_guess(uint64_t now_ms) {
+  if (paused_until_ms_ == 0) paused_until_ms_ = now_ms + kGuessPauseMs;
+  if (now_ms < paused_until_ms_) return;
+  paused_until_ms_ = 0;
+  sink_->state().guesses_passwords = false;
+  mark_dirty();
 }
 
 // A web page can make its reader's browser send an HTTP request to any address that the browser
@@ -271,7 +296,7 @@ void ClientConnection::force_reconnect() {
 
 bool ClientConnection::must_throttle() const {
   return sink_->state().outstanding >= context_.options.outstanding_commands_max ||
-         output_.full(*sink_);
+         sink_->state().guesses_passwords || output_.full(*sink_);
 }
 
 bool ClientConnection::reads_ahead() const {
@@ -290,8 +315,12 @@ void ClientConnection::may_resume() {
 
 void ClientConnection::account_memory() {
   const size_t unsent = output_.unsent_bytes(*sink_);
-  context_.set_memory(memory_, {input_.memory() + sink_->buffer_bytes() + output_.buffer_bytes(),
-                                unsent == 0 ? 0 : std::max(unsent, memory_.unsent)});
+  ClientMemory now{.buffers = input_.memory() + sink_->buffer_bytes() + output_.buffer_bytes(),
+                   .unsent = unsent == 0 ? 0 : std::max(unsent, memory_.unsent)};
+  if (!logged_in_) [[unlikely]] {
+    now.before_login = now.buffers + socket_bytes_ + (stream_.tls() ? kTlsSessionBytes : 0);
+  }
+  context_.set_memory(memory_, now);
 }
 
 void ClientConnection::trim() {
@@ -311,7 +340,7 @@ bool ClientConnection::reserve(size_t bytes) {
     ++context_.stats->evicted_clients;
     return false;
   }
-  context_.set_memory(memory_, {memory_.buffers + bytes, memory_.unsent});
+  context_.set_memory(memory_, {memory_.buffers + bytes, memory_.unsent, memory_.before_login});
   return true;
 }
 
@@ -395,6 +424,11 @@ void ClientConnection::close() {
 void ClientConnection::housekeep() {
   const uint64_t now = uv_now(context_.loop);
   output_.account_sent(sink_->state());
+  if (sink_->state().guesses_passwords) end_pause_after_guess(now);
+  if (!logged_in_) {
+    socket_bytes_ = queued_bytes(stream_.socket().descriptor());
+    account_memory();
+  }
   const bool must_log_in = !logged_in_ && !sink_->state().password_optional;
   if (must_log_in && now - started_ms_ >= context_.options.login_timeout_ms) {
     VLOG(1) << "client " << name_in_log(state()) << " closed: it has not logged in";

@@ -95,6 +95,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void execute_from(std::string_view input, bool shared);
   bool execute_next(std::string_view& input);
   void on_login();
+  void end_pause_after_guess(uint64_t now_ms);
   void hang_up();
   void no_more_requests();
   // The input may have commands that must wait.
@@ -134,6 +135,8 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   uint64_t received_ms_ = 0;  // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;  // when to close, if input_ended_ or while lingering
   uint64_t started_ms_ = 0;
+  uint64_t paused_until_ms_ = 0;  // for ClientState::guesses_passwords
+  size_t socket_bytes_ = 0;       // in the kernel's buffers; sampled until the login
 };
 
 }  // namespace raftkv::server

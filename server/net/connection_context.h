@@ -47,6 +47,8 @@ struct ClientMemory {
   // The peak of unsent output, in bytes, since the output was last empty. The peak counts because a
   // shared long string is freed only when its last byte is sent.
   size_t unsent = 0;
+  // Until the login: `buffers`, plus what TLS and the kernel's socket buffers hold.
+  size_t before_login = 0;
 };
 
 // What the connections of one listener share.
@@ -65,6 +67,7 @@ struct ConnectionContext {
   void set_memory(ClientMemory& part, ClientMemory value) {
     memory.buffers += value.buffers - part.buffers;
     memory.unsent += value.unsent - part.unsent;
+    memory.before_login += value.before_login - part.before_login;
     part = value;
   }
 

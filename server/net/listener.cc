@@ -23,6 +23,10 @@ constexpr size_t kHousekeepingSlices = 10;
 // Connections that have not logged in may have half of maxclients, and at least this many: after a
 // failover, a whole backlog of good clients may be accepted before the first of them is read.
 constexpr size_t kNotLoggedInLimitMin = kClientBacklog;
+// Together they may take a quarter of maxmemory-clients, within these bounds.
+constexpr size_t kNotLoggedInBytesMin = size_t{1} << 20;
+constexpr size_t kNotLoggedInBytesMax = size_t{64} << 20;
+
 constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedMode =
     "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
@@ -350,6 +354,11 @@ void ClientListener::Impl::evict_clients() {
   const ClientMemory& all = context_.memory;
   if (heap_reserve::take_shortage()) context_.record_shortage();
   const size_t limit = context_.buffer_limit();
+  // Strangers have a limit of their own. Otherwise many small ones would get a large user evicted.
+  const size_t before_login_max =
+      limit == 0 ? kNotLoggedInBytesMax
+                 : std::clamp(limit / 4, kNotLoggedInBytesMin, kNotLoggedInBytesMax);
+  while (all.before_login > before_login_max) drop_one_not_logged_in();
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;

@@ -35,10 +35,15 @@ class ShedQueue {
 
   size_t size() const { return positions_.size(); }
   bool empty() const { return positions_.empty(); }
-  // Removes the next connection to close, and returns it. The queue must not be empty.
-  Connection& pop() {
+  // The next connection to close. The queue must not be empty.
+  Connection& next() const {
     RAFTKV_CHECK(!empty(), "there is a connection to close");
-    Connection& connection = *sources_.at(ranks_.begin()->source).begin()->second;
+    return *sources_.at(ranks_.begin()->source).begin()->second;
+  }
+
+  // Removes next(), and returns it.
+  Connection& pop() {
+    Connection& connection = next();
     remove(connection);
     return connection;
   }

@@ -14,6 +14,13 @@
 
 namespace raftkv::server {
 
+namespace {
+
+constexpr std::string_view kTooMany = "too many connections are in their handshake";
+constexpr uint64_t kHandshakeTickMsMax = 50;
+
+}  // namespace
+
 class TlsAcceptor::Candidate final : private ByteStream::Owner {
  public:
   Candidate(TlsAcceptor& acceptor, uint64_t id)
@@ -32,31 +39,40 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   }
 
   void step_handshake() {
-    acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
-    // Skip the costly signature for a client that hung up while queued. Under overload, that work
-    // would keep the queue so long that the next clients give up, too.
-    if (handshake_steps_ == 1 && stream_.socket().has_hung_up())
-      return fail("it has closed the connection");
+    leave_queue();
+    if (stream_.tls() == nullptr) {
+      // Skip the costly signature for a client that hung up while queued. Under overload, that
+      // work would keep the queue so long that the next clients give up, too.
+      if (stream_.socket().has_hung_up()) return fail("it has closed the connection");
+      stream_.start_tls(tls::Session::accept(tls_terms_->context, tls_terms_->clients));
+      begun_ms_ = uv_now(acceptor_.loop_);
+      acceptor_.begun_.push(*this, source_of(remote_));
+    }
     const auto done = stream_.step_handshake();
     if (!done) return fail(done.error());
-    if (*done) hand_over();
+    if (*done) return hand_over();
+    if (!stream_.tls()->is_reading_hello()) return acceptor_.in_hello_.remove(*this);
+    acceptor_.in_hello_.push(*this, source_of(remote_));
+    if (acceptor_.in_hello_.size() > kInHelloMax) acceptor_.in_hello_.pop().give_up(kTooMany);
   }
 
   // Ends the wait for a handshake, on timeout or overload. A TLS client speaks first, so a client
   // that is still silent is served as plain text, unless TLS is required. All others are closed.
   void give_up(std::string_view why) {
     if (stream_.is_closing()) return;
-    if (stream_.tls() != nullptr) return fail(why);
+    if (tls_terms_) return fail(why);
     if (terms().mode == TlsMode::kRequire) return close();
     on_input_waiting();
-    if (stream_.tls() != nullptr) return fail(why);
+    if (tls_terms_) return fail(why);
     if (!stream_.is_closing()) hand_over();
   }
 
   void close() {
     if (stream_.is_closing()) return;
-    if (queue_position_) acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
+    if (queue_position_) leave_queue();
     acceptor_.open_candidates_.remove(*this);
+    acceptor_.begun_.remove(*this);
+    acceptor_.in_hello_.remove(*this);
     --acceptor_.policy_.handshakes;
     stream_.close();
   }
@@ -69,8 +85,13 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
   const TlsPortConfig& terms() const { return acceptor_.policy_.terms; }
 
+  std::list<Candidate*>& queue() {
+    return stream_.tls() == nullptr ? acceptor_.first_steps_ : acceptor_.later_steps_;
+  }
+  void leave_queue() { queue().erase(*std::exchange(queue_position_, std::nullopt)); }
+
   void on_input_waiting() override {
-    if (stream_.tls() != nullptr) return acceptor_.enqueue(*this);
+    if (tls_terms_) return acceptor_.enqueue(*this);
     std::array<char, 3> first;
     const ssize_t bytes =
         ::recv(stream_.socket().descriptor(), first.data(), first.size(), MSG_PEEK);
@@ -84,7 +105,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     const bool is_tls =
         tls::begins_handshake({first.data(), std::min(telling, static_cast<size_t>(bytes))});
     if (is_tls && terms().mode != TlsMode::kOff) {
-      stream_.start_tls(tls::Session::accept(terms().context, terms().clients));
+      tls_terms_ = terms();
       return acceptor_.enqueue(*this);
     }
     if (terms().mode != TlsMode::kRequire) return hand_over();
@@ -124,8 +145,9 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   const uint64_t accepted_ms_;
   ByteStream stream_;
   sockaddr_storage remote_{};
-  size_t handshake_steps_ = 0;
-  std::optional<std::list<Candidate*>::iterator> queue_position_;  // in the queue
+  std::optional<TlsPortConfig> tls_terms_;  // set if it speaks TLS
+  uint64_t begun_ms_ = 0;
+  std::optional<std::list<Candidate*>::iterator> queue_position_;  // in queue()
 };
 
 TlsAcceptor::TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose, Ready ready)
@@ -143,39 +165,57 @@ void TlsAcceptor::accept(ListeningSocket& listener) {
   const uint64_t id = ++last_id_;
   candidates_.emplace(id, std::make_unique<Candidate>(*this, id)).first->second->accept(listener);
   if (open_candidates_.size() > kHandshakesMin && policy_.handshakes > policy_.handshakes_max()) {
-    open_candidates_.pop().give_up("too many connections are in their handshake");
+    open_candidates_.pop().give_up(kTooMany);
   }
   if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
-  const uint64_t tick_ms = policy_.handshake_timeout_ms / 8 + 1;
+  const uint64_t tick_ms = std::min(kHandshakeTickMsMax, policy_.handshake_timeout_ms / 8 + 1);
   uv_timer_start(
       &timer_,
       [](uv_timer_t* timer) { static_cast<TlsAcceptor*>(timer->data)->expire_handshakes(); },
       tick_ms, tick_ms);
 }
 
-// The second step usually ends a handshake, so it goes first. Otherwise no client of a crowd would
-// be served before all have begun, and on a slow machine all would time out. Only that one step may
-// jump the queue, so a stranger gains nothing by sending single bytes.
 void TlsAcceptor::enqueue(Candidate& candidate) {
-  const bool second = ++candidate.handshake_steps_ == 2;
-  candidate.queue_position_ = queue_.insert(second ? queue_.begin() : queue_.end(), &candidate);
+  candidate.queue_position_ = candidate.queue().insert(candidate.queue().end(), &candidate);
+  run_in_each_turn();
+}
+
+void TlsAcceptor::run_in_each_turn() {
   uv_idle_start(&each_turn_, [](uv_idle_t* idle) {
     static_cast<TlsAcceptor*>(idle->data)->run_queued_handshakes();
   });
 }
 
+// First and later steps alternate. So the clients of a crowd are served before all have begun, and
+// a stranger who sends single bytes does not keep others from beginning.
 void TlsAcceptor::run_queued_handshakes() {
-  // Stops only in a turn without work: the loop must not sleep before it has ended this turn.
-  if (queue_.empty()) uv_idle_stop(&each_turn_);
   const uint64_t began_ns = uv_hrtime();
-  while (!queue_.empty()) {
-    queue_.front()->step_handshake();
-    if (uv_hrtime() - began_ns >= kTurnNs) return;
+  for (bool first_round = true; uv_hrtime() - began_ns < kTurnNs || first_round;
+       first_round = false) {
+    const bool continues = !later_steps_.empty();
+    if (continues) later_steps_.front()->step_handshake();
+    const bool begins = !first_steps_.empty() && make_room();
+    if (begins) first_steps_.front()->step_handshake();
+    if (continues || begins) continue;
+    // Stops only in a turn without work: the loop must not sleep before it has ended this turn.
+    if (first_round) uv_idle_stop(&each_turn_);
+    return;
   }
+}
+
+// True if one more handshake may begin.
+bool TlsAcceptor::make_room() {
+  if (begun_.size() < kBegunMax) return true;
+  Candidate& slowest = begun_.next();
+  const uint64_t patience_ms = kQueueMs * kBegunMax / std::max(kBegunMax, first_steps_.size());
+  if (uv_now(loop_) - slowest.begun_ms_ < patience_ms) return false;
+  slowest.give_up(kTooMany);
+  return true;
 }
 
 void TlsAcceptor::expire_handshakes() {
   if (candidates_.empty()) uv_timer_stop(&timer_);
+  if (!first_steps_.empty()) run_in_each_turn();
   for (const auto& [id, candidate] : candidates_) {
     if (uv_now(loop_) - candidate->accepted_ms() < policy_.handshake_timeout_ms) return;
     candidate->give_up("no handshake in time");

@@ -3,6 +3,7 @@
 //
 // A handshake takes about a millisecond of processor time, and after a failover thousands of
 // clients come at once. So they wait in a FIFO queue, which gets a part of each turn of the loop.
+// A connection takes memory only once its handshake has begun, so only a few may have begun.
 // Loop thread only.
 #pragma once
 
@@ -26,6 +27,13 @@ namespace raftkv::server {
 class TlsAcceptor {
  public:
   static constexpr size_t kHandshakesMin = 16;
+  static constexpr size_t kBegunMax = 256;  // each takes 50 KiB, or 110 KiB with a long chain
+  // Of those, how many may be within their ClientHello: OpenSSL allocates the size that a hello
+  // announces, up to 128 KiB. A real client sends its hello at once.
+  static constexpr size_t kInHelloMax = 32;
+  // If kBegunMax have begun, the slowest are closed so that those that wait get through in this
+  // time.
+  static constexpr uint64_t kQueueMs = 5000;
   static constexpr uint64_t kTurnNs = 2'000'000;  // at least one step is made in each turn
 
   using Ready = std::function<void(OpenSocket socket)>;
@@ -47,7 +55,9 @@ class TlsAcceptor {
   class Candidate;
 
   void enqueue(Candidate& candidate);
+  void run_in_each_turn();
   void run_queued_handshakes();
+  bool make_room();
   void expire_handshakes();
   void report(const Candidate& candidate, std::string_view failure);
   void finish_if_closed();
@@ -62,7 +72,11 @@ class TlsAcceptor {
   std::map<uint64_t, std::unique_ptr<Candidate>> candidates_;  // by age; also closing ones
   uint64_t last_id_ = 0;
   ShedQueue<Candidate> open_candidates_;
-  std::list<Candidate*> queue_;  // those with input for their next step
+  ShedQueue<Candidate> begun_;
+  ShedQueue<Candidate> in_hello_;
+  // Those with input for their first step, and for a later one.
+  std::list<Candidate*> first_steps_;
+  std::list<Candidate*> later_steps_;
   LogThrottle failures_;
   std::function<void()> closed_;
 };

@@ -9,26 +9,28 @@
 namespace raftkv::server {
 namespace {
 
-void write_log_line(Severity severity, const std::string& text) {
-  if (severity == Severity::kError) {
-    LOG(ERROR) << text;
-  } else if (severity == Severity::kWarning) {
-    LOG(WARNING) << text;
-  } else {
-    LOG(INFO) << text;
-  }
+// glog truncates a line at 30,000 bytes.
+constexpr size_t kAuditLineBytesMax = 16'000;
+
+google::LogSeverity log_severity(Severity severity) {
+  if (severity == Severity::kError) return google::GLOG_ERROR;
+  return severity == Severity::kWarning ? google::GLOG_WARNING : google::GLOG_INFO;
 }
 
 }  // namespace
 
 void EventReporter::report(Severity severity, std::string_view kind, const std::string& text) {
-  write_log_line(severity, text);
+  LOG_AT_LEVEL(log_severity(severity)) << text;
   events_.add(wall_clock_us(), severity, kind, text);
 }
 
 void EventReporter::audit(Severity severity, const std::string& text) {
-  const bool logs_notes = FLAGS_minloglevel <= google::GLOG_INFO;
-  write_log_line(logs_notes ? severity : std::max(severity, Severity::kWarning), text);
+  const google::LogSeverity level =
+      std::clamp(FLAGS_minloglevel, log_severity(severity), google::GLOG_ERROR);
+  for (size_t at = 0; at < text.size(); at += kAuditLineBytesMax) {
+    google::LogMessage("audit", 1, level).stream()
+        << (at == 0 ? "" : "... ") << std::string_view(text).substr(at, kAuditLineBytesMax);
+  }
   events_.add(wall_clock_us(), severity, "security", text);
 }
 

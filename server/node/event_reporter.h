@@ -15,7 +15,8 @@ class EventReporter {
   explicit EventReporter(EventLog& events) : events_(events) {}
 
   void report(Severity severity, std::string_view kind, const std::string& text);
-  // Reports an event of the kind "security". `loglevel warning` does not suppress its log line.
+  // Reports an event of the kind "security". Its log line has the source "audit", which no
+  // other line has, and a severity that `loglevel` lets through.
   void audit(Severity severity, const std::string& text);
 
  private:

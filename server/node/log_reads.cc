@@ -14,7 +14,11 @@ raft::Index last_readable_index(const Replica& replica) {
 }
 
 LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t bytes) {
-  LogPart part{.first = replica_.node().first_index(), .last = last_readable_index(replica_)};
+  // An entry that is not applied yet may follow a change of users that revokes this client.
+  const raft::Index first = replica_.node().first_index();
+  const raft::Index last =
+      std::min(last_readable_index(replica_), replica_.state().applied_index());
+  LogPart part{.first = first, .last = std::max(last, first - 1)};
   if (bytes == 0 || index < part.first) return part;
   record_reader(client, index);
   if (index > part.last) return part;
@@ -25,14 +29,9 @@ LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t by
 }
 
 void LogReads::record_reader(const ClientState& client, raft::Index index) {
-  if (!readers_.contains(client.id)) {
-    const std::string from = std::to_string(index);
-    const std::string_view words[] = {"RAFT.BACKUP", "LOG", from};
-    replica_.access().audit().command(acl::Audit::describe(client, words));
-    if (readers_.size() == kReadersMax) {
-      readers_.erase(std::ranges::min_element(readers_, {},
-                                              [](const auto& one) { return one.second.read_us; }));
-    }
+  if (!readers_.contains(client.id) && readers_.size() == kReadersMax) {
+    readers_.erase(
+        std::ranges::min_element(readers_, {}, [](const auto& one) { return one.second.read_us; }));
   }
   readers_[client.id] = {.first_needed_index = index, .read_us = replica_.monotonic_us()};
   forget_idle();

@@ -125,7 +125,17 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
 std::expected<void, std::string> Authentication::start_users(Host& host) {
   auto read = read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users());
   if (!read) return std::unexpected(read.error());
-  if (!read->empty()) LOG(WARNING) << *read;
+  if (!read->warning.empty()) LOG(WARNING) << read->warning;
+  // The file exists from the first start on, so that its absence means that it was lost.
+  if (read->file == UsersFile::kMissing && replica_->node().status().last == 0) {
+    if (auto written = write_applied_users(config_.data_dir, 0, ""); !written) return written;
+    read->file = UsersFile::kInitial;
+  } else if (read->file == UsersFile::kMissing) {
+    events_.audit(Severity::kWarning,
+                  config_.data_dir +
+                      "/users is missing. Only the operator can log in until this node has "
+                      "learned the users from the cluster.");
+  }
   replica_->access().set_passwords(passwords_);
   replica_->access().denials().set_length_max(config_.acl_log_length);
   replica_->access().audit().set_sink(
@@ -139,13 +149,13 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
         "The operator can log in from this machine. When that is no longer needed, remove " +
             config_.data_dir + "/operator_password and send SIGHUP.");
   }
-  user_watch_.emplace(loop_, host, config_.data_dir);
+  user_watch_.emplace(loop_, host, *replica_, config_.data_dir, read->file, config_.may_join());
   standby_accounts_ = replica_->access().accounts();
   return {};
 }
 
-void Authentication::apply_user_changes(bool caught_up) {
-  if (!user_watch_->follow(caught_up)) return;
+void Authentication::apply_user_changes() {
+  if (!user_watch_->follow()) return;
   const std::lock_guard lock(peer_loop_.lock());
   standby_accounts_ = replica_->access().accounts();
 }

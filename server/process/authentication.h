@@ -12,11 +12,11 @@
 #include <string>
 
 #include "server/auth/cluster_secrets.h"
-#include "server/auth/user_watch.h"
 #include "server/command/core/host.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/node/turn_loop.h"
+#include "server/process/user_watch.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
 
@@ -46,8 +46,13 @@ class Authentication {
   std::expected<void, std::string> start_users(Host& host);
   // For SIGHUP. After an error the previous passwords stay in effect.
   std::expected<void, std::string> reload_passwords(bool settings_accepted);
-  // Call this in each turn, before replies are sent. `caught_up`: as for UserWatch::follow().
-  void apply_user_changes(bool caught_up);
+  // Call these in each turn: before Replica::end_turn(), and before replies are sent.
+  void confirm_logins() { user_watch_->request_round(); }
+  void apply_user_changes();
+  // False if the message is not about users.
+  bool on_side_message(raft::NodeId from, std::string_view message) {
+    return user_watch_ && user_watch_->on_side_message(from, message);
+  }
   bool admits_operator() const { return !passwords_.operator_hashes.empty(); }
   // Under the consensus lock: the accounts as of the last turn.
   const acl::Accounts* standby_accounts() const { return standby_accounts_.get(); }

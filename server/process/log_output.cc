@@ -34,6 +34,36 @@ bool stderr_is_journal() {
          stream == fmt::format("{}:{}", file_stat.st_dev, file_stat.st_ino);
 }
 
+// Makes one line of printable ASCII. Messages quote what clients and scripts have sent, and these
+// could otherwise forge a line, or control the terminal of whoever reads the log.
+std::string one_line(std::string_view text) {
+  std::string line;
+  for (const char c : text) {
+    if (c >= ' ' && c <= '~') {
+      line += c;
+    } else {
+      line += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
+    }
+  }
+  return line;
+}
+
+// Escapes the lines that glog writes into a file (--log_dir).
+class EscapingLogger final : public google::base::Logger {
+ public:
+  explicit EscapingLogger(google::base::Logger& file) : file_(file) {}
+
+  void Write(bool flush, time_t time, const char* message, size_t length) override {
+    const std::string line = length == 0 ? "" : one_line({message, length - 1}) + "\n";
+    file_.Write(flush, time, line.data(), line.size());
+  }
+  void Flush() override { file_.Flush(); }
+  google::uint32 LogSize() override { return file_.LogSize(); }
+
+ private:
+  google::base::Logger& file_;
+};
+
 class StderrSink final : public google::LogSink {
  public:
   StderrSink(LogFormat format, bool journal) : format_(format), journal_(journal) {}
@@ -51,10 +81,7 @@ class StderrSink final : public google::LogSink {
           fmt::format(R"({{"time":"{:%FT%T}.{:06}Z","level":"{}","source":"{}:{}","message":{}}})",
                       fmt::gmtime(time.timestamp()), time.usec(), level.word, file, line, quoted);
     } else {
-      // Replaces newline and NUL. Both end a journal entry, so a Lua script could forge the next
-      // entry and its priority.
-      std::ranges::replace_if(
-          text, [](char c) { return c == '\n' || c == '\0'; }, ' ');
+      text = one_line(journal_ ? text : ToString(severity, file, line, time, message, length));
     }
     text = fmt::format("{}{}\n", journal_ ? level.journal_prefix : "", text);
     (void)std::fwrite(text.data(), 1, text.size(), stderr);
@@ -69,7 +96,12 @@ class StderrSink final : public google::LogSink {
 
 bool start_log_output(LogFormat format) {
   const bool journal = stderr_is_journal();
-  if (!FLAGS_logtostderr || (format == LogFormat::kText && !journal)) return false;
+  if (!FLAGS_logtostderr) {
+    for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
+      google::base::SetLogger(severity, new EscapingLogger(*google::base::GetLogger(severity)));
+    }
+    return false;
+  }
   // Never destroyed, because threads may log while the process exits.
   static auto* const sink = new StderrSink(format, journal);
   google::AddLogSink(sink);
@@ -78,7 +110,7 @@ bool start_log_output(LogFormat format) {
   }
   FLAGS_logtostderr = false;
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
-  return true;
+  return format != LogFormat::kText || journal;
 }
 
 }  // namespace raftkv::server

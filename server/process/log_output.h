@@ -1,13 +1,12 @@
-// Formats log lines on stderr as JSON or for systemd's journal.
+// Formats log lines as text, as JSON or for systemd's journal. Each message is exactly one line.
 #pragma once
 
 #include "server/settings/config.h"
 
 namespace raftkv::server {
 
-// Call this once, after glog is initialized and before other threads log. Leaves the output to glog
-// if it writes files, or if the format is text and stderr is not systemd's journal. Returns whether
-// it has taken the output over.
+// Call this once, after glog is initialized and before other threads log. True if a program reads
+// stderr (JSON, or the journal), so that all messages must go through the log.
 bool start_log_output(LogFormat format);
 
 }  // namespace raftkv::server

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 #include <sysexits.h>
+#include <utility>
 
 #include "server/command/core/local_text.h"
 #include "server/command/info/info.h"
@@ -13,9 +14,8 @@ namespace raftkv::server {
 ReplicaEnvironment::ReplicaEnvironment(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
                                        const ReplicaSlot& replica, NodeStorage& storage,
                                        NodePersistence& persistence, PeerNetwork& peers,
-                                       ClientPorts& client_ports,
-                                       const Authentication& authentication, StatusService& status,
-                                       const ClusterBootstrap& bootstrap,
+                                       ClientPorts& client_ports, Authentication& authentication,
+                                       StatusService& status, const ClusterBootstrap& bootstrap,
                                        MembershipWatch& membership, EventWatch& watch,
                                        EventReporter& events)
     : config_(config),
@@ -35,6 +35,7 @@ ReplicaEnvironment::ReplicaEnvironment(const Config& config, uv_loop_t* loop, Pe
 
 bool ReplicaEnvironment::on_process_message(raft::NodeId from, std::string_view message,
                                             uint64_t waited_us) {
+  if (authentication_.on_side_message(from, message)) return true;
   if (status_.monitor().on_side_message(from, message, waited_us)) return true;
   auto& sentinel = client_ports_.sentinel();
   return sentinel && sentinel->on_side_message(from, message);
@@ -96,6 +97,16 @@ void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;
   constexpr int kNotice = 2;
+  // A flood would make the journal drop lines of the audit trail, or a rotation delete them.
+  constexpr uint64_t kLinesPerSecondMax = 100;
+  if (level < kNotice && !VLOG_IS_ON(1)) return;
+  const uint64_t second = replica_->monotonic_us() / 1'000'000;
+  if (std::exchange(script_lines_second_, second) != second) script_lines_ = 0;
+  if (++script_lines_ > kLinesPerSecondMax) {
+    LOG_EVERY_T(WARNING, 10) << "scripts log more than " << kLinesPerSecondMax
+                             << " lines a second; the others are dropped";
+    return;
+  }
   text = text.substr(0, kBytesMax);
   if (level >= kWarning) {
     LOG(WARNING) << "script: " << text;

@@ -32,10 +32,9 @@ class ReplicaEnvironment final : public ReplicaPorts {
   // The references must outlive this object.
   ReplicaEnvironment(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
                      const ReplicaSlot& replica, NodeStorage& storage, NodePersistence& persistence,
-                     PeerNetwork& peers, ClientPorts& client_ports,
-                     const Authentication& authentication, StatusService& status,
-                     const ClusterBootstrap& bootstrap, MembershipWatch& membership,
-                     EventWatch& watch, EventReporter& events);
+                     PeerNetwork& peers, ClientPorts& client_ports, Authentication& authentication,
+                     StatusService& status, const ClusterBootstrap& bootstrap,
+                     MembershipWatch& membership, EventWatch& watch, EventReporter& events);
 
   std::mutex& consensus_lock() const override { return peer_loop_.lock(); }
   raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
@@ -86,7 +85,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
   NodePersistence& persistence_;
   PeerNetwork& peers_;
   ClientPorts& client_ports_;
-  const Authentication& authentication_;
+  Authentication& authentication_;
   StatusService& status_;
   const ClusterBootstrap& bootstrap_;
   MembershipWatch& membership_;
@@ -94,6 +93,8 @@ class ReplicaEnvironment final : public ReplicaPorts {
   EventReporter& events_;
 
   RemoteServers remote_servers_;
+  uint64_t script_lines_second_ = 0;  // monotonic
+  uint64_t script_lines_ = 0;         // logged in that second
 };
 
 }  // namespace raftkv::server

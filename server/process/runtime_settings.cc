@@ -192,7 +192,8 @@ void RuntimeSettings::apply_log_level() {
   if (std::exchange(log_level_, level) == level) return;
   const std::lock_guard lock(consensus_lock_);  // the standby logs, too
   FLAGS_v = level == LogLevel::kDebug ? 2 : level == LogLevel::kVerbose ? 1 : 0;
-  FLAGS_minloglevel = level == LogLevel::kNothing   ? google::GLOG_FATAL
+  // Errors always pass, so that no setting turns the audit trail off (EventReporter::audit()).
+  FLAGS_minloglevel = level == LogLevel::kNothing   ? google::GLOG_ERROR
                       : level == LogLevel::kWarning ? google::GLOG_WARNING
                                                     : google::GLOG_INFO;
 }

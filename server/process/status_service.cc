@@ -92,8 +92,6 @@ void StatusService::answer_as_standby() {
                         .hangs = core.main_thread_hangs(),
                         .was_ready = was_ready_,
                         .access = {.accounts = authentication_.standby_accounts(),
-                                   .guesses = &standby_guess_limiter_,
-                                   .now_us = core.monotonic_us(),
                                    .protected_mode = config_.clients.protected_mode}};
   if (busy.away_us < kHttpWaitUs) return;
   http_->answer([&](const HttpRequest& request) {

@@ -11,7 +11,6 @@
 #include <thread>
 #include <utility>
 
-#include "server/command/acl/guess_limiter.h"
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
@@ -65,7 +64,6 @@ class StatusService {
 
   // Under the consensus lock.
   bool was_ready_ = false;
-  acl::GuessLimiter standby_guess_limiter_;
   std::unique_ptr<HttpServer> http_;
 };
 

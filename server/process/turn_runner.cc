@@ -74,9 +74,9 @@ void TurnRunner::poll_peers() {
 bool TurnRunner::end_replica_turns() {
   for (int i = 0; i < kConsecutiveTurnsMax; ++i) {
     client_ports_.listener().resume();
+    authentication_.confirm_logins();
     const bool more = replica_->end_turn();
-    authentication_.apply_user_changes(status_.monitor().caught_up() ||
-                                       replica_->executor().is_ready_leader());
+    authentication_.apply_user_changes();
     client_ports_.propagate_leader_change();
     flush_peers();
     client_ports_.listener().flush();

@@ -85,10 +85,9 @@ std::expected<void, std::string> store_imported_dump(const ImportRdbOptions& opt
                                        .cluster_version = options.cluster_version};
   if (auto written = write_snapshot(options, header, dump); !written) return written;
   // The node serves connections while it loads the snapshot, so it needs the users before that.
-  if (const std::string users = dump.users.executed().encode(); !users.empty()) {
-    if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
-      return written;
-    }
+  const std::string users = dump.users.executed().encode();
+  if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
+    return written;
   }
   return record_snapshot_in_log(log, meta);
 }

@@ -22,7 +22,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       leadership_(consensus_, members_, stats),
       read_barrier_(consensus_, gates_),
       batches_(consensus_, state_.databases().undo(), gates_, read_barrier_),
-      pub_sub_(consensus_, members_, gates_),
+      pub_sub_(consensus_, members_, gates_, state_.users()),
       observers_(consensus_, state_, gates_, pub_sub_.subscriptions()),
       feed_(consensus_, state_, memory_, dataset_, snapshots, gates_, batches_),
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
@@ -94,6 +94,7 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       return clock_sync_.on_side_message(from, message, arrived_us);
     case SideMessageType::kNodeReport:
     case SideMessageType::kSentinel:
+    case SideMessageType::kUserChanges:
       consensus_.ports().on_process_message(from, message, monotonic_us() - arrived_us);
       return;
   }

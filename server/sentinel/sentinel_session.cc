@@ -52,6 +52,9 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       host_.services.access().record(host_.node, state_, denial, "toplevel");
       return acl::denial_error(denial, state_.login.user);
     }
+    if (host_.services.access().may_lack_changes()) {
+      return "TRYAGAIN this node may lack the latest changes of users; ask another one";
+    }
   }
   if (!(flags & kAllowSubscribed) && is_in_subscriber_mode(state_)) {
     return subscriber_mode_error(command.full_name);
@@ -84,6 +87,11 @@ Execution SentinelSession::execute(Args args) {
   LocalContext context{host_, state_, args, reply};
   command.run != nullptr ? command.run(sentinel_, context) : command.spec->local(context);
   return Execution::kDone;
+}
+
+size_t SentinelSession::buffer_bytes() const {
+  return output_.memory() + subscription_bytes() + state_.name.capacity() +
+         state_.library_name.capacity() + state_.library_version.capacity();
 }
 
 void SentinelSession::protocol_error(std::string_view error) {

@@ -21,6 +21,7 @@ class SentinelSession final : public RequestSink, public Listener {
   // RequestSink
   void close() override;
   Execution execute(Args args) override;
+  size_t buffer_bytes() const override;
   void protocol_error(std::string_view error) override;
   bool awaits_messages() const override { return subscribed_to_any(); }
 

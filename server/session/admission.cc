@@ -64,7 +64,7 @@ void validate_command(const acl::Access& access, const ClientState& client, Args
   }
   const CommandSpec& spec = *verdict.spec;
   if (!client.authenticated && !(spec.flags & kNoAuth)) {
-    verdict.error = kNoAuthError;
+    verdict.error = access.accounts()->locked() ? acl::kUsersLost : kNoAuthError;
   } else if (client.standalone && spec.group == std::string_view("cluster")) {
     verdict.error = "ERR This instance has cluster support disabled";
   } else if (!(spec.flags & kAllowSubscribed) && is_in_subscriber_mode(client)) {

@@ -16,6 +16,22 @@
 
 namespace raftkv::server {
 
+namespace {
+
+constexpr char kUsersOutdatedError[] =
+    "TRYAGAIN this node may lack the latest changes of users, so it can't tell whether this "
+    "command "
+    "is permitted; wait until it has caught up, or log in as the operator";
+
+// True for the commands that a revoked user must not run on a node that is behind: those that
+// control the node or copy its files out. And for PUBLISH, whose subscribers may be revoked.
+bool needs_latest_users(const CommandSpec& spec) {
+  const bool copies_files = (spec.flags & kAdmin) != 0 && spec.reads_any_key != nullptr;
+  return spec.audited || copies_files || is_publish(spec);
+}
+
+}  // namespace
+
 Execution Dispatcher::execute(Args args) {
   Replica& replica = context_.replica;
   replica.consensus().begin_turn();
@@ -33,6 +49,9 @@ Execution Dispatcher::execute(Args args) {
   if (replica.pause().holds_writes(replica.monotonic_us())) [[unlikely]] {
     const WaitReason pause = pause_for(spec, args);
     if (pause != WaitReason::kNone) return context_.wait.begin(pause);
+  }
+  if (replica.access().may_lack_changes()) [[unlikely]] {
+    if (const std::optional<Execution> held = await_latest_users(spec, args)) return *held;
   }
   if (is_publish(spec) || (context_.requester.scripts_publish && spec.runs_script())) {
     if (replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
@@ -134,6 +153,7 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
     return context_.wait.begin(WaitReason::kDrained);
   }
   if ((spec.flags & kNoAuth) != 0 && login_may_succeed_later(spec, args)) {
+    context_.login_waits = true;
     return context_.wait.begin(WaitReason::kReadIndex);
   }
   context_.begin_command(&spec);
@@ -187,15 +207,26 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   return reject(verdict, args);
 }
 
-// True if AUTH or HELLO has a wrong password, but this node may lack the latest ACL changes. The
-// attempt already counts as a failed login, because the client can tell that from the delay.
+// Delays or refuses a command that needs the latest users. Returns nothing if it may run.
+std::optional<Execution> Dispatcher::await_latest_users(const CommandSpec& spec, Args args) {
+  const bool needs_them = (spec.flags & kEndsMulti) != 0 ? context_.multi.any(needs_latest_users)
+                                                         : needs_latest_users(spec);
+  if (!needs_them || context_.client.login.user_id == acl::kOperatorId) return std::nullopt;
+  Replica& replica = context_.replica;
+  if (replica.executor().is_ready_leader() ||
+      context_.ticket.request_view(replica, context_.client))
+    return std::nullopt;
+  if (replica.monotonic_us() < context_.ticket.deadline_us())
+    return context_.wait.begin(WaitReason::kReadIndex);
+  return reject({.error = kUsersOutdatedError, .spec = &spec}, args);
+}
+
+// True if AUTH or HELLO has a wrong password, but this node may lack the latest ACL changes.
 bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
   if (context_.replica.executor().is_ready_leader()) return false;
   const std::optional<acl::Credentials> credentials = credentials_of_call(spec, args);
-  if (!credentials) return false;
-  const auto login =
-      context_.replica.access().verify(context_.requester.host.node, context_.client, *credentials);
-  return !login && login.error() == acl::kWrongPassword && users_may_be_stale();
+  return credentials && context_.replica.access().is_wrong(context_.client, *credentials) &&
+         users_may_be_stale();
 }
 
 // True if this node may lack ACL changes that were committed when the command arrived. Requests a

@@ -2,6 +2,8 @@
 // transaction, or run according to its kind of handler. Loop thread only.
 #pragma once
 
+#include <optional>
+
 #include "server/session/admission.h"
 #include "server/session/data_commands.h"
 #include "server/session/session_context.h"
@@ -35,6 +37,7 @@ class Dispatcher {
 
   Execution reject(const Verdict& verdict, Args args);
   Execution deny(const Verdict& verdict, Args args);
+  std::optional<Execution> await_latest_users(const CommandSpec& spec, Args args);
   bool login_may_succeed_later(const CommandSpec& spec, Args args);
   bool users_may_be_stale();
 

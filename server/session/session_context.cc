@@ -34,7 +34,7 @@ void SessionContext::begin_command(const CommandSpec* spec) {
   tracked = tracks_next_command();
   if (client.caching_requested) [[unlikely]]
     client.caching_requested = multi.active() || keeps_client_caching_flag(spec);
-  shown_to_monitors = false;
+  login_waits = shown_to_monitors = false;
   ++client.commands;
   ++replica.stats().commands_processed;
   client.last_command_us = replica.monotonic_us();

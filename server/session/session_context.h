@@ -65,6 +65,7 @@ struct SessionContext {
 
   // Flags of the current command.
   bool tracked = false;            // the client may cache what it reads
+  bool login_waits = false;        // its password is wrong, unless the leader has newer users
   bool shown_to_monitors = false;  // it has been shown to MONITOR clients
 };
 

@@ -192,6 +192,7 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
     if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
     if (!context_.replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
     context_.begin_session_command(spec);
+    context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
     migration_ =
         std::make_unique<Migration>(context_.replica, context_.requester, context_.replies, *call);
     waiting_command_ = &spec;
@@ -300,6 +301,7 @@ Execution SessionHandlers::debug(const CommandSpec& spec, Args args) {
   resp::ReplyWriter reply(out, context_.client.protocol);
   LocalContext context{context_.requester.host, context_.client, args, reply};
   if (debug_allowed(context)) {
+    replica.access().audit().command(acl::Audit::describe(context_.client, args));
     if (const auto sleep_us = debug_sleep_us(args)) {
       slept_since_us_ = replica.monotonic_us();
       replica.pause().hold_all(slept_since_us_ + *sleep_us);
@@ -321,6 +323,7 @@ Execution SessionHandlers::debug(const CommandSpec& spec, Args args) {
 void SessionHandlers::debug_in_exec(Args args, resp::ReplyWriter& reply) {
   LocalContext context{context_.requester.host, context_.client, args, reply};
   if (!debug_allowed(context)) return;
+  context_.replica.access().audit().command(acl::Audit::describe(context_.client, args));
   const auto sleep_us = debug_sleep_us(args);
   if (!sleep_us) return server::debug(context);
   context_.replica.pause().hold_all(context_.replica.monotonic_us() + *sleep_us);

@@ -62,7 +62,7 @@ struct Config {
   std::string standalone_host;  // empty: there is no standalone port
   uint16_t standalone_port = 0;
   std::string unix_socket;        // its path; empty: there is none
-  uint32_t unix_socket_mode = 0;  // 0: as the umask says
+  uint32_t unix_socket_mode = 0;  // 0: only the server's user
   std::string sentinel_host;      // empty: there is no Sentinel port
   uint16_t sentinel_port = 0;
   SentinelOptions sentinel;

@@ -141,7 +141,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 0777,
      .field = FIELD(unix_socket_mode),
      .meaning = "The permissions of that socket's file in octal digits, such as `770`. A client "
-                "needs the permission to write. 0: as the umask says."},
+                "needs the permission to write. 0: only the server's user."},
     {.name = "sentinel_listen",
      .kind = Kind::kText,
      .default_value = "",
@@ -641,7 +641,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = Change::kAtOnce,
      .field = FIELD(log_level),
      .meaning = "Which messages the node logs once it has started, from the most to the fewest: "
-                "`debug`, `verbose`, `notice`, `warning`, `nothing`."},
+                "`debug`, `verbose`, `notice`, `warning`, `nothing`. Errors and the audit trail "
+                "are always logged."},
     {.name = "log_format",
      .kind = Kind::kChoice,
      .default_value = "text",
@@ -686,7 +687,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = 1'000'000,
      .field = FIELD(replica.once.sessions_max),
-     .meaning = "How many sessions may be open; one more gets `MAXSESSIONS`."},
+     .meaning = "How many sessions may be open; one more gets `MAXSESSIONS`. A restricted user "
+                "gets nine tenths of what the other users have left."},
     {.name = "sessions_bytes_max",
      .kind = Kind::kBytes,
      .default_value = "128MiB",

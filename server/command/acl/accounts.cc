@@ -4,8 +4,8 @@
 
 namespace raftkv::server::acl {
 
-Accounts::Accounts(UserSet users, NodePasswords passwords)
-    : users_(std::move(users)), passwords_(std::move(passwords)) {
+Accounts::Accounts(UserSet users, NodePasswords passwords, bool locked)
+    : users_(std::move(users)), passwords_(std::move(passwords)), locked_(locked) {
   password_required_ = verify(Login(), false) == nullptr;
 }
 
@@ -19,7 +19,7 @@ const User* Accounts::verify(const Login& login, bool from_loopback) const {
     return &operator_;
   }
   const User* user = users_.find(login.user).get();
-  if (user == nullptr || !user->enabled()) return nullptr;
+  if (locked_ || user == nullptr || !user->enabled()) return nullptr;
   if (login.proof == Login::Proof::kCertificate || accepts_any_password(*user)) return user;
   return is_among(hash, user->nopass() ? passwords_.default_user_hashes : user->password_hashes())
              ? user

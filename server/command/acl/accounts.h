@@ -25,7 +25,10 @@ struct NodePasswords {
 
 class Accounts {
  public:
-  Accounts(UserSet users, NodePasswords passwords);
+  // `locked`: only the operator can log in.
+  Accounts(UserSet users, NodePasswords passwords, bool locked);
+
+  bool locked() const { return locked_; }
 
   const UserSet& users() const { return users_; }
   // True if this user accepts any password (`nopass`).
@@ -43,6 +46,7 @@ class Accounts {
   UserSet users_;
   NodePasswords passwords_;
   User operator_ = User::unrestricted(std::string(kOperator), kOperatorId);
+  bool locked_;
   bool password_required_;
 };
 

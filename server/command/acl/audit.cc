@@ -10,9 +10,6 @@
 namespace raftkv::server::acl {
 namespace {
 
-constexpr size_t kAuditedWordsMax = 32;
-constexpr size_t kAuditedUsersMax = 16;
-
 // Truncates `text` and replaces unprintable bytes with '?', so that a client can't forge a line of
 // the log file.
 std::string printable(std::string_view text, size_t bytes_max = 128) {
@@ -29,26 +26,25 @@ std::string user_change_text(const User* before, const User& after) {
   return fmt::format("The user {} is {}{}: {}{} {}", printable(after.name()),
                      is_new ? "created" : "changed", other_passwords ? ", and its passwords" : "",
                      after.enabled() ? "on" : "off", after.nopass() ? " nopass" : "",
-                     printable(after.permissions_text(), 1024));
+                     printable(after.permissions_text(), User::kBytesMax));
 }
 
 }  // namespace
 
 std::string Audit::describe(const ClientState& client, const CommandSpec& spec, Args args) {
   std::vector<std::string_view> words;
-  for (size_t i = 0; i < std::min(args.size(), kAuditedWordsMax + 1); ++i) {
+  for (size_t i = 0; i < args.size(); ++i) {
     words.push_back(is_secret(spec, args, i) ? kRedacted : args[i]);
   }
   return describe(client, words);
 }
 
+// No word is left out, or a client could hide the important ones behind others.
 std::string Audit::describe(const ClientState& client, Args words) {
   std::string text =
       fmt::format("The user {} at {} has sent:", printable(client.login.user), client.address);
-  for (const std::string_view word : words.first(std::min(words.size(), kAuditedWordsMax))) {
-    text += " " + printable(word);
-  }
-  return words.size() > kAuditedWordsMax ? text + " ..." : text;
+  for (const std::string_view word : words) text += " " + printable(word);
+  return text;
 }
 
 std::string Audit::client_label(const ClientState& client) {
@@ -79,18 +75,15 @@ void Audit::tick(uint64_t now_us) {
 }
 
 void Audit::users_changed(const UserSet& before, const UserSet& after) const {
-  size_t changed = 0;
   for (const auto& [name, user] : after.all()) {
     const UserRef old = before.find(name);
     if (old == user || (old != nullptr && old->encode() == user->encode())) continue;
-    if (++changed <= kAuditedUsersMax) sink_(Severity::kNote, user_change_text(old.get(), *user));
+    sink_(Severity::kNote, user_change_text(old.get(), *user));
   }
   for (const auto& [name, user] : before.all()) {
-    if (after.find(name) != nullptr || ++changed > kAuditedUsersMax) continue;
+    if (after.find(name) != nullptr) continue;
     sink_(Severity::kNote, fmt::format("The user {} is deleted.", printable(name)));
   }
-  if (changed <= kAuditedUsersMax) return;
-  sink_(Severity::kNote, fmt::format("{} more users have changed.", changed - kAuditedUsersMax));
 }
 
 }  // namespace raftkv::server::acl

@@ -109,16 +109,20 @@ std::vector<std::string> plan_change(const Users& users, const Settings& setting
   return logged;
 }
 
-void apply_change(Users& users, Args logged, data::UndoLog& undo) {
+std::vector<UserRef> apply_change(Users& users, Args logged, data::UndoLog& undo) {
+  std::vector<UserRef> deleted;
   for (size_t i = 2; i + 1 < logged.size(); i += 2) {
     UserRef changed;
     if (!logged[i + 1].empty()) {
       auto user = User::decode(logged[i], logged[i + 1]);
       RAFTKV_CHECK(user, "the log holds a rule that this version does not know; upgrade this node");
       changed = std::make_shared<User>(std::move(*user));
+    } else if (UserRef before = users.executed().find(logged[i])) {
+      deleted.push_back(std::move(before));
     }
     users.change(logged[i], std::move(changed), undo);
   }
+  return deleted;
 }
 
 std::optional<std::vector<std::string>> setuser_for_requirepass(Args config_set,

@@ -22,8 +22,8 @@ bool is_secret_of_user_change(Args args, size_t index);
 // log, which is empty after an error or if no user changes.
 std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
                                      resp::ReplyWriter& reply);
-// Applies a logged command that plan_change() has made.
-void apply_change(Users& users, Args logged, data::UndoLog& undo);
+// Applies a logged command that plan_change() has made. Returns the users that it deletes.
+std::vector<UserRef> apply_change(Users& users, Args logged, data::UndoLog& undo);
 
 // Translates CONFIG SET requirepass (with no other setting) into ACL SETUSER default. Returns
 // nothing for other calls, and for an empty password if `default` is `nopass` already.

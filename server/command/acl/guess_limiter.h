@@ -1,7 +1,6 @@
-// Rate-limits failed logins (a token bucket). An address may try kBurst wrong passwords for a user
-// at once, and then one in each kIntervalUs. Further attempts are refused without checking their
-// password. Repeating a wrong password does not count, so a client with an outdated one does not
-// lock out the others on its machine. Loop thread only.
+// Finds the addresses that guess passwords (a token bucket). An address may try kBurst wrong
+// passwords at once, and then one in each kIntervalUs. Repeating a wrong password does not count,
+// because clients with an outdated one do that. Loop thread only.
 #pragma once
 
 #include <array>
@@ -17,13 +16,12 @@ class GuessLimiter {
  public:
   static constexpr uint64_t kBurst = 30;
   static constexpr uint64_t kIntervalUs = 1'000'000;
-  // The most sources (pairs of host and user name) that are tracked. Further ones are not limited.
+  // The most addresses that are tracked. Further ones count as over the limit.
   static constexpr size_t kSourcesMax = 16'384;
 
-  // True if `address` ("host:port") may try a password for `user` now. `now_us` is monotonic.
-  bool admits(std::string_view address, std::string_view user, uint64_t now_us) const;
-  void count_failure(std::string_view address, std::string_view user,
-                     std::string_view password_hash, uint64_t now_us);
+  // Counts a failed login from `address` ("host:port"). True if that address is over its limit.
+  // `attempt` identifies the name and the password. `now_us` is monotonic.
+  bool count_failure(std::string_view address, std::string_view attempt, uint64_t now_us);
 
  private:
   struct Failures {

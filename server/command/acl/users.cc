@@ -52,6 +52,7 @@ void Users::change(std::string_view name, UserRef user, data::UndoLog& undo) {
     ++revision_;
   } else {
     commit(name, user);
+    learned();
   }
   executed_.put(name, std::move(user));
   ++executed_.changes;
@@ -67,6 +68,7 @@ void Users::restore(UserSet users) {
   RAFTKV_CHECK(in_flight_.empty(), "a snapshot replaces users with changes in flight");
   executed_ = committed_ = std::move(users);
   if (!remembered_) bump_revision_in_force();
+  learned();
 }
 
 void Users::set_initial(UserSet users) {
@@ -83,6 +85,7 @@ void Users::remember(UserSet users, uint64_t index) {
 void Users::forget_remembered() {
   remembered_.reset();
   bump_revision_in_force();
+  learned();
 }
 
 }  // namespace raftkv::server::acl

@@ -22,6 +22,9 @@ class Users {
   uint64_t revision_in_force() const { return revision_in_force_; }
   // Grows with any change of a user, also an uncommitted one, and with each rollback.
   uint64_t revision() const { return revision_; }
+  // The revision at which this node last put changes in force that it had not executed as the
+  // leader. Such changes may have been committed long before.
+  uint64_t learned_revision() const { return learned_revision_; }
 
   // The state machine's users, with the changes in flight.
   const UserSet& executed() const { return executed_; }
@@ -53,6 +56,9 @@ class Users {
   void commit(std::string_view name, UserRef user);
   void forget_remembered();
   void bump_revision_in_force() { revision_in_force_ = ++revision_; }
+  void learned() {
+    if (!remembered_) learned_revision_ = revision_;
+  }
 
   UserSet executed_;
   UserSet committed_;
@@ -62,6 +68,7 @@ class Users {
   uint64_t remembered_index_ = 0;
   uint64_t revision_ = 1;
   uint64_t revision_in_force_ = 1;
+  uint64_t learned_revision_ = 0;
 };
 
 }  // namespace raftkv::server::acl

@@ -148,7 +148,8 @@ std::span<const CommandSpec> compatibility_commands() {
        .remark =
            "`OK` when it has begun; `RAFT.TRANSFER` waits for the end. No acknowledged write is "
            "lost, so it can't be forced. It gives up after an election timeout, whatever "
-           "`TIMEOUT` says."},
+           "`TIMEOUT` says.",
+       .audited = true},
       {.name = "bgrewriteaof",
        .arity = 1,
        .flags = kAdmin | kNoScript | kNoAsyncLoading,

@@ -131,7 +131,7 @@ std::span<const CommandSpec> server_commands() {
        .tips = "nondeterministic_output"},
       {.name = "role",
        .arity = 1,
-       .flags = kNoScript | kLoading | kStale | kFast | kDangerousCategory,
+       .flags = kNoScript | kLoading | kStale | kFast | kAdminCategory | kDangerousCategory,
        .keys = {},
        .local = role,
        .group = "server",
@@ -175,7 +175,8 @@ std::span<const CommandSpec> server_commands() {
        .arguments = kShutdownArguments,
        .remark = "What was acknowledged is on disk already. A snapshot is taken only if it "
                  "shortens the next start, and never with `NOSAVE`. "
-                 "Refused at `--standalone_listen`, where no client chooses the node."},
+                 "Refused at `--standalone_listen`, where no client chooses the node.",
+       .audited = true},
       {.name = "monitor",
        .arity = 1,
        .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -185,7 +186,8 @@ std::span<const CommandSpec> server_commands() {
        .summary = "Shows the commands of this node's clients as they come.",
        .since = "1.0.0",
        .complexity = "O(N) for each command, where N is the number of clients that monitor",
-       .remark = "Of the node that answers them: the leader, but for reads of followers."},
+       .remark = "Of the node that answers them: the leader, but for reads of followers.",
+       .audited = true},
       {.name = "config",
        .arity = -2,
        .flags = 0,

@@ -1,7 +1,9 @@
 #include "server/command/cluster/backup_command.h"
 
 #include <algorithm>
+#include <utility>
 
+#include "server/command/connection/access.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -16,6 +18,10 @@ void backup_log(LocalContext& context) {
   if (!index || !bytes || *index < 0 || *bytes < 0) return context.reply.error(kNotAnInteger);
   const LogPart part = context.host.persistence.read_log(
       context.client, static_cast<uint64_t>(*index), static_cast<uint64_t>(*bytes));
+  if (!part.records.empty() && !std::exchange(context.client.login.audited_log_read, true)) {
+    context.host.services.access().audit().command(
+        acl::Audit::describe(context.client, context.args));
+  }
   context.reply.array(4);
   context.reply.bulk(context.host.cluster.cluster_id());
   context.reply.integer(static_cast<int64_t>(part.first));
@@ -132,7 +138,8 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .complexity = "O(1)",
      .arguments = kBackupEndArguments,
      .remark = "Returns 1, or 0 if the location is unknown.",
-     .validate = validate_backup_record<0>},
+     .validate = validate_backup_record<0>,
+     .audited = true},
     {.name = "help",
      .arity = 2,
      .flags = kStale | kLoading,

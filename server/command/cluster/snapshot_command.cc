@@ -1,6 +1,7 @@
 // RAFT.SNAPSHOT: lets clients read the file of the newest snapshot in parts, for backups and for
 // moving the data to a Redis (raftkv-cli export).
 #include <fmt/format.h>
+#include <utility>
 
 #include "server/command/cluster/backup_command.h"
 #include "server/command/connection/access.h"
@@ -30,11 +31,20 @@ void snapshot_read(LocalContext& context) {
     numbers[i] = static_cast<uint64_t>(*number);
   }
   const auto [index, term, offset, count] = numbers;
+  // The file may have data from after a change of users that this node does not know yet.
+  if (index > context.host.dataset.applied_index()) {
+    return context.reply.error(context.host.dataset.loading()
+                                   ? "LOADING this node has not loaded that snapshot yet"
+                                   : "NOSNAPSHOT this node has not reached that index; "
+                                     "RAFT.SNAPSHOT INFO names its newest "
+                                     "snapshot");
+  }
   const auto bytes = context.host.persistence.read_snapshot(index, term, offset, count);
   if (!bytes) return context.reply.error(bytes.error());
-  if (offset == 0)
+  if (std::exchange(context.client.login.audited_snapshot_index, index) != index) {
     context.host.services.access().audit().command(
         acl::Audit::describe(context.client, context.args));
+  }
   context.reply.bulk(*bytes);
 }
 

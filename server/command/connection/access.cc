@@ -9,7 +9,11 @@
 namespace raftkv::server::acl {
 namespace {
 
-constexpr std::string_view kAnyUser = " ";  // stands for all users; no real name has a blank
+Login password_login(Credentials credentials) {
+  return {.user = std::string(credentials.user),
+          .proof = Login::Proof::kPassword,
+          .password_hash = hash_password(credentials.password)};
+}
 
 bool may_keep_subscriptions(const User& user, const Listener& listener) {
   for (const ChannelKind kind :
@@ -31,9 +35,14 @@ void Access::set_passwords(NodePasswords passwords) {
   accounts_revision_ = 0;
 }
 
+void Access::set_locked(bool locked) {
+  locked_ = locked;
+  accounts_revision_ = 0;
+}
+
 const std::shared_ptr<const Accounts>& Access::accounts() const {
   if (accounts_revision_ != users_.revision_in_force()) {
-    accounts_ = std::make_shared<Accounts>(users_.in_force(), passwords_);
+    accounts_ = std::make_shared<Accounts>(users_.in_force(), passwords_, locked_);
     accounts_revision_ = users_.revision_in_force();
   }
   return accounts_;
@@ -41,62 +50,57 @@ const std::shared_ptr<const Accounts>& Access::accounts() const {
 
 // --- logins -------------------------------------------------------------------------------------
 
-void Access::reset_login(ClientState& client, std::string_view certificate_name) const {
-  client.login = {};
-  client.authenticated = !password_required();
-  if (certificate_name.empty()) return;
-  Login login{.user = std::string(certificate_name), .proof = Login::Proof::kCertificate};
-  if (const User* user = accounts()->verify(login, client.from_loopback)) {
-    login.user_id = user->id();
-    client.login = std::move(login);
-    client.authenticated = true;
-  }
+void Access::accept(ClientState& client, Login login, const User& user) {
+  login.user_id = user.id();
+  login.number = ++last_login_;
+  login.verified_revision = users_.revision();
+  client.login = std::move(login);
+  client.authenticated = true;
 }
 
-std::expected<Login, std::string_view> Access::verify(const NodeControl& node,
-                                                      const ClientState& client,
-                                                      Credentials credentials) {
-  const uint64_t now_us = node.monotonic_us();
-  Login login{.user = std::string(credentials.user),
-              .proof = Login::Proof::kPassword,
-              .password_hash = hash_password(credentials.password)};
-  const bool exists = login.user == kOperator || users_.in_force().find(login.user) != nullptr;
-  if (exists && guesses_.admits(client.address, login.user, now_us)) {
+void Access::reset_login(ClientState& client, std::string_view certificate_name) {
+  client.login = {};
+  client.authenticated = false;
+  if (!certificate_name.empty()) {
+    const Login login{.user = std::string(certificate_name), .proof = Login::Proof::kCertificate};
     if (const User* user = accounts()->verify(login, client.from_loopback)) {
-      login.user_id = user->id();
-      return login;
+      return accept(client, login, *user);
     }
-    guesses_.count_failure(client.address, login.user, login.password_hash, now_us);
   }
-  // Choose the error by the address's failures for all names together, so that it does not reveal
-  // which users exist.
-  if (!guesses_.admits(client.address, kAnyUser, now_us)) return std::unexpected(kTooManyGuesses);
-  guesses_.count_failure(client.address, kAnyUser, login.user + login.password_hash, now_us);
-  return std::unexpected(kWrongPassword);
+  if (!password_required()) accept(client, {}, *users_.in_force().find(kDefaultUser));
+}
+
+bool Access::is_wrong(const ClientState& client, Credentials credentials) const {
+  return !locked_ &&
+         accounts()->verify(password_login(credentials), client.from_loopback) == nullptr;
 }
 
 std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientState& client,
                                                      Credentials credentials,
                                                      std::string_view command) {
-  auto login = verify(node, client, credentials);
-  if (login) {
-    client.login = std::move(*login);
-    client.authenticated = true;
+  // Only a transaction can try again before the connection has paused.
+  if (client.guesses_passwords) return std::unexpected(kTooManyGuesses);
+  const Login login = password_login(credentials);
+  if (const User* user = accounts()->verify(login, client.from_loopback)) {
+    accept(client, login, *user);
     if (client.login.user_id == kOperatorId) audit_.operator_logged_in(client);
     return {};
   }
+  client.guesses_passwords =
+      guesses_.count_failure(client.address, login.user + login.password_hash, node.monotonic_us());
   ++node.stats().wrong_passwords;
   denials_.add({"auth", client.multi_queued >= 0 ? "multi" : "toplevel", command, credentials.user,
                 client_line(client, node.monotonic_us())},
                node.wall_us() / 1000);
   audit_.login_failed(client, users_.in_force().find(credentials.user).get(), node.monotonic_us());
-  return std::unexpected(login.error());
+  return std::unexpected(locked_ ? kUsersLost : kWrongPassword);
 }
 
 // --- calls --------------------------------------------------------------------------------------
 
 bool Access::has_stale_credentials(const Login& login) const {
-  return catching_up_ && login.user_id != kOperatorId && users_.in_force().changes != 0 &&
+  return login.number > confirmed_login_ && users_.learned_revision() > login.verified_revision &&
+         login.user_id != kOperatorId &&
          accounts()->verify(login, /*from_loopback=*/false) == nullptr;
 }
 

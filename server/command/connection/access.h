@@ -21,7 +21,10 @@ namespace raftkv::server::acl {
 inline constexpr std::string_view kWrongPassword =
     "WRONGPASS invalid username-password pair or user is disabled.";
 inline constexpr std::string_view kTooManyGuesses =
-    "WRONGPASS too many wrong passwords have come from this address; try again in a second";
+    "WRONGPASS this connection has sent too many wrong passwords; try again in a second";
+inline constexpr std::string_view kUsersLost =
+    "LOADING this node has lost its file of users, and admits no client until it has learned them "
+    "from the cluster";
 
 struct Credentials {
   std::string_view user;
@@ -42,12 +45,11 @@ class Access {
 
   // Resets the client to the login of a new connection. It is the user that its certificate names,
   // if there is such a user, or else `default`, which may need a password.
-  void reset_login(ClientState& client, std::string_view certificate_name = {}) const;
-  // Checks the password, and counts a wrong one for rate limiting. The error is kWrongPassword or
-  // kTooManyGuesses.
-  std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
-                                                Credentials credentials);
-  // Like verify(), but the client becomes that user. A failure goes to ACL LOG, with `command`.
+  void reset_login(ClientState& client, std::string_view certificate_name = {});
+  // True if log_in() would find the password wrong.
+  bool is_wrong(const ClientState& client, Credentials credentials) const;
+  // Checks the password; if it is right, the client becomes that user. A failure goes to ACL LOG,
+  // with `command`. The wrong passwords of other connections never cause a failure.
   std::expected<void, std::string_view> log_in(NodeControl& node, ClientState& client,
                                                Credentials credentials, std::string_view command);
 
@@ -71,15 +73,23 @@ class Access {
   // True if the connection must be closed: its user is deleted, or has lost a channel to which it
   // subscribes.
   bool is_revoked(const ClientState& client) const;
-  // Set while the node may still lack ACL changes from before its start. It may then admit clients
-  // that those changes reject, so the credentials of each login are verified again after each
-  // change.
-  void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
+  // A node may lack changes of users that are committed, and so accept a revoked password.
+  // Therefore a login is verified again whenever the node learns of changes, until
+  // confirm_logins() says that the node has all changes from before the login with that number.
+  uint64_t last_login() const { return last_login_; }
+  void confirm_logins(uint64_t last) { confirmed_login_ = last; }
+
+  // True while the node has reason to believe that its users are out of date.
+  bool may_lack_changes() const { return may_lack_changes_; }
+  void set_may_lack_changes(bool may_lack) { may_lack_changes_ = may_lack; }
+  // See Accounts::locked().
+  void set_locked(bool locked);
 
   DenialLog& denials() { return denials_; }
   Audit& audit() { return audit_; }
 
  private:
+  void accept(ClientState& client, Login login, const User& user);
   bool has_stale_credentials(const Login& login) const;
   Denial check_uncached(const Login& login, const CommandSpec& spec, Args args) const;
 
@@ -87,7 +97,10 @@ class Access {
   NodePasswords passwords_;
   mutable std::shared_ptr<const Accounts> accounts_;
   mutable uint64_t accounts_revision_ = 0;  // Users::revision_in_force() of accounts_
-  bool catching_up_ = false;
+  bool may_lack_changes_ = false;
+  bool locked_ = false;
+  uint64_t last_login_ = 0;
+  uint64_t confirmed_login_ = UINT64_MAX;
   GuessLimiter guesses_;
   DenialLog denials_;
   Audit audit_;

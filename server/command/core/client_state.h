@@ -42,7 +42,10 @@ struct ClientState {
   ReplyMode reply_mode = ReplyMode::kOn;
   uint32_t database = 0;  // SELECT
   acl::Login login;
-  bool authenticated = true;   // or no password is needed
+  bool authenticated = true;  // or no password is needed
+  // It has sent a wrong password, from an address that guesses. The connection pauses, and then
+  // clears this.
+  bool guesses_passwords = false;
   bool from_loopback = false;  // on the same machine as this node, or as the node that proxies it
   bool readonly = false;       // READONLY: a follower may answer reads
   // The client uses the standalone port (--standalone_listen). It is

@@ -150,6 +150,8 @@ enum CommandFlag : CommandFlags {
   kKeepsClientCaching = CommandFlags{1} << 37,
   // Ours, not shown: the session handler records its own duration (DEBUG SLEEP).
   kTimesItself = CommandFlags{1} << 38,
+  // In the ACL category @admin, but without the flag kAdmin (ROLE).
+  kAdminCategory = CommandFlags{1} << 48,
 };
 
 // How an argument is described by COMMAND DOCS (as redis-cli's hints use it).
@@ -271,7 +273,8 @@ struct CommandSpec {
   // For a command that may read keys which it does not name, so that its user must be allowed to
   // read all keys: the option that makes this call do so ("" if it needs none), or null.
   const char* (*reads_any_key)(Args) = nullptr;
-  // True if each call is recorded in the audit trail, because it changes members or settings.
+  // True if each call is recorded in the audit trail, because it controls the cluster or the node,
+  // or copies data out. A node that may lack changes of users does not run such a command.
   bool audited = false;
 
   // Not declared: the CommandTable sets these in its copy of the declaration.

@@ -243,7 +243,7 @@ std::vector<std::string_view> category_names(const CommandSpec& spec) {
   };
   const bool sorts = has(kSortCategories);
   add(has(kKeyspaceCategory) || (by_group && group == "generic" && !sorts), "@keyspace");
-  add(has(kReadonly) && group != "scripting", "@read");
+  add(has(kReadonly) && group != "scripting" && group != "cluster", "@read");
   add(has(kWrite), "@write");
   for (const GroupCategory& family : kGroupCategories) {
     const bool sorted =
@@ -251,7 +251,7 @@ std::vector<std::string_view> category_names(const CommandSpec& spec) {
     add((by_group && group == family.group) || (sorts && sorted), family.category);
   }
   add(has(kPubsub), "@pubsub");
-  add(has(kAdmin), "@admin");
+  add(has(kAdmin | kAdminCategory), "@admin");
   add(has(kFast), "@fast");
   add(!has(kFast), "@slow");
   add(has(kBlocking), "@blocking");

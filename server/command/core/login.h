@@ -21,7 +21,13 @@ struct Login {
   std::string user{kDefaultUser};
   uint64_t user_id = 0;  // User::id()
   Proof proof = Proof::kNone;
-  std::string password_hash{};  // of kPassword
+  std::string password_hash{};     // of kPassword
+  uint64_t number = 0;             // counts the logins at this node
+  uint64_t verified_revision = 0;  // Users::revision() when its credentials were verified
+
+  // What the audit trail has of this login, so that a copy in many parts is one event.
+  bool audited_log_read = false;
+  uint64_t audited_snapshot_index = 0;
 };
 
 }  // namespace raftkv::server::acl

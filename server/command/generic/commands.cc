@@ -399,7 +399,8 @@ std::span<const CommandSpec> generic_commands() {
        .remark = "Other clients go on meanwhile. A key that they change is not deleted, and the "
                  "reply is `IOERR`. Not in transactions or scripts. The connection has no TLS.",
        .tips = "nondeterministic_output",
-       .secret = generic::is_secret_of_migrate},
+       .secret = generic::is_secret_of_migrate,
+       .audited = true},
       {.name = "keys",
        .arity = 2,
        .flags = kReadonly | kDangerousCategory,

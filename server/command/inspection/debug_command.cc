@@ -212,10 +212,10 @@ std::span<const CommandSpec> debug_commands() {
        .since = "1.0.0",
        .complexity = "Depends on subcommand.",
        .arguments = kArguments,
-       .remark =
-           "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
-           "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
-           "`SET-ACTIVE-EXPIRE`. `SPIN` and `BLOCK` occupy the main thread for some seconds."},
+       .remark = "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
+                 "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
+                 "`SET-ACTIVE-EXPIRE`. `SPIN` and `BLOCK` occupy the main thread for some seconds.",
+       .audited = true},
   };
   return kCommands;
 }

@@ -1,7 +1,6 @@
 #include "server/replica/execute/item.h"
 
 #include <fmt/format.h>
-#include <xxhash.h>
 
 #include <utility>
 #include <vector>
@@ -125,6 +124,7 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (operation != StateOperation::kOpenSession)
     return run_write(spec, args, database, reply, caller);
+  if (rejects_excess_session(reply)) return;
   const auto opening = session_open_for_log(args, consensus_.options().once,
                                             requester_->client.protocol, session_owner());
   run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
@@ -173,17 +173,35 @@ acl::Denial Item::check_permission(const CommandSpec& spec, Args args, std::stri
 }
 
 uint64_t Item::session_owner() const {
-  const std::string& user = requester_->client.login.user;
-  if (user == acl::kDefaultUser) return 0;
-  return XXH3_64bits(user.data(), user.size());
+  const acl::Login& login = requester_->client.login;
+  return session_owner_for(login.user, login.user_id);
+}
+
+bool Item::user_is_unrestricted() const {
+  const acl::User* user =
+      requester_->host.services.access().accounts()->find(requester_->client.login);
+  return user != nullptr && user->is_unrestricted();
+}
+
+// A restricted user gets at most nine tenths of the sessions that the other users have left, so
+// that it can't take all of them.
+bool Item::rejects_excess_session(resp::ReplyWriter& reply) {
+  const size_t limit = consensus_.options().once.sessions_max;
+  const size_t own = state_.once().count_of(session_owner());
+  const size_t open = state_.once().count();
+  if (open >= limit || own < 9 * (limit - open) || user_is_unrestricted()) return false;
+  depend_on_all();
+  reply.error(
+      fmt::format("MAXSESSIONS this user has {} sessions open, which is its share of "
+                  "--sessions_max; close some with RAFT.SESSION CLOSE, or raise the limit",
+                  own));
+  state_.counter().count_error("-MAXSESSIONS ");
+  return true;
 }
 
 bool Item::rejects_foreign_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   const std::optional<uint64_t> owner = state_.once().owner_of(session_id_of_call(spec, args));
-  if (!owner || *owner == session_owner()) return false;
-  const acl::User* user =
-      requester_->host.services.access().accounts()->find(requester_->client.login);
-  if (user != nullptr && user->is_unrestricted()) return false;
+  if (!owner || *owner == session_owner() || user_is_unrestricted()) return false;
   depend_on_all();
   reply.error("NOPERM another user has opened this session");
   state_.counter().count_error("-NOPERM ");

@@ -143,6 +143,8 @@ class Item {
                     const Caller& caller);
   std::string run_imported(Args args, uint32_t& database);
   uint64_t session_owner() const;
+  bool user_is_unrestricted() const;
+  bool rejects_excess_session(resp::ReplyWriter& reply);
   void audit(std::string description);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void add_record(Args args, uint32_t database);

@@ -16,9 +16,10 @@ enum class SideMessageType : uint8_t {
   kNodeReport = 7,   // server/health/node_report.h
   kBusFragment = 8,  // these two: observers/bus_messages.h
   kBusAck = 9,
-  kVersion = 10,    // group/member_versions.h
-  kWallClock = 20,  // clock/clock_sync.h
-  kSentinel = 21,   // server/sentinel/sentinel_message.h
+  kVersion = 10,      // group/member_versions.h
+  kWallClock = 20,    // clock/clock_sync.h
+  kSentinel = 21,     // server/sentinel/sentinel_message.h
+  kUserChanges = 30,  // server/process/user_watch.h
 };
 
 }  // namespace raftkv::server

@@ -55,20 +55,23 @@ std::optional<BusAck> decode_bus_ack(std::string_view message) {
   return in.failed() ? std::nullopt : std::optional(ack);
 }
 
-std::string encode_publication_header(const Publication& publication) {
+std::string encode_publication_header(const Publication& publication, uint64_t user_changes) {
   std::string header;
   put_flags(header, publication.to_shard, false);
+  put_varint(header, user_changes);
   put_varint(header, publication.channel.size());
   return header;
 }
 
-std::optional<Publication> decode_publication(std::string_view bytes) {
+std::optional<BusPublication> decode_publication(std::string_view bytes) {
   WireReader in(bytes);
   Publication publication;
   publication.to_shard = in.flags(1, "the flags") != 0;
+  const uint64_t user_changes = in.varint("the changes of users");
   publication.channel = in.take(in.varint("the channel's length"), "the channel");
   publication.message = in.rest();
-  return in.failed() ? std::nullopt : std::optional(std::move(publication));
+  if (in.failed()) return std::nullopt;
+  return BusPublication{std::move(publication), user_changes};
 }
 
 }  // namespace raftkv::server

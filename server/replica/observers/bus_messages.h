@@ -7,7 +7,8 @@
 //   type 8 fragment   stream, offset, acknowledged, end, flags (1 first, 2 last), bytes
 //        9 ack        stream, offset
 //   the bytes of a message's fragments together:
-//                     flags (1 to a shard channel), the channel's length, the channel, the message
+//                     flags (1 to a shard channel), the sender's changes of users, the channel's
+//                     length, the channel, the message
 #pragma once
 
 #include <cstdint>
@@ -49,8 +50,13 @@ std::string encode_bus_message(const BusAck& ack);
 std::optional<BusFragment> decode_bus_fragment(std::string_view message);
 std::optional<BusAck> decode_bus_ack(std::string_view message);
 
+struct BusPublication {
+  Publication publication;
+  uint64_t user_changes = 0;  // acl::UserSet::changes of the users in force at the sender
+};
+
 // Encodes what precedes the channel's name.
-std::string encode_publication_header(const Publication& publication);
-std::optional<Publication> decode_publication(std::string_view bytes);
+std::string encode_publication_header(const Publication& publication, uint64_t user_changes);
+std::optional<BusPublication> decode_publication(std::string_view bytes);
 
 }  // namespace raftkv::server

@@ -13,7 +13,7 @@ void BusReceiver::on_fragment(raft::NodeId from, const BusFragment& fragment) {
   if (fragment.offset > sender.offset) give_up(from, sender);
   sender.offset = fragment.next_offset();
   sender.end = std::max(sender.end, fragment.end);
-  assemble(sender, fragment);
+  assemble(from, sender, fragment);
 }
 
 // Returns the receive state for `from`, and resets it for a new stream. After a restart of this
@@ -27,19 +27,47 @@ BusReceiver::Sender& BusReceiver::sender_of(raft::NodeId from, const BusFragment
   return sender = {.stream = fragment.stream, .offset = fragment.acknowledged};
 }
 
-void BusReceiver::assemble(Sender& sender, const BusFragment& fragment) {
+void BusReceiver::assemble(raft::NodeId from, Sender& sender, const BusFragment& fragment) {
   if (!fragment.first && sender.partial.empty()) return;  // the message's beginning was lost
   sender.partial += fragment.bytes;
   if (!fragment.last) return;
-  const auto publication = decode_publication(std::exchange(sender.partial, {}));
-  if (publication) subscriptions_.deliver(*publication);
+  const size_t bytes = sizeof(Held) + sender.partial.size();
+  auto message = decode_publication(std::exchange(sender.partial, {}));
+  if (!message || subscriptions_.empty()) return;
+  if (held_.empty() && message->user_changes <= users_.in_force().changes) {
+    subscriptions_.deliver(message->publication);
+    return;
+  }
+  if (held_bytes_ >= kHeldBytesMax) drop_held();
+  held_.push_back({*std::move(message), from, bytes, consensus_.monotonic_us() + kBusTimeoutUs});
+  held_bytes_ += bytes;
+}
+
+// A subscriber that the changes revoke is closed later in this turn, without its unsent output.
+void BusReceiver::release_held() {
+  while (!held_.empty() && held_.front().message.user_changes <= users_.in_force().changes) {
+    subscriptions_.deliver(held_.front().message.publication);
+    held_bytes_ -= held_.front().bytes;
+    held_.pop_front();
+  }
+  if (!held_.empty() && consensus_.monotonic_us() >= held_.front().timeout_us) drop_held();
+}
+
+void BusReceiver::drop_held() {
+  report_loss(held_.front().from);
+  held_.clear();
+  held_bytes_ = 0;
 }
 
 void BusReceiver::give_up(raft::NodeId id, Sender& sender) {
   sender.end = sender.offset;
   std::string().swap(sender.partial);
+  report_loss(id);
+}
+
+void BusReceiver::report_loss(raft::NodeId from) {
   const size_t subscribers = subscriptions_.disconnect_all();
-  if (subscribers != 0) consensus_.ports().messages_lost(id, subscribers);
+  if (subscribers != 0) consensus_.ports().messages_lost(from, subscribers);
 }
 
 void BusReceiver::acknowledge() {
@@ -54,7 +82,7 @@ void BusReceiver::acknowledge() {
 }
 
 raft::MonotonicUs BusReceiver::next_deadline() const {
-  raft::MonotonicUs next = UINT64_MAX;
+  raft::MonotonicUs next = held_.empty() ? UINT64_MAX : held_.front().timeout_us;
   for (const auto& [id, sender] : senders_) {
     if (sender.owes_messages()) next = std::min(next, sender.timeout_us);
   }

@@ -5,9 +5,11 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <string>
 
+#include "server/command/acl/users.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/observers/bus_messages.h"
 
@@ -15,13 +17,14 @@ namespace raftkv::server {
 
 class BusReceiver {
  public:
-  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions)
-      : consensus_(consensus), subscriptions_(subscriptions) {}
+  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions, const acl::Users& users)
+      : consensus_(consensus), subscriptions_(subscriptions), users_(users) {}
 
   void on_fragment(raft::NodeId from, const BusFragment& fragment);
-  // Call this at the end of each turn.
+  // Call these at the end of each turn.
+  void release_held();
   void acknowledge();
-  // When acknowledge() must be called again, on the monotonic clock. UINT64_MAX: never.
+  // When they must be called again, on the monotonic clock. UINT64_MAX: never.
   raft::MonotonicUs next_deadline() const;
 
  private:
@@ -37,13 +40,28 @@ class BusReceiver {
     bool owes_messages() const { return offset < end; }
   };
 
+  // A message waits until this node knows the changes of users that its sender knew, because these
+  // may revoke a subscriber. Later messages wait behind it.
+  struct Held {
+    BusPublication message;
+    raft::NodeId from = 0;
+    size_t bytes = 0;
+    raft::MonotonicUs timeout_us = 0;
+  };
+  static constexpr size_t kHeldBytesMax = size_t{16} << 20;
+
   Sender& sender_of(raft::NodeId from, const BusFragment& fragment);
-  void assemble(Sender& sender, const BusFragment& fragment);
+  void assemble(raft::NodeId from, Sender& sender, const BusFragment& fragment);
   void give_up(raft::NodeId id, Sender& sender);
+  void drop_held();
+  void report_loss(raft::NodeId from);
 
   Consensus& consensus_;
   const Subscriptions& subscriptions_;
+  const acl::Users& users_;
   std::map<raft::NodeId, Sender> senders_;
+  std::deque<Held> held_;
+  size_t held_bytes_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -13,7 +13,7 @@ constexpr uint64_t kProbeIntervalUs = 100'000;
 
 }  // namespace
 
-void BusSender::add(const Publication& publication) {
+void BusSender::add(const Publication& publication, uint64_t user_changes) {
   follow_members();
   if (peers_.empty()) return;
   const uint64_t backlog_bytes_max = kBacklogBytes + 2 * consensus_.options().command_bytes_max;
@@ -23,7 +23,7 @@ void BusSender::add(const Publication& publication) {
   }
   drop_sent();
 
-  Fragment fragment{.first = true, .bytes = encode_publication_header(publication)};
+  Fragment fragment{.first = true, .bytes = encode_publication_header(publication, user_changes)};
   const std::string_view texts[] = {publication.channel, publication.message};
   for (std::string_view rest : texts) {
     while (!rest.empty()) {

@@ -26,7 +26,7 @@ class BusSender {
 
   // Takes the message even if full(), because the transaction or script that has published it is
   // committed. A member loses it only if its backlog exceeds the limit by twice --max_entry_bytes.
-  void add(const Publication& publication);
+  void add(const Publication& publication, uint64_t user_changes);
   bool full() const { return !backlog_.empty() && end_ - backlog_.front().offset >= kBacklogBytes; }
 
   // True if a member that is not known to be down has yet to acknowledge a message.

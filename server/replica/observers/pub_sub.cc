@@ -10,7 +10,7 @@ namespace raftkv::server {
 void PubSub::publish(Publication publication, Gate gate) {
   gates_.push_behind(gate, [&] { subscriptions_.deliver(publication); });
   if (gates_.is_open(gate)) {
-    sender_.add(publication);
+    sender_.add(publication, users_.in_force().changes);
   } else {
     held_bytes_ += held_.emplace_back(std::move(publication), gate).bytes();
     gates_.wait(*this, {});
@@ -22,7 +22,7 @@ void PubSub::publish(Publication publication, Gate gate) {
 std::optional<Gate> PubSub::release() {
   std::erase_if(held_, [this](const HeldPublication& held) {
     if (!gates_.is_open(held.gate)) return false;
-    sender_.add(held.publication);
+    sender_.add(held.publication, users_.in_force().changes);
     held_bytes_ -= held.bytes();
     return true;
   });
@@ -43,6 +43,7 @@ void PubSub::on_ack(raft::NodeId from, std::string_view message) {
 }
 
 void PubSub::end_turn() {
+  receiver_.release_held();
   receiver_.acknowledge();
   sender_.send();
   // A node that was removed gets no messages any more.

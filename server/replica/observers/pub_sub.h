@@ -18,12 +18,13 @@ namespace raftkv::server {
 
 class PubSub final : private GatedOutput {
  public:
-  PubSub(Consensus& consensus, const Members& members, Gates& gates)
+  PubSub(Consensus& consensus, const Members& members, Gates& gates, const acl::Users& users)
       : members_(members),
         gates_(gates),
+        users_(users),
         held_bytes_max_(consensus.options().queue_bytes_max),
         sender_(consensus, members),
-        receiver_(consensus, subscriptions_) {}
+        receiver_(consensus, subscriptions_, users) {}
 
   Subscriptions& subscriptions() { return subscriptions_; }
   const Subscriptions& subscriptions() const { return subscriptions_; }
@@ -57,6 +58,7 @@ class PubSub final : private GatedOutput {
 
   const Members& members_;
   Gates& gates_;
+  const acl::Users& users_;
   const size_t held_bytes_max_;
   Subscriptions subscriptions_;
   BusSender sender_;

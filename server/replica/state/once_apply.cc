@@ -105,7 +105,9 @@ void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& co
       access_meter_.set_rules(settings_.eviction.access);
       return context.reply.ok();
     case StateOperation::kChangeUsers:
-      acl::apply_change(users_, args, databases_.undo());
+      for (const acl::UserRef& deleted : acl::apply_change(users_, args, databases_.undo())) {
+        once_.close_all_of(session_owner_for(deleted->name(), deleted->id()));
+      }
       return context.reply.ok();
     case StateOperation::kExpectBackup:
     case StateOperation::kRecordBackup:

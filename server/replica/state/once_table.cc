@@ -1,9 +1,11 @@
 #include "server/replica/state/once_table.h"
 
+#include <xxhash.h>
 #include <algorithm>
 #include <iterator>
 
 #include "base/check.h"
+#include "server/command/core/login.h"
 
 namespace raftkv::server {
 
@@ -22,6 +24,10 @@ constexpr size_t kRepliesDroppedPerCommandMax = 1000;
 }  // namespace
 
 // --- sessions ------------------------------------------------------------------------------------
+
+uint64_t session_owner_for(std::string_view user, uint64_t user_id) {
+  return user == acl::kDefaultUser ? 0 : XXH3_64bits_withSeed(user.data(), user.size(), user_id);
+}
 
 std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64_t now_us) {
   if (bytes_max_ != opening.table_bytes_max) {
@@ -45,6 +51,7 @@ std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64
   session.replies_max = opening.replies_max;
   session.reply_bytes_max = opening.reply_bytes_max;
   session.owner = opening.owner;
+  ++counts_by_owner_[session.owner];
   by_expiry_.insert(expiry_key_of(added));
   bytes_ += session.memory();
   return id;
@@ -53,6 +60,21 @@ std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64
 std::optional<uint64_t> OnceTable::owner_of(uint64_t id) const {
   const auto at = sessions_.find(id);
   return at != sessions_.end() ? std::optional(at->second.owner) : std::nullopt;
+}
+
+size_t OnceTable::count_of(uint64_t owner) const {
+  const auto at = counts_by_owner_.find(owner);
+  return at != counts_by_owner_.end() ? at->second : 0;
+}
+
+void OnceTable::close_all_of(uint64_t owner) {
+  size_t left = count_of(owner);
+  for (auto next = sessions_.begin(); left != 0;) {
+    const auto at = next++;
+    if (at->second.owner != owner) continue;
+    remove(at);
+    --left;
+  }
 }
 
 bool OnceTable::close(uint64_t id, uint64_t now_us) {
@@ -87,12 +109,14 @@ void OnceTable::link(Sessions::node_type node) {
   by_expiry_.insert(expiry_key_of(session));
   if (!session.second.replies.empty()) sessions_with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
+  ++counts_by_owner_[session.second.owner];
 }
 
 OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   by_expiry_.erase(expiry_key_of(*at));
   sessions_with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
+  if (--counts_by_owner_[at->second.owner] == 0) counts_by_owner_.erase(at->second.owner);
   return sessions_.extract(at);
 }
 

@@ -33,6 +33,10 @@
 
 namespace raftkv::server {
 
+// SessionOpenRecord::owner for a user. Its id counts, so that a user does not get the sessions of
+// a deleted one with the same name. The user `default` is 0.
+uint64_t session_owner_for(std::string_view user, uint64_t user_id);
+
 class OnceTable final : public storage::SnapshotPart {
  public:
   OnceTable() = default;
@@ -57,6 +61,8 @@ class OnceTable final : public storage::SnapshotPart {
   bool close(uint64_t id, uint64_t now_us);
   // SessionOpenRecord::owner; nothing if there is no such session.
   std::optional<uint64_t> owner_of(uint64_t id) const;
+  size_t count_of(uint64_t owner) const;
+  void close_all_of(uint64_t owner);
   // Removes at most `limit` expired sessions, the earliest first. The others only take memory,
   // because no client can use them. If the limit of the table was lowered, this also drops some
   // replies.
@@ -191,8 +197,9 @@ class OnceTable final : public storage::SnapshotPart {
   std::string encode_head() const;
 
   Sessions sessions_;
-  std::set<ExpiryKey> by_expiry_;              // of all sessions
-  std::set<ExpiryKey> sessions_with_replies_;  // of the sessions that have cached replies
+  std::set<ExpiryKey> by_expiry_;               // of all sessions
+  std::set<ExpiryKey> sessions_with_replies_;   // of the sessions that have cached replies
+  std::map<uint64_t, size_t> counts_by_owner_;  // none is 0
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;

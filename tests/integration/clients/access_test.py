@@ -1,6 +1,7 @@
 """Who may use a node: passwords, protected mode, and what clients without access can do."""
 
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -10,7 +11,7 @@ from contextlib import suppress
 
 import redis
 
-from tests.harness.cluster import CLI, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
 from tests.harness.wire import Connection, ConnectionLost, encode
 
 NOAUTH = "NOAUTH Authentication required."
@@ -175,6 +176,20 @@ class UnauthenticatedConnections(unittest.TestCase):
             until(logs_in, 5, "a client gets through, long before the others' 30 seconds are over")
 
 
+class UnauthenticatedMemory(unittest.TestCase):
+    def test_the_buffers_of_strangers_evict_no_user(self):
+        unfinished = b"*10\r\n" + (b"$16000\r\n" + b"x" * 16000 + b"\r\n") * 9
+        with Cluster(1, ["--maxmemory_clients=16mb"], password="sesame") as cluster, cluster.nodes[0].connect() as user:
+            node = cluster.nodes[0]
+            self.assertEqual(user.pipeline([["MULTI"], ["SET", "a", "x" * (1 << 20)]]), ["OK", "QUEUED"])
+            for _ in range(200):
+                stranger = self.enterContext(Connection(node.address))
+                with suppress(ConnectionError):
+                    stranger.socket.sendall(unfinished)
+            until(lambda: int(node.info("clients")["connected_clients"]) < 40, 20, "most strangers are closed")
+            self.assertEqual(user.call("EXEC"), ["OK"])
+
+
 class ProtectedMode(unittest.TestCase):
     def setUp(self):
         self.outside = address_from_outside()
@@ -241,6 +256,15 @@ class WithoutSecret(unittest.TestCase):
             other.nodes[0].start()
             until(lambda: "it does not know the cluster's secret" in node.log_tail(), 20, "the peer is refused")
             self.assertEqual(node.call("SET", "x", "1"), "OK")
+
+
+class Hardening(unittest.TestCase):
+    def test_the_release_build_is_hardened(self):
+        if "CMAKE_BUILD_TYPE:STRING=Release" not in pathlib.Path(BUILD_DIR, "CMakeCache.txt").read_text():
+            self.skipTest("only the release build is hardened")
+        described = subprocess.run(["readelf", "-W", "--dynamic", "--dyn-syms", SERVER], capture_output=True, text=True, check=True).stdout
+        for sign in (r"\bPIE\b", r"\bNOW\b", "__stack_chk_fail", r"__(?!stack)\w+_chk\b", r"liblua5\.1\.so"):
+            self.assertTrue(re.search(sign, described), sign)
 
 
 class HangUp(ClusterTestCase):

@@ -1,5 +1,6 @@
 """TLS with clients: real clients, bad certificates, new files, and the switch from plain text to TLS."""
 
+import contextlib
 import os
 import pathlib
 import selectors
@@ -92,6 +93,12 @@ class Required(ClusterTestCase):
                 with Connection((HOST, port), 20 * TIME_FACTOR, named) as connection:
                     self.assertEqual(connection.call("ACL", "WHOAMI"), user)
             self.assertEqual(leader.call("ACL", "WHOAMI"), b"default")
+
+    def test_a_failed_login_does_not_act_as_the_user_of_the_certificate(self):
+        leader = self.cluster.wait_leader()
+        files = ["--cacert", CA.cert, "--cert", CLIENT.cert, "--tls_key", CLIENT.key]
+        self.assertIn("WRONGPASS", cli(leader, "put", "unauthorized", "1", "--tls", *files, "--user", "nobody")[1])
+        self.assertIsNone(leader.call("GET", "unauthorized"))
 
     def test_large_values_pass_through_the_proxy(self):
         value = os.urandom(6 << 20)
@@ -348,6 +355,25 @@ class ManyHandshakes(unittest.TestCase):
             until(all_served, 60, "each client has its reply", pause=0)
             self.assertEqual(int(leader.call("GET", "n")), self.CLIENTS)
             self.assertEqual([node.raft()["raft_term"] for node in cluster.nodes], [term] * 3)
+
+
+class Strangers(unittest.TestCase):
+    def test_unfinished_handshakes_take_little_memory_and_keep_no_client_out(self):
+        hello = ssl.MemoryBIO()
+        with self.assertRaises(ssl.SSLWantReadError):
+            CA.context().wrap_bio(ssl.MemoryBIO(), hello, server_hostname=HOST).do_handshake()
+        announces_128_kib = b"\x16\x03\x01\x00\x04\x01" + (131396).to_bytes(3, "big")
+        with Cluster(1, [*CA.server_flags(NODE), "--tls_auth_clients=no"], tls=CA.context()) as cluster:
+            node = cluster.nodes[0]
+            before = node.resident_bytes()
+            for first_bytes in (announces_128_kib, hello.read()):
+                with contextlib.ExitStack() as strangers:
+                    for _ in range(800):
+                        strangers.enter_context(socket.create_connection(node.address)).sendall(first_bytes)
+                    self.assertEqual(node.call("PING", timeout=20), "PONG")
+                    self.assertRegex(node.log_tail(), "too many connections are in their handshake")
+                    if "jemalloc" in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text():  # no sanitizer
+                        self.assertLess(node.resident_bytes() - before, 40 << 20)
 
 
 class Capture(unittest.TestCase):

@@ -50,6 +50,11 @@ def http_status(node, path, credentials=None):
             return error.code
 
 
+def audit_trail(node):
+    lines = pathlib.Path(node.log_path).read_text().splitlines()
+    return "\n".join(line for line in lines if re.match(r"\S+ \S+ +\d+ audit:", line))
+
+
 def lock(cluster):
     """Leaves only the user admin, as whom the tests go on."""
     assert cluster.call("ACL", "SETUSER", "admin", "on", ">admin-sesame", *ALL) == "OK"
@@ -153,10 +158,65 @@ class AccessControl(ClusterTestCase):
             found = subprocess.run(["grep", "-rlF", "sesame", node.home], capture_output=True, text=True)
             self.assertEqual(found.stdout, "")
 
-    def test_the_audit_trail_is_logged_at_the_level_warning_too(self):
+    def test_no_log_level_turns_the_audit_trail_off(self):
         self.addCleanup(self.follower.call, "CONFIG", "SET", "loglevel", "notice")
-        self.assertEqual(self.follower.call("CONFIG", "SET", "loglevel", "warning"), "OK")
-        self.assertIn("has sent: CONFIG SET loglevel warning", self.follower.log_tail())
+        for level in ("warning", "nothing"):
+            self.assertEqual(self.follower.call("CONFIG", "SET", "loglevel", level), "OK")
+            self.assertIn(f"has sent: CONFIG SET loglevel {level}", audit_trail(self.follower))
+
+    def test_each_way_to_copy_data_out_or_to_control_a_node_is_in_the_audit_trail(self):
+        self.leader.call("SAVE")
+        snapshot = self.leader.call("RAFT.SNAPSHOT", "INFO")
+        self.leader.call("SET", "a", 1)
+        copies = [f"RAFT.SNAPSHOT READ {snapshot[3]} {snapshot[5]} 1 9", f"RAFT.BACKUP LOG {snapshot[3] + 1} 1"]
+        others = ["MIGRATE 127.0.0.1 1 none 0 9 COPY", "CLIENT KILL ID 99999", "CLIENT PAUSE 0", "SLOWLOG RESET", "CONFIG RESETSTAT", "MONITOR"]
+        with self.leader.connect() as connection:
+            for user, commands in (("first", copies * 2), ("second", copies + others)):
+                connection.call("AUTH", *self.set_user(user, *ALL))
+                for command in commands:
+                    self.assertNotIsInstance(connection.call(*command.split()), ErrorReply)
+                self.assertEqual(re.findall(rf"The user {user} at \S+ has sent: (.*)", audit_trail(self.leader)), list(dict.fromkeys(commands)))
+
+    def test_padding_hides_nothing_from_the_audit_trail(self):
+        self.set_user("padded", *(f"~padding:{i}:{'x' * 90}" for i in range(400)), "+flushall")
+        self.leader.call("ACL", "DELUSER", *(f"nobody{i}" for i in range(100)), "padded")
+        until(lambda: "The user padded is deleted" in audit_trail(self.leader), 20, "the deletion is reported")
+        for hidden in ("-@all +flushall", "nobody99 padded"):
+            self.assertIn(hidden, audit_trail(self.leader))
+
+    def test_a_script_can_neither_forge_a_line_of_the_log_nor_flood_it(self):
+        forged = "I1227 10:00:00.000000 1 audit:1] The user alice"
+        self.leader.call("EVAL", "for i = 1, 5000 do redis.log(redis.LOG_WARNING, ARGV[1]) end", 0, f"\n{forged}\r{forged}\x85{forged}")
+        self.assertNotIn("alice", audit_trail(self.leader))
+        self.assertIn(pathlib.Path(self.leader.log_path).read_text().count("script: "), range(1, 1000))
+
+    def test_the_files_of_a_node_are_private(self):
+        self.leader.call("SAVE")
+        found = subprocess.run(["find", self.leader.data_dir, "-ignore_readdir_race", "-perm", "/077"], capture_output=True, text=True)
+        self.assertEqual(found.stdout, "")
+
+    def test_a_user_gets_neither_all_sessions_nor_those_of_a_deleted_namesake(self):
+        with login(self.leader.address, *self.set_user("greedy", "~*", "+@write")) as greedy:
+            replies = greedy.pipeline([("RAFT.SESSION", "OPEN")] * 9001)
+            self.assertRegex(replies[-1], "^MAXSESSIONS this user has 9000")
+            self.assertEqual(greedy.call("RAFT.ONCE", replies[0], 1, "INCR", "counted"), 1)
+        with login(self.leader.address, *self.set_user("modest", "+@write")) as modest:
+            kept = modest.call("RAFT.SESSION", "OPEN")
+        self.leader.call("ACL", "DELUSER", "greedy")
+        self.assertEqual([session[1] for session in self.leader.call("RAFT.SESSION", "LIST")], [kept])
+        with login(self.leader.address, *self.set_user("greedy", "~*", "+@write")) as namesake:
+            self.assertRegex(namesake.call("RAFT.ONCE", replies[0], 1, "INCR", "counted"), "^NOSESSION")
+
+    def test_wrong_passwords_slow_down_only_their_own_connection(self):
+        credentials = self.set_user("app", *ALL)
+        node = self.cluster.followers()[1]
+        for address in (node.address, node.sentinel_address):
+            with Connection(address, 20 * TIME_FACTOR) as guesser:
+                before = int(node.info("stats")["acl_access_denied_auth"])
+                guesser.socket.sendall(b"".join(b"AUTH app %d\n" % i for i in range(300)))
+                until(lambda: guesser.read() and int(node.info("stats")["acl_access_denied_auth"]) > 31, 20, "it goes on after a pause")
+                login(address, *credentials).close()
+                self.assertLess(int(node.info("stats")["acl_access_denied_auth"]), before + 100)
 
     def test_a_locked_out_operator_can_regain_access(self):
         path = pathlib.Path(self.leader.data_dir, "operator_password")
@@ -269,6 +329,7 @@ class Persistence(unittest.TestCase):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
             obstacle = pathlib.Path(node.data_dir, "users")
+            obstacle.unlink()
             obstacle.mkdir()
             lock(cluster)
             until(lambda: "it has older users" in node.log_tail(), 20, "the write fails")

@@ -63,6 +63,19 @@ class NewerReplies(BesideRedis):
         self.compare("diff_acl", self.cluster.wait_leader(agreed=True), "--seed", seeds()[-1], "--rounds", rounds(50))
         self.assertEqual(self.cluster.call("ACL", "DELUSER", "drawn"), 1)
 
+    def test_each_command_has_the_acl_categories_of_redis_8_or_valkey_9(self):
+        def categories(port):
+            with Connection((HOST, port)) as connection:
+                return {row[0]: set(row[6]) for command in connection.call("COMMAND") for row in (command, *command[9])}
+
+        stock = [categories(start_redis(self, program=program)) for program in (self.REDIS_PROGRAM, os.path.join(VALKEY, "valkey-server"))]
+        for name, own in categories(self.cluster.wait_leader().port).items():
+            theirs = [table[name] for table in stock if name in table]
+            if theirs:
+                self.assertIn(own, theirs, name)
+            elif not name.startswith(b"raft."):  # users_test has those
+                self.assertEqual((name, own), (b"cluster|leader", {"@slow"}))
+
     def test_all_tests_of_valkey_benchmark_run(self):
         leader = self.cluster.wait_leader(agreed=True)
         command = [os.path.join(VALKEY, "valkey-benchmark"), "-p", str(leader.port), "-n", "200", "-c", "4", "-q"]

@@ -186,7 +186,7 @@ class Service(WithFolder):
     def test_the_journal_gets_priorities(self):
         self.write()
         lines = self.log_warning(journal=True)
-        self.assertIn('<4>script: a <0>"b\ufffd', lines)
+        self.assertIn(r'<4>script: a\x0a<0>"b\xff', lines)
         self.assertTrue(any(line.startswith("<6>This node runs release") for line in lines), lines)
         self.assertEqual([line for line in lines if not re.match("<[346]>", line)], [])
 

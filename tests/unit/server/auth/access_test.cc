@@ -56,16 +56,27 @@ TEST_F(Logins, TheOperatorNeedsItsFileAndTheLoopbackInterface) {
   EXPECT_TRUE(access.is_revoked(world.client));
 }
 
-TEST_F(Logins, OneThatCameBeforeTheNodeKnewItsUsersIsJudgedAgain) {
+TEST_F(Logins, AreVerifiedAgainUntilTheyAreConfirmed) {
+  access.confirm_logins(0);
   access.reset_login(world.client);
   set_user("default", "on >own +@all");
-  EXPECT_FALSE(access.is_revoked(world.client)) << "as in Redis";
-  access.set_catching_up(true);
   EXPECT_TRUE(access.is_revoked(world.client));
   constexpr std::string_view kPing[] = {"ping"};
   EXPECT_TRUE(access.check(world.client.login, *CommandTable::instance().resolve(kPing), kPing));
   ASSERT_TRUE(logs_in("default", "own"));
-  EXPECT_FALSE(access.is_revoked(world.client));
+  access.confirm_logins(access.last_login());
+  set_user("default", "on >other +@all");
+  EXPECT_FALSE(access.is_revoked(world.client)) << "as in Redis";
+}
+
+TEST_F(Logins, ALockedNodeAdmitsOnlyTheOperator) {
+  access.set_passwords({.operator_hashes = {hash_password("way in")}});
+  access.set_locked(true);
+  world.client.from_loopback = true;
+  access.reset_login(world.client, "default");
+  EXPECT_FALSE(world.client.authenticated);
+  EXPECT_THAT(world.run({"AUTH", "default", "any"}), StartsWith("-LOADING"));
+  EXPECT_TRUE(logs_in("operator", "way in"));
 }
 
 TEST_F(Logins, ACertificateNamesOnlyAUserThatIsOn) {
@@ -79,23 +90,26 @@ TEST_F(Logins, ACertificateNamesOnlyAUserThatIsOn) {
 }
 
 TEST_F(Logins, GuessesAreSlowedDownForTheirAddressAlone) {
-  set_user("app", "on >right");
+  const auto is_paused_after_guess = [&](std::string address) {
+    world.client.address = std::move(address);
+    EXPECT_FALSE(logs_in("app", "guess of " + world.client.address));
+    return std::exchange(world.client.guesses_passwords, false);
+  };
   world.client.address = "[2001:db8::1]:5000";
   use_up_guesses();
-  world.client.address = "[2001:db8::2]:5001";
-  EXPECT_THAT(world.run({"AUTH", "app", "right"}), StartsWith("-WRONGPASS too many"));
+  EXPECT_TRUE(is_paused_after_guess("[2001:db8::2]:5001"));
+  EXPECT_FALSE(is_paused_after_guess("[2001:db8:0:1::1]:5000"));
   world.host.monotonic_us_field += GuessLimiter::kIntervalUs;
-  EXPECT_TRUE(logs_in("app", "right"));
-  EXPECT_FALSE(logs_in("app", "one more"));
-  EXPECT_FALSE(logs_in("app", "right"));
-  world.client.address = "[2001:db8:0:1::1]:5000";
-  EXPECT_TRUE(logs_in("app", "right"));
+  EXPECT_FALSE(is_paused_after_guess("[2001:db8::3]:5000"));
+  EXPECT_TRUE(is_paused_after_guess("[2001:db8::4]:5000"));
 }
 
-TEST_F(Logins, GuessesForOtherNamesLockNobodyOutAndShowNoName) {
+TEST_F(Logins, OnlyTheWrongPasswordsOfItsOwnConnectionRefuseARightOne) {
   set_user("app", "on >right");
-  for (int i = 0; i < 2000; ++i) ASSERT_FALSE(logs_in(std::to_string(i), "guess"));
-  EXPECT_EQ(world.run({"AUTH", "app", "guess"}), world.run({"AUTH", "nobody", "guess"}));
+  use_up_guesses();
+  EXPECT_FALSE(logs_in("app", "one more"));
+  EXPECT_THAT(world.run({"AUTH", "app", "right"}), HasSubstr("too many wrong passwords"));
+  world.client.guesses_passwords = false;  // as on another connection from that address
   EXPECT_TRUE(logs_in("app", "right"));
 }
 
@@ -115,6 +129,28 @@ TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
   EXPECT_THAT(events,
               ElementsAre("The client 127.0.0.1:50007 has failed to log in as an unknown user.",
                           HasSubstr("as app, the last of 5 failed logins")));
+}
+
+// A new administrative command must be audited, or be added here.
+TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
+  const std::string harmless =
+      // They only show something, or fail.
+      " acl|getuser acl|users acl|list acl|dryrun client|list config|get lastsave latency|latest"
+      " latency|history latency|graph latency|doctor latency|histogram slowlog|get slowlog|len"
+      " pfselftest replicaof slaveof raft.events raft.findings raft.import|state raft.members|list"
+      " raft.session|list raft.snapshot|info raft.upgrade|status"
+      // Routine work, or writes of keys.
+      " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
+      " raft.import|apply raft.backup|digest raft.backup|expect raft.backup|verified"
+      // Their handlers decide what to record.
+      " acl|setuser acl|deluser acl|load acl|log raft.backup|log raft.snapshot|read ";
+  const CommandTable& table = CommandTable::instance();
+  for (const CommandSpec& spec : table.by_id()) {
+    const std::string name(table.full_name(spec));
+    const bool foreign = name.starts_with("cluster|") || name.starts_with("module|");
+    if ((spec.flags & kAdmin) == 0 || foreign) continue;
+    EXPECT_NE(spec.audited, harmless.contains(" " + name + " ")) << name;
+  }
 }
 
 // A follower ends if it can't read what its leader has encoded.

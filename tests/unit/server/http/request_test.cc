@@ -124,19 +124,15 @@ TEST_F(AccessTest, WithoutAPasswordOnlyThisMachineIsAnswered) {
   EXPECT_EQ(status({.host = "10.0.0.1:8001", .from_loopback = false}), 200);
 }
 
-TEST_F(AccessTest, TheStandbySlowsDownGuessesToo) {
+TEST_F(AccessTest, TheStandbyAcceptsTheRightPasswordAfterAnyNumberOfWrongOnes) {
   host.require_password("open sesame");
-  acl::GuessLimiter guesses;
-  const StandbyAccess access{.accounts = host.access().accounts().get(), .guesses = &guesses};
+  const StandbyAccess access{.accounts = host.access().accounts().get()};
   const auto is_refused = [&](const std::string& credentials) {
     const std::string header = "Basic " + credentials;
     return http_refusal(host, access, {.authorization = header}).has_value();
   };
+  for (int i = 0; i < 100; ++i) EXPECT_TRUE(is_refused("ZGVmYXVsdDpv" + std::to_string(1000 + i)));
   EXPECT_FALSE(is_refused("ZGVmYXVsdDpvcGVuIHNlc2FtZQ=="));
-  for (uint64_t i = 0; i < acl::GuessLimiter::kBurst; ++i) {
-    EXPECT_TRUE(is_refused("ZGVmYXVsdDpv" + std::to_string(1000 + i)));
-  }
-  EXPECT_TRUE(is_refused("ZGVmYXVsdDpvcGVuIHNlc2FtZQ=="));
 }
 
 // A web page of another site could otherwise read the answers, if the name of its site leads to

@@ -1,0 +1,139 @@
+#include "server/process/user_watch.h"
+
+#include <glog/logging.h>
+
+#include <utility>
+#include <vector>
+
+#include "base/parse_number.h"
+#include "server/auth/user_files.h"
+#include "server/net/on_pool.h"
+#include "server/node/system_clocks.h"
+#include "server/replica/format/side_message.h"
+
+namespace raftkv::server {
+
+UserWatch::UserWatch(uv_loop_t* loop, Host& host, Replica& replica, std::string data_dir,
+                     UsersFile file, bool may_join)
+    : loop_(loop),
+      host_(host),
+      replica_(replica),
+      data_dir_(std::move(data_dir)),
+      awaits_leader_until_us_(monotonic_clock_us() + replica.read_barrier().timeout_us()),
+      lacks_users_(file == UsersFile::kMissing || (file == UsersFile::kInitial && may_join)) {
+  acl::Access& access = replica.access();
+  access.set_locked(file == UsersFile::kMissing);
+  access.set_may_lack_changes(true);
+  access.confirm_logins(0);
+  last_seen_accounts_ = access.accounts();
+  if (!lacks_users_) written_changes_ = last_seen_accounts_->users().changes;
+}
+
+void UserWatch::request_round() {
+  const uint64_t last_login = replica_.access().last_login();
+  if (last_login == confirmed_login_) return;
+  replica_.consensus().begin_turn();
+  const uint64_t now_us = replica_.monotonic_us();
+  if (confirmation_ && now_us < confirmation_->deadline_us) return;
+  // On a node that lags, a newer round would never be confirmed before its deadline either. So the
+  // oldest one is kept: the grant of a later round counts for it, too.
+  ReadBarrier& barrier = replica_.read_barrier();
+  const ReadRound round = barrier.request();
+  if (!confirmation_) confirmation_ = {.round = round, .last_login = last_login};
+  confirmation_->deadline_us = now_us + barrier.timeout_us();
+}
+
+bool UserWatch::follow() {
+  acl::Access& access = replica_.access();
+  if (replica_.executor().is_ready_leader()) announce();
+  compare_with_leader();
+  const bool changed = access.accounts() != last_seen_accounts_;
+  if (changed) {
+    const auto before = std::exchange(last_seen_accounts_, access.accounts());
+    access.audit().users_changed(before->users(), last_seen_accounts_->users());
+    close_revoked(before->locked() && !last_seen_accounts_->locked());
+  }
+  // Only after close_revoked(): the changes that the round has waited for may come in this turn.
+  if (confirmation_ && replica_.gates().is_open({.round = confirmation_->round})) {
+    confirmed_login_ = std::exchange(confirmation_, std::nullopt)->last_login;
+    access.confirm_logins(confirmed_login_);
+  }
+  write();
+  return changed;
+}
+
+// Changes in flight count, so that the followers hear of a change before its client gets the reply.
+void UserWatch::announce() {
+  const uint64_t changes = replica_.access().users().executed().changes;
+  const uint64_t now_us = replica_.monotonic_us();
+  if (std::exchange(announced_changes_, changes) == changes && now_us < next_announcement_us_)
+    return;
+  next_announcement_us_ = now_us + kAnnounceIntervalUs;
+  const std::string message =
+      static_cast<char>(SideMessageType::kUserChanges) + std::to_string(changes);
+  for (const Member& member : replica_.members().all()) {
+    if (member.id != replica_.consensus().id())
+      replica_.consensus().send_side_message(member.id, message);
+  }
+}
+
+bool UserWatch::on_side_message(raft::NodeId from, std::string_view message) {
+  if (!message.starts_with(static_cast<char>(SideMessageType::kUserChanges))) return false;
+  uint64_t changes = 0;
+  const raft::NodeId leader = replica_.node().leader();
+  if ((leader == from || leader == 0) && parse_number(message.substr(1), changes)) {
+    announced_changes_ = changes;
+    compare_with_leader();
+  }
+  return true;
+}
+
+void UserWatch::compare_with_leader() {
+  acl::Access& access = replica_.access();
+  if (!announced_changes_) {
+    const bool awaits_leader =
+        replica_.members().all().size() != 1 && replica_.monotonic_us() < awaits_leader_until_us_;
+    return access.set_may_lack_changes(lacks_users_ || awaits_leader);
+  }
+  const bool has_latest = access.users().in_force().changes >= *announced_changes_ ||
+                          replica_.executor().is_ready_leader();
+  access.set_may_lack_changes(!has_latest);
+  if (has_latest && std::exchange(lacks_users_, false)) access.set_locked(false);
+}
+
+// Connections that came while the node was locked are closed, too. They may need no password, or
+// have a certificate, and would then never log in.
+void UserWatch::close_revoked(bool unlocked) {
+  std::vector<uint64_t> revoked;
+  host_.clients.for_each([&](const ClientState& client) {
+    if (replica_.access().is_revoked(client) || (unlocked && !client.authenticated))
+      revoked.push_back(client.id);
+  });
+  for (const uint64_t id : revoked) host_.clients.kill(id);
+}
+
+// Saves changed users to DATA_DIR/users on the thread pool. Only one write is in flight, so that
+// older users never overwrite newer ones.
+void UserWatch::write() {
+  const acl::UserSet& users = replica_.access().users().in_force();
+  if (lacks_users_ || host_.dataset.applied_index() == 0) return;
+  if (writing_ || written_changes_ == users.changes || uv_now(loop_) < retry_ms_) return;
+  writing_ = true;
+  const auto result = std::make_shared<std::expected<void, std::string>>();
+  const auto work = [this, result, index = host_.dataset.applied_index(),
+                     encoded = users.encode()] {
+    *result = write_applied_users(data_dir_, index, encoded);
+  };
+  on_pool(loop_, work, [this, result, changes = users.changes] {
+    writing_ = false;
+    if (*result) {
+      written_changes_ = changes;
+      return write();
+    }
+    retry_ms_ = uv_now(loop_) + kRetryMs;
+    LOG_EVERY_T(ERROR, 60) << result->error() << ". If this node restarts before that is fixed, "
+                           << "it has older users until it has applied its log";
+  });
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,72 @@
+// Follows the users in force. When they change, it closes the connections that they no longer
+// permit, reports the change, and writes the users into the data directory. It also finds out
+// whether they are the cluster's latest (docs/internals/network.md, "Users"). Main thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/auth/user_files.h"
+#include "server/command/acl/accounts.h"
+#include "server/command/core/host.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+class UserWatch {
+ public:
+  // `host`, `replica` and this object must live until the loop ends. `may_join`: this node may be
+  // new to a cluster that exists already.
+  UserWatch(uv_loop_t* loop, Host& host, Replica& replica, std::string data_dir, UsersFile file,
+            bool may_join);
+
+  // Call this before Replica::end_turn(). Requests a ReadIndex round for new logins.
+  void request_round();
+  // Call this after each turn, before replies are sent. True if Access::accounts() has changed.
+  bool follow();
+  // Takes the leader's number of changes of users. False if the message is of another type.
+  bool on_side_message(raft::NodeId from, std::string_view message);
+
+ private:
+  static constexpr uint64_t kRetryMs = 1000;
+  static constexpr uint64_t kAnnounceIntervalUs = 500'000;
+
+  // A ReadIndex round that confirms the logins up to `last_login`.
+  struct Confirmation {
+    ReadRound round = 0;
+    uint64_t last_login = 0;
+    uint64_t deadline_us = 0;  // when it is requested again
+  };
+
+  void announce();
+  void compare_with_leader();
+  void close_revoked(bool unlocked);
+  void write();
+
+  uv_loop_t* const loop_;
+  Host& host_;
+  Replica& replica_;
+  const std::string data_dir_;
+  std::shared_ptr<const acl::Accounts> last_seen_accounts_;
+
+  uint64_t confirmed_login_ = 0;
+  std::optional<Confirmation> confirmation_;
+
+  std::optional<uint64_t> announced_changes_;  // by the leader, which may be this node
+  uint64_t next_announcement_us_ = 0;
+  // Until then a node that has heard no leader does not rely on the users in its file.
+  const uint64_t awaits_leader_until_us_;
+  // The node has joined or has lost its file, and has not had the cluster's users since.
+  bool lacks_users_;
+
+  std::optional<uint64_t> written_changes_;  // UserSet::changes in the file, if that counts
+  uint64_t retry_ms_ = 0;                    // loop time; after a write has failed
+  bool writing_ = false;
+};
+
+}  // namespace raftkv::server
