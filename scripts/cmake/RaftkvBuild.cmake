@@ -139,6 +139,14 @@ if(RAFTKV_SANITIZE)
   target_link_options(raftkv_options INTERFACE ${flags})
 endif()
 
+# The hardening of Debian's packages (dpkg-buildflags with hardening=+all), and its newer protection against stack
+# clashes. The packages and the image take the binaries of this build. Debian's compilers make a PIE by default.
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT RAFTKV_SANITIZE)
+  target_compile_options(raftkv_options INTERFACE -fstack-protector-strong -fstack-clash-protection
+    -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -Werror=format-security)
+  target_link_options(raftkv_options INTERFACE LINKER:-z,relro,-z,now)
+endif()
+
 find_program(MOLD mold)
 if(MOLD)
   target_link_options(raftkv_options INTERFACE -fuse-ld=mold)
@@ -165,15 +173,14 @@ pkg_check_modules(lzf REQUIRED IMPORTED_TARGET liblzf)
 pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(openssl REQUIRED IMPORTED_TARGET libssl libcrypto)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
-# Lua 5.1 with its library bit. Their packages have one archive for each version of Lua.
+# Lua 5.1 with its library bit, as shared libraries, so that Debian's security updates reach them.
 find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 add_library(lua_libraries INTERFACE)
 target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
 foreach(library lua5.1-bitop lua5.1)
-  find_library(${library}_ARCHIVE lib${library}.a REQUIRED)
-  target_link_libraries(lua_libraries INTERFACE ${${library}_ARCHIVE})
+  find_library(${library}_LIBRARY ${library} REQUIRED)
+  target_link_libraries(lua_libraries INTERFACE ${${library}_LIBRARY})
 endforeach()
-target_link_libraries(lua_libraries INTERFACE m ${CMAKE_DL_LIBS})
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
 find_package(nlohmann_json REQUIRED)
