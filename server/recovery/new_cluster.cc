@@ -115,10 +115,9 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
            "old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
   }
   text +=
-      "BACKUP: this is a new cluster, and no old snapshot is a backup of it. Restart raftkv-cli "
-      "backup, and check with raftkv-cli doctor that it works. The old cluster's backups stay. "
-      "They "
-      "may have writes that this node lacks.\n";
+      "BACKUP: the archive of the old cluster ends here. Keep it: it may have writes that this "
+      "node lacks. raftkv-cli backup --follow begins a new archive once it reaches the new "
+      "cluster; check that with raftkv-cli backup verify.\n";
   if (!options.node_name.empty()) {
     return text + fmt::format(
                       "DONE: this directory is now a cluster of {} alone.\n"

@@ -141,15 +141,19 @@ class Site:
         node = self.cluster.nodes[0]
         with subprocess.Popen([CLI, "backup", "--follow", "--to", self.archive], stdout=subprocess.DEVNULL, env=self.environment(node, "backup"), preexec_fn=die_with_parent) as archiver:
             try:
-                self.wait_archived(1)
+                self.wait_archived()
                 yield
-                self.wait_archived(int(self.cluster.wait_leader().raft()["raft_applied_index"]))
+                self.wait_archived()
             finally:
                 archiver.kill()
 
-    def wait_archived(self, index):
+    def wait_archived(self):
+        leader = self.cluster.wait_leader().raft()
+        index = int(leader["raft_applied_index"])
+
         def reached():
-            return any(period["last"]["index"] >= index for period in offline("backup", "list", self.archive).get("periods", []))
+            listings = [offline("backup", "list", folder) for folder in self.archive.glob("*-" + leader["raft_cluster_id"])]
+            return any(period["last"]["index"] >= index for listing in listings for period in listing.get("periods", []))
 
         until(reached, 60, f"the archive reaches index {index}", 0.1)
 
@@ -238,24 +242,26 @@ class RecoveryPages(unittest.TestCase):
         force, start, add = blocks_of("recovery.md", "When the quorum is permanently lost")
         self.assertIn("has a leader and a quorum", site.shell(survivor, force, code=1))
         self.assertIn("is in use", site.shell(survivor, start, code=1))
-        site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
-        site.write()
-        site.cluster.wait_caught_up(survivor)
-        end = survivor.raft()["raft_last_index"]
-        until(lambda: survivor.raft()["raft_durable_index"] == end, 30, "the survivor has synced its log")
-        survivor.kill()  # it forgets that its last entry is committed
-        second.kill()
-        site.lose(third)
-        survivor.start()
-        until(survivor.answers, 30, "the survivor answers")
+        with site.backup():
+            site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
+            site.write()
+            site.cluster.wait_caught_up(survivor)
+            end = survivor.raft()["raft_last_index"]
+            until(lambda: survivor.raft()["raft_durable_index"] == end, 30, "the survivor has synced its log")
+            survivor.kill()  # it forgets that its last entry is committed
+            second.kill()
+            site.lose(third)
+            survivor.start()
+            until(survivor.answers, 30, "the survivor answers")
 
-        export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
-        self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* to {end} of n1")
-        self.assertIn("may have acknowledged writes", site.shell(survivor, "raftkv-cli restore /var/lib/raftkv --out less.rdb\n", code=1))
+            export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
+            self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* to {end} of n1")
+            self.assertIn("may have acknowledged writes", site.shell(survivor, "raftkv-cli restore /var/lib/raftkv --out less.rdb\n", code=1))
 
-        self.assertIn("Restart raftkv-cli backup", site.shell(survivor, force))
-        site.check()
-        site.write()
+            self.assertIn("begins a new archive", site.shell(survivor, force))
+            site.check()
+            site.write()
+        self.assertEqual(len(list(site.archive.glob("*/ARCHIVE"))), 2)
         settings, _ = blocks_of("production.md", "Replace a machine")
         for name, node, new_id in (("10.0.0.2", second, 4), ("10.0.0.3", third, 5)):
             lines = re.sub(r"\b[0-9a-f]{40}\b", survivor.raft()["raft_cluster_id"], settings.replace("10.0.0.3", name))
