@@ -18,8 +18,10 @@ RUN ldd /out/raftkv-server /out/raftkv-cli | awk '$3 ~ /^\// { print $3 }' | sor
 
 FROM ${BASE}
 COPY --from=build /out/packages /tmp/packages
+# rclone is for backups in object storage. The scripts of the Helm chart use it, too, and the other tools.
 RUN apt-get update -qq \
-    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -qq -y --no-install-recommends redis-tools < /tmp/packages \
+    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -qq -y --no-install-recommends \
+      ca-certificates curl openssl rclone redis-tools < /tmp/packages \
     && rm -rf /var/lib/apt/lists/* /tmp/packages \
     && useradd --system --uid 10001 --home-dir /data --shell /usr/sbin/nologin raftkv \
     && install -d -o raftkv -g raftkv /data /secret

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Tests the Helm chart on a real Kubernetes of one machine, with a writer running: lost pods and volumes, scaling,
-# upgrades, new secrets, a restore. It takes about ten minutes.
+# upgrades, new secrets, a lost quorum, restores. It takes about twenty minutes.
 #
-#   scripts/dev/kubernetes.sh [COMMAND ...]
+#   scripts/dev/kubernetes.sh [--ipv6] [COMMAND ...]
 #
+#   --ipv6    pods and Services have only IPv6 addresses
 #   COMMAND   runs this instead of the tests, with kubectl and helm set up; for example bash
 #
 # Needs root, control groups of version 1, and micromamba, with which it installs Kubernetes and Helm into kubernetes/ in
@@ -14,6 +15,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
+  --ipv6) export IP_FAMILY=6; shift ;;
 esac
 (($#)) || set -- /usr/bin/python3 -B -m tests.kubernetes.chart_test
 ensure_binaries
@@ -36,8 +38,10 @@ make_image() {
   mkdir -p "$root"/{usr/local/bin,bin,etc,data,tmp}
   install -s "$(build_dir)"/raftkv-{server,cli} "$root/usr/local/bin"
   install "$ROOT/docker/entrypoint.sh" "$root/usr/local/bin/raftkv-entrypoint"
-  cp -L /bin/{sh,sleep,cat,cut,ls,tar} /usr/bin/{getent,redis-cli} "$root/bin"
+  cp -L /bin/{sh,sleep,cat,date,grep,ls,mkdir,mv,cp,rm,sed,sync} "$root/bin"
+  cp -L /usr/bin/{curl,cut,getent,head,od,openssl,rclone,redis-cli,seq,sha256sum,sort,tail,tr} "$root/bin"
   ldd "$root"/bin/* "$root"/usr/local/bin/raftkv-{server,cli} | grep -o '[[:space:]]/[^ ]*' | sort -u | xargs cp -L --parents -t "$root"
+  echo "raftkv:x:10001:10001::/data:/bin/sh" >"$root/etc/passwd"
   tar -C "$root" -cf "$work/layer.tar" .
   layer="$(sha256sum <"$work/layer.tar" | cut -c 1-64)"
   config() {

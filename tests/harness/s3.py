@@ -1,4 +1,4 @@
-"""A real S3 server on loopback: SeaweedFS, which scripts/dev/newer_servers.sh installs."""
+"""A real S3 server: SeaweedFS, which scripts/dev/newer_servers.sh installs."""
 
 import json
 import os
@@ -15,15 +15,16 @@ PROGRAM = os.path.join(BUILD_DIR, "newer_servers/seaweedfs/bin/weed")
 class S3Server:
     """A context manager. It has the bucket "backups"; `environment` has the variables that its clients need."""
 
-    def __init__(self, home):
+    def __init__(self, home, host="127.0.0.1"):
         if not os.path.exists(PROGRAM) and not shutil.which("micromamba"):
             raise unittest.SkipTest("micromamba is needed to install the S3 server")
         subprocess.run([os.path.join(SCRIPTS, "dev/newer_servers.sh"), "s3"], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
         os.makedirs(home)
         self.home = home
+        self.host = host
         self.port = free_port_base(8)
         self.environment = {
-            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.port}",
+            "AWS_ENDPOINT_URL": f"http://{host}:{self.port}",
             "AWS_ACCESS_KEY_ID": "raftkv",
             "AWS_SECRET_ACCESS_KEY": os.urandom(8).hex(),
         }
@@ -40,7 +41,7 @@ class S3Server:
     def start(self):
         names = [f"{part}.port{grpc}" for part in ("s3", "master", "volume", "filer") for grpc in ("", ".grpc")]
         ports = [f"-{name}={self.port + number}" for number, name in enumerate(names)]
-        flags = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0"]
+        flags = [f"-ip={self.host}", f"-ip.bind={self.host}", "-dir=.", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0"]
         flags += ["-master.volumeSizeLimitMB=64", "-volume.max=40", "-volume.minFreeSpace=0", "-master.telemetry=false"]
         flags += ["-master.raftHashicorp", "-master.electionTimeout=1s"]
         with open(os.path.join(self.home, "log"), "ab") as log:

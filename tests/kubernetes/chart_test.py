@@ -1,7 +1,8 @@
-"""The Helm chart on a real Kubernetes, with a writer running. scripts/dev/kubernetes.sh starts both."""
+"""The Helm chart on a real Kubernetes, hardened, and with a writer running. scripts/dev/kubernetes.sh starts both."""
 
 import base64
 import contextlib
+import datetime
 import json
 import os
 import pathlib
@@ -15,6 +16,8 @@ import unittest
 
 from tests.harness.certificates import Authority
 from tests.harness.cluster import ROOT, until
+from tests.harness.pages import blocks_of, filled
+from tests.harness.s3 import S3Server
 from tests.harness.wire import Connection, ConnectionLost
 
 CHART = os.path.join(ROOT, "packaging", "helm", "raftkv")
@@ -22,12 +25,15 @@ PODS = "raftkv-pods.default.svc.cluster.local"
 VALUES = {
     "image": {"repository": "localhost/raftkv", "tag": "1"},
     "spreadOverMachines": "preferred",
-    "resources": {"requests": {"cpu": "300m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
-    "tls": {"mode": "require"},
+    "resources": {"requests": {"cpu": "100m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
+    "auth": {"user": "admin"},
+    "tls": {"mode": "require", "clientCertificates": "yes"},
+    "settings": {"election_timeout_ms": 1500},  # Kubernetes itself keeps the machine busy
     "backup": {"enabled": True},
     "monitoring": {"dashboard": True},
 }
 PATIENCE_S = 300
+NODES = "app.kubernetes.io/component=node"
 
 
 def run(*command, check=True, stdin=None):
@@ -48,8 +54,8 @@ def set_secret(name, values):
     run("kubectl", "patch", "secret", name, "-p", json.dumps({"stringData": values}))
 
 
-def upgrade(*values):
-    run("helm", "upgrade", "raftkv", CHART, "--reuse-values", *(f"--set-json={value}" for value in values))
+def upgrade(*values, check=True):
+    return run("helm", "upgrade", "raftkv", CHART, "--reuse-values", *(f"--set-json={value}" for value in values), check=check)
 
 
 def cli(pod, *words):
@@ -57,50 +63,113 @@ def cli(pod, *words):
 
 
 def delete_with_volumes(*numbers):
+    """As if their machines were lost: the pods get no time to wait for each other."""
     run("kubectl", "delete", "--wait=false", "pvc", *(f"data-raftkv-{number}" for number in numbers))
-    run("kubectl", "delete", "pod", *(f"raftkv-{number}" for number in numbers))
+    run("kubectl", "delete", "--grace-period=1", "pod", *(f"raftkv-{number}" for number in numbers))
+
+
+def uninstall():
+    run("helm", "uninstall", "raftkv", "--ignore-not-found")
+    run("kubectl", "wait", "--for=delete", "pod", "--selector", NODES, f"--timeout={PATIENCE_S}s")
+
+
+def delete_everything():
+    uninstall()
+    run("kubectl", "delete", "jobs,pods,pvc,secrets", "--selector=app.kubernetes.io/instance=raftkv")
+
+
+def node_pods():
+    """What changes if a pod is replaced or restarted."""
+    return run("kubectl", "get", "pods", "--selector", NODES, "-o", "jsonpath={..metadata.uid} {..restartCount}")
 
 
 class Writer(threading.Thread):
-    """Adds numbers to a set through the Service, and remembers those that were acknowledged."""
+    """Adds numbers to a set through the Service, as the user `app`, and remembers those that were acknowledged."""
 
-    def __init__(self):
+    PASSWORD = "the password of the application"
+
+    def __init__(self, home):
         super().__init__(daemon=True)
-        self.address = get("service", "raftkv")["spec"]["clusterIP"], 6379
-        self.password = secret("raftkv-auth", "password")
-        self.tls = ssl.create_default_context(cadata=secret("raftkv-tls", "ca.crt"))
-        self.tls.check_hostname = False  # the nodes' own calls check the names
+        self.home = home
         self.acknowledged, self.last, self.longest_pause_s = [], time.monotonic(), 0
+        self.wanted, self.writing, self.ended = threading.Event(), threading.Lock(), False
+
+    def find_release(self):
+        self.address = get("service", "raftkv")["spec"]["clusterIP"], 6379
+        self.admin_password = secret("raftkv-auth", "password")
+        pair = pathlib.Path(self.home, "client.pem")
+        pair.write_text(secret("raftkv-client-tls", "tls.crt") + secret("raftkv-client-tls", "tls.key"))
+        tls = ssl.create_default_context(cadata=secret("raftkv-tls", "ca.crt"))
+        tls.check_hostname = False  # the nodes' own calls check the names
+        tls.load_cert_chain(pair)
+        self.tls = tls
 
     @contextlib.contextmanager
-    def connect(self, address=None):
-        with Connection(address or self.address, 2, self.tls) as connection:
-            if (reply := connection.call("AUTH", self.password)) != "OK":
+    def connect(self, user, password, address=None):
+        with Connection(address or self.address, 10, self.tls) as connection:
+            if (reply := connection.call("AUTH", user, password)) != "OK":
                 raise ConnectionLost(reply)
             yield connection
 
-    def call(self, *command, address=None):
+    def call(self, *command, address=None, login=None):
+        """As the user `admin`, unless `login` has another user and password. None if there is no reply."""
         try:
-            with self.connect(address) as connection:
+            with self.connect(*(login or ("admin", self.admin_password)), address) as connection:
                 return connection.call(*command)
         except (OSError, ConnectionLost):
             return None
 
+    def pause(self):
+        """Until `wanted` is set again."""
+        self.wanted.clear()
+        with self.writing:
+            pass
+
     def run(self):
         number = 0
-        while True:
+        while self.wanted.wait() and not self.ended:
             try:
-                with self.connect() as connection:
-                    while connection.call("SADD", "written", number := number + 1) == 1:
+                with self.writing, self.connect("app", self.PASSWORD) as connection:
+                    while self.wanted.is_set() and connection.call("SADD", "written", number := number + 1) == 1:
                         self.acknowledged.append(number)
                         self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - self.last)
                         self.last = time.monotonic()
-                        time.sleep(0.02)  # leaves the processor to Kubernetes
+                        time.sleep(0.05)  # leaves the processor to Kubernetes
             except (OSError, ConnectionLost):
-                time.sleep(0.05)  # backoff while no pod is ready
+                pass
+            time.sleep(0.2)  # backoff while no pod is ready
+
+    def end(self):
+        self.pause()
+        self.ended = True
+        self.wanted.set()
 
 
-class Chart(unittest.TestCase):
+class ChartTest(unittest.TestCase):
+    """Each test begins with a new release."""
+
+    def setUp(self):
+        self.home = self.enterContext(tempfile.TemporaryDirectory())
+        self.values = pathlib.Path(self.home, "values.yaml")
+        self.values.write_text(json.dumps(VALUES))
+        self.began = time.monotonic()
+        delete_everything()
+        self.addCleanup(lambda: print(run("kubectl", "get", "pods", check=False)))
+        run("helm", "install", "raftkv", CHART, "--values", self.values)
+        self.wait_healed(3)
+        self.writer = Writer(self.home)
+        self.writer.find_release()
+        for rules in (["app", "on", f">{Writer.PASSWORD}", "~written", "+sadd"], ["default", "off"]):
+            until(lambda rules=rules: self.writer.call("ACL", "SETUSER", *rules) == "OK", PATIENCE_S, "the user is set", pause=1)
+        self.writer.start()
+        self.addCleanup(self.writer.end)
+        self.check("install")
+
+    def follow_page(self, heading, replacements=None, check=True):
+        (commands,) = blocks_of("kubernetes.md", heading)
+        commands = filled(commands, {"./raftkv-*.tgz": CHART, "--timeout 1h": f"--timeout {PATIENCE_S}s", **(replacements or {})})
+        return run("bash", "-eo", "pipefail", "-c", f"cd {self.home}\n{commands}", check=check)
+
     def members(self):
         """Those that vote and answer, by name; None while there are others."""
         try:
@@ -115,7 +184,7 @@ class Chart(unittest.TestCase):
             found = get("statefulset", "raftkv")
             status = found["status"]
             counts = [status.get(name) for name in ("replicas", "readyReplicas", "updatedReplicas")]
-            return status["observedGeneration"] == found["metadata"]["generation"] and counts == [replicas] * 3
+            return status.get("observedGeneration") == found["metadata"]["generation"] and counts == [replicas] * 3
 
         names = {f"raftkv-{number}" for number in range(replicas)}
         until(lambda: rolled_out() and set(self.members() or ()) == names, PATIENCE_S, f"{replicas} nodes are well", pause=2)
@@ -123,40 +192,40 @@ class Chart(unittest.TestCase):
     def check(self, step, replicas=3):
         """The cluster heals, and has each acknowledged write."""
         self.wait_healed(replicas)
-        count = len(self.writer.acknowledged)
-        until(lambda: len(self.writer.acknowledged) > count, PATIENCE_S, "writes go on", pause=0.1)
-        stored = until(lambda: self.writer.call("SMEMBERS", "written"), PATIENCE_S, "the set is read", pause=0.1)
-        self.assertEqual(set(self.writer.acknowledged[:count]) - set(map(int, stored)), set(), step)
-        print(f"{step}: healed in {time.monotonic() - self.began:.0f} s; the longest pause was {self.writer.longest_pause_s:.1f} s", flush=True)
+        self.writer.find_release()
+        self.writer.wanted.set()
+        count = len(self.writer.acknowledged) + 50
+        until(lambda: len(self.writer.acknowledged) >= count, PATIENCE_S, "writes go on", pause=0.1)
+        self.assertEqual(set(self.writer.acknowledged[:count]) - self.stored(), set(), step)
+        took_s, pause_s = time.monotonic() - self.began, self.writer.longest_pause_s
+        print(f"{step}: all {count} writes are there after {took_s:.0f} s; the longest pause was {pause_s:.1f} s", flush=True)
         self.writer.longest_pause_s, self.began = 0, time.monotonic()
 
-    def test_the_life_of_a_cluster(self):
-        self.addCleanup(lambda: print(run("kubectl", "get", "pods", check=False)))
-        self.install()
-        self.lose_pods()
-        for replicas in (5, 3, 5, 3):
-            upgrade(f"replicas={replicas}")
-            self.check(f"{replicas} replicas", replicas)
-        upgrade('image.tag="2"', 'settings={"maxclients": 5000}', "leaderPriorities=[10, 90]")
-        self.check("a rolling upgrade")
-        until(lambda: (self.members() or {}).get("raftkv-1", {}).get("leader"), PATIENCE_S, "the preferred pod leads", pause=2)
-        self.rotate_secrets()
-        self.lose_the_quorum_and_restore()
+    def stored(self):
+        def read():
+            reply = self.writer.call("SMEMBERS", "written")
+            return isinstance(reply, list) and [reply]
 
-    def install(self):
-        self.began = time.monotonic()
-        run("helm", "install", "raftkv", CHART, "--values=-", stdin=json.dumps(VALUES))
-        self.wait_healed(3)
-        self.writer = Writer()
-        self.writer.start()
-        self.check("install")
-        self.assertIn("All is well", run("helm", "test", "raftkv", "--logs"))
+        return set(map(int, until(read, PATIENCE_S, "the set is read", pause=0.5)[0]))
+
+    def info(self, number):
+        text = self.writer.call("INFO", "raft", address=(f"raftkv-{number}.{PODS}", 7001))
+        return dict(re.findall(r"(\w+):(.*)\r", text.decode())) if isinstance(text, bytes) else {}
+
+
+class Operation(ChartTest):
+    def test_clients_and_the_charts_users_get_what_they_need(self):
+        until(lambda: "All is well" in run("helm", "test", "raftkv", "--logs", check=False), PATIENCE_S, "helm test passes", pause=2)
         self.assertLess(int(self.writer.call("CONFIG", "GET", "maxmemory")[1]), 2**30)
         sentinel = get("service", "raftkv-sentinel")["spec"]["clusterIP"], 26379
         host, port = self.writer.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster", address=sentinel)
         self.assertEqual(self.writer.call("PING", address=(host.decode(), int(port))), "PONG")
         cluster = get("service", "raftkv-cluster")["spec"]["clusterIP"], 7001
         self.assertRegex(self.writer.call("CLUSTER", "SLOTS", address=cluster)[0][2][0].decode(), rf"raftkv-\d\.{PODS}")
+        for user in ("monitoring", "backup"):
+            login = user, secret("raftkv-auth", f"{user}-password")
+            self.assertIn(b"raft_role", self.writer.call("INFO", "raft", login=login))
+            self.assertEqual(self.writer.call("DEL", "written", login=login).code, "NOPERM")
 
         # The image's own entry point, with the variables that the Service gives to each pod.
         bare = get("pod", "raftkv-0")["spec"]
@@ -168,18 +237,50 @@ class Chart(unittest.TestCase):
         run("kubectl", "create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": spec}))
         run("kubectl", "wait", "--for=condition=Ready", "pod/bare", f"--timeout={PATIENCE_S}s")
         run("kubectl", "delete", "pod", "bare")
-        self.began = time.monotonic()
 
-    def lose_pods(self):
+    def test_lost_pods_and_scaling(self):
         leader = next(name for name, member in until(self.members, PATIENCE_S, "members").items() if member["leader"])
         run("kubectl", "delete", "pod", leader)
         self.check("the leader's pod deleted")
         delete_with_volumes(0)
         self.check("a pod deleted with its volume")
-        run("kubectl", "delete", "pod", "--selector=app.kubernetes.io/component=node")
+        run("kubectl", "delete", "pod", "--selector", NODES)
         self.check("all pods deleted")
+        for replicas in (5, 3, 5, 3):
+            upgrade(f"replicas={replicas}")
+            self.check(f"{replicas} replicas", replicas)
 
-    def rotate_secrets(self):
+    def test_upgrades(self):
+        before = node_pods(), get("statefulset", "raftkv")["spec"]
+        self.assertIn("did you mean maxclients", upgrade("settings.maxclient=5000", check=False))
+        self.assertIn("Grow the volumes", upgrade('persistence.size="20Gi"', check=False))
+        self.assertEqual((node_pods(), get("statefulset", "raftkv")["spec"]), before)
+
+        self.follow_page("Grow the volumes")
+        self.check("larger volumes")
+        self.assertEqual(node_pods(), before[0])
+        for number in range(3):
+            self.assertEqual(get("pvc", f"data-raftkv-{number}")["spec"]["resources"]["requests"]["storage"], "20Gi")
+
+        run("kubectl", "exec", "raftkv-0", "--", "sh", "-c", ": >/tmp/sync-failed; kill 1", check=False)
+        until(lambda: not self.info(0), PATIENCE_S, "a pod is down", pause=1)
+        upgrade('image.tag="2"', "settings.maxclients=5000", "leaderPriorities=[10, 90]")
+        until(lambda: run("kubectl", "logs", "raftkv-2").count("the quorum needs it") >= 3, PATIENCE_S, "the pod waits", pause=2)
+        self.assertEqual(self.writer.call("SET", "still", "served"), "OK")
+        run("kubectl", "delete", "pod", "raftkv-0")
+        self.check("a rolling upgrade that began with a pod down")
+        until(lambda: (self.members() or {}).get("raftkv-1", {}).get("leader"), PATIENCE_S, "the preferred pod leads", pause=2)
+
+    def test_a_new_install_goes_on_with_the_old_volumes_and_secrets(self):
+        secrets = [get("secret", name)["data"] for name in ("raftkv-auth", "raftkv-tls", "raftkv-client-tls")]
+        uninstall()
+        refusal = run("helm", "install", "raftkv", CHART, "--values", self.values, "--set=restore.claim=raftkv-backup", check=False)
+        self.assertIn("does not replace data unasked", refusal)
+        run("helm", "install", "raftkv", CHART, "--values", self.values)
+        self.check("uninstalled and installed")
+        self.assertEqual([get("secret", name)["data"] for name in ("raftkv-auth", "raftkv-tls", "raftkv-client-tls")], secrets)
+
+    def test_secrets_change_without_a_restart(self):
         def shown_names():
             names = set()
             for number in range(3):
@@ -190,45 +291,116 @@ class Chart(unittest.TestCase):
         def all_accept(password):
             for number in range(3):
                 with Connection((f"raftkv-{number}.{PODS}", 7001), 10, self.writer.tls) as connection:
-                    if connection.call("AUTH", password) != "OK":
+                    if connection.call("AUTH", "admin", password) != "OK":
                         return False
             return True
 
-        authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        authority = Authority(self.home)
         cert, key, ca = (pathlib.Path(path).read_text() for path in (*authority.issue("renewed", hosts=f"DNS:*.{PODS}"), authority.cert))
         self.writer.tls.load_verify_locations(cadata=ca)
         set_secret("raftkv-tls", {"tls.crt": cert, "tls.key": key, "ca.crt": ca + secret("raftkv-tls", "ca.crt")})
         until(lambda: shown_names() == {"renewed"}, PATIENCE_S, "all nodes show the new certificate", pause=1)
-        old = self.writer.password
+        old = self.writer.admin_password
         set_secret("raftkv-auth", {"password": f"{old}\nrenewed"})
         until(lambda: all_accept("renewed"), PATIENCE_S, "all nodes accept the new password", pause=1)
-        self.writer.password = "renewed"
+        self.writer.admin_password = "renewed"
         set_secret("raftkv-auth", {"password": "renewed"})
         until(lambda: not all_accept(old), PATIENCE_S, "the old password is refused", pause=1)
-        self.check("a new certificate and a new password")
+        set_secret("raftkv-auth", {"password": "replaced at once"})
+        until(lambda: all_accept("replaced at once"), PATIENCE_S, "the nodes get in without the old password", pause=1)
+        self.check("a new certificate and new passwords")
 
-    def check_nobody_serves(self, pod, advice):
-        until(lambda: re.search(advice, cli(pod, "doctor")), PATIENCE_S, f"the doctor says {advice}", pause=2)
-        count = len(self.writer.acknowledged)
-        time.sleep(15)  # a founding takes about a second
-        self.assertEqual(len(self.writer.acknowledged), count)
+
+class Recovery(ChartTest):
+    def pause_until_backed_up(self):
+        self.writer.pause()
+        paused = time.monotonic()
+
+        def backed_up():
+            age = self.info(0).get("raft_backup_age_seconds", "-1")
+            return 0 <= float(age) < time.monotonic() - paused - 2
+
+        until(backed_up, PATIENCE_S, "the backup has all writes", pause=1)
+
+    def verify_backup(self):
+        self.pause_until_backed_up()
+        run("kubectl", "create", "job", "verify", "--from=cronjob/raftkv-verify")
+        until(lambda: get("job", "verify")["status"].get("conditions"), PATIENCE_S, "the job ends", pause=2)
+        self.assertEqual(get("job", "verify")["status"].get("succeeded"), 1, run("kubectl", "logs", "job/verify", check=False))
+        run("kubectl", "delete", "job", "verify")
+
+    def check_nobody_serves(self, advice):
+        until(lambda: advice in cli("raftkv-0", "doctor"), PATIENCE_S, f"the doctor says {advice}", pause=2)
         for number in range(3):
             self.assertNotEqual(self.writer.call("SET", "k", "v", address=(f"raftkv-{number}.{PODS}", 6379)), "OK")
 
-    def lose_the_quorum_and_restore(self):
-        before = list(self.writer.acknowledged)
+    def test_a_lost_quorum_keeps_every_entry_of_the_survivor(self):
+        self.assertIn("needs no recovery", self.follow_page("Go on with one node", check=False))
+        self.writer.pause()
+        end = max(int(self.info(number)["raft_last_index"]) for number in range(3))
+        until(lambda: int(self.info(2).get("raft_durable_index", 0)) >= end, PATIENCE_S, "the survivor has all writes", pause=1)
         delete_with_volumes(0, 1)
-        self.check_nobody_serves("raftkv-0", "force_new_cluster")
-        delete_with_volumes(0, 1, 2)
-        self.check_nobody_serves("raftkv-0", "bootstrap")
+        run("kubectl", "delete", "pod", "raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed
+        self.check_nobody_serves("force_new_cluster")
+        until(lambda: self.info(2), PATIENCE_S, "the survivor answers", pause=1)
+        wrong_pod = self.follow_page("Go on with one node", {"survivor=raftkv-2": "survivor=raftkv-0"}, check=False)
+        self.assertIn("raftkv-0 does not have the data", wrong_pod)
+        self.follow_page("Go on with one node")
+        self.check("a lost quorum")
 
-        page = pathlib.Path(ROOT, "docs", "operating", "kubernetes.md").read_text()
-        steps = re.search(r"## Restore\n.*?```\n(.*?)```", page, re.DOTALL)[1].replace("./raftkv-*.tgz", CHART)
-        with tempfile.TemporaryDirectory() as home:
-            run("bash", "-ec", f"cd {home}\n{steps}")
-        self.writer.acknowledged[:] = before
-        self.check("all volumes lost, and the backup restored")
-        until(lambda: "snapshot at" in run("kubectl", "logs", "deployment/raftkv-backup", check=False), PATIENCE_S, "a new backup", pause=2)
+        recovered = self.info(2)["raft_cluster_id"]
+        run("kubectl", "delete", "pod", "raftkv-2")
+        self.check("the survivor restarted with the same values")
+        self.assertEqual(self.info(2)["raft_cluster_id"], recovered)
+        self.verify_backup()
+
+    def test_going_back_in_time_keeps_the_old_data(self):
+        self.pause_until_backed_up()  # a time before the first snapshot can't be restored
+        moment = datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%d %H:%M:%S.%fZ")
+        until(lambda: self.writer.call("DEL", "written") == 1, PATIENCE_S, "the mistake is made", pause=1)
+        self.pause_until_backed_up()
+        self.follow_page("Go back in time", {"2027-01-31 12:00:00Z": moment})
+        self.check("back in time")
+        for number in range(3):
+            self.assertIn("IDENTITY", run("kubectl", "exec", f"raftkv-{number}", "--", "ls", "/data/raftkv/removed-1"))
+        delete_with_volumes(1)
+        self.check("a volume lost after the restore")
+        self.verify_backup()
+
+    def test_a_file_is_restored_at_the_second_attempt(self):
+        self.writer.pause()
+        run("kubectl", "exec", "deployment/raftkv-backup", "--", "raftkv-cli", "export", "--out", "/backup/dump.rdb")
+        uninstall()
+        run("kubectl", "delete", "pvc", "--selector", NODES)
+        source = "restore.claim=raftkv-backup,backup.enabled=false,restore.from="
+        self.follow_page("Restore", {"restore.from=s3://bucket/raftkv": source + "wrong.rdb", " --wait --wait-for-jobs": ""})
+        run("kubectl", "wait", "--for=condition=Failed", "job", "--selector=app.kubernetes.io/component=restore", f"--timeout={PATIENCE_S}s")
+        self.check_nobody_serves("bootstrap")
+        uninstall()
+        self.follow_page("Restore", {"restore.from=s3://bucket/raftkv": source + "dump.rdb,recovery.oldCluster=none"})
+        self.check("a file restored")
+
+    def test_a_lost_site_is_restored_from_object_storage(self):
+        store = self.enterContext(S3Server(os.path.join(self.home, "s3"), os.environ["MACHINE_HOST"]))
+        key_id, key, url = (store.environment["AWS_" + name] for name in ("ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "ENDPOINT_URL"))
+        self.follow_page("Backups", {"=KEY_ID": f"={key_id}", "=KEY ": f"={key} ", "https://s3.example.net": url, "bucket": "backups"})
+        self.addCleanup(run, "kubectl", "delete", "secret", "raftkv-s3")
+        run("kubectl", "rollout", "status", "deployment/raftkv-backup")
+        self.check("the backup goes to object storage")
+
+        def locations():
+            return [line.split("location=")[1] for line in self.info(0).values() if "location=" in line]
+
+        until(lambda: locations() == ["s3://backups/raftkv"], PATIENCE_S, "the cluster expects only the new backup", pause=1)
+        self.verify_backup()
+        self.values.write_text(run("helm", "get", "values", "raftkv", "-o", "yaml"))
+        delete_with_volumes(0, 1, 2)
+        self.check_nobody_serves("bootstrap")
+        delete_everything()
+        self.follow_page("Restore", {"bucket": "backups"})
+        self.check("a lost site")
+        self.assertEqual(self.writer.call("PING", login=("default", self.writer.admin_password)), None)
+        self.verify_backup()
 
 
 if __name__ == "__main__":

@@ -7,6 +7,12 @@ work="$1"
 shift
 export KUBECONFIG="$work/kubeconfig"
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
+if [[ "${IP_FAMILY:-4}" == 6 ]]; then
+  address=fd09::1 host='[fd09::1]' prefix='64 nodad' pods=fd88::/64 services=fd96::/112
+else
+  address=10.9.0.1 host=10.9.0.1 prefix=24 pods=10.88.0.0/24 services=10.96.0.0/24
+fi
+export MACHINE_HOST="$host"
 
 isolate() {
   local controller folder setting file
@@ -29,11 +35,12 @@ isolate() {
   done
   ip link set lo up
   ip link add eth0 type veth peer name eth1
-  ip address add 10.9.0.1/24 dev eth0
+  # shellcheck disable=SC2086  # the prefix may have a flag behind it
+  ip address add $address/$prefix dev eth0
   ip link set eth0 up
   ip link set eth1 up
-  ip route add default dev eth0
-  printf 'nameserver 10.9.0.1\n' >resolv.conf
+  ip "-${IP_FAMILY:-4}" route add default dev eth0
+  echo "nameserver $address" >resolv.conf
   mount --bind resolv.conf /etc/resolv.conf
 }
 
@@ -42,7 +49,7 @@ configure() {
   echo test,admin,admin,system:masters >tokens
   mkdir cni
   echo '{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,
-    "hairpinMode": true, "ipam": {"type": "host-local", "subnet": "10.88.0.0/24"}}]}' >cni/pods.conflist
+    "hairpinMode": true, "ipam": {"type": "host-local", "subnet": "'$pods'"}}]}' >cni/pods.conflist
   cat >containerd.toml <<END
 version = 2
 root = "$work/containerd"
@@ -56,14 +63,14 @@ path = "$work/opt"
 END
   (umask 077 && cat >kubeconfig) <<END
 {"apiVersion": "v1", "kind": "Config", "current-context": "test",
- "clusters": [{"name": "test", "cluster": {"server": "https://10.9.0.1:6443", "insecure-skip-tls-verify": true}}],
+ "clusters": [{"name": "test", "cluster": {"server": "https://$host:6443", "insecure-skip-tls-verify": true}}],
  "users": [{"name": "test", "user": {"token": "test"}}], "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}
 END
   cat >kubelet.yaml <<END
 ---
 {apiVersion: kubelet.config.k8s.io/v1beta1, kind: KubeletConfiguration, failSwapOn: false, failCgroupV1: false, cgroupDriver: cgroupfs,
  cgroupsPerQOS: false, enforceNodeAllocatable: [], oomScoreAdj: 0, maxOpenFiles: 10000, syncFrequency: 5s,
- clusterDNS: [10.9.0.1], clusterDomain: cluster.local, resolvConf: "", imageGCHighThresholdPercent: 100,
+ clusterDNS: ["$address"], clusterDomain: cluster.local, resolvConf: "", imageGCHighThresholdPercent: 100,
  evictionHard: {nodefs.available: "0%"}, containerRuntimeEndpoint: "unix:///run/containerd/containerd.sock",
  authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}, authorization: {mode: AlwaysAllow}}
 END
@@ -74,8 +81,8 @@ run() { "$@" >"$1.log" 2>&1 & }
 start() {
   run containerd -c containerd.toml
   run etcd --data-dir /run/etcd
-  run kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs --token-auth-file=tokens --advertise-address=10.9.0.1 \
-    --service-cluster-ip-range=10.96.0.0/24 --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key \
+  run kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs --token-auth-file=tokens --advertise-address=$address \
+    --service-cluster-ip-range=$services --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key \
     --service-account-issuer=https://test --kubelet-preferred-address-types=InternalIP
   until kubectl get --raw /readyz >/dev/null 2>&1; do
     ((SECONDS < 300)) || { tail kube-apiserver.log && exit 1; }
@@ -85,14 +92,17 @@ start() {
   run kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --service-account-private-key-file=accounts.key \
     --root-ca-file=certs/apiserver.crt --flex-volume-plugin-dir="$work/flex"
   run kube-scheduler --kubeconfig=kubeconfig --leader-elect=false
-  run kubelet --kubeconfig=kubeconfig --config=kubelet.yaml --root-dir="$work/kubelet" --volume-plugin-dir="$work/flex" --node-ip=10.9.0.1
+  run kubelet --kubeconfig=kubeconfig --config=kubelet.yaml --root-dir="$work/kubelet" --volume-plugin-dir="$work/flex" --node-ip=$address
   run kube-proxy --kubeconfig=kubeconfig --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 \
-    --conntrack-tcp-timeout-close-wait=0 --oom-score-adj=0 --cluster-cidr=10.88.0.0/24
+    --conntrack-tcp-timeout-close-wait=0 --oom-score-adj=0 --cluster-cidr=$pods
   kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
-  for i in {1..20}; do
+  # Claims of this class may grow, although nothing resizes their volumes.
+  kubectl apply -f - <<<'{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
+    "allowVolumeExpansion": true, "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}'
+  for i in {1..60}; do
     install -d -o 10001 "volume$i"
     printf -- '---\n%s\n' "{apiVersion: v1, kind: PersistentVolume, metadata: {name: v$i},
-      spec: {capacity: {storage: 50Gi}, accessModes: [ReadWriteOnce], hostPath: {path: $work/volume$i}}}"
+      spec: {storageClassName: local, capacity: {storage: 50Gi}, accessModes: [ReadWriteOnce], hostPath: {path: $work/volume$i}}}"
   done | kubectl apply -f -
 }
 

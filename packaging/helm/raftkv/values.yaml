@@ -9,9 +9,23 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# Whether empty nodes may found a new cluster within the next 15 minutes. `auto`: only at helm install.
-# Tools that render the chart by themselves always look like an install: give them `true` once, and then `false`.
+# Whether empty nodes may found a new cluster. `auto`: for 15 minutes after helm install. `true`: after this upgrade, too.
+# Tools that render the chart by themselves, such as Argo CD, need `false` or the end of that time: "2027-01-31T12:00:00Z".
 bootstrap: auto
+
+# The backup that a new cluster begins with. These values count only while `bootstrap` allows a founding.
+restore:
+  from: "" # a location as in backup.to, one cluster's folder in it, or a file *.rdb; with `claim`, a path on that volume
+  claim: "" # a volume with the archive, such as raftkv-backup
+  existingSecret: "" # empty: backup.existingSecret
+  until: "" # a time such as "2027-01-31 12:00:00Z"; empty: the newest state
+  beforeIndex: 0 # instead of a time
+
+recovery:
+  # The id of a cluster that must never run again. Its nodes set their data aside when its successor is there.
+  oldCluster: ""
+  # After a lost quorum: the pod whose data of that cluster become the successor, such as raftkv-2.
+  survivor: ""
 
 # Any setting of docs/reference/settings.md, such as `read_mode: lease`. A change restarts the nodes one by one.
 # The chart itself sets the names, addresses, secrets and files for TLS.
@@ -21,9 +35,10 @@ settings: {}
 leaderPriorities: []
 
 auth:
-  # A Secret with the keys `password` and `cluster-secret`. Empty: the chart generates one, and keeps it in upgrades.
+  # A Secret with the keys `password`, `cluster-secret`, and if they are used `monitoring-password` and `backup-password`.
+  # Empty: the chart generates one, which stays through upgrades and helm uninstall.
   existingSecret: ""
-  # The user as whom the chart's own jobs and Prometheus log in, with that password.
+  # The user that has `password` and all permissions. The chart creates it, and its own jobs log in as this user.
   user: default
 
 tls:
@@ -32,6 +47,15 @@ tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. Empty: the chart generates one.
   existingSecret: ""
   clientCertificates: "no" # "no", optional or "yes"
+  # With "yes" and existingSecret: a Secret with the tls.crt and tls.key that the chart's jobs and Prometheus show.
+  existingClientSecret: ""
+
+networkPolicy:
+  # Only the nodes reach the peer port. The other ports are open to the chart's pods and to these peers, written as in
+  # the `from` of a NetworkPolicy. An empty list: to everybody.
+  enabled: true
+  clients: []
+  monitoring: [] # for the HTTP port
 
 persistence:
   size: 10Gi # at least four times the data
@@ -50,6 +74,8 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+# How long a pod that is to stop waits for other pods, if the cluster would have no quorum without it.
+quorumWaitSeconds: 600
 
 clusterDomain: cluster.local
 
@@ -61,10 +87,13 @@ services:
   sentinel: {enabled: true, type: ClusterIP, annotations: {}}
 
 backup:
-  # A pod that copies each write to an archive on a volume of its own.
+  # A pod that copies each write to an archive.
   enabled: false
+  to: "" # s3://bucket/path, or a remote:path of rclone; empty: a volume of its own
+  existingSecret: "" # its keys become environment variables, such as AWS_ACCESS_KEY_ID or RCLONE_CONFIG_*
   keep: 7d
-  directory: archive # on that volume; a restored cluster needs a new one
+  verifySchedule: "17 3 * * *" # when a job with the resources of a node restores the archive as a test; empty: never
+  # Of that volume.
   size: 50Gi
   storageClass: ""
   resources:

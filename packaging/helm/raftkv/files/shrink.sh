@@ -1,7 +1,7 @@
-#!/bin/sh
+# shellcheck shell=sh
 # Removes the members whose pods are beyond $REPLICAS. If their pods went first, they would count against the quorum.
 # shellcheck disable=SC2153 # the chart sets NAME
-set -eu
+set -e
 
 if ! members="$(raftkv-cli members list)"; then
   # An upgrade that does not shrink the cluster may be the one that repairs it.

@@ -14,6 +14,39 @@
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "raftkv.name" .)) }}
 {{- end }}
 
+{{- define "raftkv.clientTlsSecret" -}}
+{{ .Values.tls.existingClientSecret | default (printf "%s-client-tls" (include "raftkv.name" .)) }}
+{{- end }}
+
+{{- define "raftkv.backupLocation" -}}
+{{ .Values.backup.to | default "/backup/archive" }}
+{{- end }}
+
+{{/* Not empty if the nodes want a certificate of each client. */}}
+{{- define "raftkv.needsClientCertificate" -}}
+{{ if and (ne .Values.tls.mode "off") (eq .Values.tls.clientCertificates "yes") }}yes{{ end }}
+{{- end }}
+
+{{/* The Unix time until which a cluster may be founded; empty if it may not. */}}
+{{- define "raftkv.foundingEnd" -}}
+{{- $value := toString .Values.bootstrap }}
+{{- if or (eq $value "true") (and (eq $value "auto") .Release.IsInstall) }}
+{{- /* One reading of the clock for all templates. */}}
+{{- $_ := set .Release "Now" (get .Release "Now" | default now) }}
+{{- .Release.Now | dateModify "15m" | unixEpoch }}
+{{- else if not (has $value (list "auto" "false")) }}
+{{- mustToDate "2006-01-02T15:04:05Z07:00" $value | unixEpoch }}
+{{- end }}
+{{- end }}
+
+{{/* What tells this restore from earlier attempts; empty if there is none. A restore is a kind of founding. */}}
+{{- define "raftkv.restoreId" -}}
+{{- $end := include "raftkv.foundingEnd" . }}
+{{- if and (or .Values.restore.from .Values.restore.claim) (gt (atoi $end) (now | unixEpoch | atoi)) }}
+{{- print $end .Chart.Version (toJson .Values) | sha256sum | trunc 6 }}
+{{- end }}
+{{- end }}
+
 {{/* The addresses of all pods at a port. Takes (list $ PORT). */}}
 {{- define "raftkv.addresses" -}}
 {{- $root := first . }}{{ $port := last . }}
@@ -37,12 +70,10 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 
 {{/* The settings whose change needs a restart. */}}
 {{- define "raftkv.settings" -}}
+cluster_name = {{ .Release.Namespace }}/{{ .Release.Name }}
 data_dir = /data/raftkv
-listen = 0.0.0.0:7001
-peer_listen = 0.0.0.0:17001
-http_listen = 0.0.0.0:8001
-standalone_listen = 0.0.0.0:6379
-sentinel_listen = 0.0.0.0:26379
+unixsocket = /tmp/raftkv.sock
+aclfile = /tmp/users.acl
 cluster_secret_file = /etc/raftkv/auth/cluster-secret
 requirepass_file = /etc/raftkv/auth/password
 {{- if ne .Values.tls.mode "off" }}
@@ -92,54 +123,113 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* For raftkv-cli. */}}
+{{/* A script of files/, as one text. Takes (list $ FILE). */}}
+{{- define "raftkv.script" -}}
+{{ (first .).Files.Get "files/common.sh" }}
+{{ (first .).Files.Get (print "files/" (last .)) }}
+{{- end }}
+
+{{/* For the scripts and raftkv-cli. These three take (list $ USER), where USER is auth.user or "backup". */}}
 {{- define "raftkv.env" -}}
-- {name: PODS_DOMAIN, value: {{ include "raftkv.podsDomain" . }}}
-- {name: RAFTKV_USER, value: {{ .Values.auth.user | quote }}}
+{{- $root := first . -}}
+- {name: NAME, value: {{ include "raftkv.name" $root }}}
+- {name: PODS_DOMAIN, value: {{ include "raftkv.podsDomain" $root }}}
+- {name: RAFTKV_USER, value: {{ last . | quote }}}
 - {name: RAFTKV_PASSWORD_FILE, value: /etc/raftkv/auth/password}
-{{- if ne .Values.tls.mode "off" }}
+{{- if ne $root.Values.tls.mode "off" }}
 - {name: RAFTKV_CACERT, value: /etc/raftkv/tls/ca.crt}
-{{- if eq .Values.tls.clientCertificates "yes" }}
+{{- end }}
+{{- if include "raftkv.needsClientCertificate" $root }}
 - {name: RAFTKV_CERT, value: /etc/raftkv/tls/tls.crt}
 - {name: RAFTKV_KEY, value: /etc/raftkv/tls/tls.key}
 {{- end }}
 {{- end }}
+
+{{- define "raftkv.clientEnv" -}}
+{{ include "raftkv.env" . }}
+- {name: REPLICAS, value: "{{ (first .).Values.replicas }}"}
+- {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list (first .) 7001) }}"}
+- {name: HOME, value: /tmp}
+- {name: TMPDIR, value: /tmp}
 {{- end }}
 
-{{/* The sources of the projected volume at /etc/raftkv. TLS is optional, because a hook may run before the Secret exists. */}}
-{{- define "raftkv.secrets" -}}
-- secret:
-    name: {{ include "raftkv.authSecret" . }}
-    items: [{key: password, path: auth/password}]
-{{- if ne .Values.tls.mode "off" }}
-- secret:
-    name: {{ include "raftkv.tlsSecret" . }}
-    optional: true
-    items: [{key: ca.crt, path: tls/ca.crt}, {key: tls.crt, path: tls/tls.crt}, {key: tls.key, path: tls/tls.key}]
-{{- end }}
+{{/* The Secrets are optional for the hooks, which may run before they exist. */}}
+{{- define "raftkv.clientVolumes" -}}
+{{- $root := first . }}{{ $hook := ne (last .) "backup" -}}
+- {name: tmp, emptyDir: {}}
+- name: config
+  projected:
+    defaultMode: 0440
+    sources:
+      - secret:
+          name: {{ include "raftkv.authSecret" $root }}
+          optional: {{ $hook }}
+          items: [{key: {{ ternary "password" "backup-password" $hook }}, path: auth/password}]
+      {{- if ne $root.Values.tls.mode "off" }}
+      - secret:
+          name: {{ include "raftkv.tlsSecret" $root }}
+          optional: {{ $hook }}
+          items: [{key: ca.crt, path: tls/ca.crt}]
+      {{- end }}
+      {{- if include "raftkv.needsClientCertificate" $root }}
+      - secret:
+          name: {{ include "raftkv.clientTlsSecret" $root }}
+          optional: {{ $hook }}
+          items: [{key: tls.crt, path: tls/tls.crt}, {key: tls.key, path: tls/tls.key}]
+      {{- end }}
 {{- end }}
 
-{{/* The spec of a pod that runs a script with raftkv-cli once. Takes (list $ SCRIPT). */}}
-{{- define "raftkv.scriptPod" -}}
-{{- $root := first . -}}
+{{/*
+The spec of a pod that is no node. Takes a dict:
+  root, user, resources
+  command, or script (a file) and its args
+  env          further variables
+  secret       a Secret with the variables for rclone
+  claim        a volume for /backup; readOnly
+  besideBackup whether the pod must run on the machine of the backup pod, which has that volume
+  port         at which it is ready
+*/}}
+{{- define "raftkv.clientPod" -}}
+{{- $root := .root }}{{ $login := list $root (.user | default $root.Values.auth.user) -}}
 {{ include "raftkv.pod" $root }}
-restartPolicy: Never
+shareProcessNamespace: true # as process 1, a program would ignore SIGTERM
+{{- if .besideBackup }}
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector: {matchLabels: {{ include "raftkv.selector" (list $root "backup") | fromYaml | toJson }}}
+{{- end }}
 containers:
   - name: cli
     {{- include "raftkv.container" $root | nindent 4 }}
-    command: [sh, -c, {{ last . | replace "$(" "$$(" | toJson }}]
+    {{- if .script }}
+    command: [sh, -c, {{ include "raftkv.script" (list $root .script) | replace "$" "$$" | toJson }}, {{ .script }}]
+    args: {{ .args | default list | toJson }}
+    {{- else }}
+    command: {{ toJson .command }}
+    {{- end }}
     env:
-      {{- include "raftkv.env" $root | nindent 6 }}
-      - {name: NAME, value: {{ include "raftkv.name" $root }}}
-      - {name: REPLICAS, value: "{{ $root.Values.replicas }}"}
-      - {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list $root 7001) }}"}
-    resources:
-      requests: {cpu: 10m, memory: 32Mi}
-    volumeMounts: [{name: config, mountPath: /etc/raftkv, readOnly: true}]
+      {{- include "raftkv.clientEnv" $login | nindent 6 }}
+      {{- range $name, $value := .env }}
+      - {name: {{ $name }}, value: {{ replace "$" "$$" $value | toJson }}}
+      {{- end }}
+    {{- with .secret }}
+    envFrom: [{secretRef: {name: {{ . }}}}]
+    {{- end }}
+    {{- with .port }}
+    readinessProbe: {tcpSocket: {port: {{ . }}}, periodSeconds: 2}
+    {{- end }}
+    resources: {{ .resources | default (dict "requests" (dict "cpu" "10m" "memory" "32Mi")) | toJson }}
+    volumeMounts:
+      - {name: config, mountPath: /etc/raftkv, readOnly: true}
+      - {name: tmp, mountPath: /tmp}
+      {{- if .claim }}
+      - {name: backup, mountPath: /backup, readOnly: {{ .readOnly | default false }}}
+      {{- end }}
 volumes:
-  - name: config
-    projected:
-      defaultMode: 0440
-      sources:
-        {{- include "raftkv.secrets" $root | nindent 8 }}
+  {{- include "raftkv.clientVolumes" $login | nindent 2 }}
+  {{- with .claim }}
+  - {name: backup, persistentVolumeClaim: {claimName: {{ . }}}}
+  {{- end }}
 {{- end }}

@@ -1,8 +1,13 @@
 {{- if .Values.backup.enabled }}
+{{- $name := include "raftkv.name" . }}
+{{- $location := include "raftkv.backupLocation" . }}
+{{- $claim := empty .Values.backup.to | ternary (print $name "-backup") "" }}
+{{- $pod := dict "root" . "user" "backup" "secret" .Values.backup.existingSecret "claim" $claim }}
+{{- if $claim }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ include "raftkv.name" . }}-backup
+  name: {{ $claim }}
   labels: {{- include "raftkv.labels" (list . "backup") | nindent 4 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
@@ -11,11 +16,12 @@ spec:
   {{- with .Values.backup.storageClass }}
   storageClassName: {{ . }}
   {{- end }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "raftkv.name" . }}-backup
+  name: {{ $name }}-backup
   labels: {{- include "raftkv.labels" (list . "backup") | nindent 4 }}
 spec:
   strategy: {type: Recreate} # an archive has one writer
@@ -25,24 +31,28 @@ spec:
     metadata:
       labels: {{- include "raftkv.labels" (list . "backup") | nindent 8 }}
     spec:
-      {{- include "raftkv.pod" . | nindent 6 }}
-      shareProcessNamespace: true # as process 1, raftkv-cli would ignore SIGTERM
-      containers:
-        - name: backup
-          {{- include "raftkv.container" . | nindent 10 }}
-          command: [raftkv-cli, backup, --follow, --to, /backup/{{ .Values.backup.directory }}, --keep, {{ .Values.backup.keep | quote }}]
-          env:
-            {{- include "raftkv.env" . | nindent 12 }}
-            - {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list . 7001) }}"}
-          resources: {{ toJson .Values.backup.resources }}
-          volumeMounts:
-            - {name: backup, mountPath: /backup}
-            - {name: config, mountPath: /etc/raftkv, readOnly: true}
-      volumes:
-        - {name: backup, persistentVolumeClaim: {claimName: {{ include "raftkv.name" . }}-backup}}
-        - name: config
-          projected:
-            defaultMode: 0440
-            sources:
-              {{- include "raftkv.secrets" . | nindent 14 }}
+      {{- $command := list "raftkv-cli" "backup" "--follow" "--to" $location "--keep" .Values.backup.keep }}
+      {{- include "raftkv.clientPod" (merge (dict "command" $command "resources" .Values.backup.resources) $pod) | nindent 6 }}
+{{- if .Values.backup.verifySchedule }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ trunc 45 $name | trimSuffix "-" }}-verify # at most 52 characters
+  labels: {{- include "raftkv.labels" (list . "verify") | nindent 4 }}
+spec:
+  schedule: {{ .Values.backup.verifySchedule | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      activeDeadlineSeconds: 43200 # a job that hangs would prevent all later ones
+      template:
+        metadata:
+          labels: {{- include "raftkv.labels" (list . "verify") | nindent 12 }}
+        spec:
+          restartPolicy: Never
+          {{- $verify := dict "command" (list "raftkv-cli" "backup" "verify" "--from" $location) "resources" .Values.resources }}
+          {{- include "raftkv.clientPod" (merge $verify (dict "readOnly" true "besideBackup" $claim) $pod) | nindent 10 }}
+{{- end }}
 {{- end }}

@@ -7,7 +7,7 @@ metadata:
   name: {{ include "raftkv.name" . }}-monitoring
   labels: {{ toJson $labels }}
 data:
-  user: {{ b64enc .Values.auth.user }}
+  user: {{ b64enc "monitoring" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -24,15 +24,15 @@ spec:
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
       basicAuth:
         username: {name: {{ include "raftkv.name" . }}-monitoring, key: user}
-        password: {name: {{ include "raftkv.authSecret" . }}, key: password}
+        password: {name: {{ include "raftkv.authSecret" . }}, key: monitoring-password}
       {{- if ne .Values.tls.mode "off" }}
       scheme: https
       tlsConfig:
         serverName: {{ include "raftkv.name" . }}-0.{{ include "raftkv.podsDomain" . }}
         ca: {secret: {name: {{ include "raftkv.tlsSecret" . }}, key: ca.crt}}
-        {{- if eq .Values.tls.clientCertificates "yes" }}
-        cert: {secret: {name: {{ include "raftkv.tlsSecret" . }}, key: tls.crt}}
-        keySecret: {name: {{ include "raftkv.tlsSecret" . }}, key: tls.key}
+        {{- if include "raftkv.needsClientCertificate" . }}
+        cert: {secret: {name: {{ include "raftkv.clientTlsSecret" . }}, key: tls.crt}}
+        keySecret: {name: {{ include "raftkv.clientTlsSecret" . }}, key: tls.key}
         {{- end }}
       {{- end }}
 {{- end }}

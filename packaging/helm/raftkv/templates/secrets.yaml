@@ -1,36 +1,45 @@
-{{- $name := include "raftkv.name" . }}
-{{- if not .Values.auth.existingSecret }}
-{{- $known := (lookup "v1" "Secret" .Release.Namespace (include "raftkv.authSecret" .)).data | default dict }}
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ include "raftkv.authSecret" . }}
-  labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
-data:
-  password: {{ get $known "password" | default (randAlphaNum 43 | b64enc) }}
-  cluster-secret: {{ get $known "cluster-secret" | default (randAlphaNum 43 | b64enc) }}
-{{- end }}
-{{- if and (ne .Values.tls.mode "off") (not .Values.tls.existingSecret) }}
+{{- /* The volumes outlive helm uninstall, and so do the secrets that belong to their data. */}}
+{{- define "raftkv.secret" }}
 ---
 apiVersion: v1
 kind: Secret
-type: kubernetes.io/tls
+type: {{ .type }}
 metadata:
-  name: {{ include "raftkv.tlsSecret" . }}
-  labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
-data:
-  {{- with (lookup "v1" "Secret" .Release.Namespace (include "raftkv.tlsSecret" .)).data }}
-  {{- toYaml . | nindent 2 }}
-  {{- else }}
-  {{- $hosts := list (printf "*.%s" (include "raftkv.podsDomain" .)) }}
-  {{- range $service := list $name (printf "%s-cluster" $name) (printf "%s-sentinel" $name) }}
-  {{- $local := printf "%s.%s" $service $.Release.Namespace }}
-  {{- $hosts = concat $hosts (list $service $local (printf "%s.svc" $local) (printf "%s.svc.%s" $local $.Values.clusterDomain)) }}
-  {{- end }}
-  {{- $authority := genCA (printf "%s-ca" $name) 3650 }}
-  {{- $certificate := genSignedCert $name (list "127.0.0.1") (append $hosts "localhost") 3650 $authority }}
-  ca.crt: {{ b64enc $authority.Cert }}
-  tls.crt: {{ b64enc $certificate.Cert }}
-  tls.key: {{ b64enc $certificate.Key }}
-  {{- end }}
+  name: {{ .name }}
+  labels: {{- include "raftkv.labels" (list .root "node") | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep}
+data: {{ toJson .data }}
+{{- end }}
+
+{{- $name := include "raftkv.name" . }}
+{{- if not .Values.auth.existingSecret }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "raftkv.authSecret" .)).data | default dict }}
+{{- range list "password" "cluster-secret" "monitoring-password" "backup-password" }}
+{{- $_ := set $data . (get $data . | default (randAlphaNum 43 | b64enc)) }}
+{{- end }}
+{{- include "raftkv.secret" (dict "root" . "name" (include "raftkv.authSecret" .) "type" "Opaque" "data" $data) }}
+{{- end }}
+
+{{- if and (ne .Values.tls.mode "off") (not .Values.tls.existingSecret) }}
+{{- $nodes := (lookup "v1" "Secret" .Release.Namespace (include "raftkv.tlsSecret" .)).data }}
+{{- $client := (lookup "v1" "Secret" .Release.Namespace (include "raftkv.clientTlsSecret" .)).data }}
+{{- if not $nodes }}
+{{- $hosts := list (printf "*.%s" (include "raftkv.podsDomain" .)) }}
+{{- range $service := list $name (printf "%s-cluster" $name) (printf "%s-sentinel" $name) }}
+{{- $local := printf "%s.%s" $service $.Release.Namespace }}
+{{- $hosts = concat $hosts (list $service $local (printf "%s.svc" $local) (printf "%s.svc.%s" $local $.Values.clusterDomain)) }}
+{{- end }}
+{{- $ca := genCA (printf "%s-ca" $name) 3650 }}
+{{- $pair := genSignedCert $name (list "127.0.0.1" "::1") (append $hosts "localhost") 3650 $ca }}
+{{- $nodes = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $pair.Cert) "tls.key" (b64enc $pair.Key) }}
+{{- $pair = genSignedCert (printf "%s-client" $name) nil nil 3650 $ca }}
+{{- $client = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $pair.Cert) "tls.key" (b64enc $pair.Key) }}
+{{- end }}
+{{- include "raftkv.secret" (dict "root" . "name" (include "raftkv.tlsSecret" .) "type" "kubernetes.io/tls" "data" $nodes) }}
+{{- if .Values.tls.existingClientSecret }}
+{{- else if $client }}
+{{- include "raftkv.secret" (dict "root" . "name" (include "raftkv.clientTlsSecret" .) "type" "kubernetes.io/tls" "data" $client) }}
+{{- else if include "raftkv.needsClientCertificate" . }}
+{{- fail (printf "The Secret %s is gone, and the key of its CA was not kept. Name another in tls.existingClientSecret." (include "raftkv.clientTlsSecret" .)) }}
+{{- end }}
 {{- end }}

@@ -14,7 +14,11 @@ spec:
     metadata:
       labels: {{- include "raftkv.labels" (list . "node") | nindent 8 }}
       annotations:
-        checksum/settings: {{ print (include "raftkv.settings" .) (.Files.Get "files/run.sh") | sha256sum }}
+        # The pod's files. In a ConfigMap, a change would also reach the pods that the rolling update has yet to replace.
+        raftkv/raftkv.conf: {{ include "raftkv.settings" . | printf "%s\n" | toJson }}
+        raftkv/users: {{ .Files.Get "files/users" | toJson }}
+        raftkv/run.sh: {{ include "raftkv.script" (list . "run.sh") | toJson }}
+        raftkv/stop.sh: {{ include "raftkv.script" (list . "stop.sh") | toJson }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "raftkv.pod" . | nindent 6 }}
@@ -32,15 +36,19 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: {{ eq .Values.spreadOverZones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector: {{ toJson $nodes }}
+      terminationGracePeriodSeconds: {{ add .Values.quorumWaitSeconds 45 }}
       containers:
         - name: raftkv
           {{- include "raftkv.container" . | nindent 10 }}
           command: [sh, /etc/raftkv/run.sh]
+          lifecycle: {preStop: {exec: {command: [sh, /etc/raftkv/stop.sh]}}}
           env:
-            {{- include "raftkv.env" . | nindent 12 }}
+            {{- include "raftkv.env" (list . .Values.auth.user) | nindent 12 }}
+            - {name: POD_IPS, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: RAFTKV_NODES, value: "$(POD_NAME).$(PODS_DOMAIN):7001"}
             - {name: LEADER_PRIORITIES, value: {{ join " " .Values.leaderPriorities | quote }}}
+            - {name: QUORUM_WAIT_SECONDS, value: "{{ int .Values.quorumWaitSeconds }}"}
           ports:
             - {name: standalone, containerPort: 6379}
             - {name: cluster, containerPort: 7001}
@@ -64,10 +72,23 @@ spec:
             defaultMode: 0440
             sources:
               - configMap: {name: {{ include "raftkv.name" . }}}
+              - downwardAPI:
+                  items:
+                    {{- range list "raftkv.conf" "users" "run.sh" "stop.sh" }}
+                    - {path: {{ . }}, fieldRef: {fieldPath: "metadata.annotations['raftkv/{{ . }}']"}}
+                    {{- end }}
               - secret:
                   name: {{ include "raftkv.authSecret" . }}
-                  items: [{key: cluster-secret, path: auth/cluster-secret}]
-              {{- include "raftkv.secrets" . | nindent 14 }}
+                  items: [{key: cluster-secret, path: auth/cluster-secret}, {key: password, path: auth/password}]
+              - secret:
+                  name: {{ include "raftkv.authSecret" . }}
+                  optional: true
+                  items: [{key: monitoring-password, path: auth/monitoring-password}, {key: backup-password, path: auth/backup-password}]
+              {{- if ne .Values.tls.mode "off" }}
+              - secret:
+                  name: {{ include "raftkv.tlsSecret" . }}
+                  items: [{key: ca.crt, path: tls/ca.crt}, {key: tls.crt, path: tls/tls.crt}, {key: tls.key, path: tls/tls.key}]
+              {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

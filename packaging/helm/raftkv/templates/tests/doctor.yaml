@@ -6,4 +6,6 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
-spec: {{- include "raftkv.scriptPod" (list . "raftkv-cli doctor") | nindent 2 }}
+spec:
+  restartPolicy: Never
+  {{- include "raftkv.clientPod" (dict "root" . "command" (list "raftkv-cli" "doctor")) | nindent 2 }}

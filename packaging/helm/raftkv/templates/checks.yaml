@@ -1,0 +1,72 @@
+{{- /* Refuses values that the schema can't judge. It renders nothing. */}}
+{{- $name := include "raftkv.name" . }}
+{{- $bootstrap := toString .Values.bootstrap }}
+{{- $restores := include "raftkv.restoreId" . }}
+{{- $recovery := .Values.recovery }}
+
+{{- /* Kubernetes answers with a list, even an empty one. Without Kubernetes the result is empty. */}}
+{{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
+{{- if not $claims }}
+{{- $needed := list }}
+{{- if has $bootstrap (list "auto" "true") }}
+{{- $needed = append $needed (printf "bootstrap: false, or for a new cluster a time such as %q" (dateInZone "2006-01-02T15:04:05Z" (now | dateModify "1h") "UTC")) }}
+{{- end }}
+{{- if not .Values.auth.existingSecret }}{{ $needed = append $needed "auth.existingSecret" }}{{ end }}
+{{- if and (ne .Values.tls.mode "off") (not .Values.tls.existingSecret) }}{{ $needed = append $needed "tls.existingSecret" }}{{ end }}
+{{- with $needed }}
+{{- fail (printf "The chart is rendered without access to Kubernetes, as by helm template or Argo CD. Each time it would make new secrets, or allow an empty cluster to be founded again. Set %s. For a preview, use helm install --dry-run=server." (join "; " .)) }}
+{{- end }}
+{{- end }}
+
+{{- if gt (include "raftkv.foundingEnd" . | atoi) (now | dateModify "24h" | unixEpoch | atoi) }}
+{{- fail "bootstrap is more than a day ahead. Until that time, lost volumes would turn into an empty database." }}
+{{- end }}
+
+{{- if and (include "raftkv.needsClientCertificate" .) .Values.tls.existingSecret (not .Values.tls.existingClientSecret) }}
+{{- fail "The chart's jobs need a client certificate, and do not get the nodes' key: set tls.existingClientSecret." }}
+{{- end }}
+
+{{- with .Values.auth.existingSecret }}
+{{- with (lookup "v1" "Secret" $.Release.Namespace .).data }}
+{{- $data := . }}
+{{- range $key, $used := dict "password" true "cluster-secret" true "backup-password" $.Values.backup.enabled "monitoring-password" $.Values.monitoring.serviceMonitor }}
+{{- if and $used (not (hasKey $data $key)) }}{{ fail (printf "The Secret in auth.existingSecret needs the key %s." $key) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- $pods := list }}
+{{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
+{{- with $recovery.survivor }}
+{{- if not (has . $pods) }}{{ fail (printf "recovery.survivor is one of %s, not %s." (join ", " $pods) .) }}{{ end }}
+{{- if ne (len $recovery.oldCluster) 40 }}
+{{- fail (printf "recovery.survivor needs the cluster's id in recovery.oldCluster. To see it: kubectl exec %s -- grep -am1 cluster_id /data/raftkv/IDENTITY" .) }}
+{{- end }}
+{{- if $restores }}{{ fail "The new cluster begins either with recovery.survivor or with restore, not with both." }}{{ end }}
+{{- end }}
+
+{{- with .Values.restore }}
+{{- $moment := or .until .beforeIndex }}
+{{- if and $moment (or (not (or .from .claim)) (hasSuffix ".rdb" .from)) }}
+{{- fail "restore.until and restore.beforeIndex need an archive in restore.from or restore.claim." }}
+{{- end }}
+{{- end }}
+{{- if and $restores (not $recovery.oldCluster) }}
+{{- range $claims.items }}
+{{- if has (trimPrefix "data-" .metadata.name) $pods }}
+{{- fail (printf "The volume %s exists already, and a restore does not replace data unasked. Set recovery.oldCluster to the id of its cluster, whose data are then set aside on the volumes; or to none, if the volumes are empty." .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- range (dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- /* Kubernetes stores 1024Gi as 1Ti. */}}
+{{- $sizes := list }}
+{{- range list .spec.resources.requests.storage $.Values.persistence.size }}
+{{- $units := dict "G" 1000000000 "Gi" 1073741824 "T" 1000000000000 "Ti" 1099511627776 }}
+{{- $sizes = append $sizes (mul (regexFind "^[0-9]+" . | atoi) (get $units (regexFind "[A-Za-z]+$" .))) }}
+{{- end }}
+{{- if ne (first $sizes) (last $sizes) }}
+{{- fail (printf "Kubernetes can't change persistence.size from %s in place. See \"Grow the volumes\" in docs/operating/kubernetes.md." .spec.resources.requests.storage) }}
+{{- end }}
+{{- end }}

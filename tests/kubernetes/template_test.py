@@ -1,0 +1,152 @@
+"""What can be told about the Helm chart without Kubernetes: from helm template, as Argo CD runs it, and from its scripts."""
+
+import datetime
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import yaml
+
+from tests.harness.cluster import BUILD_DIR, ROOT, main
+from tests.harness.pages import blocks_of
+
+CHART = Path(ROOT, "packaging/helm/raftkv")
+HELM = shutil.which("helm", path=f"{BUILD_DIR}/kubernetes/bin:{BUILD_DIR}/helm/bin:{os.environ['PATH']}") or f"{BUILD_DIR}/helm/bin/helm"
+DECLARED = {"bootstrap": False, "auth.existingSecret": "auth", "tls.existingSecret": "nodes", "tls.existingClientSecret": "client"}
+EVERYTHING = {"tls.mode": "require", "tls.clientCertificates": "yes", "backup.enabled": True, "monitoring.serviceMonitor": True}
+
+
+def setUpModule():
+    if not os.path.exists(HELM):
+        channel = ["--override-channels", "--channel=conda-forge"]
+        subprocess.run(["micromamba", "create", "--yes", "--quiet", f"--prefix={BUILD_DIR}/helm", *channel, "kubernetes-helm"], check=True)
+
+
+def in_hours(hours):
+    return (datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def template(values, release="raftkv"):
+    flags = [f"--set-json={name}={json.dumps(value)}" for name, value in values.items()]
+    return subprocess.run([HELM, "template", release, CHART, *flags], capture_output=True, text=True)
+
+
+def render(values, release="raftkv"):
+    """The objects by kind and name."""
+    done = template(DECLARED | values, release)
+    assert done.returncode == 0, done.stderr
+    return {(each["kind"], each["metadata"]["name"]): each for each in yaml.load_all(done.stdout, yaml.CSafeLoader) if each}
+
+
+def pods(objects):
+    """The spec of each kind of pod, by its component."""
+    found = {}
+    for each in objects.values():
+        pod = each if each["kind"] == "Pod" else each.get("spec", {}).get("jobTemplate", each).get("spec", {}).get("template")
+        if pod:
+            found[pod["metadata"]["labels"]["app.kubernetes.io/component"]] = pod["spec"]
+    return found
+
+
+def secret_keys(pod):
+    sources = [source for volume in pod["volumes"] for source in volume.get("projected", {}).get("sources", [])]
+    return {f"{source['secret']['name']}/{item['key']}" for source in sources if "secret" in source for item in source["secret"]["items"]}
+
+
+def cluster_file(objects):
+    return dict(line.split("=", 1) for line in objects["ConfigMap", "raftkv"]["data"]["cluster.env"].splitlines())
+
+
+class Template(unittest.TestCase):
+    def test_the_chart_passes_helm_lint(self):
+        done = subprocess.run([HELM, "lint", "--strict", CHART], capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_what_would_differ_at_each_rendering_is_refused(self):
+        self.assertRegex(template({"tls.mode": "require"}).stderr, "Set bootstrap: false.*; auth.existingSecret; tls.existingSecret")
+        self.assertIn("Set bootstrap", template(DECLARED | {"bootstrap": True}).stderr)
+        values = EVERYTHING | {"bootstrap": in_hours(1), "restore.from": "s3://bucket/path"}
+        self.assertEqual(render(values), render(values))
+
+    def test_slips_are_refused_with_the_name_of_the_value(self):
+        for values, message in (
+            ({"bootstrap": in_hours(25)}, "more than a day ahead"),
+            ({"recovery.survivor": "raftkv-3"}, "recovery.survivor is one of raftkv-0"),
+            ({"recovery.survivor": "raftkv-2"}, "needs the cluster's id"),
+            ({"restore.until": "2027-01-31 12:00:00Z"}, "need an archive"),
+            ({"restore.from": "dump.rdb", "restore.beforeIndex": 5}, "need an archive"),
+            ({"bootstrap": in_hours(1), "restore.claim": "c", "recovery": {"survivor": "raftkv-0", "oldCluster": "a" * 40}}, "not with both"),
+            (EVERYTHING | {"tls.existingClientSecret": ""}, "set tls.existingClientSecret"),
+            ({"auth.user": "backup"}, "/auth/user|auth.user"),
+            ({"backup.to": "/a/directory/in/the/pod"}, "/backup/to|backup.to"),
+        ):
+            self.assertRegex(template(DECLARED | values).stderr, message)
+
+    def test_a_restore_never_founds_an_empty_cluster_and_ends_with_the_founding(self):
+        self.assertNotEqual(cluster_file(render({"bootstrap": in_hours(1)}))["BOOTSTRAP"], "")
+        for bootstrap, runs in ((in_hours(1), True), (in_hours(-1), False), (False, False)):
+            objects = render({"bootstrap": bootstrap, "restore.claim": "old", "restore.beforeIndex": 12000000})
+            self.assertEqual(cluster_file(objects)["BOOTSTRAP"], "")
+            self.assertEqual((bool(cluster_file(objects)["RESTORE"]), "restore" in pods(objects)), (runs, runs))
+            if runs:
+                (container,) = pods(objects)["restore"]["containers"]
+                self.assertEqual(container["args"], ["--before_index", "12000000"])
+                self.assertIn({"name": "backup", "mountPath": "/backup", "readOnly": True}, container["volumeMounts"])
+
+    def test_each_pod_gets_only_the_secrets_that_it_needs(self):
+        objects = render(EVERYTHING | {"bootstrap": in_hours(1), "restore.from": "s3://bucket/path"})
+        keys = {component: secret_keys(pod) for component, pod in pods(objects).items()}
+        self.assertLessEqual({"nodes/tls.key", "auth/cluster-secret"}, keys.pop("node"))
+        client = {"nodes/ca.crt", "client/tls.crt", "client/tls.key"}
+        expected = {component: client | {"auth/password"} for component in ("check", "shrink", "test", "restore")}
+        self.assertEqual(keys, expected | {component: client | {"auth/backup-password"} for component in ("backup", "verify")})
+        (endpoint,) = objects["ServiceMonitor", "raftkv"]["spec"]["endpoints"]
+        self.assertEqual(endpoint["basicAuth"]["password"]["key"], "monitoring-password")
+        self.assertEqual(endpoint["tlsConfig"]["keySecret"]["name"], "client")
+
+    def test_the_charts_users_are_the_ready_users(self):
+        (ready,) = blocks_of("security.md", "Ready users")
+        rules = re.findall(r"^ACL SETUSER (monitoring|backup) on >PASSWORD (.*)", ready, re.MULTILINE)
+        self.assertEqual((CHART / "files/users").read_text().splitlines(), [" ".join(rule) for rule in rules])
+
+    def test_only_the_nodes_reach_the_peer_port(self):
+        app = {"podSelector": {"matchLabels": {"app": "shop"}}}
+        objects = render({"networkPolicy.clients": [app]})
+        rules = objects["NetworkPolicy", "raftkv"]["spec"]["ingress"]
+        allowed = {port["port"]: rule.get("from") for rule in rules for port in rule["ports"]}
+        self.assertEqual(allowed[17001], [{"podSelector": objects["StatefulSet", "raftkv"]["spec"]["selector"]}])
+        self.assertEqual(allowed[6379][0], app)
+        self.assertEqual(set(allowed), {port["containerPort"] for port in pods(objects)["node"]["containers"][0]["ports"]})
+
+    def test_settings_reach_a_pod_only_by_a_rolling_update_and_scaling_restarts_none(self):
+        before, scaled, changed = render({}), render({"replicas": 5, "bootstrap": in_hours(1)}), render({"settings.maxclients": 5000000})
+        pod = lambda objects: objects["StatefulSet", "raftkv"]["spec"]["template"]  # noqa: E731
+        self.assertEqual(pod(scaled), pod(before))
+        self.assertEqual(changed["ConfigMap", "raftkv"], before["ConfigMap", "raftkv"])
+        self.assertIn("maxclients = 5000000\n", pod(changed)["metadata"]["annotations"]["raftkv/raftkv.conf"])
+
+    def test_a_wrong_setting_fails_the_hook_that_runs_before_the_rollout(self):
+        for settings, code, message in (({"maxclients": 5000}, 0, "valid"), ({"maxclient": 5000}, 78, "did you mean maxclients")):
+            job = render(EVERYTHING | {"settings": settings})["Job", "raftkv-check"]
+            self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-install,pre-upgrade")
+            (container,) = job["spec"]["template"]["spec"]["containers"]
+            with tempfile.TemporaryDirectory() as home:
+                expand = lambda text: text.replace("$$", "$").replace("/tmp", home)  # noqa: B023, E731
+                environment = {each["name"]: expand(each["value"]) for each in container["env"]}
+                environment["PATH"] = f"{BUILD_DIR}:{os.environ['PATH']}"
+                done = subprocess.run([*map(expand, container["command"])], env=environment, capture_output=True, text=True)
+            self.assertEqual(done.returncode, code, done.stderr)
+            self.assertIn(message, done.stdout + done.stderr)
+
+    def test_the_longest_release_name_fits_all_objects(self):
+        for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old"}, "r" * 53):
+            self.assertLessEqual(len(name), 52 if kind in ("CronJob", "StatefulSet") else 63, name)
+
+
+if __name__ == "__main__":
+    main()
