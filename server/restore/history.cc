@@ -56,6 +56,19 @@ std::expected<std::vector<History>, std::string> History::open_all(const std::st
     all.push_back(*std::move(history));
   }
   if (all.empty()) return std::unexpected(location->text() + " has only empty archives");
+  // After --force_new_cluster two folders have the same time in their names.
+  const auto time_in_name = [](const History& one) {
+    return one.path_.substr(0, one.path_.rfind('-'));
+  };
+  const auto snapshot_time = [](const History& one) {
+    if (one.bases_.empty()) return UINT64_MAX;
+    const auto header = one.read_header(one.bases_.back());
+    return header ? header->meta.time_us : UINT64_MAX;
+  };
+  std::ranges::stable_sort(all, [&](const History& a, const History& b) {
+    if (time_in_name(a) != time_in_name(b)) return time_in_name(a) < time_in_name(b);
+    return snapshot_time(a) < snapshot_time(b);
+  });
   return all;
 }
 

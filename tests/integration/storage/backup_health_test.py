@@ -56,6 +56,20 @@ class Health(Case):
                 self.assertRegex(archiver.told(), r"can't be used.*it is now snapshot-\S+\.damaged")
             self.assertTrue(offline("backup", "list", self.archive)["ok"])
 
+    def test_the_archiver_reports_a_full_disk_and_goes_on_without_a_gap(self):
+        os.mkdir(self.archive)
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128k", "tmpfs", self.archive], capture_output=True).returncode != 0:
+            self.skipTest("mount needs root")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", self.archive])
+        with Cluster(1) as cluster, Archiver(cluster, self.archive, *FAST, "--max_age", "2s") as archiver:
+            cluster.call("SET", "large", os.urandom(200_000))
+            index = write(cluster.nodes[0], "SET a 1")
+            until(lambda: "No space left" in backup_warning(cluster), 30, "the doctor names the error", 0.3)
+            subprocess.run(["mount", "-o", "remount,size=8m", self.archive], check=True)
+            archiver.wait_for(index)
+            self.assertEqual(len(archiver.periods()), 1, archiver.told())
+            self.assertEqual(self.restored(self.archive)["keys"], 2)
+
     def test_a_backup_that_never_worked_or_has_stopped_is_a_warning_until_it_is_ended(self):
         other = os.path.join(self.home, "other")
         with Cluster(1) as cluster:

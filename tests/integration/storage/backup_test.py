@@ -16,7 +16,7 @@ import threading
 import time
 import unittest
 
-from tests.harness.archiver import Archiver, Digests, archive_in, offline, wrong_restores
+from tests.harness.archiver import Archiver, Digests, archive_in, offline, online, wrong_restores
 from tests.harness.cluster import BUILD_DIR, CLI, ONE_LEADER, TIME_FACTOR, Cluster, LeaderClient, main, until
 from tests.harness.rdb_payloads import crc64
 from tests.harness.wire import ConnectionLost
@@ -170,6 +170,20 @@ class Continuous(Case):
         self.assertEqual(self.restored(old["archive"])["keys"], 20)
         self.assertEqual(self.restored(new["archive"])["keys"], 0)
         self.assertEqual(self.restored(self.archive, "--until", old["periods"][0]["last"]["time"])["keys"], 20)
+
+    def test_the_archiver_goes_on_after_a_forced_new_cluster(self):
+        # The new id is random, and almost surely sorts before this one.
+        with Cluster(1, [f"--cluster_id={'f' * 40}"]) as cluster, Archiver(cluster, self.archive, "--interval", "1s") as archiver:
+            node = cluster.nodes[0]
+            write(node, "SET a 1")
+            old = archive_in(self.archive)
+            node.kill()
+            cluster.flags = []
+            subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+            cluster.start()
+            until(lambda: archiver.told().count("snapshot at") == 2, 30, "the new cluster's snapshot")
+            self.assertEqual(offline("backup", "list", self.archive)["earlier_archives"], [old])
+            self.assertEqual(online(cluster, "backup", "verify", self.archive)["keys"], 1)
 
     def test_a_failing_snapshot_is_retried_with_backoff(self):
         with Cluster(1) as cluster:
