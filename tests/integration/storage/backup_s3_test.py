@@ -64,12 +64,12 @@ class S3(Case):
         self.assertEqual(glob.glob(self.scratch + "/*/*"), [], "what the killed archiver has left is removed")
 
     def test_no_write_is_lost_if_the_store_dies_during_uploads(self):
-        def is_uploading(archiver, name):
-            """True once rclone has read part of such a file."""
+        def is_uploading(archiver, name, size):
+            """True once rclone has opened such a file of at least this size."""
             for children in glob.glob(f"/proc/{archiver.process.pid}/task/*/children"):
                 try:
                     for child in pathlib.Path(children).read_text().split():
-                        if any(name in os.readlink(path) for path in glob.glob(f"/proc/{child}/fd/*")):
+                        if any(name in os.readlink(path) and os.path.getsize(path) >= size for path in glob.glob(f"/proc/{child}/fd/*")):
                             return b"copyto" in pathlib.Path(f"/proc/{child}/cmdline").read_bytes()
                 except OSError:
                     pass
@@ -78,7 +78,7 @@ class S3(Case):
         self.cluster.call("SET", "large", os.urandom(2 << 20))
         with unittest.mock.patch.dict(os.environ, RCLONE_BWLIMIT="1M"):
             archiver = self.archiver("--max_age", "3s")
-        until(lambda: is_uploading(archiver, "snapshot-"), 60, "the upload of the snapshot")
+        until(lambda: is_uploading(archiver, "snapshot-", 2 << 20), 60, "the upload of the snapshot")
         self.s3.kill()
         until(lambda: "cannot" in backup_warning(self.cluster), 60, "the doctor names the error", 0.5)
         self.assertEqual(backup_age(self.cluster), -1)
@@ -86,7 +86,7 @@ class S3(Case):
         until(lambda: backup_age(self.cluster) >= 0, 120, "the snapshot has arrived", 0.2)
 
         self.cluster.call("SET", "larger", os.urandom(3 << 20))
-        until(lambda: is_uploading(archiver, "log-") and any(os.path.getsize(path) > 3 << 20 for path in glob.glob(self.scratch + "/*/*.log")), 60, "the upload of the log")
+        until(lambda: is_uploading(archiver, "log-", 3 << 20), 60, "the upload of the log")
         self.s3.kill()
         index = write(self.node, *[f"SET k{i} 1" for i in range(50)])
         until(lambda: " old, and only 3" in backup_warning(self.cluster), 60, "the age says so", 0.5)
