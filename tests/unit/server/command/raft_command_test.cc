@@ -145,7 +145,8 @@ TEST(RaftEvents, ReturnsWhatIsNewToTheClient) {
 
 TEST(RaftFindings, ReportsRuleNodeAndAdvice) {
   LocalWorld world;
-  world.host.findings_field = {{Severity::kWarning, "silent", 3, "n3 is silent.", "Start it."}};
+  world.host.findings_field = {
+      {Severity::kWarning, Rule::kSilent, 3, "n3 is silent.", "Start it."}};
   EXPECT_EQ(world.run({"RAFT.FINDINGS"}),
             "*1\r\n*10\r\n$8\r\nseverity\r\n$7\r\nwarning\r\n$4\r\nrule\r\n$6\r\nsilent\r\n" +
                 field("node", 3) +
