@@ -49,7 +49,7 @@ void KeyPropagator::send_each(std::string_view command, Words words) {
 void KeyPropagator::send_if_known(ReplicationObstacle obstacle,
                                   std::initializer_list<std::string_view> words) {
   out_.add_obstacle(std::move(obstacle));
-  Words call = {"EVAL", "redis.pcall(unpack(ARGV))", "0"};
+  Words call = {"EVAL", "redis.pcall(unpack(ARGV))", "1", key_};
   call.insert(call.end(), words);
   out_.add(database_, call);
 }
