@@ -60,6 +60,7 @@ class NewerReplies(BesideRedis):
         self.assertRegex(self.cluster.run_cli("export", "--out", os.path.join(folder, "x")).stderr, "warning: .*'stream'")
 
     def test_users_are_those_of_redis_8(self):
+        self.cluster.call("FLUSHALL")
         self.compare("diff_acl", self.cluster.wait_leader(agreed=True), "--seed", seeds()[-1], "--rounds", rounds(50))
         self.assertEqual(self.cluster.call("ACL", "DELUSER", "drawn"), 1)
 
