@@ -6,22 +6,38 @@ add_executable(raftkv-server-next)
 target_link_libraries(raftkv-server-next PRIVATE raftkv_next_release raftkv_main)
 set_target_properties(raftkv-server-next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
+# A log and a store of snapshots in memory, which can crash and be damaged.
+add_library(raftkv_memory_stores STATIC support/memory_log_store.cc support/snapshot_memory.cc)
+target_link_libraries(raftkv_memory_stores PUBLIC raftkv_log raftkv_snapshot)
+raftkv_use_profile(raftkv_memory_stores plain)
+raftkv_unite(raftkv_memory_stores 2)
+
+# The checker of histories: a library for the simulator, and a program for chaos runs.
+raftkv_module(check DIRS check EXCLUDE "/check/test/[^/]*$" "/check/main\\.cc$"
+  LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json PROFILE json UNIT 20)
+add_executable(raftkv-check check/main.cc)
+target_link_libraries(raftkv-check PRIVATE raftkv_check raftkv_client)
+raftkv_use_profile(raftkv-check json)
+set_target_properties(raftkv-check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+raftkv_test(check/test PROGRAM check_test ONE_THREAD LINK raftkv_check LONG Performance.*)
+add_test(NAME check/empty_history COMMAND raftkv-check /dev/null)
+set_tests_properties(check/empty_history PROPERTIES PASS_REGULAR_EXPRESSION "holds no operation")
+
 # tests/unit mirrors the source tree, with one program for each folder.
 raftkv_test(unit/base ONE_THREAD LINK raftkv_base)
 raftkv_test(unit/raft ONE_THREAD LINK raftkv_raft LONG RandomWorld.*)
 raftkv_test(unit/resp ONE_THREAD LINK raftkv_resp)
 raftkv_test(unit/storage/data LINK raftkv_data LONG SnapshotScanModel.* TableScan.*)
 raftkv_test(unit/storage/disk LINK raftkv_snapshot)
-raftkv_test(unit/storage/snapshot LINK raftkv_snapshot)
+raftkv_test(unit/storage/snapshot LINK raftkv_memory_stores)
 raftkv_test(unit/server/command ONE_THREAD LINK raftkv_command)
 raftkv_test(unit/server/lua LINK raftkv_lua)
-raftkv_test(unit/server/replica LINK raftkv_replica raftkv_log)
-raftkv_test(unit/server/session LINK raftkv_replica raftkv_log)
-raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_log)
+raftkv_test(unit/server/replica LINK raftkv_replica raftkv_memory_stores)
+raftkv_test(unit/server/session LINK raftkv_replica raftkv_memory_stores)
+raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_memory_stores)
 foreach(folder auth health http net node peer proxy recovery sentinel settings)
-  raftkv_test(unit/server/${folder} LINK raftkv_server)
+  raftkv_test(unit/server/${folder} LINK raftkv_server raftkv_memory_stores)
 endforeach()
-raftkv_test(unit/client/check ONE_THREAD LINK raftkv_check LONG Performance.*)
 
 add_library(raftkv_fake_node OBJECT support/fake_node.cc)
 target_link_libraries(raftkv_fake_node PUBLIC raftkv_client)
@@ -29,8 +45,8 @@ raftkv_use_profile(raftkv_fake_node test)
 raftkv_test(unit/client LINK raftkv_fake_node)
 raftkv_test(unit/client/cli LINK raftkv_fake_node)
 
-raftkv_test(contract LINK raftkv_log LONG RocksSteps.ACrash* TornWrites.AnySet*)
-raftkv_test(steps LINK raftkv_server)
+raftkv_test(contract LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
+raftkv_test(steps LINK raftkv_server raftkv_memory_stores)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
@@ -43,7 +59,7 @@ target_link_libraries(raftkv_sim_book PUBLIC raftkv_replica raftkv_log PkgConfig
 raftkv_use_profile(raftkv_sim_book plain)
 raftkv_unite(raftkv_sim_book 5)
 add_library(raftkv_sim STATIC ${sim_sources})
-target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_log raftkv_check)
+target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_memory_stores raftkv_check)
 raftkv_use_profile(raftkv_sim plain)
 raftkv_unite(raftkv_sim 15)
 raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim

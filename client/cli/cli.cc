@@ -145,11 +145,6 @@ constexpr std::array kCommands = {
         "Compares the type, value and TTL of every key, also during a migration. Exits with 1 and\n"
         "names the first differences, if there are any.",
         make_compare_command},
-    CliCommandSpec{
-        "check", "is a recorded history linearizable?",
-        "Asks no server. PASS exits with 0, FAIL with 1 and the smallest set of operations that\n"
-        "contradict each other, UNDECIDED (a limit was reached) and malformed input with 2.",
-        make_check_command},
 };
 
 // The headings of the overview, each with the first command below it.
@@ -157,8 +152,7 @@ constexpr std::pair<std::string_view, std::string_view> kCommandHeadings[] = {
     {"status", "Look at the cluster"},
     {"put", "Read and write keys"},
     {"members list", "Change members and releases"},
-    {"snapshot", "Back up and move data"},
-    {"check", "Test"}};
+    {"snapshot", "Back up and move data"}};
 
 constexpr std::string_view kOverviewEnd = R"(
 Examples:

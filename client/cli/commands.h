@@ -38,6 +38,5 @@ std::unique_ptr<CliCommand> make_migrate_status_command();
 std::unique_ptr<CliCommand> make_migrate_cutover_command();
 std::unique_ptr<CliCommand> make_migrate_abort_command();
 std::unique_ptr<CliCommand> make_compare_command();
-std::unique_ptr<CliCommand> make_check_command();
 
 }  // namespace raftkv::client

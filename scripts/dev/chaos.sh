@@ -33,7 +33,7 @@ done
 ensure_binaries
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
   "$ROOT/scripts/bootstrap.sh" run test full
-  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock raftkv-server-next
+  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock raftkv-check raftkv-server-next
 fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"

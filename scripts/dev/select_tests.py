@@ -14,7 +14,7 @@ SUITE = re.compile(r"^(?:TYPED_)?TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)
 # What the tests in Python run, by their top folder.
 PROGRAMS = {
     "integration": ["raftkv-server", "raftkv-server-next", "raftkv-cli", "rdb_tool", "chaos_clock"],
-    "chaos": ["raftkv-server", "raftkv-cli", "chaos_client", "chaos_clock", "chaos_proxy", "chaos_router"],
+    "chaos": ["raftkv-server", "raftkv-cli", "raftkv-check", "chaos_client", "chaos_clock", "chaos_proxy", "chaos_router"],
     "structure": ["raftkv-server"],
 }
 
@@ -28,7 +28,7 @@ def select(names):
             continue
         top = path.parts[0]
         if file.suffix == ".cc":
-            targets.add(("sim" if top == "sim" else path.parent.name) + "_test")
+            targets.add((top if top in ("sim", "check") else path.parent.name) + "_test")
             entries.add(str(path.parent))
             suites.update(SUITE.findall(file.read_text()))
         elif top in PROGRAMS:

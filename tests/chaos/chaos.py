@@ -18,7 +18,7 @@ from tests.chaos.chaos_cluster import CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, C
 from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
-from tests.chaos.finale import checker_available, compare_digests, compare_replicas, read_everything, run_checker, wait_progress
+from tests.chaos.finale import compare_digests, compare_replicas, read_everything, run_checker, wait_progress
 from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
 from tests.chaos.standalone_port import apart, longest_wait
@@ -248,14 +248,12 @@ class Run:
         elif not holdings:
             self.problems.add("nothing was measured", "no lock was ever held")
         self.judged = "checked"
-        if not checker_available():
-            self.say("raftkv-cli has no command 'check': only the quick checks are made")
-        elif operations:
+        if operations:
             code, output = run_checker(history, self.folder, CHECKER_S * TIME_FACTOR)
             self.judged = "linearizable"
             if code != 0:
                 kind = "not linearizable" if code == 1 else "no verdict"
-                self.fail(kind, f"raftkv-cli check ended with {code}: {output.strip()[:600]}")
+                self.fail(kind, f"raftkv-check ended with {code}: {output.strip()[:600]}")
         with open(os.path.join(self.folder, "problems.json"), "w") as file:
             json.dump({"counts": dict(self.problems.counts), "problems": self.problems.found}, file, indent=1)
         self.summary(operations, holdings)

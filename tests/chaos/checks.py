@@ -1,5 +1,5 @@
 """Conditions that hold in every correct history. They are checked key by key in little time, and violations are
-explained in words. They do not find every error: the full judgement is that of `raftkv-cli check`. But they also
+explained in words. They do not find every error: the full judgement is that of `raftkv-check`. But they also
 cover what a history of single keys does not show: locks, and the sums of a bank."""
 
 import bisect

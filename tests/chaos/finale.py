@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 
-from tests.chaos.chaos_cluster import CLI, ConnectionLost, ErrorReply, until
+from tests.chaos.chaos_cluster import BUILD_DIR, ConnectionLost, ErrorReply, until
 from tests.chaos.checks import ACCOUNTS, FINAL_CLIENT, kind_of
 
 PROGRESS_S = 30.0
@@ -179,14 +179,9 @@ def compare_digests(cluster, problems):
     return begun
 
 
-def checker_available():
-    usage = subprocess.run([CLI, "check", "--help"], capture_output=True, text=True, timeout=20)
-    return usage.returncode == 0
-
-
 def run_checker(history, folder, seconds):
-    """Runs raftkv-cli check. Returns its exit code and output. Its page is written to the folder."""
-    command = [CLI, "check", history, "--html", os.path.join(folder, "checker.html")]
+    """Runs raftkv-check. Returns its exit code and output. Its page is written to the folder."""
+    command = [os.path.join(BUILD_DIR, "raftkv-check"), history, "--html", os.path.join(folder, "checker.html")]
     command += ["--limit_seconds", str(int(seconds))]
     result = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 60)
     output = result.stdout + result.stderr

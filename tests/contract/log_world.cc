@@ -13,9 +13,9 @@
 #include <utility>
 
 #include "raft/codec.h"
-#include "storage/log/memory_log_store.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
+#include "tests/support/memory_log_store.h"
 
 namespace raftkv::storage {
 namespace {

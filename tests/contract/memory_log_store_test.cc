@@ -1,5 +1,5 @@
 // The simulator's log store: what is staged, what is synced, and the faults of the simulated disk.
-#include "storage/log/memory_log_store.h"
+#include "tests/support/memory_log_store.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -19,9 +19,9 @@
 #include <mutex>
 #include <optional>
 
-#include "storage/log/memory_log_store.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
+#include "tests/support/memory_log_store.h"
 
 namespace raftkv::storage {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "client/check/checker.h"
-#include "client/check/report.h"
+#include "tests/check/checker.h"
+#include "tests/check/report.h"
 
 namespace raftkv::sim {
 

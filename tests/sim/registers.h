@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "client/check/operation.h"
+#include "tests/check/operation.h"
 #include "tests/sim/workload.h"
 
 namespace raftkv::sim {

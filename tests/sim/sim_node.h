@@ -17,12 +17,12 @@
 #include "server/cluster/cluster_identity.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
-#include "storage/log/memory_log_store.h"
-#include "storage/snapshot/snapshot_memory.h"
 #include "tests/sim/sim_host.h"
 #include "tests/sim/trace.h"
 #include "tests/sim/workload.h"
 #include "tests/sim/world.h"
+#include "tests/support/memory_log_store.h"
+#include "tests/support/snapshot_memory.h"
 
 namespace raftkv::sim {
 

@@ -19,10 +19,10 @@
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "storage/data/primitives/allocate.h"
-#include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
-#include "storage/snapshot/snapshot_memory.h"
 #include "tests/support/fake_host.h"
+#include "tests/support/memory_log_store.h"
+#include "tests/support/snapshot_memory.h"
 
 namespace raftkv::test {
 

@@ -233,8 +233,7 @@ class Service(WithFolder):
 
     def test_the_cli_works_before_the_files_in_the_settings_exist(self):
         self.settings.write_text(Path(ROOT, "packaging/raftkv.conf").read_text().replace("/etc/raftkv", str(self.folder)))
-        (self.folder / "history").touch()
-        self.assertIn("holds no operation", self.cli("check", self.folder / "history").stderr)
+        self.assertIn("absent.rdb", self.cli("import", self.folder / "absent.rdb").stderr)
 
     def test_the_cli_knows_the_other_nodes_if_its_own_is_down(self):
         self.write("node_id = 2", f"cluster = 1@{HOST}:1@{HOST}:3,2@{HOST}:2@{HOST}:4")

@@ -160,13 +160,6 @@ TEST_F(CliKv, WhatSurelyDidNotHappenIsSaidSo) {
   EXPECT_THAT(result.err, HasSubstr("raftkv-cli status"));
 }
 
-TEST(CliCheck, AHistoryWithoutOperationsHasNoVerdict) {
-  const CliRun result = cli({"check", "/dev/null"});
-  EXPECT_EQ(result.exit_code, 2);
-  EXPECT_THAT(result.err, HasSubstr("holds no operation"));
-  EXPECT_EQ(result.out, "");
-}
-
 // A node with the password "right". A connection must have sent it before other commands.
 class CliPassword : public ::testing::Test {
  protected:

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "storage/snapshot/snapshot_memory.h"
+#include "tests/support/snapshot_memory.h"
 
 namespace raftkv::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "storage/log/memory_log_store.h"
+#include "tests/support/memory_log_store.h"
 
 namespace raftkv::server {
 namespace {

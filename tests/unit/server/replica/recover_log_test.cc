@@ -10,8 +10,8 @@
 
 #include "raft/codec.h"
 #include "server/replica/dataset/start_point.h"
-#include "storage/log/memory_log_store.h"
-#include "storage/snapshot/snapshot_memory.h"
+#include "tests/support/memory_log_store.h"
+#include "tests/support/snapshot_memory.h"
 
 namespace raftkv::server {
 namespace {

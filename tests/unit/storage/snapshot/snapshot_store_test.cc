@@ -12,7 +12,7 @@
 #include <semaphore>
 
 #include "storage/snapshot/snapshot_directory.h"
-#include "storage/snapshot/snapshot_memory.h"
+#include "tests/support/snapshot_memory.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 #include "tests/unit/storage/snapshot/snapshot_kit.h"
 

@@ -9,8 +9,8 @@
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_loader.h"
-#include "storage/snapshot/snapshot_memory.h"
 #include "tests/support/heap_check.h"
+#include "tests/support/snapshot_memory.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 #include "tests/unit/storage/snapshot/snapshot_kit.h"
 
