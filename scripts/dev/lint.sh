@@ -18,8 +18,8 @@ cd "$ROOT"
 folders=(.ci docker packaging scripts tests)
 failed=0
 # Some scripts have no suffix, so the first line counts too.
-find "${folders[@]}" -name node_modules -prune -o -type f -exec awk \
-  'FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh$/ { print FILENAME } { nextfile }' {} + |
-  xargs shellcheck --external-sources --format=gcc || failed=1
+mapfile -t scripts < <(find "${folders[@]}" -name node_modules -prune -o -type f -exec awk \
+  'FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh$/ { print FILENAME } { nextfile }' {} +)
+shellcheck --external-sources --format=gcc "${scripts[@]}" || failed=1
 flake8 --select=E9,F,E71,E722,W6 --extend-exclude=node_modules "${folders[@]}" || failed=1
 exit "$failed"
