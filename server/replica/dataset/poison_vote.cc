@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/wire.h"
+#include "raft/quorum.h"
 #include "server/replica/format/digest_codec.h"
 
 namespace raftkv::server {
@@ -19,10 +20,6 @@ constexpr raft::MonotonicUs kResendUs = kSecondUs;
 constexpr raft::MonotonicUs kVoteValidUs = 4 * kSecondUs;
 
 constexpr size_t kReadBytes = size_t{1} << 20;  // of the log, in one turn
-
-bool has_majority_that(const std::vector<raft::NodeId>& voters, const auto& agrees) {
-  return 2 * static_cast<size_t>(std::ranges::count_if(voters, agrees)) > voters.size();
-}
 
 }  // namespace
 
@@ -93,8 +90,8 @@ bool PoisonVote::waits(raft::NodeId member, raft::MonotonicUs now) const {
 bool PoisonVote::agreed(const raft::Membership& membership, const raft::Status& leader,
                         raft::MonotonicUs now) const {
   const auto agrees = [&](raft::NodeId id) { return id == leader.id || waits(id, now); };
-  return now >= waiting_since_us_ && has_majority_that(membership.voters, agrees) &&
-         (!membership.joint() || has_majority_that(membership.outgoing_voters, agrees)) &&
+  return now >= waiting_since_us_ &&
+         raft::majority_reached(raft::Configuration(membership), agrees) != 0 &&
          std::ranges::all_of(leader.peers, [&](const raft::PeerStatus& peer) {
            return peer.learner || !peer.active || agrees(peer.id);
          });
