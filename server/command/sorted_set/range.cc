@@ -112,6 +112,16 @@ IndexRange ranks_of(const Query& query, const SortedSet& set) {
   return {range.first + offset, count};
 }
 
+// Redis leaves a range of members unspecified if the scores differ, and its result depends on the
+// encoding. So an imported write with such a range is refused, and the importer copies the value.
+// False after an error reply.
+bool is_reproducible_or_reply(DataContext& context, RangeBy by, const SortedSet& set) {
+  if (!context.clock.imported || by != RangeBy::kMember || set.size() == 0) return true;
+  if (set.at(0).score() == set.at(set.size() - 1).score()) return true;
+  context.reply.error("ERR a range of members is unspecified if the scores differ");
+  return false;
+}
+
 // Calls visit(cursor) in the order of the query.
 template <typename Visit>
 void for_each(const SortedSet& set, const IndexRange& range, bool from_highest, Visit visit) {
@@ -154,6 +164,7 @@ void remove(DataContext& context, RangeBy by, std::string_view event) {
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
+  if (!is_reproducible_or_reply(context, by, data::view_of<SortedSet>(entry))) return;
   auto set = context.keyspace.edit<SortedSet>(key);
   const IndexRange ranks = range->in(*set);
   if (ranks.count != 0) {
@@ -191,6 +202,7 @@ void zrangestore(DataContext& context) {
   const data::Entry* entry = lookup_read(context, query->key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   const auto source = data::view_of<SortedSet>(entry);
+  if (!is_reproducible_or_reply(context, query->range.by, source)) return;
   const IndexRange range = ranks_of(*query, source);
   data::Trees trees;
   data::LazyFreeQueue lazy_free;

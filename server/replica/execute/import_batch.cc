@@ -64,7 +64,19 @@ std::string Item::run_imported(Args args, uint32_t& database) {
   resp::ReplyWriter reply(imported_reply_);
   run(*spec, args, database, reply, nullptr);
   const std::string& text = imported_reply_.text();
-  return text.starts_with('-') ? text.substr(1, text.find('\r') - 1) : "";
+  const std::string line = text.empty() ? "" : text.substr(1, text.find('\r') - 1);
+  if (text.starts_with('-')) return line;
+  const bool reads_hyperloglog =
+      !spec->is_write() && std::string_view(spec->group) == "hyperloglog";
+  if (!reads_hyperloglog || args.size() != 2) return "";
+  // Redis replicates PFCOUNT when it caches the count in the value. Here PFCOUNT only reads. As a
+  // read, it does not see a key that has expired, so a count of 0 may be wrong.
+  const auto count = static_cast<uint64_t>(parse_integer(line).value_or(0));
+  if (count == 0) return "the count is not known";
+  std::string little_endian;
+  for (int shift = 0; shift < 64; shift += 8) little_endian += static_cast<char>(count >> shift);
+  const std::string_view cache[] = {"SETRANGE", args[1], "8", little_endian};
+  return run_imported(cache, database);
 }
 
 }  // namespace raftkv::server

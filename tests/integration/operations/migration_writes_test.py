@@ -50,8 +50,15 @@ class ByValue(migration_test.MigrationTestCase):
         theirs = self.start(config="hll-sparse-max-bytes 0\n")
         theirs.call("PFADD", "dense", 1)
         theirs.call("SADD", "set", *(f"m{i}" for i in range(100)))
+        self.send(theirs, "ZADD z 0.1 a 0.2 b 0.2 c 1 1, ZRANGESTORE z z (1 + BYLEX")
         self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
         self.assertNotIn("Compared all", self.cut_over())
+
+    def test_a_hyperloglog_arrives_with_its_cached_count(self):
+        theirs = self.start()
+        self.send(theirs, "PFADD some a b, PFCOUNT some, PFADD none, PFCOUNT none")
+        self.cut_over()
+        self.assertEqual(*(server.call("MGET", "some", "none") for server in (self.ours, theirs)))
 
     def test_the_cutover_compares_all_keys_after_a_write_with_unknown_keys(self):
         self.send(self.start(), "SET a 1, NEWFLUSH, SET b 1")
