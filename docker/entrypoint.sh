@@ -19,13 +19,17 @@ port() {
   esac
 }
 
+# A socket for IPv6 takes IPv4, too. The scope 00 is that of a global address.
+any=0.0.0.0
+if grep -qsE '^([0-9a-f]+ ){3}00 ' /proc/net/if_inet6; then any='[::]'; fi
+
 # Nobody outside of a container reaches its loopback address, and in protected mode the server would answer nobody
 # else. So the container's network decides who may connect, and --requirepass_file, for clients and for HTTP. If a
 # flag is given again in "$@", that value counts.
 exec raftkv-server \
   --protected_mode=false \
   --data_dir=/data/raftkv \
-  --listen="0.0.0.0:$(port "${RAFTKV_PORT:-}" 7001)" \
-  --peer_listen="0.0.0.0:$(port "${RAFTKV_PEER_PORT:-}" 17001)" \
-  --http_listen="0.0.0.0:$(port "${RAFTKV_HTTP_PORT:-}" 8001)" \
+  --listen="$any:$(port "${RAFTKV_PORT:-}" 7001)" \
+  --peer_listen="$any:$(port "${RAFTKV_PEER_PORT:-}" 17001)" \
+  --http_listen="$any:$(port "${RAFTKV_HTTP_PORT:-}" 8001)" \
   "$@"
