@@ -68,6 +68,11 @@ def delete_with_volumes(*numbers):
     run("kubectl", "delete", "--grace-period=1", "pod", *(f"raftkv-{number}" for number in numbers))
 
 
+def keep_down(pod):
+    """Until the pod is deleted."""
+    run("kubectl", "exec", pod, "--", "sh", "-c", ": >/tmp/sync-failed; kill 1", check=False)
+
+
 def uninstall():
     run("helm", "uninstall", "raftkv", "--ignore-not-found")
     run("kubectl", "wait", "--for=delete", "pod", "--selector", NODES, f"--timeout={PATIENCE_S}s")
@@ -262,7 +267,7 @@ class Operation(ChartTest):
         for number in range(3):
             self.assertEqual(get("pvc", f"data-raftkv-{number}")["spec"]["resources"]["requests"]["storage"], "20Gi")
 
-        run("kubectl", "exec", "raftkv-0", "--", "sh", "-c", ": >/tmp/sync-failed; kill 1", check=False)
+        keep_down("raftkv-0")
         until(lambda: not self.info(0), PATIENCE_S, "a pod is down", pause=1)
         upgrade('image.tag="2"', "settings.maxclients=5000", "leaderPriorities=[10, 90]")
         until(lambda: run("kubectl", "logs", "raftkv-2").count("the quorum needs it") >= 3, PATIENCE_S, "the pod waits", pause=2)
@@ -322,6 +327,11 @@ class Recovery(ChartTest):
 
         until(backed_up, PATIENCE_S, "the backup has all writes", pause=1)
 
+    def pause_until_replicated(self):
+        self.writer.pause()
+        end = max(int(self.info(number)["raft_last_index"]) for number in range(3))
+        until(lambda: int(self.info(2).get("raft_durable_index", 0)) >= end, PATIENCE_S, "the survivor has all writes", pause=1)
+
     def verify_backup(self):
         self.pause_until_backed_up()
         run("kubectl", "create", "job", "verify", "--from=cronjob/raftkv-verify")
@@ -336,9 +346,7 @@ class Recovery(ChartTest):
 
     def test_a_lost_quorum_keeps_every_entry_of_the_survivor(self):
         self.assertIn("needs no recovery", self.follow_page("Go on with one node", check=False))
-        self.writer.pause()
-        end = max(int(self.info(number)["raft_last_index"]) for number in range(3))
-        until(lambda: int(self.info(2).get("raft_durable_index", 0)) >= end, PATIENCE_S, "the survivor has all writes", pause=1)
+        self.pause_until_replicated()
         delete_with_volumes(0, 1)
         run("kubectl", "delete", "pod", "raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed
         self.check_nobody_serves("force_new_cluster")
@@ -353,6 +361,20 @@ class Recovery(ChartTest):
         self.check("the survivor restarted with the same values")
         self.assertEqual(self.info(2)["raft_cluster_id"], recovered)
         self.verify_backup()
+
+    def test_volumes_that_come_back_after_a_recovery_do_not_revive_the_old_cluster(self):
+        self.pause_until_replicated()
+        old = self.info(2)["raft_cluster_id"]
+        keep_down("raftkv-0")
+        keep_down("raftkv-1")
+        until(lambda: self.info(2).get("raft_leader_id") == "0", PATIENCE_S, "the quorum is lost", pause=1)
+        self.follow_page("Go on with one node", {" --wait": ""})
+        until(lambda: self.info(2).get("raft_cluster_id", old) != old, PATIENCE_S, "the survivor is a new cluster", pause=1)
+        self.writer.wanted.set()
+        run("kubectl", "delete", "pod", "raftkv-0", "raftkv-1")
+        self.check("a quorum of old volumes came back")
+        for pod in ("raftkv-0", "raftkv-1"):
+            self.assertIn(old, run("kubectl", "exec", pod, "--", "grep", "-am1", "cluster_id", "/data/raftkv/removed-1/IDENTITY"))
 
     def test_going_back_in_time_keeps_the_old_data(self):
         self.pause_until_backed_up()  # a time before the first snapshot can't be restored
