@@ -88,6 +88,8 @@ std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientSt
   }
   client.guesses_passwords =
       guesses_.count_failure(client.address, login.user + login.password_hash, node.monotonic_us());
+  // Repeating one password is no guess, but it must not keep the node busy either.
+  client.guesses_passwords |= !client.authenticated && client.commands > GuessLimiter::kBurst;
   ++node.stats().wrong_passwords;
   denials_.add({"auth", client.multi_queued >= 0 ? "multi" : "toplevel", command, credentials.user,
                 client_line(client, node.monotonic_us())},

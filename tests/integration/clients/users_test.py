@@ -210,11 +210,11 @@ class AccessControl(ClusterTestCase):
     def test_wrong_passwords_slow_down_only_their_own_connection(self):
         credentials = self.set_user("app", *ALL)
         node = self.cluster.followers()[1]
-        for address in (node.address, node.sentinel_address):
+        for address, different in ((node.address, 1), (node.sentinel_address, 300)):
             with Connection(address, 20 * TIME_FACTOR) as guesser:
                 before = int(node.info("stats")["acl_access_denied_auth"])
-                guesser.socket.sendall(b"".join(b"AUTH app %d\n" % i for i in range(300)))
-                until(lambda: guesser.read() and int(node.info("stats")["acl_access_denied_auth"]) > 31, 20, "it goes on after a pause")
+                guesser.socket.sendall(b"".join(b"AUTH app %d\n" % (i % different) for i in range(300)))
+                until(lambda: guesser.read() and int(node.info("stats")["acl_access_denied_auth"]) > before + (32 if different == 1 else 2), 20, "it goes on after a pause")
                 login(address, *credentials).close()
                 self.assertLess(int(node.info("stats")["acl_access_denied_auth"]), before + 100)
 

@@ -119,6 +119,13 @@ TEST_F(Logins, AnOutdatedPasswordLocksNobodyOut) {
   EXPECT_TRUE(logs_in("app", "right"));
 }
 
+TEST_F(Logins, AConnectionThatRepeatsAWrongPasswordIsPaused) {
+  world.client.authenticated = false;
+  world.client.commands = GuessLimiter::kBurst + 1;
+  EXPECT_FALSE(logs_in("app", "outdated"));
+  EXPECT_TRUE(world.client.guesses_passwords);
+}
+
 TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
   std::vector<std::string> events;
   access.audit().set_sink([&](Severity, const std::string& text) { events.push_back(text); });
