@@ -1,7 +1,9 @@
 #include "base/memory_ceiling.h"
 
+#include <algorithm>
 #include <cstdlib>
 
+#include "base/heap.h"
 #include "base/heap_reserve.h"
 
 // Null unless the program is linked with jemalloc.
@@ -18,6 +20,8 @@ struct HeapCounters {
   // Null until the first thread_heap_bytes().
   const uint64_t* allocated = nullptr;
   const uint64_t* freed = nullptr;
+  size_t unmeasured_bytes = 0;  // allocated since `fragmented` was measured
+  size_t fragmented = 0;
 };
 constinit thread_local HeapCounters counters;
 
@@ -30,10 +34,11 @@ const uint64_t* jemalloc_counter(const char* name, const uint64_t* otherwise) {
 // From this size on, check_point() makes a trial malloc to see whether the memory is available.
 constexpr size_t kTriedBytesMin = size_t{768} << 10;
 
-// jemalloc uses freed pages only for allocations of a similar size, until it has purged them.
-void purge() {
-  if (mallctl) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // all arenas
-}
+// A thread looks at the heap whenever it has allocated this much.
+constexpr size_t kMeasuredEveryBytes = size_t{4} << 20;
+// The fragmentation is that of the whole process, and its last measurement is not quite current. So
+// a ceiling does not charge the first bytes of its growth.
+constexpr size_t kUnchargedFragmentationBytes = size_t{8} << 20;
 
 // Freed pages stay in the process for a while, and a control group counts them. So they are purged
 // around an allocation of this size.
@@ -54,10 +59,11 @@ class Heap {
   template <typename Allocate>
   static void* allocate(size_t bytes, Allocate attempt) {
     if (bytes >= kPurgedAroundBytes) [[unlikely]]
-      purge();
+      heap::purge();
     void* memory = attempt();
     if (memory == nullptr) [[unlikely]] {
-      purge();
+      // jemalloc uses freed pages only for allocations of a similar size, until it has purged them.
+      heap::purge();
       memory = attempt();
     }
     if (memory == nullptr) [[unlikely]] {
@@ -65,6 +71,7 @@ class Heap {
       memory = attempt();
     }
     if (memory != nullptr) counters.own_allocated += bytes;
+    count_allocation(bytes);
     return memory;
   }
 
@@ -96,6 +103,19 @@ int64_t thread_heap_bytes() {
   return static_cast<int64_t>(*counters.allocated - *counters.freed);
 }
 
+size_t measure_fragmentation() {
+  const heap::Usage usage = heap::usage();
+  heap::purge_near_limit(usage);
+  counters.unmeasured_bytes = 0;
+  return counters.fragmented = usage.fragmented();
+}
+
+void count_allocation(size_t bytes) {
+  counters.unmeasured_bytes += bytes;
+  if (counters.unmeasured_bytes >= kMeasuredEveryBytes) [[unlikely]]
+    measure_fragmentation();
+}
+
 void* heap_allocate(size_t bytes) {
   return Heap::allocate(bytes, [=] { return std::malloc(bytes); });
 }
@@ -114,16 +134,20 @@ void heap_free(void* memory, size_t bytes) {
   counters.own_freed += bytes;
   std::free(memory);
   if (bytes >= kPurgedAroundBytes) [[unlikely]]
-    purge();
+    heap::purge();
 }
 
-MemoryCeiling::MemoryCeiling(size_t allowance) : allowance_(allowance) {
+MemoryCeiling::MemoryCeiling(size_t allowance, Deadline deadline)
+    : allowance_(allowance),
+      deadline_(deadline),
+      fragmented_max_(counters.fragmented + kUnchargedFragmentationBytes) {
   heap_reserve::fill();
   baseline_bytes_ = thread_heap_bytes();
 }
 
 bool MemoryCeiling::allows(size_t more) const {
-  return !out_of_memory_ && __int128{used()} + more <= allowance_;
+  const size_t holes = counters.fragmented - std::min(counters.fragmented, fragmented_max_);
+  return !out_of_memory_ && !out_of_time() && __int128{used()} + holes + more <= allowance_;
 }
 
 void MemoryCeiling::check(size_t bytes) {
@@ -135,7 +159,7 @@ void MemoryCeiling::check(size_t bytes) {
 void MemoryCeiling::check_before_allocating(size_t bytes) {
   check(bytes);
   if (bytes < kTriedBytesMin || is_available(bytes)) return;
-  purge();
+  heap::purge();
   if (!is_available(bytes)) stop();
 }
 

@@ -1,13 +1,15 @@
-// Stops a computation that takes too much memory, with an exception at a check point.
+// Stops a computation that takes too much memory or time, with an exception at a check point.
 //
-// Check points are each `operator new`, and the calls of check_point() before the dataset changes.
-// So code inside of guard() must be exception safe. Code that must not be interrupted, such as a
-// destructor that allocates, says so with a UninterruptibleScope. Outside of guard() nothing is
-// stopped, and an allocation that fails even with the reserve (heap_reserve.h) aborts the process.
+// Check points are each `operator new`, the calls of check_point() before the dataset changes, and
+// the calls of time_check_point() where it is searched. So code inside of guard() must be exception
+// safe. Code that must not be interrupted, such as a destructor that allocates, says so with a
+// UninterruptibleScope. Outside of guard() nothing is stopped, and an allocation that fails even
+// with the reserve (heap_reserve.h) aborts the process.
 //
 // All of this concerns only the calling thread.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <new>
@@ -28,11 +30,27 @@ void* heap_reallocate(void* old, size_t old_bytes, size_t bytes);
 void* heap_allocate_aligned(size_t alignment, size_t bytes);
 void heap_free(void* memory, size_t bytes);
 
+// Counts `bytes` that the thread has taken from malloc itself, as Lua does.
+void count_allocation(size_t bytes);
+// Measures the heap's fragmentation now, and returns it in bytes. A ceiling charges what is added
+// to it later. The functions above measure it, too, whenever they have allocated a few megabytes.
+size_t measure_fragmentation();
+
+// A point in time on a clock that another thread may advance, so that a check point need not read
+// the system's clock.
+struct Deadline {
+  const std::atomic<uint64_t>* clock = nullptr;  // null: there is no deadline
+  uint64_t at = 0;
+
+  bool passed() const { return clock != nullptr && clock->load(std::memory_order_relaxed) >= at; }
+};
+
 class MemoryCeiling {
  public:
-  // `allowance`: by how many bytes the heap of this thread may grow from now on. SIZE_MAX: no
-  // limit, but guard() still stops if the system has no more memory.
-  explicit MemoryCeiling(size_t allowance);
+  // `allowance`: by how many bytes the heap of this thread may grow from now on, with the holes
+  // that it leaves in slabs. SIZE_MAX: no limit, but guard() still stops if the system has no more
+  // memory.
+  explicit MemoryCeiling(size_t allowance, Deadline deadline = {});
   MemoryCeiling(const MemoryCeiling&) = delete;
   MemoryCeiling& operator=(const MemoryCeiling&) = delete;
 
@@ -48,8 +66,10 @@ class MemoryCeiling {
     }
     return !std::exchange(stopping_, false);
   }
-  // True if the heap has grown by more than the allowance, or a guard() was stopped.
+  // True if the heap has grown by more than the allowance, the deadline has passed, or a guard()
+  // was stopped.
   bool exceeded() const { return stopped_ || !allows(0); }
+  bool out_of_time() const { return deadline_.passed(); }
 
   // What the thread allocates or frees between pause() and resume() does not count against the
   // allowance. Do not call them inside of guard().
@@ -59,6 +79,13 @@ class MemoryCeiling {
   // Stops the present guard(), if there is one, unless `bytes` more may be allocated.
   static void check_point(size_t bytes) {
     if (stoppable_ != nullptr) stoppable_->check_before_allocating(bytes);
+  }
+
+  // Stops the present guard(), if there is one, when its deadline has passed. For loops that
+  // allocate nothing.
+  static void time_check_point() {
+    if (stoppable_ != nullptr && (stoppable_->out_of_time() || countdown_ != 0)) [[unlikely]]
+      stoppable_->check(0);
   }
 
   // While it exists, no check point throws.
@@ -102,7 +129,9 @@ class MemoryCeiling {
   static constinit inline thread_local uint64_t countdown_ = 0;
 
   const size_t allowance_;
+  const Deadline deadline_;
   int64_t baseline_bytes_;
+  size_t fragmented_max_;  // more than this counts against the allowance
   int64_t used_at_pause_ = 0;
   bool stopped_ = false;
   // The present guard() was stopped. Each further check point throws again, because the standard

@@ -58,8 +58,8 @@ struct Quorum {
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
 size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quorum,
                                const std::vector<Finding>& found) {
-  constexpr std::array kWaitFor = {Rule::kDiskHangs, Rule::kLoading, Rule::kRepairing,
-                                   Rule::kBehind, Rule::kLink};
+  constexpr std::array kWaitFor = {Rule::kDiskHangs, Rule::kMainThread, Rule::kLoading,
+                                   Rule::kRepairing, Rule::kBehind,     Rule::kLink};
   for (const Finding& finding : found) {
     if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;

@@ -11,6 +11,7 @@ namespace raftkv::server {
 
 namespace {
 
+constexpr uint64_t kFragmentedBytesMin = uint64_t{64} << 20;
 // A follower that lacks more log entries than this is reported as lagging.
 constexpr uint64_t kLagEntriesMax = 100'000;
 // A follower that has lagged for longer than this is reported, even if it lacks only a few entries.
@@ -90,6 +91,13 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
                      who, human_bytes(report.resident_bytes), human_bytes(report.usable_bytes)),
          "Give the machine more memory, or delete data and lower maxmemory."});
   }
+  if (report.fragmented_bytes > std::max(report.memory_bytes / 2, kFragmentedBytesMin)) {
+    all.push_back(
+        {Severity::kNote, Rule::kFragmentation, id,
+         fmt::format("{} has {} of free memory in pages that are partly used.", who,
+                     human_bytes(report.fragmented_bytes)),
+         "The node gets it back by itself. If this lasts for minutes, restart the node."});
+  }
   if (is_near_limit(report.clients, clients_max(report))) {
     all.push_back(
         {Severity::kWarning, Rule::kClients, id,
@@ -152,7 +160,14 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
-  if (auto disk = diagnose_hanging_disk(member)) {
+  if (member.report && member.report->hangs_for_us != 0) {
+    all.push_back(
+        {Severity::kWarning, Rule::kMainThread, member.id,
+         fmt::format("The main thread of {} has hung for {}. The node votes and stores the "
+                     "log, but serves no client and can't lead.",
+                     who, duration_text(member.report->hangs_for_us)),
+         "Restart it, with kill -9 if it does not stop: that loses nothing."});
+  } else if (auto disk = diagnose_hanging_disk(member)) {
     all.push_back(std::move(*disk));
   } else if (member.report && member.report->loading) {
     all.push_back({Severity::kWarning, Rule::kLoading, member.id,

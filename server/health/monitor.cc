@@ -6,6 +6,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/heap.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/core/version.h"
@@ -195,6 +196,7 @@ NodeReport Monitor::build_own_report() {
   report.long_script =
       script != nullptr && host_.node.monotonic_us() >= script->since_us + kLongScriptUs;
   const std::vector<Setting> settings = host_.settings.all();
+  report.fragmented_bytes = heap::usage().fragmented();
   report.memory_max_bytes = numeric_setting(settings, "maxmemory");
   report.snapshot_log_bytes = numeric_setting(settings, "snapshot_log_bytes");
   report.leader_priority = numeric_setting(settings, "leader_priority");

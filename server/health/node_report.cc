@@ -60,6 +60,8 @@ enum NodeReportTag : uint8_t {
   kFlushAge,
   kDataDir,
   kLeaderPriority,
+  kHangsFor,
+  kFragmentedBytes,
   kKeyCount,
   kErrorRate,
   kProxyLacksSecret,
@@ -102,6 +104,8 @@ constexpr NumberField kReportNumberFields[] = {
     {kFlushKeys, &NodeReport::flush_keys},
     {kFlushAge, &NodeReport::flush_age_s},
     {kLeaderPriority, &NodeReport::leader_priority},
+    {kHangsFor, &NodeReport::hangs_for_us},
+    {kFragmentedBytes, &NodeReport::fragmented_bytes},
 };
 
 std::string encode_followers(const std::vector<NodeReport::Follower>& followers) {

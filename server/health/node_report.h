@@ -76,6 +76,10 @@ struct NodeReport {
   std::string
       tls_expiring_authority{};    // whose expiry tls_expiry_s is; empty: its own certificate's
   std::string tls_missing_host{};  // its host, if its certificate is not for it
+  // For how long its main thread has hung; 0: it does not. If it does, the standby thread has sent
+  // this report, and the other fields are from before.
+  uint64_t hangs_for_us = 0;
+  uint64_t fragmented_bytes = 0;  // free, but in pages that are partly used
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};    // in all databases
   std::optional<uint64_t> errors{};  // error replies per second, without redirects

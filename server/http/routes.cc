@@ -72,7 +72,7 @@ std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
   };
   const bool ready = busy.was_ready && !busy.hangs && status.leader != 0;
   const bool leads = status.role == raft::Role::kLeader && status.transfer_target == 0;
-  if (request.path == "/livez") return verdict(true, "ok", "");
+  if (request.path == "/livez") return verdict(!busy.stuck, "ok", "the main thread hangs");
   if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;

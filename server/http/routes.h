@@ -28,6 +28,7 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
 struct BusyStatus {
   uint64_t away_us = 0;
   bool hangs = false;      // blocked long enough to give up leadership
+  bool stuck = false;      // see SharedCore::main_thread_is_stuck()
   bool was_ready = false;  // by ready_checks(), shortly before
   StandbyAccess access{};
 };

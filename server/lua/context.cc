@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/memory_ceiling.h"
 #include "base/split_mix.h"
 
 namespace raftkv::lua {
@@ -99,6 +100,7 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
   }
   void* memory = std::realloc(old, bytes);
   if (memory != nullptr) own.bytes_ += bytes - old_bytes;
+  count_allocation(bytes);
   return memory;
 }
 

@@ -24,6 +24,17 @@ storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
 }
 
+std::expected<void, Error> rename_if_undamaged(const storage::SnapshotFile& file,
+                                               const std::string& from, const std::string& to) {
+  if (!storage::is_undamaged(file)) {
+    return make_error(ErrorCode::kCorruption, "its checksum is wrong");
+  }
+  std::error_code error;
+  std::filesystem::rename(from, to, error);
+  if (error) return make_error(ErrorCode::kIo, to + " can't be named: " + error.message());
+  return storage::sync_directory(std::filesystem::path(to).parent_path());
+}
+
 }  // namespace
 
 // Loads the file of a snapshot, and decodes its state, in a thread of its own.
@@ -58,18 +69,17 @@ class SnapshotService::Load {
 struct SnapshotService::Install {
   uint64_t from = 0;
   raft::SnapshotMeta meta;
-  std::string partial_name;
-  std::string partial;  // path of its file, before that has the name of a snapshot
+  std::string partial_name;  // of its file, before that has the name of a snapshot
   std::unique_ptr<SnapshotSink> sink;
-  std::unique_ptr<Load> load;
-  std::optional<LoadedState> loaded;
   std::function<void(SnapshotResult)> respond;
 };
 
 SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
   wake_handle_.data = progress_timer_.data = this;
   uv_async_init(loop_, &wake_handle_, [](uv_async_t* async) {
-    static_cast<SnapshotService*>(async->data)->on_progress();
+    auto& service = *static_cast<SnapshotService*>(async->data);
+    if (!service.stopped_ && service.load_ != nullptr && service.load_->done())
+      service.finish_load();
   });
   uv_timer_init(loop_, &progress_timer_);
 }
@@ -87,7 +97,7 @@ std::expected<std::string, std::string> SnapshotService::open(const std::string&
   directory_ = std::move(*directory);
   auto start = find_start_point(log, *directory_, options, restored);
   if (!start) return std::unexpected(start.error());
-  startup_snapshot_ = start->snapshot;
+  awaited_ = start->snapshot;
   return std::move(start->notice);
 }
 
@@ -97,12 +107,20 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
   replica_ = &replica;
   peers_ = &peers;
   on_load_error_ = std::move(on_load_error);
-  if (startup_snapshot_.index == 0) return;
-  auto file = directory_->open(startup_snapshot_);
+  if (awaited_.index != 0) begin_load(awaited_);
+}
+
+void SnapshotService::load(const raft::SnapshotMeta& meta) {
+  if (!stopped_) begin_load(snapshot_id_from_meta(meta));
+}
+
+void SnapshotService::begin_load(storage::SnapshotId id) {
+  awaited_ = id;
+  auto file = directory_->open(awaited_);
   if (!file) return on_load_error_(file.error());
-  LOG(INFO) << "loading " << path_of(startup_snapshot_) << ", " << (*file)->size() << " bytes";
+  LOG(INFO) << "loading " << path_of(awaited_) << ", " << (*file)->size() << " bytes";
   load_began_us_ = uv_hrtime() / 1000;
-  load_ = std::make_unique<Load>(std::move(*file), startup_snapshot_, [this] { wake(); });
+  load_ = std::make_unique<Load>(std::move(*file), awaited_, [this] { wake(); });
   uv_timer_start(
       &progress_timer_,
       [](uv_timer_t* timer) {
@@ -124,31 +142,23 @@ std::optional<LoadStatus> SnapshotService::load_progress() const {
                     .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
 }
 
-void SnapshotService::on_progress() {
-  if (stopped_) return;
-  if (load_ != nullptr && load_->done()) finish_load();
-  if (install_ != nullptr && install_->load != nullptr && install_->load->done()) {
-    finish_install();
-  }
-}
-
 void SnapshotService::finish_load() {
   uv_timer_stop(&progress_timer_);
   auto loaded = load_->take();
   load_.reset();
-  if (!loaded) return fail_initial_load(loaded.error());
+  if (!loaded) return fail_load(loaded.error());
   LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
             << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
   replica_->loaded(std::move(*loaded));
 }
 
-// Handles a snapshot that failed to load at startup. The file is renamed to *.damaged only if it is
+// Handles a snapshot that failed to load. The file is renamed to *.damaged only if it is
 // corrupt. An intact file from another release stays: it may have data that no other node has.
-void SnapshotService::fail_initial_load(const std::string& why) {
+void SnapshotService::fail_load(const std::string& why) {
   auto damaged = std::make_shared<bool>(true);
   on_pool(
       loop_,
-      [damaged, path = path_of(startup_snapshot_), file = directory_->open(startup_snapshot_)] {
+      [damaged, path = path_of(awaited_), file = directory_->open(awaited_)] {
         *damaged = !file || !storage::is_undamaged(**file);
         std::error_code error;
         if (*damaged) std::filesystem::rename(path, path + kDamagedSuffix, error);
@@ -159,7 +169,7 @@ void SnapshotService::fail_initial_load(const std::string& why) {
       },
       [this, damaged, why] {
         if (stopped_) return;
-        const std::string path = path_of(startup_snapshot_);
+        const std::string path = path_of(awaited_);
         const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
         if (*damaged) {
           return on_load_error_(
@@ -235,91 +245,63 @@ void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
   if (!meta || stopped_ || std::exchange(installing_, true)) {
     return respond(std::unexpected(std::string("another snapshot is being installed")));
   }
-  const std::string partial = partial_snapshot_name(offer);
   auto install = std::make_unique<Install>(Install{.from = from,
                                                    .meta = *meta,
-                                                   .partial_name = partial,
-                                                   .partial = directory_->path() + "/" + partial,
+                                                   .partial_name = partial_snapshot_name(offer),
                                                    .sink = std::move(sink),
-                                                   .load = nullptr,
-                                                   .loaded = std::nullopt,
                                                    .respond = std::move(respond)});
   peer_loop_->post([this, install = std::move(install)]() mutable {
     if (!stopped_) begin_install(std::move(install));
   });
 }
 
+// The file gets the name of a snapshot only after its checksum was verified. This node may have
+// taken a snapshot at the same index, and a damaged file must not replace that.
 void SnapshotService::begin_install(std::unique_ptr<Install> install) {
   install_ = std::move(install);
-  auto file = directory_->open_by_path(install_->partial_name);
-  if (!file) return fail_install(file.error().text);
-  install_->load = std::make_unique<Load>(std::move(*file), snapshot_id_from_meta(install_->meta),
-                                          [this] { wake(); });
+  auto named = std::make_shared<std::expected<void, Error>>();
+  on_pool(
+      loop_,
+      [named, file = directory_->open_by_path(install_->partial_name),
+       partial = directory_->path() + "/" + install_->partial_name,
+       path = path_of(snapshot_id_from_meta(install_->meta))] {
+        *named = file ? rename_if_undamaged(**file, partial, path) : std::unexpected(file.error());
+        std::error_code ignored;
+        if (!*named) std::filesystem::remove(partial, ignored);
+      },
+      [this, named] {
+        if (stopped_) return;
+        if (*named) return finish_install();
+        LOG(ERROR) << "the snapshot at index " << install_->meta.index << " of node "
+                   << install_->from << " can't be installed: " << named->error().text;
+        end_install(std::unexpected(named->error().text));
+      });
+}
+
+void SnapshotService::finish_install() {
+  if (replica_->install(install_->meta)) {
+    LOG(INFO) << "installed the snapshot at index " << install_->meta.index << " of node "
+              << install_->from;
+    // The snapshot that is being loaded, if any, is outdated.
+    uv_timer_stop(&progress_timer_);
+    load_.reset();
+  }
+  // If install() declined, the replica has reached that index by itself, and its SnapshotManager
+  // removes the file later. The sender is told of success in both cases.
+  end_install(install_->meta.index);
 }
 
 // Sends `result` to the snapshot's sender. Takes the consensus lock, because the sink and the
 // `respond` callback belong to the peer loop.
 void SnapshotService::end_install(const SnapshotResult& result) {
-  install_->loaded.reset();
   const std::lock_guard lock(peer_loop_->lock());
   installing_ = false;
   std::exchange(install_, nullptr)->respond(result);
 }
 
-void SnapshotService::fail_install(const std::string& why) {
-  LOG(ERROR) << "the snapshot at index " << install_->meta.index << " of node " << install_->from
-             << " can't be installed: " << why;
-  std::error_code error;
-  std::filesystem::remove(install_->partial, error);
-  end_install(std::unexpected(why));
-}
-
-void SnapshotService::finish_install() {
-  auto loaded = install_->load->take();
-  install_->load.reset();
-  if (!loaded) return fail_install(loaded.error());
-  if (loaded->meta != install_->meta) {
-    return fail_install("its file says something else of it than the offer");
-  }
-  install_->loaded = std::move(*loaded);
-  rename_installed_file();
-}
-
-// The file gets the name of a snapshot only now, after it was loaded without an error. This node
-// may have taken a snapshot at the same index, and a damaged file must not replace that.
-void SnapshotService::rename_installed_file() {
-  auto named = std::make_shared<std::expected<void, Error>>();
-  on_pool(
-      loop_,
-      [named, partial = install_->partial, path = path_of(snapshot_id_from_meta(install_->meta)),
-       folder = directory_->path()] {
-        std::error_code error;
-        std::filesystem::rename(partial, path, error);
-        *named = error ? make_error(ErrorCode::kIo, path + " can't be named: " + error.message())
-                       : storage::sync_directory(folder);
-      },
-      [this, named] {
-        if (stopped_) return;
-        if (!*named) return fail_install(named->error().text);
-        install_loaded();
-      });
-}
-
-void SnapshotService::install_loaded() {
-  Install* const install = install_.get();
-  const size_t keys = install->loaded->databases.size();
-  if (replica_->install(std::move(*install->loaded))) {
-    LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
-              << install->from << ", " << keys << " keys";
-  }
-  // If install() declined, the replica has reached that index by itself, and its SnapshotManager
-  // removes the file later. The sender is told of success in both cases.
-  end_install(install->meta.index);
-}
-
 void SnapshotService::stop() {
   stopped_ = true;
-  // Joins the loader threads before wake_handle_ is closed, because they signal it.
+  // Joins the loader thread before wake_handle_ is closed, because it signals that.
   load_.reset();
   install_.reset();
   uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);

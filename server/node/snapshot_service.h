@@ -44,7 +44,7 @@ class SnapshotService {
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&wake_handle_); }
 
-  // Called when the snapshot from which this node should start can't be used. kCorruption: its file
+  // Called when the snapshot that this node awaits can't be used. kCorruption: its file
   // has been renamed, so that the next start ignores it. Else the file is unchanged: it can't be
   // opened, or this release does not understand it.
   using OnLoadError = std::function<void(const Error& error)>;
@@ -52,7 +52,9 @@ class SnapshotService {
   // any, in another thread.
   void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
              OnLoadError on_load_error);
-  // The progress while the first snapshot is being loaded, for INFO.
+  // Begins to load a snapshot that the replica has installed.
+  void load(const raft::SnapshotMeta& meta);
+  // The progress while a snapshot is being loaded, for INFO.
   std::optional<LoadStatus> load_progress() const;
 
   // --- to and from other nodes -----------------------------------------------------------------
@@ -72,15 +74,12 @@ class SnapshotService {
   struct Install;
 
   void sent(raft::NodeId to, raft::Index index);
-  void begin_install(std::unique_ptr<Install> install);
-  void end_install(const SnapshotResult& result);
-  void on_progress();
+  void begin_load(storage::SnapshotId id);
   void finish_load();
-  void fail_initial_load(const std::string& why);
+  void fail_load(const std::string& why);
+  void begin_install(std::unique_ptr<Install> install);
   void finish_install();
-  void rename_installed_file();
-  void install_loaded();
-  void fail_install(const std::string& why);
+  void end_install(const SnapshotResult& result);
   std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
 
   uv_loop_t* loop_;
@@ -88,13 +87,13 @@ class SnapshotService {
   std::atomic<bool> stopped_ = false;
 
   std::unique_ptr<storage::SnapshotDirectory> directory_;
-  storage::SnapshotId startup_snapshot_;  // index 0: from an empty dataset
+  storage::SnapshotId awaited_;  // the last snapshot to be loaded; index 0: an empty dataset
   Replica* replica_ = nullptr;
   PeerLoop* peer_loop_ = nullptr;
   PeerTransport* peers_ = nullptr;
   OnLoadError on_load_error_;
 
-  std::unique_ptr<Load> load_;  // loads startup_snapshot_
+  std::unique_ptr<Load> load_;  // loads awaited_
   uint64_t load_began_us_ = 0;
   uv_timer_t progress_timer_{};
   std::unique_ptr<Install> install_;

@@ -68,7 +68,7 @@ void GracefulShutdown::begin_saving() {
 
 void GracefulShutdown::begin_transfer() {
   phase_ = Phase::kTransferringLeadership;
-  replica_->executor().scripts().kill();  // it may never end
+  replica_->executor().stop_script(kStoppingError);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
   transfer_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us;
   transferring_ = replica_->leadership().transfer(0);

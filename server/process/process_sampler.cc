@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/heap.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
@@ -46,6 +47,7 @@ ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const Repl
 
 void ProcessSampler::start() {
   process_.usable_bytes = usable_memory();
+  heap::set_limit(process_.usable_bytes);
   // Containers share the kernel of their machine, so this id is the same in all of them.
   std::ifstream("/proc/sys/kernel/random/boot_id") >> process_.machine;
   struct stat file {};

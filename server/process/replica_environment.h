@@ -40,8 +40,10 @@ class ReplicaEnvironment final : public ReplicaPorts {
   raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
   uint64_t now_wall_us() override { return wall_clock_us(); }
   size_t dataset_heap_bytes() const override { return data::heap_bytes(); }
+  size_t measure_fragmented_bytes() override { return measure_fragmentation(); }
 
   void send(raft::Message message) override { peers_.send(message); }
+  void load_snapshot(const raft::SnapshotMeta& meta) override { storage_.snapshots().load(meta); }
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
     storage_.snapshots().send(to, meta);
   }

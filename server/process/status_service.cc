@@ -7,6 +7,8 @@
 
 #include "server/net/sockets.h"
 
+#include "server/node/system_clocks.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -75,6 +77,7 @@ void StatusService::record_readiness(const Host& host) {
       std::ranges::all_of(ready_checks(host, process_, *monitor_), &ReadyCheck::passed);
   const std::lock_guard lock(peer_loop_.lock());
   was_ready_ = ready;
+  last_report_ = monitor_->own();
 }
 
 bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
@@ -86,10 +89,32 @@ bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
   });
 }
 
+// The main thread sends no reports now, and the others would take this node for slow or cut off.
+void StatusService::report_hang(const SharedCore& core) {
+  constexpr uint64_t kReportIntervalUs = 500'000;
+  if (core.monotonic_us() < hang_reported_us_ + kReportIntervalUs) return;
+  hang_reported_us_ = core.monotonic_us();
+  ReplicaPorts& ports = replica_->consensus().ports();
+  const raft::Node& node = core.node();
+  last_report_.hangs_for_us = core.away_us();
+  last_report_.wall_us = wall_clock_us();
+  last_report_.leader = node.leader();
+  last_report_.followers.clear();
+  for (const auto& [id, context] : node.membership().membership.contexts) {
+    if (id == replica_->consensus().id()) continue;
+    ports.send({.from = replica_->consensus().id(),
+                .to = id,
+                .term = node.term(),
+                .body = raft::SideMessage{.bytes = encode_node_report(last_report_)}});
+  }
+}
+
 void StatusService::answer_as_standby() {
   SharedCore& core = replica_->consensus().shared();
+  if (core.main_thread_hangs()) report_hang(core);
   const BusyStatus busy{.away_us = core.away_us(),
                         .hangs = core.main_thread_hangs(),
+                        .stuck = core.main_thread_is_stuck(),
                         .was_ready = was_ready_,
                         .access = {.accounts = authentication_.standby_accounts(),
                                    .protected_mode = config_.clients.protected_mode}};

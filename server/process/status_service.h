@@ -52,6 +52,8 @@ class StatusService {
   void stop(std::function<void()> done) { http_->stop(std::move(done)); }
 
  private:
+  void report_hang(const SharedCore& core);
+
   const Config& config_;
   PeerLoop& peer_loop_;
   const ReplicaSlot& replica_;
@@ -64,6 +66,8 @@ class StatusService {
 
   // Under the consensus lock.
   bool was_ready_ = false;
+  NodeReport last_report_;
+  uint64_t hang_reported_us_ = 0;
   std::unique_ptr<HttpServer> http_;
 };
 

@@ -124,13 +124,13 @@ uint64_t TurnRunner::standby_turn(uint64_t main_cpu_us) {
   SharedCore& core = replica_->consensus().shared();
   const bool hung_before = core.main_thread_hangs();
   core.standby_turn(main_cpu_us);
-  peers_.transport().flush();
   if (core.main_thread_hangs() && !hung_before) {
     LOG(WARNING) << "the main thread has served no client for " << core.away_us() / 1000
                  << " ms, so this node does not lead until it is back (--main_thread_stall_ms, "
                     "--main_thread_busy_ms)";
   }
   status_.answer_as_standby();
+  peers_.transport().flush();
   return consensus_deadline();
 }
 

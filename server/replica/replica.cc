@@ -16,6 +16,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       state_(options_.hash_seed, stats, options_.precise_clock_ns),
       clock_sync_(consensus_, state_),
       memory_(state_, ports, options_.maxmemory),
+      defragmenter_(state_.databases(), memory_, ports),
       dataset_(consensus_, state_, memory_, poison_vote_, snapshots, recovered),
       members_(consensus_, memory_.limits(), recovered),
       versions_(consensus_, state_, members_),
@@ -30,15 +31,17 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
       poison_recovery_(consensus_, state_, dataset_, members_, leadership_, poison_vote_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, poison_vote_,
-               recovered.last_index) {
+               executor_, defragmenter_, recovered.last_index),
+      replay_lag_(consensus_, state_, dataset_, members_) {
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
 }
 
-// Stops leading to end any paused script, which would otherwise keep its session alive.
+// Ends any paused script, which would otherwise keep its session alive.
 Replica::~Replica() {
   if (consensus_.leading()) stop_leading();
+  executor_.stop_script(kStoppingError);
 }
 
 void Replica::step(raft::Message message) {
@@ -90,6 +93,8 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       if (const auto version = VersionMessage::decode(message))
         versions_.on_message(from, *version);
       return;
+    case SideMessageType::kReplayLag:
+      return replay_lag_.on_side_message(from, message);
     case SideMessageType::kWallClock:
       return clock_sync_.on_side_message(from, message, arrived_us);
     case SideMessageType::kNodeReport:
@@ -102,22 +107,24 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
 
 void Replica::loaded(LoadedState state) {
   consensus_.begin_turn();
-  if (!dataset_.awaits_snapshot()) return;
+  if (!dataset_.awaits(state.meta)) return;
   dataset_.load(std::move(state));
   observers_.tracking().all_changed();
+  if (std::exchange(installing_, false)) observers_.snapshot_installed();
 }
 
-bool Replica::install(LoadedState state) {
+bool Replica::install(const raft::SnapshotMeta& meta) {
   consensus_.begin_turn();
-  if (!dataset_.wants_snapshot(state.meta)) return false;
+  if (!dataset_.wants_snapshot(meta)) return false;
   dataset_.snapshots().abandon();
-  if (!consensus_.node().restore(state.meta)) return false;
+  if (!consensus_.node().restore(meta)) return false;
   // Leadership may have been lost in this turn.
   sync_role_with_core();
+  executor_.stop_script(leadership_.redirect(0));
   digests_.forget();
   applier_.forget();
-  dataset_.install(std::move(state));
-  observers_.snapshot_installed();
+  dataset_.install(meta);
+  installing_ = true;
   return true;
 }
 

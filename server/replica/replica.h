@@ -18,6 +18,7 @@
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"
 #include "server/replica/apply/poison_recovery.h"
+#include "server/replica/apply/replay_lag.h"
 #include "server/replica/clock/clock_sync.h"
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
@@ -42,13 +43,14 @@ class Replica {
   // Pass a peer's message, or a completed disk write, to the Raft core, and then call visit_core().
   void step(raft::Message message);
   void persisted(raft::DiskWrite write);
-  // The host has loaded the snapshot that `recovered` named. Does nothing if install() has replaced
-  // the state already.
+  // The host has loaded the snapshot that `recovered` or ReplicaPorts::load_snapshot() named. Does
+  // nothing if a newer one was installed in the meantime.
   void loaded(LoadedState state);
-  // Replaces the state with that of this snapshot, whose file must be complete and durable in the
-  // store. False if the replica has reached that index by itself in the meantime. Then the caller
-  // must not remove the file: it may be one of the replica's own, and old files are removed later.
-  bool install(LoadedState state);
+  // Goes on from this snapshot of another member, whose file must be checked and durable in the
+  // store. The replica drops its data, and is loading as after a start. False if it has reached
+  // that index by itself in the meantime. Then the caller must not remove the file: it may be one
+  // of the replica's own, and old files are removed later.
+  bool install(const raft::SnapshotMeta& meta);
   // Proposes, sends, persists, applies and answers. True: call it again at once.
   bool end_turn();
   // When end_turn() must be called even if no input comes, on the monotonic clock.
@@ -84,6 +86,7 @@ class Replica {
   const ClockSync& clock_sync() const { return clock_sync_; }
   MemoryBudget& memory() { return memory_; }
   const MemoryBudget& memory() const { return memory_; }
+  const Defragmenter& defragmenter() const { return defragmenter_; }
   DatasetLifecycle& dataset() { return dataset_; }
   const DatasetLifecycle& dataset() const { return dataset_; }
   const Members& members() const { return members_; }
@@ -123,6 +126,7 @@ class Replica {
   void sync_role_with_core();
   void begin_leading(raft::Term term);
   void stop_leading();
+  void resume_script();
   void lead();
   void promote_learner();
   void propose();
@@ -141,6 +145,7 @@ class Replica {
   acl::Access access_{state_.users()};
   ClockSync clock_sync_;
   MemoryBudget memory_;
+  Defragmenter defragmenter_;
   DatasetLifecycle dataset_;
   Members members_;
   MemberVersions versions_;
@@ -155,8 +160,10 @@ class Replica {
   DigestChecks digests_;
   PoisonRecovery poison_recovery_;
   Applier applier_;
+  ReplayLag replay_lag_;
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;
+  bool installing_ = false;  // the awaited snapshot is another member's
 };
 
 }  // namespace raftkv::server

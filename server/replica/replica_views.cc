@@ -8,7 +8,9 @@ MemoryStats ReplicaDatasetView::memory() const {
           .smallest_maxmemory = memory.limits().smallest(),
           .retained = memory.retained(),
           .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
-          .replies_over_budget = memory.replies_over_budget()};
+          .replies_over_budget = memory.replies_over_budget(),
+          .defragmenting = replica_->defragmenter().running(),
+          .defragmented_bytes = replica_->defragmenter().moved_bytes()};
 }
 
 SessionStats ReplicaDatasetView::sessions() const {

@@ -19,6 +19,7 @@ bool Replica::end_turn() {
   if (consensus_.leading() && !node().is_leader()) process_ready();
   sync_role_with_core();
   members_.broadcast_memory_limit();
+  resume_script();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
@@ -35,12 +36,16 @@ bool Replica::end_turn() {
   versions_.advance();
   clock_sync_.advance();
   const bool more_in_background = work_in_background();
+  replay_lag_.advance();
+  executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes());
   executor_.end_turn();
   feed_.end_turn(executor_.is_ready_leader());
   observers_.end_turn({.batch = batches_.newest()});
   gates_.release();
   pub_sub_.end_turn();
   resume_waiting();
+  RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
+               "a node that does not lead has only committed state");
   consensus_.end_turn();
   return more_in_background || applier_.more() || executor_.more();
 }
@@ -56,6 +61,7 @@ void Replica::sync_role_with_core() {
 }
 
 void Replica::begin_leading(raft::Term term) {
+  executor_.stop_script("CLUSTERDOWN this node has become the leader while the script ran");
   leadership_.begin(term);
   clock_sync_.begin_leading();
   executor_.begin_leading();
@@ -65,6 +71,15 @@ void Replica::begin_leading(raft::Term term) {
 void Replica::stop_leading() {
   leadership_.end();
   executor_.roll_back();
+}
+
+// A script on a follower holds up the replay. If that takes too long, its client goes to the
+// leader.
+void Replica::resume_script() {
+  if (executor_.script_holds_replay() && replay_lag_.is_behind()) {
+    executor_.stop_script(leadership_.redirect(0));
+  }
+  executor_.resume_script();
 }
 
 // Runs the leader's periodic work.
@@ -88,14 +103,19 @@ void Replica::propose() {
   leadership_.advance_transfer(is_drained());
 }
 
-// Does a slice of the snapshot, of the digest and of freeing memory, and compacts the log. True if
-// there is more to do at once.
+// Does a slice of the snapshot, of the digest, and of freeing and defragmenting memory, and
+// compacts the log. True if there is more to do at once.
 bool Replica::work_in_background() {
   // The steps of lazy free per turn: some hundred keys left by FLUSHALL or an installed snapshot.
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
   more |= digests_.advance();
-  more |= state_.databases().work_slice(kFreeingSteps);
+  if (state_.databases().work_slice(kFreeingSteps)) {
+    more = true;
+  } else {
+    dataset_.on_garbage_freed();
+  }
+  more |= defragmenter_.advance();
   dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
   return more || consensus_.node().has_ready(applier_.accepts_entries());
 }

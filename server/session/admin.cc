@@ -394,6 +394,10 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   const CoreHandle& node = replica.node();
   if (node.is_leader() && node.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
+    if (replica.executor().scripts().running() != nullptr) {
+      return "ERR leadership stays here, because a script is running; wait for it, or end it with "
+             "SCRIPT KILL";
+    }
     return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "
            "yet";
   }

@@ -5,6 +5,7 @@
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/replica/execute/only_reads.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/replica.h"
 #include "server/session/reply_queue.h"
@@ -30,8 +31,9 @@ bool is_queued(const ClientState& client, const CommandSpec& spec) {
   return in_transaction(client) && !(spec.flags & kNotQueuedInMulti);
 }
 
-Needs needs_of(const CommandSpec& spec) {
-  const bool may_write = spec.is_write() || spec.runs_script();
+// `script_reads`: the command runs a script, and that counts as a read.
+Needs needs_of(const CommandSpec& spec, bool script_reads) {
+  const bool may_write = spec.is_write() || (spec.runs_script() && !script_reads);
   if (spec.is_data()) {
     return kNeedsData | kNeedsLoaded | (spec.keys.empty() ? 0 : kNeedsSlot) |
            (may_write ? kNeedsDisk : 0) | (spec.flags & kDenyOom ? kNeedsMemory : 0) |
@@ -97,7 +99,9 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     return verdict;
   }
   // RAFT.ONCE has the needs of the command that it wraps.
-  verdict.needs = needs_of(*unwrap(spec, args).spec);
+  verdict.needs = needs_of(
+      *unwrap(spec, args).spec,
+      spec.runs_script() && script_is_read(spec, args, replica_.state(), is_queued(client, spec)));
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);

@@ -34,7 +34,7 @@ std::expected<View, WaitReason> DataCommands::view_for(Route route, bool writes)
     return View{View::Kind::kExecuted};
   }
   if (!executor.idle()) return std::unexpected(WaitReason::kIdle);
-  if (executor.is_ready_leader()) return View{View::Kind::kExecuted};
+  if (executor.is_ready_leader()) return View{.kind = View::Kind::kExecuted, .only_reads = true};
   // Reads wait while a leader whose data have diverged has yet to roll back its uncommitted writes.
   if (!replica.batches().empty()) return std::unexpected(WaitReason::kReadable);
   if (route == Route::kStale || replica.options().read_mode == ReadMode::kStale) {
@@ -51,11 +51,13 @@ Execution DataCommands::run(const Verdict& verdict, Args args) {
   if (script && context_.replica.access().is_changing(context_.client.login)) {
     return context_.wait.begin(WaitReason::kUsers);
   }
-  const auto view = view_for(verdict.route, script || (spec.is_write() && !only_reads(spec, args)));
+  const bool writes =
+      script ? (verdict.needs & kNeedsDisk) != 0 : spec.is_write() && !only_reads(spec, args);
+  const auto view = view_for(verdict.route, writes);
   if (!view && view.error() == WaitReason::kReadIndex) return run_after_barrier(spec, args);
   if (!view) return context_.wait.begin(view.error());
   context_.begin_command(&spec);
-  if (script) return run_script(spec, args);
+  if (script) return run_script(*view, spec, args);
   context_.replica.executor().execute(
       context_.requester, *view,
       [&](Item& item) { run_in_item(item, spec, args, context_.tracked); },
@@ -97,6 +99,10 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
     context_.ticket.stop_awaiting_log_time();
     return context_.refuse(replica.leadership().redirect(command_slot(spec, args)), &spec);
   }
+  if (spec.runs_script()) {
+    context_.begin_command(&spec);
+    return run_script(*view, spec, args);
+  }
   bool unsettled = false;
   replica.executor().execute(
       context_.requester, *view,
@@ -118,16 +124,23 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
 // --- scripts -------------------------------------------------------------------------------------
 
 // The arguments are copied, because the script may pause.
-Execution DataCommands::run_script(const CommandSpec& spec, Args args) {
+Execution DataCommands::run_script(const View& view, const CommandSpec& spec, Args args) {
   script_call_.clear();
   append_command(script_call_, args, 0);
   script_args_.reset(script_call_);
   script_args_.next_command();
   return run_scripts(
+      view,
       [this, &spec](Item& item) {
         resp::ReplyWriter reply(item.reply(), context_.client.protocol);
         context_.replica.executor().scripts().run(spec, script_args_.args(), context_.tracked,
                                                   reply);
+        // Only the leader decides expiry. Unlike a single read the script does not run again here,
+        // because it may have taken long.
+        if (item.view() == View::Kind::kCommitted && item.unsettled()) {
+          item.stop(
+              context_.replica.leadership().redirect(command_slot(spec, script_args_.args())));
+        }
       },
       [this, &spec](Item& item, const Outcome& outcome) {
         answer(item, outcome, spec, script_args_.args());
@@ -137,10 +150,11 @@ Execution DataCommands::run_script(const CommandSpec& spec, Args args) {
       });
 }
 
-Execution DataCommands::run_scripts(std::function<void(Item&)> run_item,
+Execution DataCommands::run_scripts(const View& view, std::function<void(Item&)> run_item,
                                     Executor::Answer answer_item) {
   Executor& executor = context_.replica.executor();
-  if (executor.execute_scripts(context_.requester, std::move(run_item), std::move(answer_item))) {
+  if (executor.execute_scripts(context_.requester, view, std::move(run_item),
+                               std::move(answer_item))) {
     return Execution::kDone;
   }
   deferred_ = DeferredState::kRunning;

@@ -35,7 +35,8 @@ class DataCommands {
   // `tracked`: the client may cache what the command reads.
   void run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked);
   // Executes an item that may call scripts. kWait if a script has paused.
-  Execution run_scripts(std::function<void(Item&)> run_item, Executor::Answer answer_item);
+  Execution run_scripts(const View& view, std::function<void(Item&)> run_item,
+                        Executor::Answer answer_item);
 
   // --- a deferred command is blocked, or its script is paused, so a later turn answers it
 
@@ -58,7 +59,7 @@ class DataCommands {
   enum class DeferredState : uint8_t { kNo, kRunning, kAnswered };
 
   Execution run_after_barrier(const CommandSpec& spec, Args args);
-  Execution run_script(const CommandSpec& spec, Args args);
+  Execution run_script(const View& view, const CommandSpec& spec, Args args);
   void answer(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args);
   void on_answered();
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "base/check.h"
 #include "resp/reply_writer.h"
 #include "server/replica/replica.h"
 
@@ -60,6 +61,7 @@ resp::ReplyBuffer& ReplyQueue::begin(const Part& part) {
       unread_push_bytes_ = 0;
       owner_->output_ready();
     }
+    RAFTKV_CHECK(part.kind != Kind::kWrite, "a write is answered only after its commit");
     if (part.kind == Kind::kPush) unread_push_bytes_ += part.bytes;
     return output_;
   }
@@ -96,6 +98,7 @@ void ReplyQueue::add_text(std::string_view reply, const Outcome& outcome, uint16
 }
 
 void ReplyQueue::add_error(std::string_view error, const Outcome& outcome, uint16_t slot) {
+  RAFTKV_CHECK(!outcome.logged, "a command that is refused is in no log");
   if (closed()) return;
   if (requester_.client.standalone && is_redirect(error)) {
     requester_.client.close_after_reply = true;
@@ -112,6 +115,7 @@ void ReplyQueue::add_item(Item& item, const Outcome& outcome, uint16_t slot) {
 }
 
 void ReplyQueue::on_roll_back(std::function<void()> undo) {
+  RAFTKV_CHECK(undo_ == nullptr, "no reply follows one that may roll the connection back");
   if (!drained()) undo_ = std::move(undo);
 }
 
@@ -135,6 +139,7 @@ void ReplyQueue::end(const Part& part) {
     unread_push_bytes_ += part.bytes;
     return;
   }
+  RAFTKV_CHECK(!drained(), "each reply that is held counts as outstanding");
   if (part.kind == Kind::kWrite) last_write_index_ = replica_.gates().committed_index();
   if (--requester_.client.outstanding == 0) undo_ = nullptr;
 }
@@ -149,10 +154,13 @@ std::optional<Gate> ReplyQueue::release() {
   }
   owner_->output_ready();
   if (first_part_ == parts_.size()) {
+    RAFTKV_CHECK(bytes == held_replies_.size(), "each held byte is behind a gate");
+    RAFTKV_CHECK(drained(), "each outstanding reply is held");
     output_.append(held_replies_);
     reset();
     return std::nullopt;
   }
+  RAFTKV_CHECK(bytes <= held_replies_.size(), "the parts describe the held bytes");
   held_replies_.move_front(bytes, output_);
   if (first_part_ > parts_.size() / 2) {
     parts_.erase(parts_.begin(), parts_.begin() + static_cast<ptrdiff_t>(first_part_));
@@ -203,6 +211,7 @@ void ReplyQueue::roll_back() {
     }
     end(part);
   }
+  RAFTKV_CHECK(held_replies_.empty(), "each held byte is behind a gate");
   reset();
   owner_->output_ready();
 }

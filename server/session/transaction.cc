@@ -137,7 +137,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   const auto answer = [this, &spec](Item& item, const Outcome& outcome) {
     answer_exec(item, outcome, spec);
   };
-  if ((needs & kNeedsScripts) != 0) return data_commands_.run_scripts(run, answer);
+  if ((needs & kNeedsScripts) != 0) return data_commands_.run_scripts(*view, run, answer);
   replica.executor().execute(context_.requester, *view, run, answer);
   return Execution::kDone;
 }
@@ -191,7 +191,7 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
   } else {
     context_.run_local_handler(spec, args, item.reply());
   }
-  item.check_memory();
+  item.check_ceiling();
 }
 
 // A transaction that does not take effect must not have changed the connection either.

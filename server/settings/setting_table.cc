@@ -370,8 +370,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 86'400'000,
      .scale = 1000,
      .field = FIELD(replica.main_busy_us),
-     .meaning =
-         "A leader transfers leadership if one command keeps all clients waiting for this time."},
+     .meaning = "A command, transaction or script that runs for this time is stopped and undone."},
     {.name = "max_entry_bytes",
      .kind = Kind::kBytes,
      .default_value = "64MiB",

@@ -48,7 +48,8 @@ struct Stats {
   uint64_t entries_applied = 0;
   uint64_t commands_applied = 0;  // writes in those entries
   uint64_t reads_granted = 0;
-  uint64_t standby_turns = 0;  // in which the standby thread ran consensus
+  uint64_t commands_timed_out = 0;  // stopped at the time ceiling
+  uint64_t standby_turns = 0;       // in which the standby thread ran consensus
   uint64_t moved_replies = 0;
   uint64_t unknown_outcomes = 0;  // -UNKNOWN replies
   uint64_t full_syncs = 0;        // of external replicas

@@ -164,6 +164,15 @@ bool Databases::work_slice(size_t steps) {
   });
 }
 
+bool Databases::defragment(Relocator& relocator) {
+  for (; defragmented_count_ < all_.size(); ++defragmented_count_) {
+    const auto& keyspace = all_[defragmented_count_];
+    if (keyspace != nullptr && keyspace->defragment(relocator)) return true;
+  }
+  defragmented_count_ = 0;
+  return false;
+}
+
 void Databases::free_owed_garbage() {
   size_t owed = std::exchange(garbage_owed_, 0);
   for (const auto& keyspace : all_) {

@@ -87,6 +87,7 @@ class Databases {
   void abandon_scan(ScanKind kind);
   bool can_begin_scan(ScanKind kind) const;
   bool work_slice(size_t steps);
+  bool defragment(Relocator& relocator);
   // Runs write(), and then frees as many bytes of garbage as that has allocated, in any database.
   // So deleted values never make the process grow, even if there is no time for work_slice(), as in
   // a replay or within a script.
@@ -114,6 +115,7 @@ class Databases {
   static constexpr size_t kGarbageOwedMax = size_t{16} << 10;
 
   size_t garbage_owed_ = 0;
+  uint32_t defragmented_count_ = 0;  // databases that the present pass has finished
   uint64_t hash_seed_;
   uint32_t count_;
   uint32_t cluster_version_;

@@ -151,6 +151,11 @@ class Entry : public EntryHeader {
   // Sets the value to an empty string. Pages of a container go to `lazy_free`.
   void free_value_lazily(LazyFreeQueue& lazy_free);
 
+  // Moves the buffer of a long string, if the entry has one, out of a sparse slab.
+  void defragment_string(Relocator& relocator) {
+    if (store() == Store::kBuffer) set_buffer(StringBuffer::defragment(buffer(), relocator));
+  }
+
   // --- the value as a string -------------------------------------------------------------------
   std::string_view string(IntBuffer& buffer) const;
   size_t string_length() const;

@@ -102,6 +102,7 @@ std::span<const BTree> trees_of(const Entry* entry, Type type);
 // set_expiry().
 //
 // A method that changes a key may be stopped by the memory ceiling, before it has changed anything.
+// find(), scan() and for_each() may be stopped at its deadline.
 class Keyspace {
  public:
   // The seed determines the order in which scan() visits the keys, and what its cursors mean.
@@ -245,6 +246,12 @@ class Keyspace {
   // Frees at least `bytes` of deleted containers and flushed keys, or all there is. Returns a lower
   // bound of the bytes freed.
   size_t free_garbage(size_t bytes);
+
+  // Does a step of a pass that moves keys and values out of sparse slabs: a bucket of the table, or
+  // a page of a large container. False at the end of the pass; the next call begins another. Keys
+  // may change between the steps, and are then perhaps left out. Nothing changes that a command can
+  // see, so the undo log and snapshot scans are not concerned.
+  bool defragment(Relocator& relocator);
 
   // A digest of all keys, values and expiry times that are live at `now`. It does not depend on the
   // order of the keys or on the hash seed. The digests of two replicas are equal if and only if

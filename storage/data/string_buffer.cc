@@ -12,13 +12,9 @@
 namespace raftkv::data {
 namespace {
 
-constexpr size_t kPage = 4096;
-constexpr size_t kLargeBuffer = 4 * kPage;
-
-// Large buffers are only rounded to pages: what the allocator reserves beyond is never touched.
 size_t buffer_size(size_t capacity) {
-  const size_t bytes = sizeof(StringBuffer) + capacity;
-  return bytes <= kLargeBuffer ? good_size(bytes) : (bytes + kPage - 1) & ~(kPage - 1);
+  constexpr size_t kPage = 4096;
+  return size_for_value(sizeof(StringBuffer) + capacity, kPage);
 }
 
 // Grows by at least half, so that a long series of appends copies each byte only a few times.
@@ -63,6 +59,13 @@ StringBuffer* StringBuffer::writable(StringBuffer* buffer, size_t length) {
   buffer = static_cast<StringBuffer*>(reallocate(buffer, buffer->memory(), size));
   buffer->capacity_ = size - sizeof(StringBuffer);
   return buffer;
+}
+
+StringBuffer* StringBuffer::defragment(StringBuffer* buffer, Relocator& relocator) {
+  if (!relocator.should_move(buffer, buffer->memory())) return buffer;
+  if (buffer->shared() && !relocator.copies_shared()) return buffer;
+  buffer = writable(buffer, buffer->length_);
+  return relocator.move(buffer, buffer->memory());
 }
 
 void StringBuffer::release(StringBuffer* buffer) {

@@ -12,6 +12,8 @@
 
 namespace raftkv::data {
 
+class Relocator;
+
 class StringBuffer {
  public:
   // The caller has the only reference, and must call release().
@@ -25,6 +27,8 @@ class StringBuffer {
   size_t capacity_for(size_t length) const;
   // Drops one reference. The last one frees the buffer.
   static void release(StringBuffer* buffer);
+  // Returns the buffer that replaces `buffer`, with the same capacity.
+  static StringBuffer* defragment(StringBuffer* buffer, Relocator& relocator);
 
   StringBuffer* share() {
     ref_count().fetch_add(1, std::memory_order_relaxed);

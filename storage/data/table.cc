@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 #include "base/split_mix.h"
 #include "storage/data/primitives/allocate.h"
 
@@ -260,6 +261,7 @@ uint64_t Table::scan(uint64_t cursor, size_t count,
   const auto advance = [mask](uint64_t at) { return reverse_bits(reverse_bits(at | ~mask) + 1); };
   size_t visited = 0;
   do {
+    MemoryCeiling::time_check_point();
     const uint64_t next = advance(cursor);
     prefetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
     visit_buckets(reverse_bits(cursor), [&](const Bucket& b) {
@@ -277,6 +279,7 @@ void Table::for_each(const std::function<void(const Entry&)>& visit) const {
   const size_t count = bucket_count();
   const auto fetch = [](Entry* entry, uint8_t) { prefetch(entry); };
   for (size_t i = 0; i < count; ++i) {
+    MemoryCeiling::time_check_point();
     if (i + 1 < count) Bucket::visit_chain(bucket(i + 1), fetch);
     Bucket::visit_chain(bucket(i), [&](Entry* entry, uint8_t) { visit(*entry); });
   }

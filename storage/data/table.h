@@ -24,6 +24,7 @@
 #include "base/prefetch.h"
 #include "storage/data/bucket.h"
 #include "storage/data/entry.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 
@@ -80,6 +81,19 @@ class Table {
   static uint64_t position_of(uint64_t hash) { return reverse_bits(hash); }
   template <typename Visit>
   uint64_t walk(uint64_t position, Visit visit);
+
+  // Moves the overflow buckets of bucket number `index` out of sparse slabs, and calls
+  // visit(Entry*&) for each of its slots. `visit` may replace the entry by one with the same key.
+  template <typename Visit>
+  void defragment(size_t index, Relocator& relocator, Visit visit) {
+    for (Bucket* b = &bucket(index);; b = b->next()) {
+      for (unsigned i = 0; i < b->count(); ++i) visit(b->slots[i]);
+      if (!b->chained()) return;
+      if (relocator.should_move(b->next(), sizeof(Bucket))) {
+        b->chain(relocator.move(b->next(), sizeof(Bucket)));
+      }
+    }
+  }
 
   // Makes room for this many entries at once. The table must be empty.
   void reserve(size_t entries);

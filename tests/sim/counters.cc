@@ -57,8 +57,9 @@ Pipeline Counters::next(Random& random) {
     const std::string key = fmt::format("counter:{}", random.below(keys_));
     const bool write = !only_reads_ && random.chance(0.5);
     std::vector<std::string> args = {write ? "INCR" : "GET", key};
-    if (!only_reads_ && random.chance(0.2)) {
-      args = {"EVAL", fmt::format("return redis.call('{}', KEYS[1])", args[0]), "1", key};
+    if (random.chance(0.2)) {
+      args = {write || (!only_reads_ && random.chance(0.5)) ? "EVAL" : "EVAL_RO",
+              fmt::format("return redis.call('{}', KEYS[1])", args[0]), "1", key};
     }
     pipeline.push_back(
         {.args = std::move(args),

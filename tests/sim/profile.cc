@@ -87,7 +87,8 @@ void draw_absences(uint64_t seed, NodeProfile& node) {
   node.absences = random.chance(0.5) ? 0.002 : 0.01;
   node.interleavings = random.chance(0.5) ? 0.02 : 0.2;
   node.options.main_stall_us = random.between(100'000, 1'000'000);
-  node.options.main_busy_us = random.between(1'000'000, 2'000'000);
+  node.options.main_busy_us = random.between(500'000, 1'000'000);
+  node.options.replay_lag_us_max = random.between(100'000, 2'000'000);
 }
 
 void draw_undos(uint64_t seed, Profile& profile) {

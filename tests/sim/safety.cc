@@ -385,7 +385,7 @@ void Safety::check_vote(const raft::Message& message) {
 // change an index: a stopped command leaves no batch, and an undone batch may be in no log.
 void Safety::check_state(SimNode& node, Seen& seen) {
   const server::Replica& replica = node.replica();
-  if (replica.executor().scripts().paused()) return;
+  if (replica.executor().scripts().paused() || replica.dataset().awaits_snapshot()) return;
   const bool ahead = !replica.batches().empty();
   if (ahead && (replica.batches().unproposed_bytes() != 0 || !replica.is_leader())) return;
   const StateVersion now{.ahead = ahead,

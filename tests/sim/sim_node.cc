@@ -311,6 +311,10 @@ void SimNode::finish_turn() {
     return chance > 0 && world_.random().chance(chance);
   };
   const bool interleaves = happens(profile_.interleavings);
+  if (happens(0.05)) {  // without jemalloc the replica finds no reason to move anything
+    data::Relocator relocator({.copies_shared = happens(0.5), .moves_all = true});
+    for (int step = 0; step < 4; ++step) replica_->state().databases().defragment(relocator);
+  }
   const bool had_input = !inputs_.empty();
   for (Input& input : std::exchange(inputs_, {})) {
     if (input.for_main) {

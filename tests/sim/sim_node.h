@@ -253,6 +253,7 @@ class SimNode final : public server::ReplicaPorts {
   void leadership_changed(const raft::Status& status) override;
   void membership_changed(const server::MembershipStatus& facts,
                           const std::vector<server::Member>& members) override;
+  void load_snapshot(const raft::SnapshotMeta& meta) override;
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override;
   void on_divergence(const server::DigestDifference& difference) override;
   void digests_undecided(raft::Index index) override;

@@ -215,20 +215,23 @@ void SimNode::install() {
   if (state == State::kWriting) return;
   install_->writer.reset();
   if (state != State::kDone) return fail_install();
-  auto loaded = std::make_shared<std::expected<server::LoadedState, std::string>>(
-      load_file(snapshots_, id_of(install_->meta), cluster_id_));
-  world_.after(snapshot_delay(), [this, loaded, life = life_] {
+  world_.after(snapshot_delay(), [this, life = life_] {
     if (life != life_) return;
-    enqueue([this, loaded] {
-      if (!*loaded || (*loaded)->meta != install_->meta) {
+    enqueue([this] {
+      const auto file = snapshots_.open(id_of(install_->meta));
+      if (!file || !storage::is_undamaged(**file)) {
         (void)snapshots_.remove(id_of(install_->meta));
         return fail_install();
       }
       const std::unique_ptr<Install> install = std::move(install_);
-      replica_->install(std::move(**loaded));
+      replica_->install(install->meta);
       install->respond(install->meta.index);
     });
   });
+}
+
+void SimNode::load_snapshot(const raft::SnapshotMeta& meta) {
+  load(id_of(meta));
 }
 
 }  // namespace raftkv::sim

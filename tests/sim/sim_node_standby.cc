@@ -67,7 +67,7 @@ void SimNode::standby_turn(size_t count) {
   disk_.reads = reads;
   if (away_) {
     const server::ReplicaOptions& options = profile_.options;
-    const uint64_t bound_us = away_->blocked ? options.main_stall_us : options.main_busy_us;
+    const uint64_t bound_us = away_->blocked ? options.main_stall_us : 2 * options.main_busy_us;
     if (away_->overdue_at == 0 && core().away_us() >= bound_us)
       away_->overdue_at = now_monotonic_us();
   }

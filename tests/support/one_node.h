@@ -161,7 +161,10 @@ class OneNode final : public server::ReplicaPorts {
   // This node follows node 2, and installs node 2's dataset.
   bool install(server::LoadedState state) {
     last_term_ = state.meta.term;
-    return replica_->install(std::move(state));
+    state.meta.membership = replica_->node().membership().membership;
+    if (!replica_->install(state.meta)) return false;
+    replica_->loaded(std::move(state));
+    return true;
   }
   // Whether node 2 answers this follower's read requests with its commit index.
   void answer_reads(bool yes) { reads_answered_ = yes; }
@@ -239,6 +242,12 @@ class OneNode final : public server::ReplicaPorts {
   bool disk_full() const override { return disk_full_; }
   size_t dataset_heap_bytes() const override { return alone_in_process ? data::heap_bytes() : 0; }
   bool alone_in_process = false;
+  size_t measure_fragmented_bytes() override { return fragmented_bytes; }
+  size_t fragmented_bytes = 0;
+  void load_snapshot(const raft::SnapshotMeta&) override {
+    heap_bytes_at_load = data::heap_bytes();
+  }
+  std::optional<size_t> heap_bytes_at_load;
   void fill_disk(bool full) { disk_full_ = full; }
   std::string why_rejected_by_members() const override { return refusal; }
   std::string refusal;

@@ -1,6 +1,7 @@
 // Redis's glob-style patterns for keys, channels, commands and settings.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -35,6 +36,10 @@ class Glob {
 
   // Takes time linear in the length of the text, whatever the pattern is.
   bool matches(std::string_view text) const;
+  // About how many nanoseconds that takes at most for a text of this length.
+  size_t cost_ns(size_t length) const {
+    return 20 + (parts_.size() > 2 ? 4 * length : std::min(length, code_.size()));
+  }
 
  private:
   // A piece of the pattern without a star. Its code is its text as long as it is a literal, and

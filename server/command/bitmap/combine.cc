@@ -7,6 +7,7 @@
 #include <cstring>
 #include <vector>
 
+#include "base/memory_ceiling.h"
 #include "server/command/args/args.h"
 #include "server/command/bitmap/handlers.h"
 
@@ -131,6 +132,7 @@ void compute_result_part(Operation operation, const Sources& sources, size_t at,
   std::vector<uint64_t> several(operation == Operation::kOne ? part.size() : 0);
   std::vector<uint64_t> again;
   for (const data::ValueRef& source : sources.strings) {
+    MemoryCeiling::time_check_point();
     // A source shorter than `at` counts as zeros, and so do all later sources, which are no longer.
     // So stop here: processing zeros for each of them could take hours.
     if (at >= source.string().size()) {

@@ -127,10 +127,15 @@ void Tracking::record_for_prefixes(std::string_view key, uint64_t by) {
     const auto at = prefixes_.find(key.substr(0, length));
     at->second.changed.insert_or_assign(std::string(key), by);
     changed_prefixes_.insert(at->first);
+    changed_bytes_ += tracked_key_bytes(key, 0);
   }
+  // One entry may change a million keys, and each may have many prefixes.
+  constexpr size_t kChangedBytesMax = size_t{4} << 20;
+  if (changed_bytes_ > kChangedBytesMax) broadcast();
 }
 
 void Tracking::broadcast() {
+  changed_bytes_ = 0;
   for (const std::string& name : std::exchange(changed_prefixes_, {})) {
     const auto at = prefixes_.find(name);
     if (at == prefixes_.end()) continue;

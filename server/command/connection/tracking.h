@@ -122,6 +122,7 @@ class Tracking {
   std::map<std::string, Prefix, std::less<>> prefixes_;
   PrefixTree prefix_tree_;  // has the names of prefixes_
   std::set<std::string, std::less<>> changed_prefixes_;
+  size_t changed_bytes_ = 0;  // of the keys that wait for broadcast()
 };
 
 }  // namespace raftkv::server

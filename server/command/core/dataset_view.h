@@ -22,6 +22,8 @@ struct MemoryStats {
   uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
   uint64_t excess_reply_bytes = 0;   // see MemoryBudget
   bool replies_over_budget = false;  // see MemoryBudget
+  bool defragmenting = false;
+  uint64_t defragmented_bytes = 0;  // moved since the process started
 };
 
 // The scripts and functions that the node keeps.

@@ -164,6 +164,7 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("acl_access_denied_key", stats.denied_keys);
   text.field("acl_access_denied_channel", stats.denied_channels);
   text.field("total_error_replies", error_replies);
+  text.field("total_commands_timed_out", stats.commands_timed_out);
   text.field("total_standby_turns", stats.standby_turns);
   text.field("total_reads_granted", stats.reads_granted);
   text.field("total_moved_replies", stats.moved_replies);

@@ -99,6 +99,10 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
   const MemoryStats memory_stats = host.dataset.memory();
   text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);
+  text.field("allocator_allocated", memory.allocated);
+  text.field("allocator_active", memory.active);
+  text.field("allocator_resident", memory.mapped);
+  text.field("allocator_frag_bytes", memory.active - std::min(memory.active, memory.allocated));
   text.ratio("mem_fragmentation_ratio",
              used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));
   text.field("mem_fragmentation_bytes",
@@ -108,7 +112,8 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("mem_clients_normal", client_bytes);
   text.field("mem_clients_slaves", 0);
   text.field("mem_allocator", allocator_name());
-  text.field("active_defrag_running", 0);
+  text.field("active_defrag_running", memory_stats.defragmenting ? 1 : 0);
+  text.field("active_defrag_moved_bytes", memory_stats.defragmented_bytes);
   text.field("lazyfree_pending_objects", 0);
 }
 

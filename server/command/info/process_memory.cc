@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <fstream>
 
+#include "base/heap.h"
+
 // Null unless the program is linked with jemalloc (the server is, tests are not).
-extern "C" __attribute__((weak)) int mallctl(const char* name, void* old_value, size_t* old_size,
-                                             void* new_value, size_t new_size);
 extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void*, const char*),
                                                          void* context, const char* options);
 
@@ -32,25 +32,21 @@ uint64_t resident_bytes_peak() {
   return 0;
 }
 
-uint64_t jemalloc_stat(const char* name) {
-  size_t figure = 0;
-  size_t size = sizeof figure;
-  return mallctl(name, &figure, &size, nullptr, 0) == 0 ? figure : 0;
+bool has_jemalloc() {
+  return malloc_stats_print != nullptr;
 }
 
 void read_allocator_stats(ProcessMemory& memory) {
-  if (!mallctl) {
+  if (!has_jemalloc()) {
     const struct mallinfo2 usage = mallinfo2();
     memory.allocated = usage.uordblks + usage.hblkhd;
     memory.active = memory.mapped = usage.arena + usage.hblkhd;
     return;
   }
-  uint64_t epoch = 1;  // writing "epoch" refreshes jemalloc's figures
-  size_t size = sizeof epoch;
-  mallctl("epoch", &epoch, &size, &epoch, size);
-  memory.allocated = jemalloc_stat("stats.allocated");
-  memory.active = jemalloc_stat("stats.active");
-  memory.mapped = jemalloc_stat("stats.resident");
+  const heap::Usage usage = heap::usage();
+  memory.allocated = usage.allocated;
+  memory.active = usage.active;
+  memory.mapped = usage.resident;
 }
 
 uint64_t allocated_now() {
@@ -72,12 +68,12 @@ ProcessMemory process_memory() {
 }
 
 const char* allocator_name() {
-  return mallctl ? "jemalloc" : "libc";
+  return has_jemalloc() ? "jemalloc" : "libc";
 }
 
 std::string allocator_report() {
   std::string report;
-  if (!malloc_stats_print) return report;
+  if (!has_jemalloc()) return report;
   malloc_stats_print(
       [](void* to, const char* text) { static_cast<std::string*>(to)->append(text); }, &report,
       nullptr);
@@ -85,8 +81,8 @@ std::string allocator_report() {
 }
 
 void release_free_memory() {
-  if (mallctl) {
-    mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // MALLCTL_ARENAS_ALL
+  if (has_jemalloc()) {
+    heap::purge();
   } else {
     malloc_trim(0);
   }

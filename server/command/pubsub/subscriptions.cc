@@ -81,11 +81,19 @@ void Subscriptions::for_each_match(const Publication& publication, Visit visit) 
     const std::string_view heading[] = {to_shard ? "smessage" : "message"};
     visit(at->second.listeners, heading);
   }
-  if (to_shard) return;
+  if (to_shard || matching_ns_left_ == 0) return;
   for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
+    matching_ns_left_ -= std::min(matching_ns_left_, audience.pattern->cost_ns(channel.size()));
+    if (matching_ns_left_ == 0) return disconnect_pattern_listeners();
     if (!audience.pattern->matches(channel)) continue;
     const std::string_view heading[] = {"pmessage", pattern};
     visit(audience.listeners, heading);
+  }
+}
+
+void Subscriptions::disconnect_pattern_listeners() const {
+  for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
+    for (Listener* listener : audience.listeners) listener->disconnect();
   }
 }
 

@@ -82,6 +82,10 @@ class Subscriptions {
 
   // Sends the message to all listeners on this node, and returns how many times it was sent.
   size_t deliver(const Publication& publication) const;
+  // Each message is matched against all patterns, and its delivery can't be stopped or refused. So
+  // matching may take about this long until the next call. After that the listeners of patterns are
+  // disconnected, because they would miss messages.
+  void limit_matching(uint64_t ns) { matching_ns_left_ = ns; }
   // How many times deliver() would send it.
   size_t listeners_of(const Publication& publication) const;
   // Disconnects all listeners that subscribe to anything, and returns their number.
@@ -106,7 +110,10 @@ class Subscriptions {
   template <typename Visit>
   void for_each_match(const Publication& publication, Visit visit) const;
 
+  void disconnect_pattern_listeners() const;
+
   std::array<Table, kChannelKinds> tables_;
+  mutable uint64_t matching_ns_left_ = UINT64_MAX;
 };
 
 }  // namespace raftkv::server

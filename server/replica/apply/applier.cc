@@ -31,7 +31,8 @@ const CommandSpec& logged_command_spec(Args args) {
 
 Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
                  WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
-                 const PoisonVote& poison_vote, raft::Index last_index)
+                 const PoisonVote& poison_vote, const Executor& executor,
+                 Defragmenter& defragmenter, raft::Index last_index)
     : consensus_(consensus),
       state_(state),
       dataset_(dataset),
@@ -39,6 +40,8 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
       observers_(observers),
       digests_(digests),
       poison_vote_(poison_vote),
+      executor_(executor),
+      defragmenter_(defragmenter),
       record_progress_until_(last_index + kProgressEntriesBeyondLog),
       budget_(consensus.options().apply_slice_us),
       prefetcher_(state.databases()) {}
@@ -66,8 +69,11 @@ void Applier::apply_next() {
   if (batches_.is_oldest(entry)) {
     flush_ = batches_.commit_oldest();
   } else if (entry.kind == raft::EntryKind::kCommands) {
+    consensus_.shared().set_replaying(true);
     replay(entry);
+    consensus_.shared().set_replaying(false);
   }
+  defragmenter_.observe();
   if (flush_) [[unlikely]] {
     flush_->index = entry.index;
     flush_->time_us = entry.time_us;
@@ -95,7 +101,7 @@ void Applier::replay(const raft::Entry& entry) {
   // Entries that were committed before this process started send no keyspace events again.
   const bool notifies = entry.index > dataset_.load_until();
   for (CommandPosition position{.index = entry.index}; !reader_.done();) {
-    KeyListener* listener = notifies ? observers_.listener() : nullptr;
+    KeyListener* listener = notifies ? observers_.replay_listener() : nullptr;
     switch (reader_.next()) {
       case PayloadReader::Record::kReplayInputs:
         state_.set_replay_inputs(reader_.replay_inputs());

@@ -13,7 +13,9 @@
 #include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/dataset/poison_vote.h"
 #include "server/replica/digest/digest_checks.h"
+#include "server/replica/execute/executor.h"
 #include "server/replica/format/payload.h"
+#include "server/replica/memory/defragmenter.h"
 #include "server/replica/observers/key_observers.h"
 #include "server/replica/state/state_machine.h"
 #include "server/replica/write/write_batches.h"
@@ -25,7 +27,8 @@ class Applier {
   // `last_index`: the end of the log when the process started.
   Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
           WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
-          const PoisonVote& poison_vote, raft::Index last_index);
+          const PoisonVote& poison_vote, const Executor& executor, Defragmenter& defragmenter,
+          raft::Index last_index);
 
   void begin_turn() { budget_.begin_turn(); }
   // True if enqueue_committed() may be called. While false, committed entries stay in the Raft
@@ -38,17 +41,19 @@ class Applier {
   void apply_slice();
   // True if apply_slice() has left entries that the next turn can apply at once.
   bool more() const {
-    return !unapplied_.empty() && dataset_.may_apply() && !next_waits_for_snapshot();
+    return !unapplied_.empty() && dataset_.may_apply() && !executor_.script_holds_replay() &&
+           !next_waits_for_memory();
   }
   // Drops all queued entries, because a snapshot replaces them.
   void forget() { unapplied_.clear(); }
 
  private:
-  // True if the next entry must be replayed, but the snapshot in progress forbids changes to the
-  // data for now. Entries that change no data never wait, because reads wait for them.
-  bool next_waits_for_snapshot() const {
+  // True if the next entry must be replayed, but the snapshot in progress or the defragmenter
+  // forbids changes to the data for now. Entries that change no data never wait, because reads wait
+  // for them.
+  bool next_waits_for_memory() const {
     return unapplied_.front().kind == raft::EntryKind::kCommands && batches_.in_flight() == 0 &&
-           dataset_.waits_for_snapshot();
+           (dataset_.waits_for_snapshot() || defragmenter_.holds_writes());
   }
   void apply_next();
   void replay(const raft::Entry& entry);
@@ -63,6 +68,8 @@ class Applier {
   KeyObservers& observers_;
   DigestChecks& digests_;
   const PoisonVote& poison_vote_;
+  const Executor& executor_;
+  Defragmenter& defragmenter_;
   const raft::Index record_progress_until_;  // the last index recorded in ReplicaOptions::progress
 
   TurnBudget budget_;

@@ -24,13 +24,6 @@ void Consensus::copy_clocks() {
   clock_.advance(monotonic_us_, shared_.node().last_time_us());
 }
 
-void Consensus::tick_core() {
-  node_.with_core([this](SharedCore& core) {
-    core.tick();
-    monotonic_us_ = core.monotonic_us();
-  });
-}
-
 void Consensus::tick() {
   node_.with_core([this](SharedCore& core) {
     core.tick();

@@ -47,13 +47,15 @@ class Consensus {
   bool in_turn() const { return in_turn_; }
   // Reads the monotonic clock again, and advances the log's clock.
   void tick();
-  // Advances the core to the current monotonic time. This does not advance log_now_us().
-  void tick_core();
   // Advances monotonic_us() and log_now_us(), but not the core. Takes no lock.
   void read_clock();
   // Ticks, takes the core back from the standby thread, and returns the input queued meanwhile.
   SharedCore::Inbox visit();
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
+  // The ceiling's deadline for a command that has begun at monotonic_us().
+  Deadline command_deadline() const {
+    return shared_.deadline(monotonic_us_ + options_.main_busy_us);
+  }
   const LogClock& clock() const { return clock_; }
   // See LogClock::steer_by() and start_at().
   void steer_clock_by(int64_t us);

@@ -79,9 +79,13 @@ struct ReplicaOptions {
   // again after the same time. If all disks are full, leadership changes no more often than this.
   uint64_t full_disk_transfer_us = 3'000'000;
   // A leader transfers leadership if its main thread has been blocked without using CPU time for
-  // `main_stall_us`, or busy with one command for `main_busy_us`.
+  // this long.
   uint64_t main_stall_us = 2'000'000;
+  // A command, transaction or script is stopped and undone after this time. If the main thread is
+  // still busy with it after twice the time, a leader transfers leadership.
   uint64_t main_busy_us = 30'000'000;
+  // For how long a committed entry may wait for its replay (apply/replay_lag.h).
+  uint64_t replay_lag_us_max = 2'000'000;
   // Time that a turn may spend on applying the entries of other leaders. The next turn does the
   // rest.
   uint64_t apply_slice_us = 10'000;

@@ -41,6 +41,8 @@ class ReplicaPorts {
   virtual bool disk_full() const { return false; }
   // data::heap_bytes() if no other replica shares the process, and otherwise 0.
   virtual size_t dataset_heap_bytes() const { return 0; }
+  // measure_fragmentation() if no other replica shares the process, and otherwise 0.
+  virtual size_t measure_fragmented_bytes() { return 0; }
   // Why this node can't take part: it waits for other founders, or another member refuses its
   // connections. Empty if neither is the case.
   virtual std::string why_rejected_by_members() const { return ""; }
@@ -58,6 +60,9 @@ class ReplicaPorts {
   // members), and when it is committed.
   virtual void membership_changed(const MembershipStatus& status,
                                   const std::vector<Member>& members) = 0;
+  // After Replica::install(), once the old data are freed: loads the file of this snapshot, and
+  // passes the state to Replica::loaded().
+  virtual void load_snapshot(const raft::SnapshotMeta& meta) { (void)meta; }
   // Sends the snapshot's file to `to`. The result goes to DatasetLifecycle::snapshot_sent().
   virtual void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) = 0;
   // This replica's dataset differs from that of a majority, so it answers and applies nothing from

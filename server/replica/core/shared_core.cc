@@ -34,6 +34,7 @@ SharedCore::SharedCore(const ReplicaOptions& options, const raft::RecoveredState
 
 void SharedCore::tick() {
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
+  ticked_us_.store(monotonic_us_, std::memory_order_relaxed);
   node_.tick(monotonic_us_);
   advance_clock();
 }
@@ -112,7 +113,6 @@ void SharedCore::send(raft::Message message) {
 }
 
 SharedCore::Inbox SharedCore::visit() {
-  standby_ran_.store(false, std::memory_order_relaxed);
   const std::optional<MainThreadAbsence> ended = std::exchange(absence_, std::nullopt);
   if (ended && ended->bars_election) update_core_electable();
   return std::exchange(inbox_, {});
@@ -147,7 +147,6 @@ raft::Ready SharedCore::take_ready(bool with_apply) {
 
 void SharedCore::standby_turn(uint64_t main_cpu_us) {
   ++inbox_.standby_turns;
-  standby_ran_.store(true, std::memory_order_relaxed);
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
   detect_main_thread_hang(main_cpu_us);
   tick();
@@ -159,15 +158,26 @@ void SharedCore::standby_turn(uint64_t main_cpu_us) {
   }
 }
 
+// For how long the absent main thread has been at one command: a turn may have one of each client.
+uint64_t SharedCore::busy_us() const {
+  const raft::MonotonicUs progress_us = progress_us_.load(std::memory_order_relaxed);
+  return monotonic_us_ - std::max(absence_->since_us, std::min(progress_us, monotonic_us_));
+}
+
+bool SharedCore::main_thread_is_stuck() const {
+  constexpr uint64_t kPatience = 5;
+  if (!absence_) return false;
+  return monotonic_us_ - absence_->ran_at_us >= kPatience * options_.main_stall_us ||
+         (busy_us() >= kPatience * options_.main_busy_us &&
+          !replaying_.load(std::memory_order_relaxed));
+}
+
 void SharedCore::detect_main_thread_hang(uint64_t main_cpu_us) {
   const raft::MonotonicUs now = monotonic_us_;
   if (!absence_) absence_ = {.since_us = now, .cpu_us = main_cpu_us, .ran_at_us = now};
   if (std::exchange(absence_->cpu_us, main_cpu_us) != main_cpu_us) absence_->ran_at_us = now;
-  // The bound is for one command: a turn may have one of each client.
-  const raft::MonotonicUs began_us =
-      std::max(absence_->since_us, std::min(progress_us_.load(std::memory_order_relaxed), now));
   if (!absence_->hangs && (now - absence_->ran_at_us >= options_.main_stall_us ||
-                           now - began_us >= options_.main_busy_us)) {
+                           busy_us() >= 2 * options_.main_busy_us)) {
     absence_->hangs = true;
     node_.transfer(0);
   }

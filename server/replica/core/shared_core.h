@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/memory_ceiling.h"
 #include "raft/node.h"
 #include "server/replica/core/log_clock.h"
 #include "server/replica/core/replica_options.h"
@@ -48,6 +49,8 @@ class SharedCore {
   const raft::Node& node() const { return node_; }
   LogClock& clock() { return clock_; }
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
+  // Passes once either thread has run the core at the monotonic time `at_us`. Needs no lock.
+  Deadline deadline(raft::MonotonicUs at_us) const { return {&ticked_us_, at_us}; }
 
   // --- for both threads ---------------------------------------------------------------------
 
@@ -62,13 +65,12 @@ class SharedCore {
 
   // --- for the main thread ------------------------------------------------------------------
 
+  // Records that the main thread begins or ends a replay, which can't be stopped. Needs no lock.
+  void set_replaying(bool replaying) { replaying_.store(replaying, std::memory_order_relaxed); }
   // Records that the main thread begins another command. Needs no lock.
   void record_progress(raft::MonotonicUs now) {
     progress_us_.store(now, std::memory_order_relaxed);
   }
-  // True if the standby thread has run the core since the main thread's last visit(). Needs no
-  // lock.
-  bool standby_ran() const { return standby_ran_.load(std::memory_order_relaxed); }
   // Takes the core back from the standby thread, and returns the input queued for the main thread.
   Inbox visit();
   void set_electable(bool electable);
@@ -86,8 +88,11 @@ class SharedCore {
   // How long the main thread had been away at the last standby turn.
   uint64_t away_us() const { return absence_ ? monotonic_us_ - absence_->since_us : 0; }
   // True if the main thread has been blocked for `main_stall_us`, or busy with one command for
-  // `main_busy_us`. This node then gives up its leadership.
+  // twice `main_busy_us`. This node then gives up its leadership.
   bool main_thread_hangs() const { return absence_ && absence_->hangs; }
+  // True if it has hung for so long that only a restart will help. A replay that computes is not
+  // stuck: the next start would have to do it again.
+  bool main_thread_is_stuck() const;
 
  private:
   struct MainThreadAbsence {
@@ -103,6 +108,7 @@ class SharedCore {
   void queue_side_message(raft::NodeId from, std::string bytes);
   void send(raft::Message message);
   void detect_main_thread_hang(uint64_t main_cpu_us);
+  uint64_t busy_us() const;
   void update_core_electable();
 
   const ReplicaOptions& options_;
@@ -113,8 +119,9 @@ class SharedCore {
   raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock
   raft::MonotonicUs monotonic_us_ = 0;
   std::optional<MainThreadAbsence> absence_;
+  std::atomic<raft::MonotonicUs> ticked_us_ = 0;  // monotonic_us_ at the last tick()
   std::atomic<raft::MonotonicUs> progress_us_ = 0;
-  std::atomic<bool> standby_ran_ = false;
+  std::atomic<bool> replaying_ = false;
   Inbox inbox_;
   // ReadIndex grants and snapshot requests that the standby thread has collected for the main
   // thread. Bounded: at most one grant per registered read, and one request per follower.

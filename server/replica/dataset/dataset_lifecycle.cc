@@ -23,7 +23,7 @@ DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state,
 void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
   CoreHandle& node = consensus_.node();
-  node.set_electable(false);
+  update_electable();
   snapshots_.abandon();
   if (node.is_leader()) node.transfer(0);
   consensus_.ports().on_divergence(difference);
@@ -35,23 +35,35 @@ bool DatasetLifecycle::may_be_discarded() const {
 }
 
 void DatasetLifecycle::load(LoadedState state) {
-  RAFTKV_CHECK(state.meta.index == loading_snapshot_index_,
-               "another snapshot was loaded than was due");
+  RAFTKV_CHECK(awaits(state.meta), "another snapshot was loaded than was due");
   state_.restore(std::move(state));
   loading_snapshot_index_ = 0;
-  consensus_.node().set_electable(true);
+  load_is_due_ = false;
+  update_electable();
+}
+
+void DatasetLifecycle::set_behind(bool behind) {
+  if (std::exchange(behind_, behind) != behind) update_electable();
+}
+
+void DatasetLifecycle::update_electable() {
+  consensus_.node().set_electable(!awaits_snapshot() && !diverged_ && !behind_);
 }
 
 bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {
   return !diverged_ && !consensus_.node().is_leader() && consensus_.node().wants_snapshot(meta);
 }
 
-void DatasetLifecycle::install(LoadedState state) {
-  const raft::SnapshotMeta meta = state.meta;
-  state_.restore(std::move(state));
+void DatasetLifecycle::install(const raft::SnapshotMeta& meta) {
+  state_.databases().clear();
   snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
-  // Stops waiting for the snapshot that is being loaded at startup: the installed one is newer.
-  if (std::exchange(loading_snapshot_index_, 0) != 0) consensus_.node().set_electable(true);
+  loading_snapshot_index_ = meta.index;
+  load_is_due_ = true;
+  update_electable();
+}
+
+void DatasetLifecycle::on_garbage_freed() {
+  if (std::exchange(load_is_due_, false)) consensus_.ports().load_snapshot(snapshots_.newest());
 }
 
 bool DatasetLifecycle::request_snapshot() {

@@ -23,7 +23,7 @@ class DatasetLifecycle {
                    const PoisonVote& poison_vote, storage::SnapshotStore& store,
                    const raft::RecoveredState& recovered);
 
-  // True until the snapshot from which this process starts is loaded.
+  // True until the snapshot from which this process starts, or one that it installs, is loaded.
   bool awaits_snapshot() const { return loading_snapshot_index_ != 0; }
   // The entries up to this index were committed before this process started.
   raft::Index load_until() const { return load_until_; }
@@ -57,13 +57,22 @@ class DatasetLifecycle {
   // its leadership transfer has failed.
   bool may_be_discarded() const;
 
-  // Loads the snapshot from which this process starts.
+  // True if awaits_snapshot(), and it is this one.
+  bool awaits(const raft::SnapshotMeta& meta) const {
+    return meta.index == loading_snapshot_index_;
+  }
+  // Replaces the state with that of the awaited snapshot.
   void load(LoadedState state);
   // True if this node should accept a snapshot that another member offers. A leader never does: it
   // has all committed entries, and clients wait for their replies to them.
   bool wants_snapshot(const raft::SnapshotMeta& meta) const;
-  // Installs another member's snapshot, which the core has accepted.
-  void install(LoadedState state);
+  // Drops the keys, and awaits another member's snapshot, which the core has accepted.
+  void install(const raft::SnapshotMeta& meta);
+  // Call this when no garbage is left. Has an installed snapshot loaded only then, because two
+  // copies of the data may not fit into the memory.
+  void on_garbage_freed();
+  // A node that is far behind in its replay starts no election: it could not serve clients yet.
+  void set_behind(bool behind);
 
   SnapshotManager& snapshots() { return snapshots_; }
   const SnapshotManager& snapshots() const { return snapshots_; }
@@ -87,6 +96,8 @@ class DatasetLifecycle {
   void snapshot_sent(raft::NodeId to, raft::Index index);
 
  private:
+  void update_electable();
+
   Consensus& consensus_;
   StateMachine& state_;
   const MemoryBudget& memory_;
@@ -94,6 +105,8 @@ class DatasetLifecycle {
   SnapshotManager snapshots_;
   const raft::Index load_until_;
   raft::Index loading_snapshot_index_;  // of the snapshot that is being loaded; 0: none
+  bool load_is_due_ = false;            // the host has yet to be asked to load it
+  bool behind_ = false;
   bool diverged_ = false;
   bool snapshot_urgent_ = false;
   bool snapshot_rate_unlimited_ = false;

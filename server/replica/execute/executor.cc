@@ -16,10 +16,6 @@ constexpr size_t kExpiredPerTurn = 2000;
 constexpr data::TimeMs kExpiryTimerMaxMs = 24 * 3'600'000;
 constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
-constexpr std::string_view kTookTooLongError =
-    "ERR the command ran for longer than --main_thread_busy_ms, so this node has handed over its "
-    "leadership. The command has changed nothing; divide it, or raise the limit on every node";
-
 size_t count_ttls(const data::Databases& databases) {
   return databases.size_with_expiry() + databases.fields_with_expiry();
 }
@@ -56,7 +52,7 @@ bool Executor::may_write_ignoring_back_pressure() const {
 }
 
 bool Executor::may_write() const {
-  return may_write_ignoring_back_pressure() &&
+  return may_write_ignoring_back_pressure() && !writes_held_ &&
          batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
          !memory_.undo_log_is_full();
 }
@@ -66,9 +62,12 @@ bool Executor::may_write() const {
 void Executor::begin(Requester* requester, const View& view) {
   RAFTKV_CHECK(!scripts_.paused(), "an item begins in the middle of a script");
   requester_ = requester;
+  // A long command may have run since the turn began. Neither a TTL nor the time limit may begin in
+  // the past.
+  consensus_.read_clock();
   if (view.kind == View::Kind::kExecuted) {
-    // A long command may have run since the turn began, and a TTL must not begin in the past.
-    consensus_.read_clock();
+    RAFTKV_CHECK(is_ready_leader(),
+                 "only a leader that has applied earlier terms runs ahead of the log");
     ReplayInputs replay_inputs = state_.replay_inputs();
     replay_inputs.seed = consensus_.leading_term();
     // Items of the same millisecond share a stamp in the log.
@@ -80,35 +79,21 @@ void Executor::begin(Requester* requester, const View& view) {
   } else {
     RAFTKV_CHECK(view.kind == View::Kind::kNone || batches_.empty(),
                  "a read of committed data would see writes in flight");
+    RAFTKV_CHECK(view.kind == View::Kind::kNone || !dataset_.awaits_snapshot(),
+                 "a read would find no keys while a snapshot is being loaded");
   }
   item_.begin(requester, view);
 }
 
-// True if the item has taken so long that the standby thread has transferred leadership.
-bool Executor::caused_leadership_loss() {
-  // Unless the standby thread has run, the command was short, and the clock need not be read.
-  if (item_.view() != View::Kind::kExecuted || !consensus_.shared().standby_ran()) return false;
-  const uint64_t took_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
-  if (took_us < consensus_.options().main_busy_us) return false;
-  consensus_.tick();
-  return deposed();
-}
-
 Outcome Executor::end() {
-  // A command that ran so long that leadership was transferred gets an error, not a redirect. Its
-  // client would repeat it, and depose one leader after the other.
-  if (caused_leadership_loss()) {
-    item_.stop(kTookTooLongError);
-    item_.end();
-    return {};
-  }
-  item_.check_memory();
-  item_.remove_memory_ceiling();
+  item_.check_ceiling();
+  item_.remove_ceiling();
   if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, memory_used_before_);
   item_.end();
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};
   if (outcome.logged) {
+    RAFTKV_CHECK(!item_.stopped(), "an item takes effect as a whole or not at all");
     bytes_since_expiry_ += item_.records().size();
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
     outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),
@@ -147,9 +132,19 @@ void Executor::deliver(Gate gate, uint64_t author) {
   observers_.key_waits().serve_ready();
 }
 
-bool Executor::execute_scripts(Requester& requester, std::function<void(Item&)> run,
-                               Answer answer) {
-  begin(&requester, {.kind = View::Kind::kExecuted});
+// Executes an item that has no client, such as an eviction. True if it has changed something.
+template <typename Run>
+bool Executor::execute_without_client(Run run) {
+  begin(nullptr, {.kind = View::Kind::kExecuted});
+  run(item_);
+  const Outcome outcome = end();
+  deliver(outcome.gate, 0);
+  return outcome.logged;
+}
+
+bool Executor::execute_scripts(Requester& requester, const View& view,
+                               std::function<void(Item&)> run, Answer answer) {
+  begin(&requester, view);
   run_scripts_ = std::move(run);
   answer_scripts_ = std::move(answer);
   scripts_.start([this] { run_scripts_(item_); });
@@ -162,7 +157,29 @@ void Executor::finish_scripts() {
   const Outcome outcome = end();
   answer_scripts_(item_, outcome);
   deliver(outcome.gate, requester_->client.id);
+  cache_scripts_of_read();
   if (after_scripts_ != nullptr) std::exchange(after_scripts_, nullptr)();
+}
+
+// Later calls by SHA need the script. A read does not wait for that write, and goes without it if
+// no write is possible now.
+void Executor::cache_scripts_of_read() {
+  for (const std::string& source : scripts_.take_uncached()) {
+    if (!may_write() || consensus_.ports().disk_full()) return;
+    execute_without_client([&](Item&) { scripts_.cache(source); });
+  }
+}
+
+void Executor::resume_script() {
+  if (!scripts_.paused()) return;
+  scripts_.resume();
+  if (!scripts_.paused()) finish_scripts();
+}
+
+void Executor::stop_script(std::string_view error) {
+  if (!scripts_.paused()) return;
+  item_.stop(error);
+  while (scripts_.paused()) resume_script();
 }
 
 raft::Index Executor::propose_barrier(const InternalEntry& entry) {
@@ -174,21 +191,7 @@ raft::Index Executor::propose_barrier(const InternalEntry& entry) {
 
 // --- the node's own items -----------------------------------------------------------------------
 
-// Executes an expiry or eviction, which has no client. True if it has changed something.
-template <typename Run>
-bool Executor::execute_without_client(Run run) {
-  begin(nullptr, {.kind = View::Kind::kExecuted});
-  run(item_);
-  const Outcome outcome = end();
-  deliver(outcome.gate, 0);
-  return outcome.logged;
-}
-
 void Executor::advance(bool may_evict) {
-  if (scripts_.paused()) {
-    scripts_.resume();
-    if (!scripts_.paused()) finish_scripts();
-  }
   evicting_ = false;
   if (may_evict && may_write() && evictions_.has_excess() && !consensus_.ports().disk_full()) {
     evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
@@ -253,11 +256,7 @@ void Executor::end_turn() {
 }
 
 void Executor::roll_back() {
-  if (scripts_.paused()) {
-    item_.stop("CLUSTERDOWN leadership was lost while the script ran; it has changed nothing");
-    while (scripts_.paused()) scripts_.resume();
-    finish_scripts();
-  }
+  stop_script("CLUSTERDOWN leadership was lost while the script ran; it has changed nothing");
   const bool undone = !batches_.empty();
   batches_.roll_back();
   feed_.stop();

@@ -22,6 +22,9 @@
 
 namespace raftkv::server {
 
+inline constexpr std::string_view kStoppingError =
+    "CLUSTERDOWN this node is stopping, and has ended the script; it has changed nothing";
+
 // Says when the reply of an item (a command, transaction or script) may be sent.
 struct Outcome {
   Gate gate{};
@@ -69,7 +72,14 @@ class Executor {
   // Executes an item that may call scripts().run(). False if a script has paused: then a later
   // turn calls `answer`, and the caller must call after_scripts().
   using Answer = std::function<void(Item&, const Outcome&)>;
-  bool execute_scripts(Requester& requester, std::function<void(Item&)> run, Answer answer);
+  bool execute_scripts(Requester& requester, const View& view, std::function<void(Item&)> run,
+                       Answer answer);
+  // Ends the paused script, if there is one. Its client gets `error`.
+  void stop_script(std::string_view error);
+  // True if a paused script reads committed data, so no entry may be applied.
+  bool script_holds_replay() const {
+    return scripts_.paused() && item_.view() == View::Kind::kCommitted;
+  }
   // Calls `then` when the paused script, or its transaction, has ended. The Requester must live
   // until then.
   void after_scripts(std::function<void()> then) { after_scripts_ = std::move(then); }
@@ -91,8 +101,11 @@ class Executor {
   // --- for the turn
 
   void begin_leading();
-  // Runs a slice of a paused script, evicts keys, and deletes expired keys. `may_evict` is false
-  // during CLIENT PAUSE.
+  // Runs a slice of the paused script, if there is one.
+  void resume_script();
+  // Writes wait while this is set, for a reason that the executor does not know.
+  void hold_writes(bool hold) { writes_held_ = hold; }
+  // For a leader: evicts keys, and deletes expired keys. `may_evict` is false during CLIENT PAUSE.
   void advance(bool may_evict);
   // Call this when the turn has learned all commits, and has begun a snapshot if it could.
   void end_turn();
@@ -107,11 +120,11 @@ class Executor {
   // True if the core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
   void begin(Requester* requester, const View& view);
-  bool caused_leadership_loss();
   Outcome end();
   Gate linearizable_read_gate(Gate gate);
   void deliver(Gate gate, uint64_t author);
   void finish_scripts();
+  void cache_scripts_of_read();
   template <typename Run>
   bool execute_without_client(Run run);
   void expire_keys();
@@ -143,6 +156,7 @@ class Executor {
   bool snapshot_due_ = false;      // a snapshot waits until no write is in flight
   BatchNumber newest_batch_read_ = 0;  // the newest batch that a read has seen
 
+  bool writes_held_ = false;
   bool evicting_ = false;
   bool active_expiry_ = true;
   raft::MonotonicUs last_expiry_us_ = 0;

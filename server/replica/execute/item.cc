@@ -22,6 +22,14 @@ constexpr std::string_view kMemoryCeilingError =
     "OOM command not allowed when used memory > 'maxmemory'. The command or its reply needs more "
     "memory than is left, and has changed nothing";
 
+std::string time_ceiling_error(uint64_t limit_us) {
+  return fmt::format(
+      "ERR the command was stopped after --main_thread_busy_ms={}, because other clients wait for "
+      "it. "
+      "It has changed nothing; divide it, or raise the limit on every node",
+      limit_us / 1000);
+}
+
 std::string entry_too_large_error(size_t limit) {
   return fmt::format(
       "ERR the script writes more than --max_entry_bytes={} allows, and has changed nothing; raise "
@@ -41,6 +49,7 @@ void Item::begin(Requester* requester, const View& view) {
   data::UndoLog& undo = state_.databases().undo();
   requester_ = requester;
   view_ = view.kind;
+  may_write_ = view_ == View::Kind::kExecuted && !view.only_reads;
   clock_ = view.clock;
   if (view_ == View::Kind::kExecuted) {
     replay_inputs_ = state_.replay_inputs();
@@ -58,8 +67,9 @@ void Item::begin(Requester* requester, const View& view) {
   records_.clear();
   if (records_.capacity() > kKeptBytes) records_.shrink_to_fit();
   if (requester == nullptr) return;
-  ceiling_.emplace(view_ == View::Kind::kCommitted ? memory_.allowance_during_replay()
-                                                   : memory_.allowance());
+  ceiling_.emplace(
+      view_ == View::Kind::kCommitted ? memory_.allowance_during_replay() : memory_.allowance(),
+      consensus_.command_deadline());
 }
 
 void Item::end() {
@@ -83,27 +93,33 @@ void Item::stop(std::string_view error) {
   if (!stopped()) error_ = error;
 }
 
-void Item::check_memory() {
-  if (ceiling_ && ceiling_->exceeded()) stop(kMemoryCeilingError);
+void Item::check_ceiling() {
+  if (ceiling_ && ceiling_->exceeded()) stop_at_ceiling();
+}
+
+void Item::stop_at_ceiling() {
+  if (!ceiling_->out_of_time()) return stop(kMemoryCeilingError);
+  if (!stopped()) ++state_.counter().stats().commands_timed_out;
+  stop(time_ceiling_error(consensus_.options().main_busy_us));
 }
 
 void Item::on_result(RunResult result, const CommandSpec& spec, Args args) {
   if (result == RunResult::kNeedsUpgrade) [[unlikely]]
     stop(needs_upgrade_error(*unwrap(spec, args).spec, state_.cluster_version()));
-  if (result == RunResult::kStopped) stop(kMemoryCeilingError);
+  if (result == RunResult::kStopped) stop_at_ceiling();
   saw_uncommitted_expiry_ |= result == RunResult::kUnsettled;
 }
 
 void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
                const ClientState* client) {
-  if (used_data_) check_memory();
+  if (used_data_) check_ceiling();
   if (stopped()) return;
   used_data_ = true;
   Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
   if (!spec.is_write() || only_reads(spec, args)) {
     return on_result(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
-  RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
+  RAFTKV_CHECK(may_write_, "a write runs only in an item that was admitted as one");
   if (state_.import().active() && !is_import_batch_ && unwrap(spec, args).spec->data != nullptr) {
     depend_on_all();
     return stop(read_only_error(state_.import().source()));
@@ -270,7 +286,7 @@ size_t Item::publish(Publication publication) {
   observers_.defer([this, kept = std::move(publication)]() mutable {
     pub_sub_.publish(std::move(kept), gates_.push_gate());
   });
-  check_memory();
+  check_ceiling();
   return receivers;
 }
 

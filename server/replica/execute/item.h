@@ -48,7 +48,8 @@ struct View {
     kCommitted,  // the applied log; it only reads
   };
   Kind kind = Kind::kNone;
-  data::Clock clock{};  // of kCommitted
+  data::Clock clock{};      // of kCommitted
+  bool only_reads = false;  // of kExecuted: it may run while writes have to wait
 };
 
 class Item {
@@ -97,14 +98,20 @@ class Item {
   void stop(std::string_view error);
   bool stopped() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
-  // Aborts the item with OOM if it has allocated more than its limit. For work outside of run().
-  void check_memory();
+  // Aborts the item if it has taken too much memory or time. For work outside of run().
+  void check_ceiling();
   // Raises the item's memory class to at least `write`.
   void raise_memory_class(MemoryClass write) { memory_class_ = std::max(memory_class_, write); }
 
   Requester& requester() const { return *requester_; }
   const data::Clock& clock() const { return clock_; }
   const ReplayInputs& replay_inputs() const { return replay_inputs_; }  // at its beginning
+  // The log's time at its beginning, or for a read of committed data that of its clock.
+  uint64_t time_us() const {
+    return view_ == View::Kind::kExecuted ? replay_inputs_.time_us
+                                          : static_cast<uint64_t>(clock_.now) * 1000;
+  }
+  bool may_write() const { return may_write_; }
   bool wrote() const { return !records_.empty(); }
 
   // --- for the executor
@@ -116,8 +123,8 @@ class Item {
   // item.
   void pause() { ceiling_->pause(); }
   void resume() { ceiling_->resume(); }
-  // Removes the item's memory limit, for the evictions that follow its commands.
-  void remove_memory_ceiling() { ceiling_.reset(); }
+  // Removes the item's limits, for the evictions that follow its commands.
+  void remove_ceiling() { ceiling_.reset(); }
   // Rolls back a stopped item. No command may run in it afterwards.
   void end();
 
@@ -147,6 +154,7 @@ class Item {
   bool rejects_excess_session(resp::ReplyWriter& reply);
   void audit(std::string description);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
+  void stop_at_ceiling();
   void add_record(Args args, uint32_t database);
 
   const Consensus& consensus_;
@@ -159,6 +167,7 @@ class Item {
 
   Requester* requester_ = nullptr;
   View::Kind view_ = View::Kind::kNone;
+  bool may_write_ = false;
   data::Clock clock_;
   ReplayInputs replay_inputs_;
   data::UndoLog::Position savepoint_ = 0;

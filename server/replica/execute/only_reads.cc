@@ -24,4 +24,11 @@ bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& s
   return source != nullptr && has_flag(*source);
 }
 
+bool script_is_read(const CommandSpec& spec, Args args, const StateMachine& state, bool queued) {
+  if (spec.is_write()) return false;
+  const auto call = parse_eval_call(spec, args);
+  if (queued && call && calls_function(spec)) return call->read_only;
+  return script_only_reads(spec, args, state);
+}
+
 }  // namespace raftkv::server

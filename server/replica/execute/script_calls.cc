@@ -69,7 +69,7 @@ std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
   if (spec->validate != nullptr) {
     if (std::string error = spec->validate(args); !error.empty()) return error;
   }
-  if (spec->is_write() && script_.read_only) return kReadOnlyScript;
+  if (spec->is_write() && (script_.read_only || !item_.may_write())) return kReadOnlyScript;
   if ((spec->flags & kDenyOom) != 0 && oom_at_start_ && !script_.may_exceed_memory) {
     return std::string(kOutOfMemoryError);
   }

@@ -53,6 +53,7 @@ void ScriptRunner::resume() {
 }
 
 bool ScriptRunner::should_continue() {
+  item_.check_ceiling();
   if (item_.stopped()) return false;
   if (!running_) {
     running_ = RunningScript{.function = calls_function(*script_.spec),
@@ -75,7 +76,7 @@ void ScriptRunner::kill() {
 // --- commands -----------------------------------------------------------------------------------
 
 void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::ReplyWriter& reply) {
-  item_.check_memory();
+  item_.check_ceiling();
   if (item_.stopped()) return;
   item_.depend_on(state_.scripts_changed_at());
   if (spec.wrapped_at == nullptr) {
@@ -107,7 +108,7 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
 void ScriptRunner::run_script(Script script, resp::ReplyWriter& reply) {
   script_ = std::move(script);
   script_.database = item_.requester().client.database;
-  script_.time_us = interpreter_.next_time_us(item_.replay_inputs().time_us);
+  script_.time_us = interpreter_.next_time_us(item_.time_us());
   const CommandSpec& spec = *script_.spec;
   // Yields between the scripts of a transaction, too: each may be short, but there can be a
   // million.
@@ -187,7 +188,13 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   if (!error.empty()) return reply.error(error);
   script_.read_only = call->read_only;
   // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
-  if (known == nullptr && !oom_at_start_) run_write_without_reply(script_load_for_eval(source));
+  if (known == nullptr && !oom_at_start_) {
+    if (item_.may_write()) {
+      cache(source);
+    } else if (std::ranges::find(uncached_, source) == uncached_.end()) {
+      uncached_.emplace_back(source);
+    }
+  }
   if (shebang->bytes != 0 && !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply)) {
     return;
   }

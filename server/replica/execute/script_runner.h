@@ -1,6 +1,7 @@
-// Runs Lua scripts and functions on the leader. The log gets the commands by which a script has
-// changed something, and not the script (Redis calls this effects replication). So followers run no
-// Lua, an entry can't contain an endless loop, and a script that is stopped has no effect.
+// Runs Lua scripts and functions. Only the leader runs those that may write. The log gets the
+// commands by which a script has changed something, and not the script (Redis calls this effects
+// replication). So a replay runs no Lua, an entry can't contain an endless loop, and a script that
+// is stopped has no effect.
 //
 // Scripts run on a fiber. One that takes long yields to the loop after each slice of time, so that
 // clients get BUSY and can send SCRIPT KILL. No other item may run until it has ended. Loop thread
@@ -12,6 +13,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "base/fiber.h"
 #include "server/command/inspection/monitors.h"
@@ -37,6 +40,10 @@ class ScriptRunner final : private lua::Caller {
   const RunningScript* running() const { return running_ ? &*running_ : nullptr; }
   // Aborts the running() script in its next time slice, and undoes its writes (SCRIPT KILL).
   void kill();
+  // Returns the new scripts that the last item has run, if it could not cache them because it was a
+  // read. cache() does that in an item that may write.
+  std::vector<std::string> take_uncached() { return std::exchange(uncached_, {}); }
+  void cache(std::string_view source) { run_write_without_reply(script_load_for_eval(source)); }
 
   // Runs a command with runs_script() in the item, or a RAFT.ONCE that carries one. `tracked`: the
   // client may cache what it reads.
@@ -98,6 +105,7 @@ class ScriptRunner final : private lua::Caller {
   bool oom_at_start_ = false;
   uint64_t slice_ns_ = 0;  // run time of the scripts that have finished since the last pause
   std::optional<RunningScript> running_;
+  std::vector<std::string> uncached_;
   std::string last_source_;  // sha_of() caches its last argument and result
   std::string last_sha_;
 };

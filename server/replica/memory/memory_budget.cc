@@ -11,6 +11,7 @@ constexpr size_t kHeadroomMin = size_t{64} << 20;
 // Memory that the process needs besides the dataset: code, stacks, the log's cache and memtables,
 // and the copies of a large entry in flight.
 constexpr size_t kProcessBytes = size_t{512} << 20;
+constexpr size_t kFragmentedMaxMin = size_t{24} << 20;
 constexpr size_t kSlackMin = size_t{16} << 20;
 // Small commands always run: clients must be able to delete keys, whatever takes the memory.
 constexpr size_t kAllowanceMin = size_t{256} << 10;
@@ -64,7 +65,17 @@ size_t MemoryBudget::total_charged_bytes() const {
   // Caps the data at their limit, which they exceed after `maxmemory` was lowered. Otherwise no
   // memory would be left for reads.
   const size_t data = std::min(stored + table_bytes(), max_used_after(MemoryClass::kLimited));
-  return data + old + *reply_bytes_;
+  return data + old + *reply_bytes_ + excess_fragmented_bytes_;
+}
+
+// Follows this node's own setting, because set_fragmentation() may lower the limit in force.
+size_t MemoryBudget::fragmented_max() const {
+  return limits_.own() == 0 ? SIZE_MAX : std::max<size_t>(limits_.own() / 8, kFragmentedMaxMin);
+}
+
+void MemoryBudget::set_fragmentation(size_t bytes, size_t unmovable) {
+  excess_fragmented_bytes_ = bytes_over(bytes, fragmented_max());
+  limits_.set_unusable(bytes_over(unmovable, fragmented_max()));
 }
 
 size_t MemoryBudget::allowance() const {

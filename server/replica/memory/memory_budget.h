@@ -6,7 +6,8 @@
 //
 //   M                  above it keys are evicted, or commands that add data are refused;
 //   1.25 M             a command that leaves more data is undone;
-//   M + headroom       the ceiling for data, old values, unsent replies and the running command.
+//   M + headroom       the ceiling for data, old values, unsent replies, the running command,
+//                      and the holes in the heap above fragmented_max().
 //
 // Old values are those in the undo log, and the retained ones: values that were changed or deleted
 // while a snapshot, a digest or an unsent reply still needs them.
@@ -68,6 +69,11 @@ class MemoryBudget {
   // The limit for retained(). Above it, snapshots and digests must release their old values before
   // the data change again.
   size_t retained_max() const { return limits_.smallest() == 0 ? SIZE_MAX : headroom() / 4; }
+  // The bytes of holes in the heap (defragmenter.h) that the rest of the memory has room for.
+  size_t fragmented_max() const;
+  // Holes above fragmented_max() count against the ceiling. Those that are `unmovable`, too, lower
+  // this node's limit for the data.
+  void set_fragmentation(size_t bytes, size_t unmovable);
   // True if large unsent replies take so much that commands may get OOM because of them.
   bool replies_over_budget() const { return *reply_bytes_ > retained_max(); }
   // If the reply is large, counts its memory until the last byte is sent or dropped. Small replies
@@ -95,6 +101,7 @@ class MemoryBudget {
   const StateMachine& state_;
   const ReplicaPorts& ports_;
   MemoryLimits limits_;
+  size_t excess_fragmented_bytes_ = 0;
   // Shared, because a connection may keep a reply for longer than the replica exists.
   const std::shared_ptr<size_t> reply_bytes_ = std::make_shared<size_t>(0);
   std::weak_ptr<const CountedReply> last_message_;

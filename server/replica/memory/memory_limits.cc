@@ -21,6 +21,14 @@ void MemoryLimits::set_own(uint64_t bytes) {
   find_smallest();
 }
 
+void MemoryLimits::set_unusable(uint64_t bytes) {
+  constexpr uint64_t kStep = uint64_t{1} << 20;  // smaller changes are not worth a message
+  bytes -= bytes % kStep;
+  if (std::exchange(unusable_, bytes) == bytes) return;
+  changed_ = true;
+  find_smallest();
+}
+
 void MemoryLimits::learn(raft::NodeId member, uint64_t bytes) {
   others_[member] = bytes;
   find_smallest();
@@ -34,7 +42,7 @@ void MemoryLimits::follow(const raft::Membership& membership) {
 }
 
 void MemoryLimits::find_smallest() {
-  smallest_ = own_;
+  smallest_ = announced();
   for (const auto& [member, bytes] : others_) {
     if (bytes != 0 && (smallest_ == 0 || bytes < smallest_)) smallest_ = bytes;
   }
@@ -48,7 +56,7 @@ std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
   resend_at_us_ = now + kLimitResendUs;
   std::string message;
   put_byte(message, kLimitMessageType);
-  put_varint(message, own_);
+  put_varint(message, announced());
   return message;
 }
 

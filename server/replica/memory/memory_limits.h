@@ -2,6 +2,7 @@
 // smallest one. It enforces that one, because all members must hold what the leader accepts.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -19,6 +20,8 @@ class MemoryLimits {
 
   uint64_t own() const { return own_; }
   void set_own(uint64_t bytes);
+  // This node can't use `bytes` of its limit, so it announces a lower one: at least half of it.
+  void set_unusable(uint64_t bytes);
   void learn(raft::NodeId member, uint64_t bytes);
   // Forgets the limits of nodes that are not members any more, and schedules a broadcast for new
   // members.
@@ -34,9 +37,11 @@ class MemoryLimits {
   static std::optional<uint64_t> decode(std::string_view message);
 
  private:
+  uint64_t announced() const { return own_ - std::min(unusable_, own_ / 2); }
   void find_smallest();
 
   uint64_t own_;
+  uint64_t unusable_ = 0;
   bool changed_ = true;
   raft::NodeId leader_ = 0;
   raft::MonotonicUs resend_at_us_ = 0;

@@ -29,6 +29,8 @@ void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::
     if (change) notify_change(kept, event_class, what);
     if (notifies) notify_subscribers(wanted, kept, what);
   });
+  constexpr size_t kReplayedEffectsMax = 256;
+  if (replaying_ && deferred_.size() >= kReplayedEffectsMax) deliver({}, 0);
 }
 
 void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_class,
@@ -75,7 +77,6 @@ void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
 }
 
 void KeyObservers::snapshot_installed() {
-  tracking_.all_changed();
   key_waits_.mark_ready(AffectedDatabases{.all = true});
   key_waits_.serve_ready();
   // Subscribers have missed the notifications of the entries that the snapshot replaces.

@@ -36,9 +36,18 @@ class KeyObservers final : private KeyListener {
 
   // The listener for the next command. Null if no client cares.
   KeyListener* listener() {
+    replaying_ = false;
     const bool observed = !watches_.empty() || !key_waits_.empty() || tracking_.active() ||
                           state_.settings().events.any();
     return observed ? this : nullptr;
+  }
+
+  // The same for a replay. That has no memory ceiling, and is never undone, so the effects of a
+  // command with many keys are delivered in parts.
+  KeyListener* replay_listener() {
+    KeyListener* const self = listener();
+    replaying_ = true;
+    return self;
   }
 
   // Queues `effect` for deliver(), in order with the notifications of the key events so far.
@@ -74,6 +83,7 @@ class KeyObservers final : private KeyListener {
   Tracking tracking_;
   std::vector<std::function<void()>> deferred_;
   uint64_t author_ = 0;  // of the effects that are being delivered
+  bool replaying_ = false;
   bool knows_leader_ = false;
   raft::MonotonicUs leaderless_deadline_us_ = UINT64_MAX;  // if there is still no leader by then
 };

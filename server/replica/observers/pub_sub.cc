@@ -44,6 +44,7 @@ void PubSub::on_ack(raft::NodeId from, std::string_view message) {
 
 void PubSub::end_turn() {
   receiver_.release_held();
+  subscriptions_.limit_matching(matching_ns_max_);
   receiver_.acknowledge();
   sender_.send();
   // A node that was removed gets no messages any more.

@@ -23,6 +23,7 @@ class PubSub final : private GatedOutput {
         gates_(gates),
         users_(users),
         held_bytes_max_(consensus.options().queue_bytes_max),
+        matching_ns_max_(consensus.options().main_busy_us * 1000 / 4),
         sender_(consensus, members),
         receiver_(consensus, subscriptions_, users) {}
 
@@ -60,6 +61,7 @@ class PubSub final : private GatedOutput {
   Gates& gates_;
   const acl::Users& users_;
   const size_t held_bytes_max_;
+  const uint64_t matching_ns_max_;  // for the patterns of subscribers, in one turn
   Subscriptions subscriptions_;
   BusSender sender_;
   BusReceiver receiver_;

@@ -15,6 +15,8 @@ constexpr size_t kReservedBytesMax = size_t{64} << 10;
 // kSlowCommitInflightFactor times as many. Otherwise a write between distant nodes would take two
 // round trips.
 constexpr uint64_t kExtraProposalIntervalUs = 2'000;
+// The longest time between the beginnings of a batch's first and last item.
+constexpr uint64_t kBatchSpanUsMax = 250'000;
 // A large batch gets its transfer time at this rate, 16 MB/s, before it counts as stalled.
 constexpr size_t kSlowBytesPerUs = 16;
 
@@ -31,8 +33,19 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
 
 BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_view records,
                               data::UndoLog::Position begin, Writer* writer) {
+  RAFTKV_CHECK(consensus_.leading(), "only a leader has writes that are not committed");
+  RAFTKV_CHECK(batches_.empty() || begin == batches_.back().end || batches_.back().payload.empty(),
+               "items enter the log in the order of their changes, and none is left out");
+  RAFTKV_CHECK(batches_.empty() || replay_inputs.time_us >= batches_.back().time_us,
+               "the times of items do not run backwards");
+  // An entry is replayed in one piece, so it must not gather many long commands.
+  if (has_open() && !batches_.back().payload.empty() &&
+      replay_inputs.time_us > batches_.back().first_time_us + kBatchSpanUsMax) {
+    seal(batches_.back());
+  }
   Batch& batch = open_batch(begin);
   const size_t before = batch.payload.size();
+  if (before == 0) batch.first_time_us = replay_inputs.time_us;
   if (before == 0 || batch.time_us != replay_inputs.time_us)
     append_replay_inputs(batch.payload, replay_inputs);
   batch.time_us = replay_inputs.time_us;
@@ -143,6 +156,8 @@ bool WriteBatches::propose_next() {
   barrier_.start_round();
   const auto index = consensus_.node().propose(batch.sealed_payload, batch.time_us);
   if (!index) return false;
+  RAFTKV_CHECK(in_flight_ == 0 || *index > batches_[in_flight_ - 1].index,
+               "batches enter the log in their order");
   batch.index = *index;
   consensus_.read_clock();  // the batch's last item may have taken long
   batch.proposed_us = consensus_.monotonic_us();
@@ -163,7 +178,9 @@ bool WriteBatches::is_oldest(const raft::Entry& entry) const {
 }
 
 std::optional<Flush> WriteBatches::commit_oldest() {
+  RAFTKV_CHECK(in_flight_ != 0, "only a batch in the log commits");
   Batch& batch = batches_.front();
+  RAFTKV_CHECK(batch.index <= consensus_.node().commit_index(), "a gate opens only at the commit");
   std::optional<Flush> flush = std::move(batch.flush);
   committed_us_ = consensus_.monotonic_us();
   if (batch.alone_in_flight) {

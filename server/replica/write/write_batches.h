@@ -81,6 +81,7 @@ class WriteBatches {
     uint64_t time_us = 0;  // of its last stamp
     std::string payload{};
     raft::Payload sealed_payload{};  // the payload, once the batch is sealed
+    uint64_t first_time_us = 0;      // of its first stamp
     size_t writers = 0;
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};

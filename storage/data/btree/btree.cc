@@ -32,12 +32,14 @@ void BTree::free_lazily(LazyFreeQueue& lazy_free) {
 // --- lookup -----------------------------------------------------------------------------------
 
 Cursor BTree::at(uint64_t rank) const {
+  MemoryCeiling::time_check_point();
   Cursor cursor(root_);
   if (rank < size()) cursor.go_to(rank);
   return cursor;
 }
 
 Cursor BTree::find(std::string_view key) const {
+  MemoryCeiling::time_check_point();
   Cursor cursor(root_);
   if (root_ == nullptr) return cursor;
   const Order order = form().order;
@@ -55,6 +57,7 @@ Cursor BTree::find(std::string_view key) const {
 }
 
 Cursor BTree::find_from(std::string_view key) const {
+  MemoryCeiling::time_check_point();
   Cursor cursor(root_);
   if (size() == 0) return cursor;
   RAFTKV_CHECK(form().order == Order::kHash || form().order == Order::kBytes, "keys have an order");
@@ -92,6 +95,7 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
 // --- changes -----------------------------------------------------------------------------------
 
 bool BTree::put(const Record& record) {
+  MemoryCeiling::time_check_point();
   const Order order = form().order;
   RAFTKV_CHECK(order != Order::kRank, "records of a list have no keys");
   const Probe probe(order, record.key);

@@ -24,7 +24,7 @@ namespace raftkv::data {
 
 // Keys and values in arguments must not point into these pages. What a method finds is valid until
 // the next change. Each change begins with a checkpoint of the memory ceiling, and is made as a
-// whole or not at all.
+// whole or not at all. Each lookup, and each step of a cursor to another page, checks its deadline.
 class BTree {
  public:
   // A null tree, with no root page and no Form: assign another BTree before changing it.
@@ -78,6 +78,13 @@ class BTree {
   void erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free);
   // Changes the order from kInserted to kHash: a small container has become a large one.
   void order_by_hash();
+
+  // Moves the pages around the record at `rank` out of sparse slabs, and returns the rank at which
+  // to go on: size() or more at the end. No record changes, but memory() may.
+  uint64_t defragment(uint64_t rank, Relocator& relocator) {
+    if (root_ == nullptr || (rank != 0 && rank >= size())) return rank;
+    return data::defragment(root_, rank, relocator);
+  }
 
   // Returns the violated invariants as text, empty if there are none. For tests.
   std::string check_invariants() const;

@@ -2,6 +2,7 @@
 
 #include <limits>
 
+#include "base/memory_ceiling.h"
 #include "base/prefetch.h"
 #include "storage/data/btree/inner_page.h"
 
@@ -162,6 +163,7 @@ bool Cursor::scan_for_key(const Page* page, const Probe& probe) {
 }
 
 void Cursor::step_page(int direction) {
+  MemoryCeiling::time_check_point();
   const Page* turning = nullptr;  // the lowest page that has another child in this direction
   for (const Page* page = root_; page->level != 0; page = child_of(*page)) {
     const unsigned next = path_[page->level] + static_cast<unsigned>(direction);

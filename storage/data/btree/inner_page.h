@@ -38,6 +38,7 @@ class InnerPage : public Page {
   const Child* children() const { return reinterpret_cast<const Child*>(this + 1); }
   uint64_t records() const { return records_; }
   size_t memory() const { return memory_; }
+  size_t own_memory() const { return capacity_; }
 
  private:
   InnerPage(unsigned page_level, Form form, size_t size)

@@ -65,9 +65,8 @@ bool fits(std::string_view value, ValueForm form) {
 
 OutsideRecord* make_outside(const Record& record, Form form, size_t packed) {
   constexpr size_t kUnit = 64;
-  constexpr size_t kRoundedUpTo = 16384;  // the allocator may reserve more, which is never touched
   const size_t size = sizeof(OutsideRecord) + packed;
-  const size_t rounded = size <= kRoundedUpTo ? good_size(size) : (size + kUnit - 1) & -kUnit;
+  const size_t rounded = size_for_value(size, kUnit);
   RAFTKV_CHECK(rounded % kUnit == 0 && rounded / kUnit <= UINT32_MAX,
                "a record's memory can be told");
   auto* outside =
@@ -207,6 +206,35 @@ uint32_t LeafPage::release_outside_records(Position first, unsigned number) {
   return visit_outside_records(first, number, [](OutsideRecord* record) {
     if (record->references.drop()) deallocate(record, kOutsideMemoryUnitBytes * record->units);
   });
+}
+
+void LeafPage::defragment_outside_records(Relocator& relocator) {
+  for (Position at = first(); at.index != count; at = next(at)) {
+    if (lengths()[at.index] != kOutside) continue;
+    OutsideRecord* record = outside(at);
+    const size_t bytes = kOutsideMemoryUnitBytes * record->units;
+    if (!relocator.should_move(record, bytes)) continue;
+    if (!record->references.unique()) {
+      if (!relocator.copies_shared()) continue;
+      auto* own = new (allocate(bytes)) OutsideRecord{{}, record->units, record->size};
+      std::memcpy(own->data(), record->data(), record->size);
+      if (record->references.drop()) deallocate(record, bytes);
+      record = own;
+    }
+    record = relocator.move(record, bytes);
+    std::memcpy(data() + at.begin, &record, sizeof(record));
+  }
+}
+
+LeafPage* LeafPage::defragment(LeafPage* page, Relocator& relocator) {
+  const bool sparse = relocator.should_move(page, page->footer().capacity);
+  if (!sparse && !page->has_outside_) return page;
+  if (!page->references.unique()) {
+    if (!relocator.copies_shared()) return page;
+    release(std::exchange(page, copy(*page, 0, page->count)));
+  }
+  if (page->has_outside_) page->defragment_outside_records(relocator);
+  return sparse ? relocator.move(page, page->footer().capacity) : page;
 }
 
 // --- changes -----------------------------------------------------------------------------------

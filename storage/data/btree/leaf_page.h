@@ -50,6 +50,8 @@ class LeafPage : public Page {
   static LeafPage* copy(const LeafPage& from, unsigned first, unsigned number);
   static LeafPage* join(const LeafPage& left, const LeafPage& right);
   static void destroy(LeafPage* page);
+  // Returns the page that replaces `page`. Also moves its OutsideRecords.
+  static LeafPage* defragment(LeafPage* page, Relocator& relocator);
 
   // --- changes. The page must have one reference. The returned page replaces it.
   static LeafPage* insert(LeafPage* page, Position at, const Record& record, uint8_t tag);
@@ -151,6 +153,7 @@ class LeafPage : public Page {
   uint32_t visit_outside_records(Position first, unsigned number, Visit visit) const;
   uint32_t share_outside_records(Position first, unsigned number) const;
   uint32_t release_outside_records(Position first, unsigned number);
+  void defragment_outside_records(Relocator& relocator);
 
   // Makes a gap of `bytes` for a new record. The page had `old_size` before resize().
   Position open(Position at, size_t old_size, size_t bytes, uint8_t tag);

@@ -36,6 +36,27 @@ void unshare(Page*& page) {
   release(std::exchange(page, copy));
 }
 
+uint64_t defragment(Page*& page, uint64_t rank, Relocator& relocator) {
+  if (page->level == 0) {
+    page = LeafPage::defragment(&as_leaf(*page), relocator);
+    return page->count;
+  }
+  if (!page->references.unique() && !relocator.copies_shared()) return records_of(*page);
+  unshare(page);
+  const size_t bytes = as_inner(*page).own_memory();
+  if (rank == 0 && relocator.should_move(page, bytes))
+    page = relocator.move(&as_inner(*page), bytes);
+  InnerPage& inner = as_inner(*page);
+  unsigned at = 0;
+  uint64_t before = 0;
+  while (before + inner.children()[at].records <= rank) before += inner.children()[at++].records;
+  Page*& child = inner.children()[at].page;
+  const size_t old_memory = memory_of(*child);
+  const uint64_t next = defragment(child, rank - before, relocator);
+  inner.child_changed(at, old_memory);
+  return before + next;
+}
+
 // --- lazy free ---------------------------------------------------------------------------------
 
 LazyFreeQueue::~LazyFreeQueue() {

@@ -12,6 +12,8 @@
 
 namespace raftkv::data {
 
+class Relocator;
+
 class Page {
  public:
   explicit Page(Form form, unsigned page_level = 0)
@@ -56,6 +58,9 @@ inline Page* add_ref(Page* page) {
 void release(Page* page);
 // Copies the page if it has other references, so that `page` may be changed.
 void unshare(Page*& page);
+// Defragments the leaf with the record at `rank`, and the pages above it that begin with that
+// record. Returns the rank at which to go on. Both ranks count from the first record of `page`.
+uint64_t defragment(Page*& page, uint64_t rank, Relocator& relocator);
 
 // Unreferenced pages, freed incrementally so that a large delete does not block the event loop.
 class LazyFreeQueue {

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "base/check.h"
 #include "storage/data/entry.h"
 #include "storage/data/keyspace.h"
 #include "storage/data/primitives/allocate.h"
@@ -52,6 +53,18 @@ class ExpiryIndex {
   void add(TimeMs expiry, Entry* entry, uint64_t hash);
   void remove(TimeMs expiry, Entry* entry, uint64_t hash);
 
+  // Calls move(), which returns a new address of `entry`, and indexes that instead. To remove and
+  // add the entry would take longer, and split full nodes.
+  template <typename Move>
+  Entry* relocate(TimeMs expiry, Entry* entry, uint64_t hash, Move move) {
+    if (expiry == kNoExpiry) return move();
+    const auto at = set_.find(Item(expiry, entry, hash));
+    RAFTKV_CHECK(at != set_.end(), "an entry with a TTL is indexed");
+    entry = move();
+    at->tagged = Item(expiry, entry, hash).tagged;
+    return entry;
+  }
+
   // An entry with the earliest expiry, null if there is none.
   Entry* first() const { return set_.empty() ? nullptr : set_.begin()->entry(); }
   // An entry with the earliest expiry later than `time`, null if there is none.
@@ -83,7 +96,7 @@ class ExpiryIndex {
     uint64_t tag() const { return tagged >> kAddressBits; }
 
     TimeMs expiry;
-    uint64_t tagged;
+    mutable uint64_t tagged;  // the order does not depend on the address
   };
   struct Before {
     using is_transparent = void;

@@ -31,6 +31,7 @@ void Keyspace::set_hash_seed(uint64_t hash_seed) {
 // --- lookup ------------------------------------------------------------------------------------
 
 const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
+  MemoryCeiling::time_check_point();
   const Table& table = impl_->live->table;
   const Entry* entry = table.find(key, impl_->look_up(key));
   if (entry == nullptr) return nullptr;

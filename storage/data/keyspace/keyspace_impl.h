@@ -1,11 +1,14 @@
-// The implementation of Keyspace, for keyspace.cc and keyspace_undo.cc.
+// The implementation of Keyspace, for the files of this folder.
 #pragma once
 
 #include <algorithm>
 #include <array>
 #include <deque>
 #include <memory>
+#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "base/check.h"
 #include "base/memory_ceiling.h"
@@ -295,6 +298,16 @@ class Keyspace::Impl {
   void record_edit(const Entry& entry, uint64_t hash, Journal& journal);
   void record_contents(std::unique_ptr<Contents> old);
 
+  // --- defragmentation (keyspace_defragment.cc)
+  struct DefragmentPosition {
+    std::optional<size_t> buckets_left;   // nothing: no pass has begun
+    std::vector<std::string> containers;  // the keys of large ones in the last bucket
+    size_t tree = 0;                      // of containers.back()
+    uint64_t rank = 0;
+  };
+  void defragment_entry(Entry*& slot, Relocator& relocator);
+  void defragment_container(Relocator& relocator);
+
   uint64_t seed;
   std::unique_ptr<Contents> live;
   std::deque<std::unique_ptr<Contents>> cleared;  // what clear() left, freed in slices
@@ -302,6 +315,7 @@ class Keyspace::Impl {
   std::array<SnapshotScan, 2> scans{SnapshotScan(ScanKind::kSnapshot),
                                     SnapshotScan(ScanKind::kDigest)};
   UndoLog* const undo;
+  DefragmentPosition defragmenting;
   // True if a scan of `live` runs. A single flag, because every write checks it.
   bool has_running_scan = false;
 };

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/memory_ceiling.h"
 
 namespace raftkv::data {
@@ -55,6 +56,22 @@ void* allocate_zeroed_lines(size_t bytes) {
 void deallocate(void* memory, size_t bytes) {
   in_use.fetch_sub(bytes, std::memory_order_relaxed);
   heap_free(memory, bytes);
+}
+
+bool Relocator::should_move(const void* memory, size_t bytes) {
+  constexpr size_t kSlabPieceBytesMax = 14 << 10;
+  ++visits_;
+  visited_bytes_ += bytes;
+  return options_.moves_all || (bytes <= kSlabPieceBytesMax && heap::is_in_sparse_slab(memory));
+}
+
+void* Relocator::move_bytes(void* memory, size_t bytes, size_t alignment) {
+  void* moved = heap::allocate_in_dense_slab(bytes, alignment);
+  if (moved == nullptr) return memory;
+  std::memcpy(moved, memory, bytes);
+  heap::free_to_slab(memory);
+  moved_bytes_ += bytes;
+  return moved;
 }
 
 }  // namespace raftkv::data

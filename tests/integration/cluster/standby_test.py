@@ -77,15 +77,17 @@ class StandbyTest(unittest.TestCase):
             # The node that hangs still counts for the quorum.
             (second if new is first else first).kill()
             self.assertEqual(new.call("APPEND", "k", "w"), 2)
+            until(lambda: f"main thread of n{leader.id} has hung" in str(new.call("RAFT.FINDINGS")), 20, "it is named")
+            until(lambda: get(leader, "/livez")[0] == 503, 30, "it asks for a restart")
             leader.kill()
 
     def test_a_leader_that_is_blocked_forever_is_replaced(self):
         self.check_is_replaced("BLOCK", "--main_thread_busy_ms=3600000")
 
     def test_a_leader_that_spins_forever_is_replaced(self):
-        self.check_is_replaced("SPIN", "--main_thread_busy_ms=2000", "--main_thread_stall_ms=3600000")
+        self.check_is_replaced("SPIN", "--main_thread_busy_ms=1000", "--main_thread_stall_ms=3600000")
 
-    def test_a_command_that_costs_the_leadership_is_undone_and_not_redirected(self):
+    def test_a_command_that_has_taken_too_long_is_undone_and_not_redirected(self):
         with Cluster(3, (*FLAGS, "--main_thread_busy_ms=2000")) as cluster:
             leader = cluster.wait_leader(agreed=True)
             with leader.connect(timeout=60 * TIME_FACTOR) as connection:

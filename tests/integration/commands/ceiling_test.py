@@ -4,29 +4,26 @@ Clients ask for more memory than there is. No node may crash, the term must stay
 Which commands get OOM depends on timing, so that is not checked here.
 
 RAFTKV_CEILING_MINUTES=60 runs each case for 60 minutes, with all attacks in random orders.
-RAFTKV_CEILING_SEED=N chooses other orders and calls.
-RAFTKV_CEILING_CGROUP=FOLDER names a control group in which the test may make groups with a limit of memory."""
+RAFTKV_CEILING_SEED=N chooses other orders and calls."""
 
 import contextlib
 import functools
 import os
 import random
-import resource
 import select
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from tests.harness import rdb_payloads
 from tests.harness.any_command import MIB, read_commands
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.hostile_client import NOT_SENT, Client
+from tests.harness.memory_limit import PARENT_GROUP, limit_memory
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
 
 MINUTES = float(os.environ.get("RAFTKV_CEILING_MINUTES", "0"))
 SEED = int(os.environ.get("RAFTKV_CEILING_SEED", "1"))
-CGROUP = os.environ.get("RAFTKV_CEILING_CGROUP")
 
 LIMIT = 1024 * MIB
 MAXMEMORY = LIMIT * 40 // 100
@@ -286,12 +283,9 @@ class Clients:
 
 @unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more memory")
 class Ceiling(unittest.TestCase):
-    def survive(self, limit_memory):
-        """`limit_memory(node)` runs in each new server process."""
+    def survive(self, control_groups):
         cluster = Cluster(3, FLAGS)
-        for node in cluster.nodes:
-            node.at_birth = lambda node=node: (die_with_parent(), limit_memory(node))
-        with cluster:
+        with limit_memory(cluster.nodes, LIMIT, control_groups), cluster:
             self.assertAlmostEqual(int(cluster.nodes[0].info("memory")["maxmemory"]), MAXMEMORY, delta=MIB)
             Clients(cluster).run()
             for node in cluster.nodes:
@@ -304,18 +298,11 @@ class Ceiling(unittest.TestCase):
             cluster.wait_compared(PATIENCE_S)
 
     def test_with_a_limit_of_the_address_space(self):
-        self.survive(lambda _: resource.setrlimit(resource.RLIMIT_AS, (LIMIT, LIMIT)))
+        self.survive(control_groups=False)
 
-    @unittest.skipUnless(CGROUP, "RAFTKV_CEILING_CGROUP names no control group that the test may use")
+    @unittest.skipUnless(PARENT_GROUP and MINUTES, "only in a long run, and with the right to make control groups")
     def test_in_control_groups(self):
-        """Here malloc never fails: the kernel kills the process."""
-        groups = {node_id: Path(CGROUP, f"raftkv-{os.getpid()}-{node_id}") for node_id in (1, 2, 3)}
-        for group in groups.values():
-            group.mkdir()
-            self.addCleanup(group.rmdir)
-            version_2 = group / "memory.max"
-            (version_2 if version_2.exists() else group / "memory.limit_in_bytes").write_text(str(LIMIT))
-        self.survive(lambda node: (groups[node.id] / "cgroup.procs").write_text(str(os.getpid())))
+        self.survive(control_groups=True)
 
 
 if __name__ == "__main__":

@@ -58,6 +58,62 @@ TEST_F(FollowerReads, AsksTheLeaderAndAnswersOnceItHasApplied) {
   EXPECT_EQ(receive(), "$1\r\n1\r\n");
 }
 
+TEST_F(FollowerReads, AScriptThatOnlyReadsRunsAfterTheLeadersAnswer) {
+  node_.answer_reads(false);
+  EXPECT_EQ(receive({"EVAL_RO return(redis.call('GET','a')) 0"}), "");
+  node_.answer_reads(true);
+  node_.pass_ms(110);
+  next_entry();
+  EXPECT_EQ(receive(), "$1\r\n1\r\n");
+  EXPECT_THAT(receive({"EVAL_RO return(redis.call('DEL','a')) 0"}), StartsWith("-ERR Write comm"));
+  EXPECT_THAT(receive({"EVAL return(1) 0"}), StartsWith("-MOVED "));
+}
+
+TEST_F(FollowerReads, AScriptDoesNotDecideThatAKeyHasExpired) {
+  node_.pass_ms(300);
+  for (int i = 0; i < 40; ++i, node_.pass_ms(300)) {
+    node_.replica().step({.from = 2,
+                          .to = 1,
+                          .term = node_.replica().node().term(),
+                          .body = raft::Heartbeat{.commit = 0, .round = 1}});
+  }
+  EXPECT_THAT(receive({"EVAL_RO return(redis.call('GET','short')) 0"}), StartsWith("-MOVED "));
+}
+
+// A script that never ends, on a follower.
+class FollowerScript : public FollowerReads {
+ protected:
+  FollowerScript() {
+    const std::string_view call[] = {"EVAL_RO", "while true do end", "0"};
+    ++client_.session().state().total_input_bytes;
+    while (!node_.replica().executor().scripts().paused()) {
+      client_.session().execute(call);
+      node_.turn();
+      node_.deliver_answers();
+    }
+  }
+  void turns_for_ms(int ms) {
+    for (; ms > 0; ms -= 100) {
+      node_.pass_ms(100);
+      next_entry();
+      node_.finish_writes();
+      node_.turn();
+    }
+  }
+  bool replay_is_current() {
+    return node_.replica().state().applied_index() == node_.replica().node().commit_index();
+  }
+};
+
+TEST_F(FollowerScript, SeesOneStateAndHoldsUpTheReplayOnlyForAWhile) {
+  turns_for_ms(1500);
+  EXPECT_FALSE(replay_is_current());
+  EXPECT_EQ(client_.take(), "");
+  turns_for_ms(1000);
+  EXPECT_THAT(client_.take(), StartsWith("-MOVED "));
+  EXPECT_TRUE(replay_is_current());
+}
+
 TEST_F(FollowerReads, ReadsOfATurnShareAQuestion) {
   test::Client other(node_);
   other.call("READONLY");

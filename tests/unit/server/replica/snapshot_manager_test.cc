@@ -289,7 +289,7 @@ TEST(SnapshotLifecycle, AFollowerTakesOverTheLeadersState) {
   follower.depose();
   follower.settle();
   ASSERT_TRUE(follower.replica().dataset().wants_snapshot(snapshot->meta));
-  EXPECT_TRUE(follower.replica().install(std::move(*snapshot)));
+  EXPECT_TRUE(follower.install(std::move(*snapshot)));
   follower.settle();
   EXPECT_EQ(follower.replica().state().applied_index(), index);
   EXPECT_EQ(follower.replica().state().digest(), leader.replica().state().digest());
@@ -349,7 +349,7 @@ TEST(SnapshotLifecycle, WhatAnInstalledOneHoldsIsCompactedFromALogThatAgreesWith
   meta.index = node.last_index() - 2;
   meta.membership = node.membership().membership;
   const raft::Index index = meta.index;
-  ASSERT_TRUE(follower.replica().install(std::move(*snapshot)));
+  ASSERT_TRUE(follower.install(std::move(*snapshot)));
   follower.settle();
   EXPECT_EQ(follower.log_store().stats().first_index, index - 2) << "but for the tail";
   EXPECT_EQ(follower.log_store().stats().last_index, index + 2);

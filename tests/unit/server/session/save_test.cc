@@ -154,7 +154,7 @@ TEST(Save, ASnapshotOfTheLeadersThatIsInstalledMeanwhileCounts) {
   EXPECT_FALSE(client.send("SAVE"));
   follower.turn();
   ASSERT_TRUE(follower.replica().snapshot_status().in_progress);
-  ASSERT_TRUE(follower.replica().install(std::move(*snapshot)));
+  ASSERT_TRUE(follower.install(std::move(*snapshot)));
   EXPECT_EQ(client.call("SAVE"), "+OK\r\n");
   EXPECT_EQ(follower.replica().snapshot_status().saves, 0u);
 }

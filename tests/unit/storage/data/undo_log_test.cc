@@ -129,6 +129,7 @@ class UndoModel {
     if (choice < 15)
       return continue_cut(random_() % 2 == 0 ? ScanKind::kSnapshot : ScanKind::kDigest);
     leader_.work_slice(1);
+    defragment();
   }
 
   int cuts_finished = 0;
@@ -165,6 +166,13 @@ class UndoModel {
       items_.pop_back();  // the follower does without it
     }
     check_dependencies();
+  }
+
+  // Moves values that undo records, scans and copies share or refer to.
+  void defragment() {
+    Relocator relocator({.copies_shared = random_() % 2 == 0, .moves_all = true});
+    for (auto steps = random_() % 40; steps > 0; --steps) leader_.defragment(relocator);
+    ASSERT_EQ(state_of(leader_), state_);
   }
 
   void roll_back(size_t kept) {

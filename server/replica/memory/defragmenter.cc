@@ -1,0 +1,69 @@
+#include "server/replica/memory/defragmenter.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr int64_t kMeasuredEveryFreedBytes = int64_t{1} << 20;
+// A pass begins when it may get back this much, and an eighth of the data.
+constexpr size_t kGainBytesMin = size_t{8} << 20;
+
+}  // namespace
+
+void Defragmenter::observe() {
+  // Falls while another thread loads a snapshot.
+  const auto freed = static_cast<int64_t>(data::bytes_allocated() - data::heap_bytes());
+  const int64_t newly_freed = freed - freed_at_measurement_;
+  if (std::abs(newly_freed) < kMeasuredEveryFreedBytes) return;
+  freed_at_measurement_ = freed;
+  measure();
+  const size_t most = memory_.fragmented_max();
+  if (!running_ || newly_freed < 0 || fragmented_bytes_ <= most) return;
+  const size_t data = databases_.live_memory();
+  owed_bytes_ = std::min(data, owed_bytes_ + static_cast<size_t>(newly_freed) * (data / most + 1));
+}
+
+void Defragmenter::measure() {
+  fragmented_bytes_ = ports_.measure_fragmented_bytes();
+  unmovable_bytes_ = std::min(unmovable_bytes_, fragmented_bytes_);
+  memory_.set_fragmentation(fragmented_bytes_, unmovable_bytes_);
+  if (fragmented_bytes_ <= memory_.fragmented_max()) owed_bytes_ = 0;
+  const size_t gain = fragmented_bytes_ - unmovable_bytes_;
+  running_ |= gain > std::max(kGainBytesMin, databases_.live_memory() / 8);
+}
+
+bool Defragmenter::advance() {
+  observe();
+  if (!running_) return false;
+  const uint64_t slice_us =
+      holds_writes() ? kSliceUsMax : budget_.slice_us(ports_.now_monotonic_us());
+  // Copies of what a snapshot or a reply shares would be retained values.
+  data::Relocator relocator({.copies_shared = memory_.retained() < memory_.fragmented_max() / 8});
+  constexpr size_t kWorkPerStep = 20;  // for a step that finds nothing to visit
+  bool more = true;
+  for (size_t steps = 0; more && relocator.work() + steps * kWorkPerStep < slice_us * 1000;
+       ++steps) {
+    more = databases_.defragment(relocator);
+  }
+  moved_bytes_ += relocator.moved_bytes();
+  owed_bytes_ -= std::min(owed_bytes_, relocator.visited_bytes());
+  if (!more) end_pass();
+  budget_.ended(ports_.now_monotonic_us());
+  return running_;
+}
+
+// A pass that has moved much may have missed holes that were made behind it. One that has moved
+// little shows that the holes are not the dataset's, so another pass would be in vain.
+void Defragmenter::end_pass() {
+  const uint64_t moved = moved_bytes_ - std::exchange(moved_before_pass_, moved_bytes_);
+  unmovable_bytes_ = moved <= databases_.live_memory() / 64 ? SIZE_MAX : 0;
+  running_ = false;
+  owed_bytes_ = 0;
+  measure();
+}
+
+}  // namespace raftkv::server

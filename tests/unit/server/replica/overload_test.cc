@@ -1,0 +1,166 @@
+// What keeps a node alive under one client's load: the time ceiling, and the back-pressure of the
+// defragmenter and of the followers' replay.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "server/replica/format/side_message.h"
+#include "tests/support/one_node.h"
+
+namespace raftkv {
+namespace {
+
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class Overload : public testing::Test {
+ protected:
+  static constexpr size_t kMiB = size_t{1} << 20;
+
+  server::Execution send(const std::vector<std::string_view>& words) {
+    return client_.session().execute(words);
+  }
+  void fill(int keys, int bytes) {
+    for (int i = 0; i < keys; ++i) {
+      client_.send("SETRANGE k" + std::to_string(i) + " " + std::to_string(bytes) + " x");
+      if (i % 100 == 0) node_.settle();
+    }
+    node_.settle();
+    client_.take();
+  }
+  void report(raft::NodeId from, bool behind) {
+    const std::string bytes{static_cast<char>(server::SideMessageType::kReplayLag), behind};
+    replica_.step(
+        {.from = from, .to = 1, .term = replica_.node().term(), .body = raft::SideMessage{bytes}});
+    node_.settle();
+  }
+
+  test::OneNode node_{{}, 3};
+  server::Replica& replica_ = node_.replica();
+  test::Client client_{node_};
+};
+
+TEST_F(Overload, AScriptIsStoppedAndUndoneAtTheTimeLimit) {
+  const raft::Term term = replica_.node().term();
+  send({"EVAL", "redis.call('SET', 'k', 'v') while true do end", "0"});
+  int passed_ms = 0;
+  for (; replica_.executor().scripts().paused() && passed_ms < 40'000; passed_ms += 100) {
+    node_.pass_ms(100);
+    node_.turn();
+    node_.deliver_answers();
+  }
+  node_.settle();
+  EXPECT_EQ(passed_ms, 30'000);
+  EXPECT_THAT(client_.take(), HasSubstr("stopped after --main_thread_busy_ms=30000"));
+  EXPECT_EQ(test::Client(node_).call("GET k"), "$-1\r\n");
+  EXPECT_EQ(replica_.node().term(), term);
+}
+
+TEST_F(Overload, AnEntryDoesNotGatherLongCommands) {
+  test::OneNode alone;
+  test::Client client(alone);
+  const raft::Index before = alone.replica().node().last_index();
+  for (int i = 0; i < 3; ++i, alone.pass_ms(260)) client.send("INCR n");
+  alone.turn();
+  EXPECT_EQ(alone.replica().node().last_index(), before + 3);
+}
+
+TEST_F(Overload, ScriptsThatOnlyReadRunOnAFullDisk) {
+  node_.fill_disk(true);
+  EXPECT_EQ(client_.call("EVAL_RO return(7) 0"), ":7\r\n");
+  EXPECT_THAT(client_.call("EVAL return(7) 0"), StartsWith("-MISCONF "));
+}
+
+TEST_F(Overload, AScriptThatOnlyReadsIsCachedButDoesNotWaitForThat) {
+  node_.stop_followers_disks();
+  EXPECT_EQ(client_.call("EVAL_RO return(7) 0"), ":7\r\n");
+  EXPECT_EQ(replica_.batches().in_flight(), 1U);
+}
+
+TEST_F(Overload, SubscribersWhosePatternsTakeTooLongAreDisconnected) {
+  test::Client subscriber(node_);
+  for (int i = 0; i < 3000; ++i) {
+    replica_.pub_sub().subscriptions().add(subscriber.session(), server::ChannelKind::kPattern,
+                                           "*x" + std::to_string(i) + "*");
+  }
+  send({"PUBLISH", "short", "message"});
+  EXPECT_FALSE(subscriber.session().state().close_after_reply);
+  send({"PUBLISH", std::string(kMiB, 'c'), "message"});
+  EXPECT_TRUE(subscriber.session().state().close_after_reply);
+}
+
+TEST_F(Overload, InvalidationsOfOneCommandDoNotPileUp) {
+  server::Tracking& tracking = replica_.observers().tracking();
+  client_.session().state().protocol = resp::Protocol::kResp3;
+  tracking.start(1, client_.session(), {.broadcast = true}, nullptr, {});
+  for (int i = 0; i < 5000; ++i) tracking.changed(std::to_string(i) + std::string(1000, 'k'), 0);
+  EXPECT_THAT(client_.take(), HasSubstr("invalidate"));
+  tracking.stop(1);
+}
+
+TEST_F(Overload, WritesWaitWhileAQuorumIsBehindInItsReplay) {
+  report(2, true);
+  EXPECT_TRUE(replica_.executor().may_write());
+  report(3, true);
+  EXPECT_FALSE(replica_.executor().may_write());
+  EXPECT_EQ(client_.call("GET k"), "$-1\r\n");
+  report(2, false);
+  EXPECT_TRUE(replica_.executor().may_write());
+}
+
+TEST_F(Overload, AReportThatIsNotRepeatedStopsHoldingWrites) {
+  report(2, true);
+  report(3, true);
+  for (int i = 0; i < 41; ++i, node_.settle()) node_.pass_ms(100);
+  EXPECT_TRUE(replica_.executor().may_write());
+}
+
+TEST_F(Overload, DeletesThatLeaveManyHolesPayForTheDefragmentation) {
+  replica_.memory().limits().set_own(200 * kMiB);
+  fill(20'000, 100);
+  client_.call("SETRANGE large 2000000 x");
+  node_.fragmented_bytes = 30 * kMiB;
+  client_.send("DEL large");
+  while (!replica_.batches().empty()) {
+    node_.finish_writes();
+    node_.deliver_answers();
+    node_.turn();
+  }
+  EXPECT_TRUE(replica_.defragmenter().running());
+  EXPECT_FALSE(replica_.executor().may_write());
+  node_.settle();
+  EXPECT_TRUE(replica_.executor().may_write());
+}
+
+TEST_F(Overload, HolesThatNoPassGetsBackLowerTheLimit) {
+  replica_.memory().limits().set_own(200 * kMiB);
+  fill(1, 2 * kMiB);
+  node_.fragmented_bytes = 65 * kMiB;
+  client_.call("DEL k0");
+  EXPECT_FALSE(replica_.defragmenter().running());
+  EXPECT_EQ(replica_.memory().limits().smallest(), 160 * kMiB);
+  node_.fragmented_bytes = 0;
+  fill(1, 2 * kMiB);
+  client_.call("DEL k0");
+  EXPECT_EQ(replica_.memory().limits().smallest(), 200 * kMiB);
+}
+
+TEST_F(Overload, TheOldDataAreFreedBeforeAnInstalledSnapshotIsLoaded) {
+  const size_t empty = data::heap_bytes();
+  fill(5000, 2000);
+  node_.depose();
+  node_.settle();
+  client_.call("READONLY");
+  ASSERT_TRUE(replica_.install({.index = replica_.node().last_index() + 10,
+                                .term = replica_.node().term(),
+                                .time_us = node_.now_ms() * 1000,
+                                .membership = replica_.node().membership().membership}));
+  EXPECT_THAT(client_.call("GET k1"), StartsWith("-LOADING "));
+  ASSERT_TRUE(node_.heap_bytes_at_load);
+  EXPECT_LT(*node_.heap_bytes_at_load, empty + kMiB);
+}
+
+}  // namespace
+}  // namespace raftkv
