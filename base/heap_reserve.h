@@ -15,7 +15,8 @@ constexpr size_t kBytes = size_t{48} << 20;
 void fill();
 void release();
 
-// Reports that an allocation has failed outside of any memory ceiling, so memory must be freed.
+// Reports that clients must give up memory, as when an allocation has failed outside of any
+// ceiling.
 void report_shortage();
 // True once after report_shortage().
 bool take_shortage();

@@ -86,7 +86,7 @@ void Replica::resume_script() {
 void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
-  executor_.advance(/*may_evict=*/!pause_.holds_writes(monotonic_us()));
+  executor_.advance();
 }
 
 // Promotes a learner that has caught up, if it supports the cluster version. Otherwise it would
@@ -115,7 +115,7 @@ bool Replica::work_in_background() {
   } else {
     dataset_.on_garbage_freed();
   }
-  more |= defragmenter_.advance();
+  more |= defragmenter_.advance(monotonic_us());
   dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
   return more || consensus_.node().has_ready(applier_.accepts_entries());
 }

@@ -106,6 +106,9 @@ bool BlockedCommand::serve(const DatabaseKeyView& key) {
     finish();
     return true;
   }
+  // A read of streams looks at all its keys, so once is enough, however many of them are ready.
+  const uint64_t pass = replica_.observers().key_waits().pass();
+  if (reads_streams(spec_) && std::exchange(tried_in_pass_, pass) == pass) return false;
   const StateMachine& state = replica_.state();
   const data::TimeMs now =
       has_claim_option_ ? replica_.consensus().log_now_ms() : state.replay_inputs().time_ms();

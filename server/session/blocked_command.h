@@ -57,6 +57,7 @@ class BlockedCommand final : private KeyWaiter {
   std::vector<std::string> owned_args_;
   std::vector<std::string_view> args_;  // of owned_args_
   size_t bytes_ = 0;
+  uint64_t tried_in_pass_ = 0;   // KeyWaits::pass()
   KeyWaits::Ticket ticket_ = 0;  // 0: it has ended
 };
 

@@ -55,7 +55,7 @@ bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {
 }
 
 void DatasetLifecycle::install(const raft::SnapshotMeta& meta) {
-  state_.databases().clear();
+  state_.drop_data();
   snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
   loading_snapshot_index_ = meta.index;
   load_is_due_ = true;

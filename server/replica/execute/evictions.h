@@ -18,6 +18,8 @@ class Evictions {
 
   // True if commands with Redis's flag denyoom must be refused.
   bool lacks_memory() const { return memory_.exhausted() && !evictor_.has_candidates(); }
+  // True if EVAL should cache its script. If not, it still runs.
+  bool has_room_for_script() const { return memory_.table_bytes() < memory_.table_bytes_max() / 2; }
   // True if the data exceed the limit without a write asking for more, as after it was lowered.
   bool has_excess() const { return memory_.exhausted() && evictor_.has_candidates(); }
 

@@ -16,6 +16,11 @@ constexpr size_t kExpiredPerTurn = 2000;
 constexpr data::TimeMs kExpiryTimerMaxMs = 24 * 3'600'000;
 constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
+constexpr std::string_view kTablesFullError =
+    "OOM command not allowed when used memory > 'maxmemory'. Scripts and the replies of RAFT.ONCE "
+    "may "
+    "take an eighth of it; run SCRIPT FLUSH, or close sessions. The command has changed nothing";
+
 size_t count_ttls(const data::Databases& databases) {
   return databases.size_with_expiry() + databases.fields_with_expiry();
 }
@@ -25,7 +30,7 @@ size_t count_ttls(const data::Databases& databases) {
 Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
                    const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
                    ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers,
-                   PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed)
+                   PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed, const ClientPause& pause)
     : consensus_(consensus),
       state_(state),
       memory_(memory),
@@ -36,6 +41,7 @@ Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memo
       batches_(batches),
       observers_(observers),
       feed_(feed),
+      pause_(pause),
       item_(consensus, state, memory, observers, pub_sub, gates, feed.recorder()),
       evictions_(consensus.options(), state, memory),
       scripts_(consensus, state, evictions_, monitors, item_) {}
@@ -57,6 +63,11 @@ bool Executor::may_write() const {
          !memory_.undo_log_is_full();
 }
 
+bool Executor::may_write_unasked() const {
+  return may_write() && !pause_.holds_writes(consensus_.monotonic_us()) &&
+         !consensus_.ports().disk_full();
+}
+
 // --- items --------------------------------------------------------------------------------------
 
 void Executor::begin(Requester* requester, const View& view) {
@@ -76,6 +87,7 @@ void Executor::begin(Requester* requester, const View& view) {
     replay_inputs.time_us = std::max(replay_inputs.time_us, state_.log_time_us());
     state_.set_replay_inputs(replay_inputs);
     memory_used_before_ = memory_.used();
+    table_bytes_before_ = memory_.table_bytes();
   } else {
     RAFTKV_CHECK(view.kind == View::Kind::kNone || batches_.empty(),
                  "a read of committed data would see writes in flight");
@@ -88,6 +100,10 @@ void Executor::begin(Requester* requester, const View& view) {
 Outcome Executor::end() {
   item_.check_ceiling();
   item_.remove_ceiling();
+  if (item_.wrote() && memory_.table_bytes() > table_bytes_before_ &&
+      memory_.table_bytes() > memory_.table_bytes_max()) {
+    item_.stop(kTablesFullError);
+  }
   if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, memory_used_before_);
   item_.end();
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
@@ -165,7 +181,7 @@ void Executor::finish_scripts() {
 // no write is possible now.
 void Executor::cache_scripts_of_read() {
   for (const std::string& source : scripts_.take_uncached()) {
-    if (!may_write() || consensus_.ports().disk_full()) return;
+    if (!may_write_unasked()) return;
     execute_without_client([&](Item&) { scripts_.cache(source); });
   }
 }
@@ -191,9 +207,9 @@ raft::Index Executor::propose_barrier(const InternalEntry& entry) {
 
 // --- the node's own items -----------------------------------------------------------------------
 
-void Executor::advance(bool may_evict) {
+void Executor::advance() {
   evicting_ = false;
-  if (may_evict && may_write() && evictions_.has_excess() && !consensus_.ports().disk_full()) {
+  if (evictions_.has_excess() && may_write_unasked()) {
     evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
   }
   // Back-pressure does not hold up expiry, or writers that fill the queue would starve it.

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 
+#include "server/command/connection/client_pause.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
@@ -36,7 +37,7 @@ class Executor {
   Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
            const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
            ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers, PubSub& pub_sub,
-           Monitors& monitors, ChangeFeed& feed);
+           Monitors& monitors, ChangeFeed& feed, const ClientPause& pause);
 
   // --- whether an item may run now; if not, its command waits unexecuted
 
@@ -105,8 +106,8 @@ class Executor {
   void resume_script();
   // Writes wait while this is set, for a reason that the executor does not know.
   void hold_writes(bool hold) { writes_held_ = hold; }
-  // For a leader: evicts keys, and deletes expired keys. `may_evict` is false during CLIENT PAUSE.
-  void advance(bool may_evict);
+  // For a leader: evicts keys, and deletes expired keys.
+  void advance();
   // Call this when the turn has learned all commits, and has begun a snapshot if it could.
   void end_turn();
   // Rolls back all uncommitted writes, and answers the clients that wait for them.
@@ -116,6 +117,8 @@ class Executor {
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
+  // True if the node may evict keys, or cache a script, by itself.
+  bool may_write_unasked() const;
   bool may_write_ignoring_back_pressure() const;  // may_write() without back-pressure
   // True if the core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
@@ -140,12 +143,14 @@ class Executor {
   WriteBatches& batches_;
   KeyObservers& observers_;
   ChangeFeed& feed_;
+  const ClientPause& pause_;
   Item item_;
   Evictions evictions_;
   ScriptRunner scripts_;
 
   Requester* requester_ = nullptr;  // the client whose command is running
   size_t memory_used_before_ = 0;   // MemoryBudget::used() before that command
+  size_t table_bytes_before_ = 0;
   std::function<void(Item&)> run_scripts_;
   Answer answer_scripts_;
   std::function<void()> after_scripts_;

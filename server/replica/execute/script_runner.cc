@@ -188,7 +188,7 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   if (!error.empty()) return reply.error(error);
   script_.read_only = call->read_only;
   // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
-  if (known == nullptr && !oom_at_start_) {
+  if (known == nullptr && !oom_at_start_ && evictions_.has_room_for_script()) {
     if (item_.may_write()) {
       cache(source);
     } else if (std::ranges::find(uncached_, source) == uncached_.end()) {

@@ -4,11 +4,14 @@
 #include <cstdlib>
 #include <utility>
 
+#include "base/heap_reserve.h"
+
 namespace raftkv::server {
 
 namespace {
 
 constexpr int64_t kMeasuredEveryFreedBytes = int64_t{1} << 20;
+constexpr uint64_t kMeasuredEveryUs = 500'000;
 // A pass begins when it may get back this much, and an eighth of the data.
 constexpr size_t kGainBytesMin = size_t{8} << 20;
 
@@ -31,13 +34,20 @@ void Defragmenter::measure() {
   fragmented_bytes_ = ports_.measure_fragmented_bytes();
   unmovable_bytes_ = std::min(unmovable_bytes_, fragmented_bytes_);
   memory_.set_fragmentation(fragmented_bytes_, unmovable_bytes_);
+  // So many are probably those of a client. A shortage evicts the largest ones.
+  if (unmovable_bytes_ / 2 > memory_.fragmented_max()) heap_reserve::report_shortage();
   if (fragmented_bytes_ <= memory_.fragmented_max()) owed_bytes_ = 0;
   const size_t gain = fragmented_bytes_ - unmovable_bytes_;
   running_ |= gain > std::max(kGainBytesMin, databases_.live_memory() / 8);
 }
 
-bool Defragmenter::advance() {
+bool Defragmenter::advance(raft::MonotonicUs now) {
   observe();
+  // Clients make holes, too, and take them along when they leave.
+  if (now >= measured_us_ + kMeasuredEveryUs) {
+    measured_us_ = now;
+    measure();
+  }
   if (!running_) return false;
   const uint64_t slice_us =
       holds_writes() ? kSliceUsMax : budget_.slice_us(ports_.now_monotonic_us());

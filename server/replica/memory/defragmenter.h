@@ -27,7 +27,7 @@ class Defragmenter {
   // Call this when values may have been freed. Cheap unless a megabyte was.
   void observe();
   // Does a slice of the pass. True if there is more to do at once.
-  bool advance();
+  bool advance(raft::MonotonicUs now);
   bool running() const { return running_; }
   bool holds_writes() const { return owed_bytes_ != 0; }
   uint64_t moved_bytes() const { return moved_bytes_; }  // since the process started
@@ -43,6 +43,7 @@ class Defragmenter {
   ReplicaPorts& ports_;
   BackgroundBudget budget_{kSliceUsMax};
   int64_t freed_at_measurement_ = 0;
+  raft::MonotonicUs measured_us_ = 0;
   size_t fragmented_bytes_ = 0;
   size_t unmovable_bytes_ = 0;  // of these, what the last pass could not get back
   bool running_ = false;

@@ -12,6 +12,7 @@ constexpr size_t kHeadroomMin = size_t{64} << 20;
 // and the copies of a large entry in flight.
 constexpr size_t kProcessBytes = size_t{512} << 20;
 constexpr size_t kFragmentedMaxMin = size_t{24} << 20;
+constexpr size_t kTableBytesMin = size_t{32} << 20;
 constexpr size_t kSlackMin = size_t{16} << 20;
 // Small commands always run: clients must be able to delete keys, whatever takes the memory.
 constexpr size_t kAllowanceMin = size_t{256} << 10;
@@ -55,6 +56,11 @@ size_t MemoryBudget::max_used_after(MemoryClass write) const {
   const size_t limit = limits_.smallest();
   if (write == MemoryClass::kAllowOom) return add_saturating(limit, headroom());
   return add_saturating(limit, std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0));
+}
+
+size_t MemoryBudget::table_bytes_max() const {
+  return limits_.smallest() == 0 ? SIZE_MAX
+                                 : std::max<size_t>(limits_.smallest() / 8, kTableBytesMin);
 }
 
 size_t MemoryBudget::total_charged_bytes() const {

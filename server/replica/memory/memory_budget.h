@@ -52,6 +52,10 @@ class MemoryBudget {
   // Bytes of the executed state, without garbage that waits to be freed.
   size_t used() const { return state_.databases().live_memory() + table_bytes(); }
   bool exhausted() const { return limits_.smallest() != 0 && used() > limits_.smallest(); }
+  // Of these, the bytes of scripts and of RAFT.ONCE sessions. They have a lower limit, because they
+  // take three times as much while a snapshot is loaded.
+  size_t table_bytes() const { return state_.once().bytes() + state_.scripts().bytes(); }
+  size_t table_bytes_max() const;
   // Returns the limit for used() after a write that has raised it. There must be a limit.
   size_t max_used_after(MemoryClass write) const;
 
@@ -93,7 +97,6 @@ class MemoryBudget {
  private:
   static constexpr size_t kCountedReplyBytes = size_t{16} << 10;
 
-  size_t table_bytes() const { return state_.once().bytes() + state_.scripts().bytes(); }
   size_t headroom() const;
   size_t total_charged_bytes() const;  // bytes that count against maxmemory + headroom()
   void count_large_reply(resp::ReplyBuffer& reply);

@@ -61,6 +61,14 @@ void KeyObservers::notify_subscribers(EventClasses wanted, const DatabaseKeyView
 void KeyObservers::all_changed(const AffectedDatabases& databases) {
   defer([this, databases] {
     tracking_.all_changed();
+    // Each flush or swap looks at all keys that clients watch or wait for, and a script may have a
+    // million of them. A needless failure of EXEC, or wake-up, does no harm.
+    constexpr size_t kScannedKeysMax = 1'000'000;
+    if (scanned_keys_ > kScannedKeysMax) {
+      key_waits_.mark_ready(AffectedDatabases{.all = true});
+      return watches_.break_all();
+    }
+    scanned_keys_ += key_waits_.key_count() + watches_.key_count();
     key_waits_.mark_ready(databases);
     watches_.replaced(databases, [this](const DatabaseKeyView& key) {
       data::Clock clock = data::Clock::at(state_.replay_inputs().time_ms());
@@ -87,6 +95,7 @@ void KeyObservers::snapshot_installed() {
 }
 
 void KeyObservers::end_turn(Gate newest) {
+  scanned_keys_ = 0;
   if (tracking_.active()) gates_.push_behind(newest, [this] { tracking_.broadcast(); });
   // Without a leader this node does not learn what changes. So its clients must forget what they
   // cache. If that lasts longer than an election, blocked readers get an error.

@@ -82,7 +82,8 @@ class KeyObservers final : private KeyListener {
   KeyWaits key_waits_;
   Tracking tracking_;
   std::vector<std::function<void()>> deferred_;
-  uint64_t author_ = 0;  // of the effects that are being delivered
+  uint64_t author_ = 0;      // of the effects that are being delivered
+  size_t scanned_keys_ = 0;  // in this turn, for flushes and swaps
   bool replaying_ = false;
   bool knows_leader_ = false;
   raft::MonotonicUs leaderless_deadline_us_ = UINT64_MAX;  // if there is still no leader by then

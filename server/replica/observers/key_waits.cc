@@ -7,6 +7,7 @@ namespace raftkv::server {
 KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue,
                                std::vector<DatabaseKey> keys) {
   const Ticket ticket = ++last_ticket_;
+  all_ready_ = false;
   for (const DatabaseKey& key : keys) keys_[key].queues[queue].insert(ticket);
   deadlines_.emplace(deadline_us, ticket);
   waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(queue), std::move(keys)});
@@ -43,6 +44,8 @@ void KeyWaits::mark_ready(const DatabaseKeyView& key) {
 }
 
 void KeyWaits::mark_ready(const AffectedDatabases& databases) {
+  if (all_ready_) return;
+  all_ready_ = databases.all && !serving_;
   for (const auto& [key, clients] : keys_) {
     if (databases.covers(key.database)) mark_ready(key);
   }
@@ -50,6 +53,8 @@ void KeyWaits::mark_ready(const AffectedDatabases& databases) {
 
 void KeyWaits::serve_all_ready() {
   serving_ = true;
+  all_ready_ = false;
+  ++pass_;
   for (; !ready_.empty(); ready_.pop_front()) {
     const DatabaseKey& key = ready_.front();
     const auto at = keys_.find(key);

@@ -1,6 +1,7 @@
 #include "server/replica/observers/watch_table.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "server/command/pubsub/registered_bytes.h"
 
@@ -34,12 +35,14 @@ void WatchTable::replaced(const AffectedDatabases& databases, const Exists& exis
 }
 
 void WatchTable::break_all() {
+  if (std::exchange(all_broken_, true)) return;
   for (const auto& [key, watchers] : keys_) {
     for (const Watcher& watcher : watchers) watcher.watches->set_broken();
   }
 }
 
 void Watches::add(const DatabaseKeyView& key, bool exists) {
+  table_.all_broken_ = false;
   auto at = table_.keys_.find(key);
   if (at == table_.keys_.end()) at = table_.keys_.try_emplace(DatabaseKey(key)).first;
   auto& watchers = at->second;

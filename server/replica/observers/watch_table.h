@@ -40,6 +40,7 @@ class WatchTable {
       std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
 
   Keys keys_;
+  bool all_broken_ = false;  // since the last Watches::add()
 };
 
 // The keys that one connection watches.

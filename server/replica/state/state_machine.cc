@@ -91,6 +91,14 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
   return state;
 }
 
+void StateMachine::drop_data() {
+  databases_.clear();
+  once_ = {};
+  scripts_ = {};
+  libraries_ = {};
+  connect_undo_log();
+}
+
 void StateMachine::restore(LoadedState state) {
   once_ = std::move(state.once);
   scripts_ = std::move(state.scripts);

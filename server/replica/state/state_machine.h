@@ -144,6 +144,8 @@ class StateMachine {
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
   void restore(LoadedState state);
+  // Frees all that may be large, before restore(). The keys are freed lazily.
+  void drop_data();
   // The digest of the whole replicated state. It is equal on two replicas at the same applied
   // index.
   data::Keyspace::Digest digest() const;

@@ -6,7 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "base/heap_reserve.h"
 #include "server/replica/format/side_message.h"
+#include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -91,6 +93,40 @@ TEST_F(Overload, SubscribersWhosePatternsTakeTooLongAreDisconnected) {
   EXPECT_TRUE(subscriber.session().state().close_after_reply);
 }
 
+TEST_F(Overload, AScriptThatOnlyReadsIsNotCachedDuringAPause) {
+  replica_.pause().hold_writes(replica_.monotonic_us() + 1'000'000);
+  EXPECT_EQ(client_.call("EVAL_RO return(7) 0"), ":7\r\n");
+  EXPECT_EQ(replica_.state().scripts().bytes(), server::ScriptTable().bytes());
+}
+
+TEST_F(Overload, ScriptsTakeOnlyAPartOfTheMemory) {
+  replica_.memory().limits().set_own(400 * kMiB);
+  std::string reply;
+  for (int i = 0; i < 60; ++i) {
+    reply = client_.call("SCRIPT LOAD --" + std::to_string(i) + std::string(1'000'000, 'x'));
+  }
+  EXPECT_THAT(reply, StartsWith("-OOM "));
+  EXPECT_LE(replica_.memory().table_bytes(), 50 * kMiB);
+  EXPECT_EQ(client_.call("EVAL return(7) 0"), ":7\r\n");
+}
+
+// Each of these took minutes when its cost was the product of the two numbers.
+TEST_F(Overload, ManySwapsWakeAReaderOfManyStreamsOnce) {
+  constexpr int kKeys = 30'000;
+  std::string keys;
+  std::string ids;
+  for (int i = 0; i < kKeys; ++i) keys += " s" + std::to_string(i), ids += " 5-5";
+  test::Client reader(node_);
+  test::Client watcher(node_);
+  EXPECT_FALSE(reader.send("XREAD BLOCK 0 STREAMS" + keys + ids));
+  watcher.call("WATCH" + keys);
+  client_.call("MULTI");
+  for (int i = 0; i < kKeys; ++i) client_.send("SWAPDB 0 1");
+  EXPECT_LT(test::cpu_ms([&] { client_.call("EXEC"); }), 30'000);
+  client_.call("XADD s7 6-6 f v");
+  EXPECT_THAT(reader.take(), HasSubstr("6-6"));
+}
+
 TEST_F(Overload, InvalidationsOfOneCommandDoNotPileUp) {
   server::Tracking& tracking = replica_.observers().tracking();
   client_.session().state().protocol = resp::Protocol::kResp3;
@@ -141,9 +177,9 @@ TEST_F(Overload, HolesThatNoPassGetsBackLowerTheLimit) {
   client_.call("DEL k0");
   EXPECT_FALSE(replica_.defragmenter().running());
   EXPECT_EQ(replica_.memory().limits().smallest(), 160 * kMiB);
+  EXPECT_TRUE(heap_reserve::take_shortage());
   node_.fragmented_bytes = 0;
-  fill(1, 2 * kMiB);
-  client_.call("DEL k0");
+  for (int i = 0; i < 6; ++i, node_.settle()) node_.pass_ms(100);
   EXPECT_EQ(replica_.memory().limits().smallest(), 200 * kMiB);
 }
 
