@@ -279,6 +279,14 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
     if (auto converted = convert_for_valkey(file, outcome); !converted)
       return Failure(converted.error());
   }
+  // An earlier export may have the very writes that this one lacks.
+  if (const SnapshotInfo& info = outcome.snapshot.info;
+      info.index < info.unconfirmed_log_end && fs::exists(plan.file, ignored)) {
+    return Failure(fmt::format(
+        "{} is left as it was: without a leader, n{} can't export its log entries {} to {}. For "
+        "what it has applied, name another file",
+        plan.file, info.node, info.index + 1, info.unconfirmed_log_end));
+  }
   if (auto committed = file.commit(plan.replace); !committed) return Failure(committed.error());
   return outcome;
 }

@@ -241,6 +241,7 @@ class RecoveryPages(unittest.TestCase):
         survivor, second, third = site.cluster.nodes
         force, start, add = blocks_of("recovery.md", "When the quorum is permanently lost")
         self.assertIn("has a leader and a quorum", site.shell(survivor, force, code=1))
+        self.assertIn("refuse the login", site.shell(survivor, force, user=None, code=1))
         self.assertIn("is in use", site.shell(survivor, start, code=1))
         with site.backup():
             site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
@@ -256,9 +257,12 @@ class RecoveryPages(unittest.TestCase):
 
             export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
             self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* to {end} of n1")
+            (survivor.home / "part.rdb").write_text("an earlier export")
+            self.assertIn("is left as it was", site.shell(survivor, export.rstrip() + " --replace\n", code=1))
+            self.assertEqual((survivor.home / "part.rdb").read_text(), "an earlier export")
             self.assertIn("may have acknowledged writes", site.shell(survivor, "raftkv-cli restore /var/lib/raftkv --out less.rdb\n", code=1))
 
-            self.assertIn("begins a new archive", site.shell(survivor, force))
+            self.assertIn("begins a new archive", site.shell(survivor, force, user=None))
             site.check()
             site.write()
         self.assertEqual(len(list(site.archive.glob("*/ARCHIVE"))), 2)
