@@ -87,7 +87,11 @@ std::expected<Chain, Error> ArchiveKeeper::check(raft::Index written) {
     newest_ = std::max(newest_, end.index);
   }
   newest_ = std::max({newest_, written, chain.end.index});
-  chain.broken = chain.base.index == 0 || chain.end.index < newest_;
+  // A restore refuses a damaged open segment, whichever entries it has.
+  const bool open_damaged = std::ranges::any_of(archive_.segments, [this](const Segment& one) {
+    return one.open && !known(one.path).read_at;
+  });
+  chain.broken = chain.base.index == 0 || chain.end.index < newest_ || open_damaged;
   // A broken chain is reported without delay.
   if (auto done = chain.broken ? std::expected<void, Error>() : check_older_files(chain.base.index);
       !done) {
@@ -175,7 +179,9 @@ std::expected<void, Error> ArchiveKeeper::read(std::span<const Segment* const> s
         return true;
       });
       if (read) continue;
-      if (segment->open) {  // only its writer may rename it
+      // In a directory, only the writer may rename it. Nobody writes an open segment of a store.
+      if (segment->open && !archive_.files->location().is_remote()) {
+        file.read_at.reset();
         damage_.push_back(archive_.files->with_stored_names(read.error().text));
       } else {
         set_aside(segment->path, read.error(),

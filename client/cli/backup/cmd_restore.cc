@@ -64,6 +64,21 @@ nlohmann::json try_restore(const storage::Location& archive) {
       "the restore has ended with code {}; it needs as much memory as a node", ran->exit_code));
 }
 
+// Whether the cluster has had the entry with which a restore has ended. Its id and the digests in
+// the archive do not tell, if all nodes were set back to an earlier state. True if the entry has
+// been compacted: the archiver then follows with a new snapshot, or the archive gets too old.
+std::expected<bool, SourceError> continues(const NodeStatus& leader, raft::Index index,
+                                           uint64_t time_us) {
+  if (leader.last_index < index) return false;
+  const auto reply = send_backup_command(leader, {"LOG", std::to_string(index), "1"});
+  if (!reply) return std::unexpected(reply.error());
+  if (reply->elements.empty() || reply->elements.back().text.empty()) return true;
+  std::string_view records = reply->elements.back().text;
+  const auto entry = storage::consume_archive_record(records, index);
+  if (!entry) return source_error(leader.address, entry.error().text);
+  return entry->time_us == time_us;
+}
+
 class BackupVerifyCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -116,16 +131,30 @@ class BackupVerifyCommand : public CliCommand {
     }
     const std::string where = location.canonical_text();
     const bool known = recorded_max_ages(*leader).contains(where);
+    leader = find_leader(probe, timeout);
+    if (leader && archive_name(*leader) != folder)
+      return std::unexpected("the cluster was replaced");
+    uint64_t restored_us = result.value("log_time_us", uint64_t{0});
+    if (problem.empty()) {
+      const auto same = leader ? continues(*leader, result.at("index"), restored_us)
+                               : std::unexpected(leader.error());
+      if (!same) {
+        return std::unexpected("the archive restores, but can't be compared with the cluster: " +
+                               same.error().text);
+      }
+      if (!*same) {
+        problem =
+            "the archive has another history than the cluster. If all nodes were set back to an "
+            "earlier state, give the backup a new location";
+        restored_us = 0;
+      }
+    }
     if (known) {
-      leader = find_leader(probe, timeout);
-      if (leader && archive_name(*leader) != folder)
-        return std::unexpected("the cluster was replaced");
       const auto elapsed = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - began_);
       const auto reply =
           leader ? send_backup_command(*leader,
                                        {"VERIFIED", where, std::to_string(elapsed.count()),
-                                        std::to_string(result.value("log_time_us", uint64_t{0})),
-                                        as_recorded_problem(problem)})
+                                        std::to_string(restored_us), as_recorded_problem(problem)})
                  : std::unexpected(leader.error());
       if (problem.empty()) {
         problem = reply ? reply->text

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <ranges>
+#include <thread>
 #include <utility>
 
 #include "client/cli/backup/backup_records.h"
@@ -170,7 +171,14 @@ CheckOutcome Destination::finish() {
   if (check_.valid()) check_.get();
   if (writer_) {
     if (const auto closed = writer_->close_segment(); !closed) problem_ = closed.error().text;
-    if (spool_ && start_upload()) finish_upload();
+    // The spool may have the only copy of a lost cluster's last writes, and ends with this object.
+    for (bool told = false; spool_ && start_upload(); std::this_thread::sleep_for(plan_.interval)) {
+      finish_upload();
+      if (!plan_.follow || upload_error_.empty()) break;
+      if (!std::exchange(told, true)) {
+        plan_.notify("waiting for the store to take the last writes: " + upload_error_);
+      }
+    }
   }
   start_check();
   return check_.get();

@@ -146,6 +146,36 @@ class Health(Case):
             self.assertIn("lost its newest writes", self.verify(cluster)["error"])
             self.assertIn("lost its newest writes", backup_warning(cluster))
 
+    def test_verify_refuses_the_archive_of_a_cluster_that_was_set_back(self):
+        with Cluster(1) as cluster:
+            (node,) = cluster.nodes
+            self.backup(cluster)
+            node.kill()
+            earlier = shutil.copytree(node.data_dir, os.path.join(self.home, "earlier"))
+            cluster.start()
+            write(node, *["SET a undone"] * 20)
+            self.backup(cluster)
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            shutil.move(earlier, node.data_dir)
+            cluster.start()
+            for _ in ("its log is shorter than the archive", "and then longer"):
+                self.assertIn("another history", self.verify(cluster).get("error", ""))
+                self.assertIn("Nothing can be restored", backup_warning(cluster))
+                write(node, *["SET b new"] * 40)
+
+    def test_a_stray_open_segment_that_prevents_a_restore_is_set_aside(self):
+        for location in (self.archive, f":local:{self.archive}"):
+            with self.subTest(location), Cluster(1) as cluster:
+                with Archiver(cluster, location, *FAST, log=self.out + ".log"):
+                    stray = pathlib.Path(archive_in(self.archive), f"log-{999:020}.open")
+                    stray.write_bytes(bytes(100))
+                    until(lambda stray=stray: not stray.exists(), 10, "the file is renamed", 0.2)
+                    # This remote shows a file before its upload has ended.
+                    until(lambda: offline("restore", self.archive, "--out", self.out)["ok"], 10, "a restore succeeds", 0.2)
+            os.remove(self.out)
+            shutil.rmtree(self.archive)
+
     def test_a_restore_needs_neither_the_marker_nor_write_access(self):
         with Cluster(1) as cluster:
             write(cluster.nodes[0], "SET a 1")
@@ -179,6 +209,33 @@ class Rclone(Case):
             self.addCleanup(archiver.kill)
             until(lambda: "snapshot at index" in archiver.told(), 60, "a file that rclone refuses is no outage")
             self.assertTrue(online(cluster, "backup", "verify", remote)["ok"])
+
+    def test_writes_that_wait_for_the_store_outlast_their_cluster(self):
+        outage = pathlib.Path(self.home, "outage")
+        rclone = pathlib.Path(self.home, "rclone")
+        rclone.write_text(f'#!/bin/sh\n[ ! -e {outage} ] && exec {shutil.which("rclone")} "$@"\n')
+        rclone.chmod(0o755)
+        os.mkdir(scratch := os.path.join(self.home, "scratch"))
+        environment = unittest.mock.patch.dict(os.environ, TMPDIR=scratch, PATH=f"{self.home}:{os.environ['PATH']}")
+        with environment, Cluster(1) as cluster, Archiver(cluster, f":local:{self.archive}", *FAST, log=self.out + ".log") as archiver:
+            (node,) = cluster.nodes
+            old = archive_in(self.archive)
+            outage.touch()
+            until(lambda: "cannot" in archiver.told(), 30, "the archiver notices the outage")
+            write(node, "SET a last-write")
+
+            def is_spooled():
+                return subprocess.run(["grep", "-rqs", "last-write", scratch]).returncode == 0
+
+            until(is_spooled, 30, "the archiver has the write")
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            cluster.start()
+            until(lambda: "belong to a new cluster" in archiver.told(), 30, "the archiver notices the new cluster")
+            until(lambda: "waiting for the store" in archiver.told() or not is_spooled(), 30, "an upload has failed")
+            outage.unlink()
+            until(lambda: archiver.told().count("snapshot at index") == 2, 60, "the new cluster has a backup")
+            self.assertEqual(self.restored(old)["keys"], 1)
 
     def test_a_wrong_location_is_explained(self):
         with Cluster(1) as cluster:
