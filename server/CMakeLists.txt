@@ -6,7 +6,7 @@ set_source_files_properties(
   command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
-raftkv_module(lua DIRS lua LINK raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
+raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery sentinel settings
   LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog

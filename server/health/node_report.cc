@@ -16,52 +16,23 @@ constexpr size_t kSettingsBytesMax = size_t{8} << 10;
 enum NodeReportTag : uint8_t {
   kRelease = 1,
   kHttp,
-  kUptime,
-  kApplied,
-  kCommit,
-  kFree,
-  kMemory,
   kStillLoading,
   kDiskFull,
-  kCommands,
-  kMedian,
-  kP99,
-  kSyncP99,
   kFollowers,
-  kWall,
-  kSyncMinuteP99,
-  kMemoryMax,
-  kResident,
-  kUsable,
-  kClients,
-  kLog,
-  kSnapshotLog,
-  kDiffered,
   kOpen,
   kRepairing,
   kMachine,
   kSnapshotError,
   kSettings,
-  kClientsMaxByFdLimit,
-  kLeader,
-  kWriteWait,
   kPausesWrites,
   kLacksMemory,
   kLongScript,
   kUnreachablePeers,
   kProxyError,
-  kDiskWait,
-  kTlsExpiry,
   kTlsError,
   kAdmitsOperator,
   kReloadError,
-  kFlushIndex,
-  kFlushKeys,
-  kFlushAge,
   kDataDir,
-  kLeaderPriority,
-  kHangsFor,
-  kFragmentedBytes,
   kKeyCount,
   kErrorRate,
   kProxyLacksSecret,
@@ -71,41 +42,38 @@ enum NodeReportTag : uint8_t {
   kReplicaProblem,
 };
 
-struct NumberField {
-  NodeReportTag tag;
-  uint64_t NodeReport::*value;
-};
-
-constexpr NumberField kReportNumberFields[] = {
-    {kUptime, &NodeReport::uptime_s},
-    {kApplied, &NodeReport::applied},
-    {kCommit, &NodeReport::commit},
-    {kFree, &NodeReport::free_bytes},
-    {kMemory, &NodeReport::memory_bytes},
-    {kCommands, &NodeReport::commands},
-    {kMedian, &NodeReport::median_us},
-    {kP99, &NodeReport::p99_us},
-    {kSyncP99, &NodeReport::sync_p99_us},
-    {kWall, &NodeReport::wall_us},
-    {kSyncMinuteP99, &NodeReport::sync_minute_p99_us},
-    {kMemoryMax, &NodeReport::memory_max_bytes},
-    {kResident, &NodeReport::resident_bytes},
-    {kUsable, &NodeReport::usable_bytes},
-    {kClients, &NodeReport::clients},
-    {kLog, &NodeReport::log_bytes},
-    {kSnapshotLog, &NodeReport::snapshot_log_bytes},
-    {kDiffered, &NodeReport::differed_s},
-    {kClientsMaxByFdLimit, &NodeReport::clients_max_by_fd_limit},
-    {kLeader, &NodeReport::leader},
-    {kWriteWait, &NodeReport::write_wait_us},
-    {kDiskWait, &NodeReport::disk_wait_us},
-    {kTlsExpiry, &NodeReport::tls_expiry_s},
-    {kFlushIndex, &NodeReport::flush_index},
-    {kFlushKeys, &NodeReport::flush_keys},
-    {kFlushAge, &NodeReport::flush_age_s},
-    {kLeaderPriority, &NodeReport::leader_priority},
-    {kHangsFor, &NodeReport::hangs_for_us},
-    {kFragmentedBytes, &NodeReport::fragmented_bytes},
+// Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
+constexpr uint8_t kFirstNumberTag = 128;
+constexpr uint64_t NodeReport::*kReportNumbers[] = {
+    &NodeReport::uptime_s,
+    &NodeReport::applied,
+    &NodeReport::commit,
+    &NodeReport::free_bytes,
+    &NodeReport::memory_bytes,
+    &NodeReport::commands,
+    &NodeReport::median_us,
+    &NodeReport::p99_us,
+    &NodeReport::sync_p99_us,
+    &NodeReport::wall_us,
+    &NodeReport::sync_minute_p99_us,
+    &NodeReport::memory_max_bytes,
+    &NodeReport::resident_bytes,
+    &NodeReport::usable_bytes,
+    &NodeReport::clients,
+    &NodeReport::log_bytes,
+    &NodeReport::snapshot_log_bytes,
+    &NodeReport::differed_s,
+    &NodeReport::clients_max_by_fd_limit,
+    &NodeReport::leader,
+    &NodeReport::write_wait_us,
+    &NodeReport::disk_wait_us,
+    &NodeReport::tls_expiry_s,
+    &NodeReport::flush_index,
+    &NodeReport::flush_keys,
+    &NodeReport::flush_age_s,
+    &NodeReport::leader_priority,
+    &NodeReport::hangs_for_us,
+    &NodeReport::fragmented_bytes,
 };
 
 std::string encode_followers(const std::vector<NodeReport::Follower>& followers) {
@@ -172,25 +140,14 @@ std::string encode_node_report(const NodeReport& report) {
   std::string message(1, kNodeReportType);
   put_field(message, kRelease, std::string_view(report.release));
   put_field(message, kHttp, std::string_view(report.http));
-  // Writes the numeric fields with tags from `first` to `last`. All fields must be in tag order.
-  const auto put_numbers = [&](NodeReportTag first, NodeReportTag last) {
-    for (const NumberField& field : kReportNumberFields) {
-      if (field.tag >= first && field.tag <= last)
-        put_field(message, field.tag, report.*field.value);
-    }
-  };
-  put_numbers(kUptime, kMemory);
   put_field(message, kStillLoading, static_cast<uint8_t>(report.loading));
   put_field(message, kDiskFull, static_cast<uint8_t>(report.disk_full));
-  put_numbers(kCommands, kSyncP99);
   put_field(message, kFollowers, std::string_view(encode_followers(report.followers)));
-  put_numbers(kWall, kDiffered);
   put_field(message, kOpen, static_cast<uint8_t>(report.open_to_network));
   put_field(message, kRepairing, static_cast<uint8_t>(report.repairing));
   put_field(message, kMachine, truncate_report_text(report.machine));
   put_field(message, kSnapshotError, truncate_report_text(report.snapshot_error));
   put_field(message, kSettings, std::string_view(encode_settings(report.settings)));
-  put_numbers(kClientsMaxByFdLimit, kWriteWait);
   put_field(message, kPausesWrites, static_cast<uint8_t>(report.pauses_writes));
   put_field(message, kLacksMemory, static_cast<uint8_t>(report.lacks_memory));
   put_field(message, kLongScript, static_cast<uint8_t>(report.long_script));
@@ -198,7 +155,6 @@ std::string encode_node_report(const NodeReport& report) {
     put_field(message, kUnreachablePeers, encode_ids(report.unreachable_peers));
   if (!report.proxy_error.empty())
     put_field(message, kProxyError, truncate_report_text(report.proxy_error));
-  put_numbers(kDiskWait, kTlsExpiry);
   if (!report.tls_error.empty())
     put_field(message, kTlsError, truncate_report_text(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
@@ -207,16 +163,16 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.reload_error.empty())
     put_field(message, kReloadError, truncate_report_text(report.reload_error));
   if (report.flush_index != 0) {
-    put_numbers(kFlushIndex, kFlushAge);
     put_field(message, kDataDir, truncate_report_text(report.data_dir));
   }
-  put_numbers(kLeaderPriority, kLeaderPriority);
   if (report.keys) put_field(message, kKeyCount, *report.keys);
   if (report.errors) put_field(message, kErrorRate, *report.errors);
   if (report.proxy_lacks_secret) put_field(message, kProxyLacksSecret, uint8_t{1});
   if (report.rolled_back) put_field(message, kRolledBack, uint8_t{1});
   put_field(message, kTlsExpiringAuthority, truncate_report_text(report.tls_expiring_authority));
   put_field(message, kTlsMissingHost, truncate_report_text(report.tls_missing_host));
+  uint8_t tag = kFirstNumberTag;
+  for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
 }
 
@@ -227,7 +183,8 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   NodeReport report;
   fields->get(kRelease, kTextMax, report.release);
   fields->get(kHttp, kTextMax, report.http);
-  for (const NumberField& field : kReportNumberFields) fields->get(field.tag, report.*field.value);
+  uint8_t number_tag = kFirstNumberTag;
+  for (const auto number : kReportNumbers) fields->get(number_tag++, report.*number);
   if (uint64_t keys = 0; fields->get(kKeyCount, keys)) report.keys = keys;
   if (uint64_t errors = 0; fields->get(kErrorRate, errors)) report.errors = errors;
   const auto flag = [&fields](NodeReportTag tag) {

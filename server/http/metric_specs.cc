@@ -39,6 +39,8 @@ constexpr MetricSpec kSpecs[] = {
     {"watching_clients", "watching_clients", kGauge, "Clients that watch keys."},
     {"total_watched_keys", "watched_keys", kGauge, "Keys that clients watch."},
     {"total_blocking_keys", "blocking_keys", kGauge, "Keys on which clients are blocked."},
+    {"total_blocking_keys_on_nokey", "blocking_group_keys", kGauge,
+     "Streams on which XREADGROUP is blocked."},
     {"pubsub_clients", "pubsub_clients", kGauge, "Clients with subscriptions."},
     {"pubsub_channels", "pubsub_channels", kGauge, "Channels with subscribers on this node."},
     {"pubsub_patterns", "pubsub_patterns", kGauge, "Patterns with subscribers on this node."},

@@ -67,7 +67,7 @@ raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/comma
 target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
 
 add_library(fuzzed_lua STATIC)
-raftkv_fuzz_sources(fuzzed_lua server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)
+raftkv_fuzz_sources(fuzzed_lua base/*.cc server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)
 target_link_libraries(fuzzed_lua PUBLIC lua_libraries PkgConfig::crypto)
 foreach(name fuzz_lua_json fuzz_lua_msgpack fuzz_lua_struct fuzz_lua_pattern)
   raftkv_fuzz_target(${name})

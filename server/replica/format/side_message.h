@@ -17,7 +17,7 @@ enum class SideMessageType : uint8_t {
   kBusFragment = 8,  // these two: observers/bus_messages.h
   kBusAck = 9,
   kVersion = 10,      // group/member_versions.h
-  kReplayLag = 11,  // apply/replay_lag.h
+  kReplayLag = 11,    // apply/replay_lag.h
   kWallClock = 20,    // clock/clock_sync.h
   kSentinel = 21,     // server/sentinel/sentinel_message.h
   kUserChanges = 30,  // server/process/user_watch.h

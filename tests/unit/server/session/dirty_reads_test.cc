@@ -34,7 +34,9 @@ constexpr std::string_view kCallsOfScripts =
 
 // The reply that `call` gets before `change` is committed; empty if it has to wait.
 std::string reply_during(std::string_view change, std::string_view call, server::ReadMode mode) {
-  test::OneNode node({.read_mode = mode}, 3);
+  server::ReplicaOptions options;
+  options.read_mode = mode;
+  test::OneNode node(options, 3);
   test::Client writer(node);
   for (const std::string& create : test::calls_that_create_keys(3, call)) writer.send(create);
   node.pass_ms(30);
