@@ -18,6 +18,8 @@ namespace {
 // connection is also charged kLoginOverheadBytes for its system calls.
 constexpr size_t kLoginTurnBytes = size_t{32} << 10;
 constexpr size_t kLoginOverheadBytes = 128;
+// Replies are charged, too: at the Sentinel port a request of 13 bytes can get one of 20 KiB.
+constexpr size_t kReplyBytesPerLoginByte = 8;
 // A client that has closed its sending side is disconnected after this time, unless it still takes
 // bytes of its replies. The time is short because a client that crashed looks the same.
 constexpr uint64_t kHalfClosedMs = 1000;
@@ -266,6 +268,7 @@ void ClientConnection::proceed() {
   }
   blocked_ = resume_ = throttled_ = false;
   execute_from(input_.view(), false);
+  if (!logged_in_) context_.login_bytes += sink_->output().size() / kReplyBytesPerLoginByte;
   if (input_ended_ && sink_->awaits_element()) return close();
   if (phase_ != Phase::kOpen || is_execution_paused()) return;
   if (input_ended_) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "base/check.h"
 #include "base/heap_reserve.h"
@@ -26,6 +27,8 @@ constexpr size_t kNotLoggedInLimitMin = kClientBacklog;
 // Together they may take a quarter of maxmemory-clients, within these bounds.
 constexpr size_t kNotLoggedInBytesMin = size_t{1} << 20;
 constexpr size_t kNotLoggedInBytesMax = size_t{64} << 20;
+// More than a connection takes that is logging in or listens at the Sentinel port, even with TLS.
+constexpr size_t kLargeStrangerBytes = size_t{64} << 10;
 
 constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedMode =
@@ -113,6 +116,7 @@ class ClientListener::Impl {
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
   bool has_room(size_t descriptors);
   void drop_one_not_logged_in();
+  void shed_not_logged_in(size_t bytes_max);
   size_t not_logged_in_max(bool standalone_port) const;
   size_t handshakes_max() const;
   std::string_view refusal(bool from_loopback, size_t descriptors);
@@ -205,6 +209,23 @@ void ClientListener::Impl::drop_one_not_logged_in() {
   ++context_.stats->connections_rejected;
   send_refusal(connection, kTooManyClients);
   connection.close();
+}
+
+// Large connections go first. Otherwise a few of them would get all the small ones of a busier
+// address closed.
+void ClientListener::Impl::shed_not_logged_in(size_t bytes_max) {
+  std::vector<ClientConnection*> large;
+  for (const auto& [id, connection] : clients_) {
+    if (connection->memory().before_login > kLargeStrangerBytes) large.push_back(&*connection);
+  }
+  std::ranges::sort(large, {}, [](const auto* one) { return one->memory().before_login; });
+  for (; !large.empty() && context_.memory.before_login > bytes_max; large.pop_back()) {
+    LOG_EVERY_T(WARNING, 60) << "client " << large.back()->state().address
+                             << " closed: it takes too much memory before its login";
+    ++context_.stats->connections_rejected;
+    large.back()->close();
+  }
+  while (context_.memory.before_login > bytes_max) drop_one_not_logged_in();
 }
 
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
@@ -358,7 +379,7 @@ void ClientListener::Impl::evict_clients() {
   const size_t before_login_max =
       limit == 0 ? kNotLoggedInBytesMax
                  : std::clamp(limit / 4, kNotLoggedInBytesMin, kNotLoggedInBytesMax);
-  while (all.before_login > before_login_max) drop_one_not_logged_in();
+  if (all.before_login > before_login_max) shed_not_logged_in(before_login_max);
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;

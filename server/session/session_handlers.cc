@@ -191,8 +191,12 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
     if (!call) return context_.refuse(call.error(), &spec);
     if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
     if (!context_.replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
+    if (!context_.replica.access().audit().record_migration(context_.client, args,
+                                                            context_.replica.monotonic_us())) {
+      return context_.refuse(
+          "ERR this user has migrated to too many different targets; try again in a minute", &spec);
+    }
     context_.begin_session_command(spec);
-    context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
     migration_ =
         std::make_unique<Migration>(context_.replica, context_.requester, context_.replies, *call);
     waiting_command_ = &spec;

@@ -3,16 +3,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
+#include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
 
 namespace raftkv::server::acl {
 namespace {
 
 // Truncates `text` and replaces unprintable bytes with '?', so that a client can't forge a line of
-// the log file.
-std::string printable(std::string_view text, size_t bytes_max = 128) {
+// the log file. The default has room for any host name and any location of a backup.
+std::string printable(std::string_view text, size_t bytes_max = 512) {
   std::string shown(text.substr(0, bytes_max));
   std::ranges::replace_if(
       shown, [](char c) { return c < ' ' || c > '~'; }, '?');
@@ -50,6 +52,23 @@ std::string Audit::describe(const ClientState& client, Args words) {
 std::string Audit::client_label(const ClientState& client) {
   if (client.login.user == kDefaultUser) return client.address;
   return fmt::format("{} (user {})", client.address, printable(client.login.user));
+}
+
+bool Audit::record_migration(const ClientState& client, Args args, uint64_t now_us) {
+  if (now_us >= migration_interval_end_us_) {
+    migration_interval_end_us_ = now_us + kMigrationIntervalUs;
+    migration_routes_.clear();
+  }
+  std::set<std::string>& routes = migration_routes_[client.login.user];
+  std::string route = fmt::format("{} {} {}", split_address(client.address).host,
+                                  printable(args[1]), printable(args[2]));
+  if (routes.contains(route)) return true;
+  if (routes.size() == kMigrationRoutesMax) return false;
+  routes.insert(std::move(route));
+  // The options that follow have passwords, and any number of keys.
+  constexpr size_t kWordsBeforeOptions = 6;
+  command(describe(client, args.first(kWordsBeforeOptions)));
+  return true;
 }
 
 void Audit::operator_logged_in(const ClientState& client) const {

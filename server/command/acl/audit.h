@@ -4,6 +4,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -19,6 +21,11 @@ class Audit {
   // The minimum time between two events about failed logins, so that attackers can't flood the
   // event log. Each event counts the failures since the previous one.
   static constexpr uint64_t kFailureIntervalUs = 10'000'000;
+  // MIGRATE is not in @admin, so an application's user could flood the trail with it. Each of a
+  // user's routes (a client's host and a target) is reported once in an interval, and their number
+  // is limited.
+  static constexpr uint64_t kMigrationIntervalUs = 60'000'000;
+  static constexpr size_t kMigrationRoutesMax = 128;
 
   using Sink = std::function<void(Severity, const std::string&)>;
   void set_sink(Sink sink) { sink_ = std::move(sink); }
@@ -30,6 +37,10 @@ class Audit {
   // The client's address, followed by its user's name unless that is `default`.
   static std::string client_label(const ClientState& client);
   void command(const std::string& description) const { sink_(Severity::kNote, description); }
+
+  // Records a valid call of MIGRATE. False if it must be refused, because its user has too many
+  // routes. `now_us` is monotonic.
+  bool record_migration(const ClientState& client, Args args, uint64_t now_us);
 
   void operator_logged_in(const ClientState& client) const;
   // Records a failed login. `user` is null if the name is unknown; such a name is not shown,
@@ -45,6 +56,8 @@ class Audit {
   std::string last_failure_;
   uint64_t failures_ = 0;  // failed logins that no event has reported yet
   uint64_t quiet_until_us_ = 0;
+  std::map<std::string, std::set<std::string>> migration_routes_;  // by user, in this interval
+  uint64_t migration_interval_end_us_ = 0;
 };
 
 }  // namespace raftkv::server::acl

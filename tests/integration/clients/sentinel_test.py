@@ -223,5 +223,40 @@ class Access(unittest.TestCase):
             self.assertEqual(client.call(*question), [b"kv.example", b"6380"])
 
 
+class Strangers(unittest.TestCase):
+    """They ask for long replies, and do not read them."""
+
+    def setUp(self):
+        self.node = self.enterContext(Cluster(1, ["--maxmemory_clients=16mb"], password=PASSWORD, sentinel=True)).nodes[0]
+
+    def strangers(self, count):
+        return [self.enterContext(socket.create_connection(self.node.sentinel_address, source_address=("127.0.0.2", 0))) for _ in range(count)]
+
+    def test_a_few_large_ones_do_not_get_the_subscribers_of_a_busier_host_closed(self):
+        subscribers = [self.enterContext(connect(self.node)) for _ in range(20)]
+        for subscriber in subscribers:
+            subscriber.call("SUBSCRIBE", "+switch-master")
+        for stranger in self.strangers(10):
+            stranger.sendall(encode("COMMAND", "DOCS") * 1000)
+        until(lambda: int(self.node.info("stats")["rejected_connections"]) > 0, 20, "strangers are closed")
+        for subscriber in subscribers:
+            self.assertEqual(subscriber.call("PING")[0], b"pong")
+
+    def test_a_user_does_not_wait_for_the_replies_to_all_of_them(self):
+        def answered(connection):
+            return int(re.search(rb"total_net_output_bytes:(\d+)", connection.call("INFO", "stats"))[1])
+
+        with self.node.connect() as user:
+            strangers = self.strangers(200)
+            until(lambda: int(self.node.info("clients")["connected_clients"]) > 200, 20, "all are accepted")
+            self.node.pause()
+            for stranger in strangers:
+                stranger.sendall(encode("COMMAND", "DOCS") * 100)
+            self.node.resume()
+            totals = [answered(user) for _ in range(20)]
+        steps = [after - before for before, after in zip(totals, totals[1:])]
+        self.assertLess(min(step for step in steps if step > 100_000), 1 << 20)
+
+
 if __name__ == "__main__":
     main()

@@ -169,7 +169,8 @@ class AccessControl(ClusterTestCase):
         snapshot = self.leader.call("RAFT.SNAPSHOT", "INFO")
         self.leader.call("SET", "a", 1)
         copies = [f"RAFT.SNAPSHOT READ {snapshot[3]} {snapshot[5]} 1 9", f"RAFT.BACKUP LOG {snapshot[3] + 1} 1"]
-        others = ["MIGRATE 127.0.0.1 1 none 0 9 COPY", "CLIENT KILL ID 99999", "CLIENT PAUSE 0", "SLOWLOG RESET", "CONFIG RESETSTAT", "MONITOR"]
+        others = ["MIGRATE 127.0.0.1 1 none 0 9", "RAFT.BACKUP EXPECT a 0", "RAFT.BACKUP END a"]
+        others += ["CLIENT KILL ID 99999", "CLIENT PAUSE 0", "SLOWLOG RESET", "CONFIG RESETSTAT", "MONITOR"]
         with self.leader.connect() as connection:
             for user, commands in (("first", copies * 2), ("second", copies + others)):
                 connection.call("AUTH", *self.set_user(user, *ALL))
@@ -183,6 +184,17 @@ class AccessControl(ClusterTestCase):
         until(lambda: "The user padded is deleted" in audit_trail(self.leader), 20, "the deletion is reported")
         for hidden in ("-@all +flushall", "nobody99 padded"):
             self.assertIn(hidden, audit_trail(self.leader))
+
+    def test_migrations_can_neither_flood_the_audit_trail_nor_hide_their_target(self):
+        host = "padding." * 30 + "example"
+        with login(self.leader.address, *self.set_user("mover", "~*", "+@write")) as mover:
+            self.assertEqual(set(mover.pipeline([("MIGRATE", host, 1, "", 0, 9, "KEYS", *["absent"] * 100)] * 100)), {"NOKEY"})
+            # An interval may end at any time, so there are enough targets for two.
+            replies = mover.pipeline([("MIGRATE", HOST, port, "absent", 0, 9) for port in range(1, 300)])
+        self.assertRegex(str(replies), "too many different targets")
+        sent = re.findall(r"The user mover at \S+ has sent: MIGRATE (.*)", audit_trail(self.leader))
+        self.assertIn(sent.count(f"{host} 1  0 9"), (1, 2))
+        self.assertEqual(sum(HOST in one for one in sent), replies.count("NOKEY"))
 
     def test_a_script_can_neither_forge_a_line_of_the_log_nor_flood_it(self):
         forged = "I1227 10:00:00.000000 1 audit:1] The user alice"
