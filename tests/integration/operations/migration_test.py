@@ -11,6 +11,7 @@ import unittest
 from unittest import mock
 
 from tests.chaos.migration import NO_PSYNC, Migrate, Source, cli, survive_faults
+from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, free_port_base, main, until
 from tests.integration.storage.rdb_test import LIBRARY
@@ -236,6 +237,17 @@ class Migrations(MigrationTestCase):
         self.assertEqual((self.ours.call("DBSIZE"), len(self.ours.call("FUNCTION", "LIST"))), (3, 1))
         self.migrate("--copy_again").wait_following()
         self.cut_over()
+
+    def test_a_copy_is_kept_if_the_source_restarts_from_an_old_file(self):
+        theirs = self.start_source()
+        first = self.migrate().wait_following()
+        theirs.call("SET", "old", 1)
+        until(lambda: theirs.call("SAVE") == "OK", 30, "the source has saved")
+        theirs.call("MSET", "a", 1, "b", 2, "c", 3)
+        first.wait(lambda: self.ours.call("GET", "a"), "the writes have arrived").kill()
+        port = start_redis(self, ["--dir", theirs.call("CONFIG", "GET", "dir")[1].decode()], "repl-diskless-sync-delay 0")
+        Migrate(self, self.cluster, "--from", f"{HOST}:{port}").wait_for_text("may have lost its data")
+        self.assertEqual(self.ours.call("DBSIZE"), 4)
 
     def test_a_second_migrate_leaves_the_first_one_running(self):
         theirs = self.start_source()

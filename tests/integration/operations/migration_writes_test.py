@@ -54,6 +54,20 @@ class ByValue(migration_test.MigrationTestCase):
         self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
         self.assertNotIn("Compared all", self.cut_over())
 
+    def test_a_result_arrives_although_the_source_names_another_key_for_it(self):
+        theirs = self.start()
+        self.send(theirs, "GEOADD g 1 1 a, GEORADIUS g 1 1 5 km STORE a STORE b, GEORADIUSBYMEMBER g a 5 km STOREDIST c STOREDIST d")
+        self.send(theirs, "RPUSH list b a, SORT list STORE store ALPHA")
+        self.assertNotIn("Compared all", self.cut_over())
+
+    def test_a_key_that_is_skipped_by_name_is_not_dumped_after_each_write(self):
+        theirs = self.start_source()
+        theirs.call("RPUSH", "huge", 1)
+        self.migrate("--skip_key=huge").wait_following()
+        theirs.call("RPUSH", "huge", 2)
+        cli(self.cluster, "migrate", "cutover", "--wait_ms", "60000")
+        self.assertNotIn(b"cmdstat_dump", theirs.call("INFO", "commandstats"))
+
     def test_a_hyperloglog_arrives_with_its_cached_count(self):
         theirs = self.start()
         self.send(theirs, "PFADD some a b, PFCOUNT some, PFADD none, PFCOUNT none")
@@ -120,6 +134,19 @@ class ByValue(migration_test.MigrationTestCase):
         self.fails("left alone ('string')", "import", dump)
         cli(self.cluster, "import", dump, "--replace")
         cli(self.cluster, "compare", "--from", self.source.address)
+
+
+class SlowWrites(migration_test.MigrationTestCase):
+    FLAGS = [*ONE_LEADER, "--main_thread_busy_ms=300"]
+
+    def test_writes_that_together_exceed_the_time_limit_arrive(self):
+        theirs = self.start_source()
+        theirs.call("RPUSH", "list", *range(100_000))
+        self.migrate().wait_following().kill()
+        writes = [("LINSERT", "list", "AFTER", 99_999, i) for i in range(800)]
+        theirs.pipeline([*writes, ("MULTI",), ("SELECT", 1), ("FLUSHDB",), ("SELECT", 0), *writes, ("SET", "last", 1), ("EXEC",)])
+        self.migrate().wait(lambda: self.ours.call("GET", "last"), "the writes have arrived")
+        self.assertNotIn("Compared all", self.cut_over())
 
 
 class DocumentedWrites(unittest.TestCase):

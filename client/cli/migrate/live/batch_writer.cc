@@ -90,6 +90,11 @@ OrError<> BatchWriter::status() const {
                   error_->starts_with("OOM ") ? " (raise maxmemory of the nodes)" : ""));
 }
 
+bool BatchWriter::may_have_hit_a_limit() const {
+  const std::lock_guard lock(mutex_);
+  return error_ && (error_->starts_with("OOM ") || error_->starts_with("ERR "));
+}
+
 bool BatchWriter::was_taken_over() const {
   const std::lock_guard lock(mutex_);
   return error_ && error_->starts_with("NOIMPORT ");

@@ -39,6 +39,8 @@ class BatchWriter {
   std::vector<size_t> take_refused();
 
   OrError<> status() const;
+  // True if the cluster has stopped the batch as a whole: OOM, or ERR as at its time limit.
+  bool may_have_hit_a_limit() const;
   // True if the error is that the token has lost its validity.
   bool was_taken_over() const;
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "client/cli/migrate/skipped_data.h"
@@ -165,6 +166,14 @@ void Migration::send() {
 OrError<> Migration::commit() {
   send();
   return writer_->drain();
+}
+
+bool Migration::discard_failed_batch() {
+  if (!acquire_import_token()) return false;
+  const auto stored = target_.running_import();
+  const auto offset = [](const auto& shard) { return shard.second.offset; };
+  return stored &&
+         std::ranges::equal(stored->progress.positions, progress_.positions, {}, offset, offset);
 }
 
 OrError<Interruption> Migration::interrupt(std::string reason) {

@@ -48,6 +48,9 @@ class Migration {
   void send();
   // Like send(), and waits for the commit.
   OrError<> commit();
+  // Lets the writer go on after a failed batch. The token changes, so that no attempt of that batch
+  // can arrive late. False if that fails, or if the stored positions are not those of progress().
+  bool discard_failed_batch();
   // Commits what has arrived, and `reason` as the cause of the interruption.
   OrError<Interruption> interrupt(std::string reason);
   // Sends the batch if none has been sent for a second.

@@ -30,6 +30,14 @@ bool Progress::is_history_of(const Shard& shard) const {
   return is_in("run_id") || is_in("master_replid") || is_in("master_replid2");
 }
 
+bool Progress::is_continued_by(const Shard& shard) const {
+  if (!is_history_of(shard)) return false;
+  const InfoText& info = shard.server.info();
+  const Position& position = positions.at(shard.name());
+  return info.text("master_replid2") != position.id ||
+         info.number("second_repl_offset") > position.offset;
+}
+
 size_t Progress::listed_key_bytes() const {
   constexpr size_t kBytesPerKey = 20;
   size_t bytes = 0;

@@ -50,6 +50,9 @@ struct Progress {
 
   // True if `shard` is the server that was followed, or was a replica of that one.
   bool is_history_of(const Shard& shard) const;
+  // Like is_history_of(), and `shard` has all writes that were applied here. A server that has
+  // restarted from an older file does not.
+  bool is_continued_by(const Shard& shard) const;
   // About how many bytes the stale and the skipped keys take in encode().
   size_t listed_key_bytes() const;
   void require_comparison();

@@ -15,6 +15,8 @@ namespace {
 constexpr uint64_t kBatchBytes = uint64_t{256} << 10;
 // A larger transaction is split over several batches, and a larger write is copied by value.
 constexpr uint64_t kAtomicBytesMax = uint64_t{4} << 20;
+// After a batch that has taken longer, the next one has half as many writes.
+constexpr std::chrono::seconds kSlowBatchTime{2};
 
 using Arguments = std::vector<std::string>;
 
@@ -182,7 +184,7 @@ size_t StreamApplier::batch_size() const {
     if (bytes > atomic_bytes) return count != 0 ? count : i + 1;
     if (write.in_transaction) continue;
     count = i + 1;
-    if (bytes >= kBatchBytes) break;
+    if (bytes >= kBatchBytes || count >= batch_writes_max_) break;
   }
   return count;
 }
@@ -198,13 +200,20 @@ OrError<> StreamApplier::commit_writes(size_t count) {
     }
     position().offset = writes_[count - 1].end_offset;
     position().database = writes_[count - 1].database;
+    const Clock::time_point begun = Clock::now();
     OrError<> committed = migration_.commit();
     if (committed) {
+      batch_writes_max_ = Clock::now() - begun > kSlowBatchTime
+                              ? count / 2
+                              : std::max(batch_writes_max_, 2 * count);
       migration_.count_writes(by_index.size());
       writes_.erase(writes_.begin(), writes_.begin() + static_cast<ptrdiff_t>(count));
       return {};
     }
     migration_.progress() = before;
+    if (migration_.writer().may_have_hit_a_limit()) {
+      return lighten_batch(count) && migration_.discard_failed_batch() ? OrError<>() : committed;
+    }
     const std::vector<size_t> refused = migration_.writer().take_refused();
     if (refused.empty()) return committed;
     for (const size_t index : refused) {
@@ -218,6 +227,19 @@ OrError<> StreamApplier::commit_writes(size_t count) {
   }
 }
 
+// A batch is one item, whose time and memory are limited, and a short write can cost much of
+// both. Makes the next batch smaller than `count` writes, or else has them copied by value. False
+// if neither is left to try.
+bool StreamApplier::lighten_batch(size_t count) {
+  batch_writes_max_ = count / 2;
+  if (batch_size() < count) return true;
+  batch_writes_max_ = 1;  // a long transaction may follow a short one
+  if (batch_size() < count) return true;
+  bool changed = false;
+  for (size_t i = 0; i < count; ++i) changed |= !std::exchange(writes_[i].by_value, true);
+  return changed;
+}
+
 // Returns the write's index in the batch, or nothing if it is not replayed.
 std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
   const Arguments& words = write.words;
@@ -226,9 +248,9 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
   const auto listed = [this](const std::string& name) { return is_listed(name); };
   if (is_any_of(words[0], {"FLUSHALL", "FLUSHDB"})) {
     follow_database_command(write);
-    if (write.by_value && is_word(words[0], "FLUSHDB")) return std::nullopt;
-    const uint32_t database = write.by_value ? 0 : write.database;
-    return migration_.add(database, {{words[0]}});
+    const bool has_database = write.database < migration_.limits().databases;
+    if (!has_database && is_word(words[0], "FLUSHDB")) return std::nullopt;
+    return migration_.add(has_database ? write.database : 0, {{words[0]}});
   }
   if (is_word(words[0], "SWAPDB") && !write.by_value) {
     follow_database_command(write);
@@ -272,8 +294,13 @@ bool StreamApplier::is_listed(const std::string& name) const {
 void StreamApplier::mark_stale(const Write& write,
                                const std::vector<KeyReader::KeyArgument>& keys) {
   auto& stale = position().stale;
+  const Progress& progress = migration_.progress();
+  const bool deletes = is_any_of(write.words[0], {"DEL", "UNLINK"});
   for (const auto& [name, read_only] : keys) {
-    if (!read_only) stale.try_emplace({name, write.database}, write.end_offset);
+    // A key may be skipped for its size, so that each DUMP would block the source for long.
+    const bool stays_skipped = !deletes && progress.skip.names_key(name) &&
+                               progress.skipped.contains({name, write.database});
+    if (!read_only && !stays_skipped) stale.try_emplace({name, write.database}, write.end_offset);
   }
   if (const auto database = destination_database(write.words)) {
     stale.try_emplace({keys.back().name, *database}, write.end_offset);

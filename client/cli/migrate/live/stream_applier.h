@@ -51,6 +51,7 @@ class StreamApplier {
   void add_write(std::vector<std::string> words);
   size_t batch_size() const;
   OrError<> commit_writes(size_t count);
+  bool lighten_batch(size_t count);
   std::optional<size_t> add_to_batch(const Write& write);
   bool is_listed(const std::string& name) const;
   void mark_stale(const Write& write, const std::vector<KeyReader::KeyArgument>& keys);
@@ -70,6 +71,8 @@ class StreamApplier {
   std::string input_;
   Write last_parsed_;  // without its words
   std::deque<Write> writes_;
+  // Adapts to the cost of the writes. A batch has at least one write or transaction.
+  size_t batch_writes_max_ = 16;
 
   std::deque<Value> values_;  // by offset; they wait until the position has reached it
   Clock::time_point next_dump_at_;

@@ -140,7 +140,7 @@ OrError<> Target::check_source_intact(const Shards& shards, const Progress& prog
   const uint64_t ours = key_count(*info);
   for (const Shard& shard : shards) {
     const uint64_t theirs = key_count(shard.server.info());
-    if (progress.is_history_of(shard) || 2 * theirs * shards.size() >= ours) continue;
+    if (progress.is_continued_by(shard) || 2 * theirs * shards.size() >= ours) continue;
     return shard.server.error(fmt::format(
         "may have lost its data: it has restarted or been replaced, and has {} keys. The cluster "
         "keeps its copy, with {} keys.\nTo use that copy as it is: raftkv-cli migrate abort. To "

@@ -15,10 +15,31 @@ std::string lowercase(std::string text) {
   return text;
 }
 
+// The key to which SORT or GEORADIUS stores; nothing for other commands. COMMAND GETKEYS names the
+// wrong one if STORE is repeated, or if the key has the name of an option.
+std::optional<std::string> store_destination(const std::vector<std::string>& command) {
+  size_t i = command.size();  // of the first option
+  if (is_word(command[0], "SORT")) i = 2;
+  if (is_word(command[0], "GEORADIUSBYMEMBER")) i = 5;
+  if (is_word(command[0], "GEORADIUS")) i = 6;
+  std::optional<std::string> key;
+  for (; i + 1 < command.size(); ++i) {
+    if (is_word(command[i], "STORE") || is_word(command[i], "STOREDIST")) {
+      key = command[++i];
+    } else if (is_word(command[i], "BY") || is_word(command[i], "GET")) {
+      ++i;
+    }
+  }
+  return key;
+}
+
 }  // namespace
 
 OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     const std::vector<std::string>& command) {
+  if (auto destination = store_destination(command)) {
+    return std::vector<KeyArgument>{{command[1], /*read_only=*/true}, {*std::move(destination)}};
+  }
   if (!has_ranges_) {
     const auto commands = ask({"COMMAND"});
     if (!commands) return std::unexpected(commands.error());
