@@ -14,6 +14,7 @@ from tests.chaos.migration import NO_PSYNC, Migrate, Source, cli, survive_faults
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, free_port_base, main, until
+from tests.harness.wire import ConnectionLost
 from tests.integration.storage.rdb_test import LIBRARY
 
 
@@ -248,6 +249,17 @@ class Migrations(MigrationTestCase):
         port = start_redis(self, ["--dir", theirs.call("CONFIG", "GET", "dir")[1].decode()], "repl-diskless-sync-delay 0")
         Migrate(self, self.cluster, "--from", f"{HOST}:{port}").wait_for_text("may have lost its data")
         self.assertEqual(self.ours.call("DBSIZE"), 4)
+
+    def test_a_copy_is_kept_if_the_source_dies_while_it_sends_the_next_one(self):
+        theirs = self.start_source("repl-backlog-size 16384\n")
+        theirs.call("MSET", "a", 1, "b", 2)
+        self.migrate().wait_following().kill()
+        theirs.pipeline([*[("SET", "k", "x" * 50_000)] * 40, ("CONFIG", "SET", "rdb-key-save-delay", 20_000_000)])
+        migrate = self.migrate().wait_for_text("copied again")
+        with contextlib.suppress(ConnectionLost):
+            theirs.call("SHUTDOWN", "NOSAVE", "NOW")
+        migrate.wait_for_text("cannot connect")
+        self.assertEqual(self.ours.call("MGET", "a", "b"), [b"1", b"2"])
 
     def test_a_second_migrate_leaves_the_first_one_running(self):
         theirs = self.start_source()

@@ -86,7 +86,35 @@ class PsyncRun {
     return migration_.interrupt(std::move(reason));
   }
 
+  // Returns a feed that has ended without its RDB file, or null once all files are complete.
+  OrError<const Feed*> wait_for_files() {
+    progress_.trouble = "the source sends a new copy";
+    migration_.send();
+    for (const Feed& feed : feeds_) {
+      for (;;) {
+        const bool ended = feed.link.end().has_value();
+        if (feed.link.has_whole_rdb()) break;
+        if (ended) return &feed;
+        if (auto status = migration_.writer().status(); !status)
+          return std::unexpected(status.error());
+        // Polls two threads: that of the link, and that of the writer.
+        std::this_thread::sleep_for(std::chrono::milliseconds(10));
+      }
+    }
+    return nullptr;
+  }
+
   OrError<Interruption> copy_and_follow() {
+    // A complete copy stays until the next one has arrived: the source may die of its fork.
+    if (progress_.following) {
+      const auto failed = wait_for_files();
+      if (!failed) return std::unexpected(failed.error());
+      if (*failed != nullptr) {
+        auto interruption = interruption_of(**failed);
+        if (interruption) interruption->during_copy = true;
+        return interruption;
+      }
+    }
     const auto begun = migration_.begin_copy(false, key_count(shards_));
     if (!begun) return std::unexpected(begun.error());
     // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms

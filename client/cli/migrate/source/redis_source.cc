@@ -14,6 +14,8 @@ std::string_view advice_for_source(std::string_view command, std::string_view re
     return " (its password comes from --from_password_file or RAFTKV_FROM_PASSWORD)";
   }
   if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
+  // Redis 7.0 refuses even a transaction of reads then.
+  if (refusal.starts_with("OOM ")) return " (raise maxmemory of the source)";
   if (refusal.starts_with("MOVED") || refusal.starts_with("ASK")) {
     return " (move no slots during a migration)";
   }

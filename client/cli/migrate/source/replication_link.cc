@@ -138,6 +138,7 @@ OrError<> ReplicationLink::receive_rdb() {
     if (auto received = receive_some(); !received) return received;
   }
   input_.erase(0, mark.size());
+  has_whole_rdb_ = true;
   return {};
 }
 

@@ -37,6 +37,7 @@ class ReplicationLink {
   // Waits for the server's answer. After kForbidden and kFailed, end() has the reason.
   Start start();
   Spool& rdb() { return rdb_; }
+  bool has_whole_rdb() const { return has_whole_rdb_; }
   Spool& stream() { return stream_; }
   // Returns the current replication id, and the offset at which stream() begins.
   Position position() const;
@@ -60,6 +61,7 @@ class ReplicationLink {
   Spool rdb_;
   Spool stream_;
   std::atomic<uint64_t> received_;
+  std::atomic<bool> has_whole_rdb_ = false;
 
   // Used only by the thread.
   std::stop_token stop_;
