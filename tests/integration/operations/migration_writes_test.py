@@ -60,6 +60,10 @@ class ByValue(migration_test.MigrationTestCase):
         self.send(theirs, "RPUSH list b a, SORT list STORE store ALPHA")
         self.assertNotIn("Compared all", self.cut_over())
 
+    def test_a_renamed_command_reaches_another_database(self):
+        self.send(self.start(config="rename-command MOVE NEWMOVE\n"), "SET k 1, NEWMOVE k 1")
+        self.assertNotIn("Compared all", self.cut_over())
+
     def test_a_key_that_is_skipped_by_name_is_not_dumped_after_each_write(self):
         theirs = self.start_source()
         theirs.call("RPUSH", "huge", 1)

@@ -73,9 +73,9 @@ bool has_other_hll_limit(RedisSource& server) {
 }
 
 // The database that MOVE or COPY writes to, if it names one.
-std::optional<uint32_t> destination_database(const Arguments& words) {
-  if (is_word(words[0], "MOVE") && words.size() > 2) return database_number(words[2]);
-  if (!is_word(words[0], "COPY")) return std::nullopt;
+std::optional<uint32_t> destination_database(std::string_view name, const Arguments& words) {
+  if (is_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
+  if (!is_word(name, "COPY")) return std::nullopt;
   std::optional<uint32_t> database;
   for (size_t i = 3; i + 1 < words.size(); ++i) {
     if (is_word(words[i], "DB")) database = database_number(words[i + 1]);
@@ -295,14 +295,15 @@ void StreamApplier::mark_stale(const Write& write,
                                const std::vector<KeyReader::KeyArgument>& keys) {
   auto& stale = position().stale;
   const Progress& progress = migration_.progress();
-  const bool deletes = is_any_of(write.words[0], {"DEL", "UNLINK"});
+  const std::string_view command = source_.usual_name(write.words[0]);
+  const bool deletes = is_any_of(command, {"DEL", "UNLINK"});
   for (const auto& [name, read_only] : keys) {
     // A key may be skipped for its size, so that each DUMP would block the source for long.
     const bool stays_skipped = !deletes && progress.skip.names_key(name) &&
                                progress.skipped.contains({name, write.database});
     if (!read_only && !stays_skipped) stale.try_emplace({name, write.database}, write.end_offset);
   }
-  if (const auto database = destination_database(write.words)) {
+  if (const auto database = destination_database(command, write.words)) {
     stale.try_emplace({keys.back().name, *database}, write.end_offset);
   }
 }

@@ -17,11 +17,12 @@ std::string lowercase(std::string text) {
 
 // The key to which SORT or GEORADIUS stores; nothing for other commands. COMMAND GETKEYS names the
 // wrong one if STORE is repeated, or if the key has the name of an option.
-std::optional<std::string> store_destination(const std::vector<std::string>& command) {
+std::optional<std::string> store_destination(std::string_view name,
+                                             const std::vector<std::string>& command) {
   size_t i = command.size();  // of the first option
-  if (is_word(command[0], "SORT")) i = 2;
-  if (is_word(command[0], "GEORADIUSBYMEMBER")) i = 5;
-  if (is_word(command[0], "GEORADIUS")) i = 6;
+  if (is_word(name, "SORT")) i = 2;
+  if (is_word(name, "GEORADIUSBYMEMBER")) i = 5;
+  if (is_word(name, "GEORADIUS")) i = 6;
   std::optional<std::string> key;
   for (; i + 1 < command.size(); ++i) {
     if (is_word(command[i], "STORE") || is_word(command[i], "STOREDIST")) {
@@ -37,7 +38,13 @@ std::optional<std::string> store_destination(const std::vector<std::string>& com
 
 OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     const std::vector<std::string>& command) {
-  if (auto destination = store_destination(command)) {
+  if (const std::string name = lowercase(command[0]); !usual_names_.contains(name)) {
+    const auto info = ask({"COMMAND", "INFO", name});
+    if (!info) return std::unexpected(info.error());
+    const bool known = !info->elements.empty() && !info->elements[0].elements.empty();
+    usual_names_[name] = known ? info->elements[0].elements[0].text : name;
+  }
+  if (auto destination = store_destination(usual_name(command[0]), command)) {
     return std::vector<KeyArgument>{{command[1], /*read_only=*/true}, {*std::move(destination)}};
   }
   if (!has_ranges_) {
@@ -71,6 +78,10 @@ OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
                        : KeyArgument{key.text});
   }
   return keys;
+}
+
+std::string_view KeyReader::usual_name(const std::string& name) const {
+  return usual_names_.at(lowercase(name));
 }
 
 OrError<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,

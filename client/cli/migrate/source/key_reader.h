@@ -26,6 +26,8 @@ class KeyReader {
   // Empty if the command has no keys, or if the server does not tell them. An error is one of the
   // connection.
   OrError<std::vector<KeyArgument>> keys_of(const std::vector<std::string>& command);
+  // The usual name of a command that keys_of() has got: rename-command may have given it another.
+  std::string_view usual_name(const std::string& name) const;
   // RedisSource::dump_some(), with offsets.
   OrError<std::vector<RedisSource::Dump>> dump_some(uint32_t database, RedisSource::Keys keys);
 
@@ -46,6 +48,7 @@ class KeyReader {
   bool has_ranges_ = false;
   // By "set" or "xgroup|create". Most writes are here, and so need no round trip.
   std::map<std::string, KeyRange> ranges_;
+  std::map<std::string, std::string> usual_names_;  // by the name in lower case
 };
 
 }  // namespace raftkv::client
