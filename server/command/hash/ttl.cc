@@ -1,5 +1,7 @@
 // Commands that set, show and remove the TTLs of fields.
 
+#include <algorithm>
+
 #include "server/command/args/repeated_values.h"
 #include "server/command/hash/field_args.h"
 #include "server/command/hash/handlers.h"
@@ -52,11 +54,26 @@ void notify_field_expiry(DataContext& context, const Hash& hash, TimeMs expire_a
   notify_removal(context, EventClass::kHash, event, context.args[1], hash.size());
 }
 
+// Valkey skips a field that has expired, but replicates the call with all its fields, and the
+// field's deletion only later. Such an imported write could revive the field, so it is refused, and
+// the importer copies the value. A call with one field is replicated only if that has changed.
+// False after an error reply.
+bool is_reproducible_or_reply(DataContext& context, const data::Entry* entry, Args fields) {
+  if (!context.clock.imported || fields.size() == 1) return true;
+  const auto hash = data::view_of<Hash>(entry);
+  const auto has_expired = [&](std::string_view field) {
+    return data::is_due(hash.expiry(field), context.clock.now);
+  };
+  if (std::ranges::none_of(fields, has_expired)) return true;
+  context.reply.error("ERR a field may have expired at the source");
+  return false;
+}
+
 void expire_fields(DataContext& context, const char* command, TimeForm form) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<TtlCall> call = hexpire_call_or_reply(context, command, form);
-  if (!call) return;
+  if (!call || !is_reproducible_or_reply(context, entry, call->fields)) return;
   delete_fields_if_expired(context, entry, {call->fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   bool changed = false;
@@ -153,7 +170,7 @@ void hpersist(DataContext& context) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
   const std::optional<Args> fields = field_list_or_reply(context);
-  if (!fields) return;
+  if (!fields || !is_reproducible_or_reply(context, entry, *fields)) return;
   delete_fields_if_expired(context, entry, {*fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   const uint64_t before = hash->size_with_expiry();

@@ -5,11 +5,12 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 import unittest
 
-from tests.chaos.migration import cli
+from tests.chaos.migration import Migrate, Source, cli
 from tests.chaos.migration_writes import migrate_any_writes
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, main
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, main, until
 from tests.integration.commands.differential_newer_test import INSTALL
 from tests.integration.operations import migration_test
 
@@ -177,6 +178,22 @@ class DocumentedWrites(unittest.TestCase):
 
     def test_valkey_9(self):
         self.run_with(self.newer_server("valkey"))
+
+    def test_a_field_that_has_expired_at_valkey_is_not_revived(self):
+        source = Source(self, self.newer_server("valkey"), config="enable-debug-command yes\n")
+        theirs = source.servers[0]
+        theirs.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        with Cluster(1, ONE_LEADER) as cluster:
+            cluster.wait_leader()
+            Migrate(self, cluster, "--from", source.address).wait_following()
+            for key, change in (("a", ("HPERSIST", "a")), ("b", ("HEXPIRE", "b", 9000))):
+                theirs.call("HSETEX", key, "EX", 1000, "FIELDS", 2, "old", 1, "new", 1)
+                expiry_ms = int(time.time() * 1000) + 200
+                theirs.call("HPEXPIREAT", key, expiry_ms, "FIELDS", 1, "old")
+                until(lambda: time.time() * 1000 > expiry_ms + 100, 10, "the field has expired by each clock")
+                self.assertEqual(theirs.call(*change, "FIELDS", 2, "old", "new"), [-2, 1])
+            cli(cluster, "migrate", "cutover", "--wait_ms", "60000")
+            cli(cluster, "compare", "--from", source.address)
 
 
 if __name__ == "__main__":
