@@ -302,7 +302,8 @@ std::optional<XsetidOptions> xsetid_options_or_reply(DataContext& context, Strea
     } else if (more && same_word(args[i], "MAXDELETEDID")) {
       const auto id = id_or_reply(context, args[i + 1]);
       if (!id) return std::nullopt;
-      if (last_id < *id) {
+      // Redis 7.0 lets a stream get into this state, and a migration keeps it.
+      if (last_id < *id && !context.clock.imported) {
         return refuse(
             "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
       }

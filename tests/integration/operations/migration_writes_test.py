@@ -126,6 +126,13 @@ class ByValue(migration_test.MigrationTestCase):
         self.assertEqual(self.ours.pipeline([("KEYS", "*"), ("LINDEX", "popped", 0)]), [[b"popped"], b"small"])
         self.assertIn("2 keys were skipped", cli(self.cluster, "compare", "--from", self.source.address, *flags))
 
+    def test_a_large_stream_arrives_whose_last_id_is_below_a_deleted_one(self):
+        theirs = self.start_source()
+        theirs.call("XADD", "x", 1, "f", os.urandom(300_000))
+        self.send(theirs, "XADD x 2 f v, XDEL x 2, XSETID x 1")
+        self.migrate().wait_for_text("follows the source")
+        self.cut_over()
+
     def test_import_writes_large_values_in_slices(self):
         theirs = self.start_source()
         self.source.fill(keys=0, large_mb=6)
