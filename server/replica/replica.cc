@@ -109,7 +109,7 @@ void Replica::loaded(LoadedState state) {
   consensus_.begin_turn();
   if (!dataset_.awaits(state.meta)) return;
   dataset_.load(std::move(state));
-  observers_.tracking().all_changed();
+  observers_.tracking().all_changed();  // for BCAST clients that have come meanwhile
   if (std::exchange(installing_, false)) observers_.snapshot_installed();
 }
 
@@ -124,6 +124,7 @@ bool Replica::install(const raft::SnapshotMeta& meta) {
   digests_.forget();
   applier_.forget();
   dataset_.install(meta);
+  observers_.tracking().all_changed();
   installing_ = true;
   return true;
 }

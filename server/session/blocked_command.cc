@@ -141,6 +141,7 @@ void BlockedCommand::time_out() {
   const bool may_write = replica_.executor().may_write() && !replica_.pause().holds_writes(now_us);
   // Retries XREADGROUP CLAIM. The key's name is left empty, because it checks all its streams
   // anyway.
+  tried_in_pass_ = 0;
   if (may_write && serve({requester_.client.database, ""})) return;
   replica_.observers().key_waits().set_deadline(ticket_, next_deadline_us());
 }

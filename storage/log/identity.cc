@@ -32,9 +32,9 @@ constexpr char kIdentityFile[] = "IDENTITY";
 constexpr char kIdentityTempFile[] = "IDENTITY.tmp";
 constexpr char kSetAsideDirectoryPrefix[] = "removed-";
 constexpr char kSetAsidePartialDirectory[] = "removed-partial";
-constexpr std::string_view kTitle = "raftkv data directory 3";
+constexpr std::string_view kTitle = "raftkv data directory, format 1";
 // The first lines of IDENTITY files of builds before release 1.0. Such a directory is refused,
-// because commands in its log had other effects.
+// because commands in its log had other effects. No single damaged byte makes one of kTitle.
 constexpr std::string_view kUnreleasedTitles[] = {"raftkv data directory 1\n",
                                                   "raftkv data directory 2\n"};
 constexpr std::string_view kLogCreatedLine = "log made\n";

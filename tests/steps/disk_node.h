@@ -209,6 +209,7 @@ class DiskNode final : public server::ReplicaPorts {
     std::optional<server::SnapshotResult> installed;
     service_.received(2, offer, std::move(*sink), [&](auto result) { installed = result; });
     until([&] { return installed.has_value(); }, "installing the snapshot");
+    until([this] { return !replica_->dataset().awaits_snapshot(); }, "loading the snapshot");
     return installed;
   }
 
@@ -240,6 +241,7 @@ class DiskNode final : public server::ReplicaPorts {
   void leadership_changed(const raft::Status&) override {}
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
+  void load_snapshot(const raft::SnapshotMeta& meta) override { service_.load(meta); }
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
   void on_divergence(const server::DigestDifference&) override { ADD_FAILURE(); }
   void digests_undecided(raft::Index) override { ADD_FAILURE(); }

@@ -68,7 +68,7 @@ class KeyWaits {
   void serve_ready() {
     if (!ready_.empty() && !serving_) serve_all_ready();
   }
-  // Changes with each serve_ready() that has work. No stream gets entries within one.
+  // Never 0. Changes with each serve_ready() that has work. No stream gets entries within one.
   uint64_t pass() const { return pass_; }
   void time_out_due(uint64_t now_us);
   void redirect_all();
@@ -94,7 +94,7 @@ class KeyWaits {
   std::set<std::pair<uint64_t, Ticket>> deadlines_;
   std::deque<DatabaseKey> ready_;
   bool serving_ = false;
-  uint64_t pass_ = 0;
+  uint64_t pass_ = 1;
   bool all_ready_ = false;  // since the last add() or serve_ready()
 };
 

@@ -70,6 +70,10 @@ TEST(RaftSnapshot, ReportsTheNewestFile) {
 TEST(RaftSnapshot, ReadsAPartOfAFile) {
   LocalWorld world;
   world.host.snapshot_bytes_field = "REDIS";
+  world.host.applied_field = 29;
+  EXPECT_TRUE(
+      world.run({"RAFT.SNAPSHOT", "READ", "30", "2", "100", "5"}).starts_with("-NOSNAPSHOT"));
+  world.host.applied_field = 30;
   EXPECT_EQ(world.run({"RAFT.SNAPSHOT", "READ", "30", "2", "100", "5"}), "$5\r\nREDIS\r\n");
   EXPECT_EQ(world.host.snapshot_reads_field, (std::vector<std::vector<uint64_t>>{{30, 2, 100, 5}}));
   world.host.snapshot_bytes_field = std::unexpected("NOSNAPSHOT it is gone");

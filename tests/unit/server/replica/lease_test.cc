@@ -287,7 +287,7 @@ TEST(Absence, ALeaderThatHangsTransfersLeadershipAndStepsDownIfNobodyTakesOver) 
     Member leader;
     leader.win();
     leader.settle();
-    leader.be_away_ms(uses_processor ? 29'900 : 1900, uses_processor);
+    leader.be_away_ms(uses_processor ? 59'900 : 1900, uses_processor);
     EXPECT_FALSE(leader.has_sent<raft::TimeoutNow>());
     leader.be_away_ms(200, uses_processor);
     EXPECT_TRUE(leader.has_sent<raft::TimeoutNow>());

@@ -197,7 +197,7 @@ TEST_F(Memory, ATransactionCanNotMultiplyItsOwnWrites) {
 
 TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
   for (const char* command :
-       {"EVAL redis.call('SETRANGE','a',4500000,'x') 0", "COPY a b", "COPY a c", "SET d 1"}) {
+       {"EVAL redis.call('SETRANGE','a',4190000,'x') 0", "COPY a b", "COPY a c", "SET d 1"}) {
     ASSERT_TRUE(client.send(command));
   }
   node.settle();

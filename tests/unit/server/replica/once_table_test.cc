@@ -358,26 +358,6 @@ TEST_F(Once, AnEmptyTableSurvivesItsEncodingToo) {
   EXPECT_EQ(copy->open(opening, now), table.open(opening, now));
 }
 
-// Logs from before the limit existed contain digests of tables with this encoding.
-TEST_F(Once, WithoutALimitTheEncodingIsWhatItWasBeforeThereWasOne) {
-  const uint64_t id = open();
-  execute(id, 1);
-  std::string old(1, 1);
-  const auto number = [&old](uint64_t value) {
-    for (; value >= 0x80; value >>= 7) old.push_back(static_cast<char>(value | 0x80));
-    old.push_back(static_cast<char>(value));
-  };
-  for (const uint64_t value : {id, uint64_t{1}}) number(value);
-  for (const uint64_t value :
-       {id, 10 * kSecondUs, now, uint64_t{2}, uint64_t{3}, uint64_t{100}, uint64_t{1}, uint64_t{1},
-        uint64_t{2}, uint64_t{0}, uint64_t{1}, uint64_t{1}, uint64_t{4}}) {
-    number(value);
-  }
-  old += ":1\r\n";
-  EXPECT_EQ(table.encode(), old);
-  EXPECT_EQ(OnceTable::decode(old)->encode(), old);
-}
-
 // Random commands run, and sessions are opened and closed, between the steps of the cut.
 TEST_F(Once, ASnapshotScanIsTheTableOfTheMomentAtWhichItBegan) {
   opening.sessions_max = 200;

@@ -89,7 +89,7 @@ TEST_F(MessageBus, ABurstArrivesWholeAndInOrder) {
   std::string expected;
   publisher->call("MULTI");
   for (const size_t bytes :
-       {size_t{1}, 5 * kMiB, size_t{2}, kMiB / 4 - 6, kMiB / 4 - 5, 9 * kMiB}) {
+       {size_t{1}, 5 * kMiB, size_t{2}, kMiB / 4 - 7, kMiB / 4 - 6, 9 * kMiB}) {
     std::string text(bytes, ' ');
     for (size_t i = 0; i < bytes; ++i) text[i] = static_cast<char>('a' + i % 23);
     publisher->call("PUBLISH news " + text);
@@ -198,7 +198,7 @@ TEST_F(MessageBus, ASenderThatCrashesInABurstDisconnectsSubscribers) {
 
 TEST_F(MessageBus, AMemberLearnsAtOnceOfMessagesThatWaitBehindItsWindow) {
   // Fills the window exactly: a fragment of 256 KiB, with the channel's name and its header.
-  const std::string fragment = "PUBLISH news " + std::string(kMiB / 4 - 6, 'x');
+  const std::string fragment = "PUBLISH news " + std::string(kMiB / 4 - 7, 'x');
   for (int i = 0; i < 8; ++i) publisher->call(fragment);
   const size_t window = near.notes.size();
   for (int i = 0; i < 10; ++i) publisher->call("PUBLISH news waits");

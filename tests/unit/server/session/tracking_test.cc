@@ -381,7 +381,10 @@ TEST_F(ClientTracking, InvalidatesAllKeysWhenASnapshotIsInstalled) {
   node.depose();
   node.settle();
   track(reader, 2);
-  ASSERT_TRUE(node.install(std::move(*state)));
+  state->meta.membership = node.replica().node().membership().membership;
+  ASSERT_TRUE(node.replica().install(state->meta));
+  EXPECT_EQ(settled(reader), kForgetAll) << "at once, because the load may take long";
+  node.replica().loaded(std::move(*state));
   EXPECT_EQ(settled(reader), kForgetAll);
 }
 
