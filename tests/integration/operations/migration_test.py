@@ -269,6 +269,60 @@ class Migrations(MigrationTestCase):
         theirs.call("SET", "k", 1)
         first.wait(lambda: self.ours.call("GET", "k"), "the first one goes on")
 
+    def test_a_second_migrate_leaves_a_waiting_one_running(self):
+        theirs = self.start_source("repl-backlog-size 16384\n")
+        theirs.call("MSET", "a", 1, "b", 2)
+        self.migrate().wait_following().kill()
+        theirs.pipeline([*[("SET", "k", "x" * 50_000)] * 40, ("CONFIG", "SET", "rdb-key-save-delay", 20_000_000)])
+        first = self.migrate()
+        first.wait(lambda: "waiting" in self.cluster.run_cli("migrate", "status").stdout, "the first one waits")
+        self.migrate().wait_for_text("is running")
+        self.assertIsNone(first.process.poll())
+        theirs.call("CLIENT", "KILL", "TYPE", "replica")
+
+    def test_a_copy_is_kept_until_all_primaries_have_sent_the_next_one(self):
+        self.start_source("repl-backlog-size 16384\n", cluster=True)
+        for key in ("{a}", "{b}", "{c}"):
+            self.source.server_of(key).call("SET", key, 1)
+        self.migrate().wait_following().kill()
+        theirs = self.source.server_of("{a}")
+        theirs.pipeline([*[("SET", "{a}k", "x" * 50_000)] * 40, ("CONFIG", "SET", "rdb-key-save-delay", 20_000_000)])
+        migrate = self.migrate()
+
+        def status():
+            return self.cluster.run_cli("migrate", "status").stdout
+
+        migrate.wait(lambda: "sends a new copy" in status() or self.ours.call("DBSIZE") == 0, "the next copy has begun")
+        self.assertEqual(self.ours.call("DBSIZE"), 3)
+        theirs.pipeline([("CONFIG", "SET", "rdb-key-save-delay", 0), ("CLIENT", "KILL", "TYPE", "replica")])
+        migrate.wait_following()
+        self.cut_over()
+
+    def test_migrate_after_a_cutover_does_not_advise_to_delete_the_data(self):
+        for flags, text in (((), "is fenced: a cutover has been done"), (("--writers_stopped",), "only current data")):
+            self.ours.call("FLUSHALL")
+            self.start_source().call("SET", "k", 1)
+            self.migrate().wait_following()
+            self.cut_over(*flags)
+            again = self.cluster.run_cli("migrate", "--from", self.source.address)
+            self.assertEqual(again.returncode, 1)
+            self.assertIn(text, again.stderr)
+            self.assertNotRegex(again.stderr, "FLUSH|raise")
+
+    def test_the_cluster_is_not_its_own_source(self):
+        with Cluster(1, single=True) as cluster:
+            node = cluster.wait_leader()
+            for port in (node.single_port, node.port):
+                Migrate(self, cluster, "--from", f"{HOST}:{port}").wait_for_text("this cluster itself")
+            self.assertEqual(cluster.call("SET", "k", 1), "OK")
+
+    def test_compare_reads_a_source_that_is_above_maxmemory(self):
+        theirs = self.start_source()
+        for server in (theirs, self.ours):
+            server.call("SET", "k", 1, "PXAT", 9000000000000)
+        theirs.call("CONFIG", "SET", "maxmemory", 1)
+        cli(self.cluster, "compare", "--from", self.source.address)
+
     def test_migrate_goes_on_with_the_new_primary_after_a_failover(self):
         theirs, successor = self.start_source(), Source(self)
         successor.servers[0].call("REPLICAOF", HOST, self.source.ports[0])

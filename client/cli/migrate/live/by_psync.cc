@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <deque>
+#include <list>
 #include <thread>
 #include <utility>
 
@@ -25,7 +25,10 @@ void advance_replication_offset(RedisSource& server) {
 class PsyncRun {
  public:
   PsyncRun(Migration& migration, Shards& shards, const std::string& spool_dir)
-      : migration_(migration), progress_(migration.progress()), shards_(shards) {
+      : migration_(migration),
+        progress_(migration.progress()),
+        shards_(shards),
+        spool_dir_(spool_dir) {
     const auto is_known = [this](const Shard& one) {
       return progress_.positions.contains(one.name());
     };
@@ -58,8 +61,9 @@ class PsyncRun {
           "the source can't continue where the migration has stopped, so all keys are copied "
           "again (a larger repl-backlog-size there bridges longer interruptions)");
     }
-    if (copies < feeds_.size()) return start_over("one primary needs a new copy");
-    return copy_and_follow();
+    if (copies == feeds_.size()) return copy_and_follow();
+    request_remaining_copies();
+    return run();
   }
 
  private:
@@ -78,6 +82,16 @@ class PsyncRun {
     const ReplicationLink::End end = *feed.link.end();
     if (end.fatal) return std::unexpected(end.reason);
     return migration_.interrupt(end.reason);
+  }
+
+  // A new copy replaces all keys, so the primaries that could continue must send theirs, too. The
+  // progress stays as it is, and with it the old copy, until all files have arrived.
+  void request_remaining_copies() {
+    for (auto feed = feeds_.begin(); feed != feeds_.end(); ++feed) {
+      if (feed->link.start() != Start::kContinue) continue;
+      Shard& shard = feed->shard;
+      feed = feeds_.emplace(feeds_.erase(feed), shard, ReplicationLink::Position(), spool_dir_);
+    }
   }
 
   OrError<Interruption> start_over(std::string reason) {
@@ -218,7 +232,8 @@ class PsyncRun {
   Migration& migration_;
   Progress& progress_;
   Shards& shards_;
-  std::deque<Feed> feeds_;
+  const std::string& spool_dir_;
+  std::list<Feed> feeds_;
   std::string buffer_ = std::string(size_t{64} << 10, '\0');
   Clock::time_point lag_probed_at_ = Clock::now();
 };

@@ -8,12 +8,42 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/failure.h"
+#include "client/cli/migrate/live/fence.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/live/users_and_functions.h"
 #include "client/cli/migrate/source/source_flags.h"
 
 namespace raftkv::client {
 namespace {
+
+// All nodes of a cluster report its id as their replication id.
+OrError<> check_not_own_source(const Shards& shards, Target& target) {
+  const auto ours = target.call({"INFO", "replication"});
+  if (!ours) return without_value(ours);
+  const InfoText info(ours->text);
+  const RedisSource& source = shards[0].server;
+  if (source.info().text("master_replid") != info.text("master_replid")) return {};
+  return source.error(
+      "is this cluster itself. Nothing was changed. Give --from the address of the Redis to copy.");
+}
+
+// The cluster would refuse to begin, too, but with the advice to delete its data.
+OrError<> check_no_cutover_done(Shards& shards, Target& target) {
+  for (Shard& shard : shards) {
+    if (!is_fenced(shard.server)) continue;
+    return shard.server.error(
+        "is fenced: a cutover has been done, so the current data is in the cluster that has taken "
+        "over, and the source must stay fenced. Nothing was changed.\nOnly if the cutover has "
+        "failed and the migration was aborted, set the source's min-replicas-to-write back.");
+  }
+  // A cutover with --writers_stopped leaves no fence.
+  const auto keyspace = target.keyspace();
+  if (!keyspace || key_count(*keyspace) == 0) return without_value(keyspace);
+  return std::unexpected(fmt::format(
+      "a migration needs a cluster without keys, and this one has {}. If a cutover has been done, "
+      "they are the only current data, and the migration is complete. Nothing was changed.",
+      key_count(*keyspace)));
+}
 
 // Another address than that of the migration must be a successor, as after a failover.
 OrError<> check_same_source(const Shards& shards, const std::string& name,
@@ -27,12 +57,14 @@ OrError<> check_same_source(const Shards& shards, const std::string& name,
 }
 
 // Fails if another process keeps the migration going. Takes a few heartbeats to find out.
-OrError<> check_not_running(Target& target) {
+// `new_primary`: the source is now at an address that the other process can't find, so that process
+// is replaced if it waits.
+OrError<> check_not_running(Target& target, bool new_primary) {
   constexpr auto kSilence = 3 * kHeartbeatInterval;
   for (const Deadline deadline = Clock::now() + 2 * kSilence; Clock::now() < deadline;) {
     const auto import = target.running_import();
     if (!import) return without_value(import);
-    if (import->idle >= kSilence || !import->progress.trouble.empty()) return {};
+    if (import->idle >= kSilence || (new_primary && !import->progress.trouble.empty())) return {};
     std::this_thread::sleep_for(kHeartbeatInterval / 10);
   }
   return std::unexpected(
@@ -41,10 +73,10 @@ OrError<> check_not_running(Target& target) {
       "it, stop it first.");
 }
 
-void warn_of_min_replicas(const Shards& shards, Reporter& reporter) {
-  for (const Shard& shard : shards) {
+void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
+  for (Shard& shard : shards) {
     // INFO has this field only if min-replicas-to-write is in effect.
-    if (!shard.server.info().number("min_slaves_good_slaves")) continue;
+    if (!shard.server.info().number("min_slaves_good_slaves") || is_fenced(shard.server)) continue;
     reporter.warn(
         shard.server
             .error(
@@ -76,11 +108,16 @@ class MigrateCommand : public CliCommand {
     Target target(nodes, source->timeout);
     const auto running = target.import();
     if (!running) return reporter.fail(running.error());
-    if (*running) {
-      OrError<> may = check_same_source(*shards, source_name(*source), **running);
-      if (may) may = check_not_running(target);
-      if (!may) return reporter.fail(may.error());
+    OrError<> may = check_not_own_source(*shards, target);
+    if (may && *running) {
+      const std::string name = source_name(*source);
+      const bool new_primary = shards->front().slots.empty() && name != (*running)->source;
+      may = check_same_source(*shards, name, **running);
+      if (may) may = check_not_running(target, new_primary);
+    } else if (may) {
+      may = check_no_cutover_done(*shards, target);
     }
+    if (!may) return reporter.fail(may.error());
     warn_of_min_replicas(*shards, reporter);
     Migration migration(target, reporter);
     if (const auto begun = migration.begin(source_name(*source), *running); !begun) {

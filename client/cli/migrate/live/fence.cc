@@ -35,6 +35,11 @@ OrError<> refuse_unfenced_scripts(RedisSource& server) {
 
 }  // namespace
 
+bool is_fenced(RedisSource& server) {
+  const auto value = config_get_value(server, kFenceSetting);
+  return value && is_fence(*value);
+}
+
 Fence::Fence(Shards& shards)
     : shards_(shards),
       value_(std::to_string(kUnreachableReplicas + std::random_device()() % 1'000'000'000)) {}

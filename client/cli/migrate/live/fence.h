@@ -10,6 +10,9 @@
 
 namespace raftkv::client {
 
+// True if a cutover has fenced `server`. False also if the server does not tell.
+bool is_fenced(RedisSource& server);
+
 class Fence {
  public:
   explicit Fence(Shards& shards);

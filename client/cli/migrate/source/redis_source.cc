@@ -126,11 +126,13 @@ OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool w
   size_t count = 0;
   for (int64_t bytes = 0; count < sizes->size() && bytes < kBytesMax; ++count) {
     bytes += (*sizes)[count].integer;
-    queue({"MULTI"});
+    // Redis 7.0 refuses transactions while it is above maxmemory, and only an offset needs one.
+    if (with_offsets) queue({"MULTI"});
     queue({"DUMP", keys[count]});
     queue({expiry_command(), keys[count]});
     queue({"TIME"});
-    if (with_offsets) queue({"INFO", "replication"});
+    if (!with_offsets) continue;
+    queue({"INFO", "replication"});
     queue({"EXEC"});
   }
   std::vector<Dump> dumps;
@@ -143,27 +145,27 @@ OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool w
 }
 
 OrError<RedisSource::Dump> RedisSource::receive_dump(bool with_offset) {
-  for (const char* command : {"MULTI", "DUMP", expiry_command(), "TIME"}) {
-    if (const auto queued = reply_to(command); !queued) return std::unexpected(queued.error());
+  std::vector<const char*> commands = {"DUMP", expiry_command(), "TIME"};
+  if (with_offset) commands = {"MULTI", "DUMP", expiry_command(), "TIME", "INFO", "EXEC"};
+  std::vector<Reply> replies;
+  for (const char* command : commands) {
+    auto reply = reply_to(command);
+    if (!reply) return std::unexpected(reply.error());
+    replies.push_back(*std::move(reply));
   }
-  if (const auto queued = with_offset ? reply_to("INFO") : Reply(); !queued) {
-    return std::unexpected(queued.error());
-  }
-  auto executed = reply_to("EXEC");
-  if (!executed) return std::unexpected(executed.error());
-  std::vector<Reply>& replies = executed->elements;
+  if (with_offset) replies = std::exchange(replies.back().elements, {});
   for (const Reply& reply : replies) {
     if (reply.is_error()) return error("can't dump a key: " + reply.text);
   }
   const auto time_ms =
       replies.size() == (with_offset ? 4 : 3) ? source_time_ms(replies[2]) : std::nullopt;
-  if (!time_ms) return error("does not answer EXEC as Redis does");
+  if (!time_ms) return error("does not answer TIME or EXEC as Redis does");
   constexpr int64_t kNoTtl = -1;
   constexpr int64_t kNoKey = -2;
   const int64_t expiry = replies[1].integer;
   Dump result;
   if (expiry != kNoKey) result.payload = std::move(replies[0].text);
-  if (expiry != kNoKey && expiry != kNoTtl) {
+  if (!result.payload.empty() && expiry != kNoTtl) {
     result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
   }
   if (!with_offset) return result;

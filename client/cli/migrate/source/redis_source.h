@@ -68,8 +68,8 @@ class RedisSource {
   OrError<> select(uint32_t database);
   // Returns one page of SCAN in `database`. The first cursor is "0".
   OrError<Page> scan(uint32_t database, const std::string& cursor);
-  // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. The value and the
-  // expire time of a key are read atomically.
+  // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. Only `with_offsets`
+  // are the value and the expire time of a key read atomically.
   OrError<std::vector<Dump>> dump_some(Keys keys, bool with_offsets = false);
 
   // For unsolicited data: Pub/Sub messages and the replication stream.
