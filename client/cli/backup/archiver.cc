@@ -164,9 +164,15 @@ class Archiver {
   // cluster thereby gets the name of its archives.
   Step begin() {
     const auto leader = find_leader(probe_);
-    const auto announced =
-        leader ? expect_backup(*leader, plan_.location.canonical_text(), plan_.max_age)
-               : std::unexpected(leader.error());
+    const std::chrono::seconds max_age = leader ? max_age_to_record(plan_, *leader) : plan_.max_age;
+    if (max_age > plan_.max_age) {
+      plan_.notify(
+          fmt::format("the cluster warns only if this backup is older than {} s, as set earlier; "
+                      "--max_age changes that",
+                      max_age.count()));
+    }
+    const auto announced = leader ? expect_backup(*leader, plan_.location.canonical_text(), max_age)
+                                  : std::unexpected(leader.error());
     if (!announced && announced.error().final) return std::unexpected(announced.error());
     const ClusterStatus status = probe_.ask(kNodeTimeout);
     for (const NodeStatus& node : status.nodes) {

@@ -76,7 +76,7 @@ class BackupCommand : public CliCommand {
                "      default: remove nothing");
     flags.text("max_age", &max_age_,
                "the cluster warns if this backup gets older; none for one that is not repeated;\n"
-               "      default: 5m with --follow, else 26h");
+               "      default: the limit that it has, or at first 5m with --follow, else 26h");
     flags.text("snapshot_every", &snapshot_every_, "with --follow: the time between two snapshots");
     flags.text("interval", &interval_,
                "with --follow: how often the log is uploaded, the archive is checked, and the\n"
@@ -101,6 +101,7 @@ class BackupCommand : public CliCommand {
     plan.interval = read.age("interval", interval_, remote ? "10s" : "5s");
     plan.reread_every = read.age("reread_every", reread_every_, remote ? "24h" : "1h");
     if (!keep_.empty()) plan.keep = read.age("keep", keep_);
+    plan.max_age_is_default = max_age_.empty();
     if (max_age_ != "none") {
       plan.max_age = read.age("max_age", max_age_, follow_ ? kFollowMaxAge : "26h");
     }

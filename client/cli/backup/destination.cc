@@ -306,6 +306,11 @@ void Destination::remove_old_files(CheckOutcome& outcome) {
   }
 }
 
+std::chrono::seconds max_age_to_record(const BackupPlan& plan, const NodeStatus& leader) {
+  const std::chrono::seconds recorded = recorded_max_ages(leader)[plan.location.canonical_text()];
+  return plan.max_age_is_default && recorded != 0s ? recorded : plan.max_age;
+}
+
 void Destination::report(CheckOutcome& outcome) {
   const auto failed = [&outcome](const auto& result) {
     if (!result) outcome.report_error = result.error().text;
@@ -321,8 +326,9 @@ void Destination::report(CheckOutcome& outcome) {
   const std::string where = plan_.location.canonical_text();
   // Another command may have changed or removed the record since the start.
   const auto recorded = recorded_max_ages(*leader);
-  if ((!recorded.contains(where) || recorded.at(where) != plan_.max_age) &&
-      failed(expect_backup(*leader, where, plan_.max_age))) {
+  const std::chrono::seconds max_age = max_age_to_record(plan_, *leader);
+  if ((!recorded.contains(where) || recorded.at(where) != max_age) &&
+      failed(expect_backup(*leader, where, max_age))) {
     return;
   }
   const std::string time = outcome.chain ? std::to_string(outcome.chain->end.time_us) : "-1";

@@ -87,6 +87,13 @@ class Health(Case):
             self.assertTrue(online(cluster, "backup", "end", self.archive)["ok"])
             self.assertEqual(backup_warning(cluster), "")
 
+    def test_a_backup_changes_an_existing_limit_only_on_request(self):
+        with Cluster(1) as cluster:
+            self.assertEqual(cluster.call("RAFT.BACKUP", "EXPECT", self.archive, 300), "OK")
+            for flags, limit in (((), 300), (("--max_age", "2h"), 7200), (("--max_age", "none"), 0), ((), 26 * 3600)):
+                self.backup(cluster, *flags)
+                self.assertIn(f",max_age={limit},", cluster.nodes[0].raft()["raft_backup0"])
+
     def test_the_records_outlast_a_failover_a_snapshot_and_a_restart(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()
