@@ -122,6 +122,9 @@ target_compile_options(raftkv_options INTERFACE
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(raftkv_options INTERFACE -Wno-restrict -Wno-stringop-overflow -Wno-stringop-overread
     -Wno-array-bounds -Wno-maybe-uninitialized -fpch-preprocess)
+  # GCC 12 hoists the loads of two members of a union, as in std::expected, into one with the type of either. It may then
+  # move that load across a store to the other member, which has freed a string twice.
+  target_compile_options(raftkv_options INTERFACE -fno-code-hoisting)
   # By default GCC collects its garbage from 128 MiB on, which takes a tenth of its time for units of our size.
   target_compile_options(raftkv_options INTERFACE --param=ggc-min-heapsize=655360)
 endif()
