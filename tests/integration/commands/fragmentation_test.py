@@ -151,7 +151,7 @@ class Cache:
 class Fragmentation(unittest.TestCase):
     def test_nodes_survive_a_hostile_cache(self):
         # The short tail of the log only spares the test 100,000 entries.
-        cluster = Cluster(3, [*ONE_LEADER, "--log_tail_entries=10"])
+        cluster = Cluster(3, [*ONE_LEADER, "--log_tail_entries=10", "--digest_interval_s=5"])
         with limit_memory(cluster.nodes, LIMIT), cluster:
             cache = Cache(cluster)
             cache.drift("strings", 3500, 8)

@@ -55,7 +55,7 @@ class Tools(ClusterTestCase):
         self.assertEqual(self.ours.call("LPOP", "k"), b"theirs")
 
     def test_import_names_a_key_that_is_too_large_and_brings_the_others(self):
-        self.start_source().pipeline([("SETRANGE", "large", 9_000_000, "x"), *[("SET", n, n) for n in range(50)]])
+        self.start_source().pipeline([("RPUSH", "large", bytes(9_000_000)), *[("SET", n, n) for n in range(50)]])
         self.imports(1, "The first is 'large'", "--pipeline", "1")
         self.assertEqual(self.ours.call("DBSIZE"), 50)
 
