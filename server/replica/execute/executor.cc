@@ -114,6 +114,9 @@ Outcome Executor::end() {
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
     outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),
                                       requester_ != nullptr ? &requester_->writer : nullptr);
+  } else if (item_.timed_out()) {
+    // The error shows no data, so it waits for nothing. If this node has lost its leadership
+    // meanwhile, a redirect would take its place, and the next leader would get the command.
   } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {
     data::UndoLog& undo = state_.databases().undo();
     const auto seen =

@@ -59,7 +59,7 @@ void Item::begin(Requester* requester, const View& view) {
     undo.take_dependency();
   }
   memory_class_ = MemoryClass::kSlack;
-  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = false;
+  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
   error_.clear();
@@ -99,7 +99,9 @@ void Item::check_ceiling() {
 
 void Item::stop_at_ceiling() {
   if (!ceiling_->out_of_time()) return stop(kMemoryCeilingError);
-  if (!stopped()) ++state_.counter().stats().commands_timed_out;
+  if (stopped()) return;
+  timed_out_ = true;
+  ++state_.counter().stats().commands_timed_out;
   stop(time_ceiling_error(consensus_.options().main_busy_us));
 }
 

@@ -97,6 +97,7 @@ class Item {
   // Aborts the item, so it has no effect. The client gets `error`, which has neither '-' nor CRLF.
   void stop(std::string_view error);
   bool stopped() const { return !error_.empty(); }
+  bool timed_out() const { return timed_out_; }
   const std::string& error() const { return error_; }
   // Aborts the item if it has taken too much memory or time. For work outside of run().
   void check_ceiling();
@@ -178,6 +179,7 @@ class Item {
   std::optional<Flush> flush_;
   size_t published_bytes_ = 0;
   std::string error_;
+  bool timed_out_ = false;
   bool used_data_ = false;
   data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
   bool saw_uncommitted_expiry_ = false;

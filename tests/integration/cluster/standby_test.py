@@ -85,7 +85,7 @@ class StandbyTest(unittest.TestCase):
         self.check_is_replaced("BLOCK", "--main_thread_busy_ms=3600000")
 
     def test_a_leader_that_spins_forever_is_replaced(self):
-        self.check_is_replaced("SPIN", "--main_thread_busy_ms=1000", "--main_thread_stall_ms=3600000")
+        self.check_is_replaced("SPIN", "--main_thread_busy_ms=2000", "--main_thread_stall_ms=3600000")
 
     def test_a_command_that_has_taken_too_long_is_undone_and_not_redirected(self):
         with Cluster(3, (*FLAGS, "--main_thread_busy_ms=2000")) as cluster:
