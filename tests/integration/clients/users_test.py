@@ -370,7 +370,7 @@ class Persistence(unittest.TestCase):
                 listed = node.call("ACL", "LIST")
                 self.assertEqual([node.call("ACL", *words) for words in (["SAVE"], ["DELUSER", "old"], ["LOAD"])], ["OK", 1, "OK"])
                 self.assertEqual(node.call("ACL", "LIST"), listed)
-                until(lambda: read_if_there(node, "users"), 20, "the node has written its users")
+                until(lambda: b"admin" in read_if_there(node, "users"), 20, "the node has written its users")
                 node.kill()
                 # An invalid file stops a node only if it may count.
                 path.write_text("user admin on >admin-sesame +@nothing\n")

@@ -148,7 +148,7 @@ TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
       " raft.session|list raft.snapshot|info raft.upgrade|status"
       // Routine work, or writes of keys.
       " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
-      " raft.import|apply raft.backup|digest raft.backup|expect raft.backup|verified"
+      " raft.import|apply raft.backup|digest raft.backup|verified"
       // Their handlers decide what to record.
       " acl|setuser acl|deluser acl|load acl|log raft.backup|log raft.snapshot|read ";
   const CommandTable& table = CommandTable::instance();
