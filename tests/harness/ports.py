@@ -3,6 +3,7 @@
 import functools
 import itertools
 import socket
+import threading
 import time
 
 HOST = "127.0.0.1"
@@ -18,6 +19,7 @@ CLIENT_PORTS = range(20200, 20200 + HTTP_OFFSET)
 PORTS_PER_PROCESS = 50
 
 _handed_out = 0
+_lock = threading.Lock()  # some tests start clusters in several threads
 
 
 def port_is_free(port):
@@ -48,13 +50,14 @@ def free_port_base(count):
     """The first of `count` consecutive client ports that are free, as are their other ports. Ports are handed out
     round-robin, so that a node that is down for a while finds its port unused."""
     global _handed_out
-    first = _claim_range()
-    for _ in range(2 * PORTS_PER_PROCESS):
-        start = _handed_out % PORTS_PER_PROCESS
-        ports = range(first + start, first + start + count)
-        offsets = (0, HTTP_OFFSET, SINGLE_OFFSET, SENTINEL_OFFSET, PEER_OFFSET)
-        if start + count <= PORTS_PER_PROCESS and all(port_is_free(p + offset) for p in ports for offset in offsets):
-            _handed_out += count
-            return ports[0]
-        _handed_out += 1
+    with _lock:
+        first = _claim_range()
+        for _ in range(2 * PORTS_PER_PROCESS):
+            start = _handed_out % PORTS_PER_PROCESS
+            ports = range(first + start, first + start + count)
+            offsets = (0, HTTP_OFFSET, SINGLE_OFFSET, SENTINEL_OFFSET, PEER_OFFSET)
+            if start + count <= PORTS_PER_PROCESS and all(port_is_free(p + offset) for p in ports for offset in offsets):
+                _handed_out += count
+                return ports[0]
+            _handed_out += 1
     raise RuntimeError(f"no {count} free ports from {first} to {first + PORTS_PER_PROCESS - 1}")

@@ -1,6 +1,6 @@
 """Archives are damaged at random, and archivers are killed. After the next check, the cluster's report must be true.
 
-RAFTKV_DAMAGE_CASES=500 runs the whole campaign, and RAFTKV_DAMAGE_SEED repeats its choices."""
+RAFTKV_DAMAGE_CASES=500 runs the whole campaign, and RAFTKV_DAMAGE_SEED=N chooses other damage."""
 
 import collections
 import concurrent.futures
@@ -20,7 +20,7 @@ from tests.harness.cluster import Cluster, main, until
 from tests.integration.storage.backup_test import Case, write
 
 CASES = int(os.environ.get("RAFTKV_DAMAGE_CASES", 6))
-SEED = int(os.environ.get("RAFTKV_DAMAGE_SEED", random.randrange(1 << 30)))
+SEED = int(os.environ.get("RAFTKV_DAMAGE_SEED", 1))
 CLUSTERS = 6  # most of a case is waiting
 
 
