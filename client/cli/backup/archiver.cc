@@ -198,6 +198,7 @@ class Archiver {
 
   Step open_archive() {
     if (Clock::now() < open_at_) {
+      // Backoff after an error, in short steps, so that the checks are still polled.
       std::this_thread::sleep_for(kPollPause);
       return {};
     }

@@ -38,6 +38,7 @@ std::expected<NodeStatus, SourceError> find_leader(ClusterProbe& probe,
                                   ? SourceError{"no leader is known"}
                                   : source_error(first.address, first.error).error();
     if (error.final || Clock::now() >= deadline) return std::unexpected(error);
+    // Polls, because no node announces the end of an election.
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }
 }

@@ -183,6 +183,7 @@ class BackupVerifyCommand : public CliCommand {
         return result;
       }
       console.err("waiting for a digest after the newest snapshot\n");
+      // The archiver is another process, so its progress is polled for.
       std::this_thread::sleep_for(pause);
     }
   }

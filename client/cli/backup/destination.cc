@@ -172,6 +172,7 @@ CheckOutcome Destination::finish() {
   if (writer_) {
     if (const auto closed = writer_->close_segment(); !closed) problem_ = closed.error().text;
     // The spool may have the only copy of a lost cluster's last writes, and ends with this object.
+    // So the upload is repeated, with a pause, until the store is back.
     for (bool told = false; spool_ && start_upload(); std::this_thread::sleep_for(plan_.interval)) {
       finish_upload();
       if (!plan_.follow || upload_error_.empty()) break;

@@ -65,6 +65,7 @@ OrError<> check_not_running(Target& target, bool new_primary) {
     const auto import = target.running_import();
     if (!import) return without_value(import);
     if (import->idle >= kSilence || (new_primary && !import->progress.trouble.empty())) return {};
+    // Polls: only the time since its last heartbeat shows whether the other process lives.
     std::this_thread::sleep_for(kHeartbeatInterval / 10);
   }
   return std::unexpected(

@@ -155,6 +155,7 @@ OrError<> ReplicationLink::receive_stream() {
     if (silent_after_getack && is_shutting_down(options_)) {
       const auto error = server_->error("shuts down");
       server_.reset();
+      // To reconnect at once would make the source wait for this replica again.
       std::this_thread::sleep_for(kShutdownTime);
       return error;
     }
