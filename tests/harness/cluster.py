@@ -220,6 +220,13 @@ class Node:
     def raft(self):
         return self.info("raft")
 
+    def raft_if_up(self):
+        """Empty while the node starts or restarts. Asking answers() first would be a race."""
+        try:
+            return self.raft()
+        except (OSError, ConnectionLost):
+            return {}
+
     def sanitizer_report(self):
         """The beginning of a sanitizer's report in the log, if there is one."""
         try:
@@ -428,14 +435,7 @@ class Cluster:
     def wait_caught_up(self, node, seconds=30):
         """Waits until `node` has applied all that the leader has applied at the time of this call."""
         goal = int(self.wait_leader().raft()["raft_applied_index"])
-
-        def caught_up():
-            try:
-                return int(node.raft()["raft_applied_index"]) >= goal
-            except (OSError, ConnectionLost):
-                return False
-
-        until(caught_up, seconds, f"{node} applies index {goal}")
+        until(lambda: int(node.raft_if_up().get("raft_applied_index", -1)) >= goal, seconds, f"{node} applies index {goal}")
 
     def run_cli(self, *args, seconds=60):
         return subprocess.run(

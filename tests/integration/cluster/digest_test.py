@@ -71,7 +71,8 @@ class Digests(unittest.TestCase):
             pid = wrong.start().process.pid
             cluster.wait_all()
             written |= write(self, cluster, "later", 5)
-            until(lambda: wrong.answers() and digest_fields(wrong)["raft_digest_mismatches"] == "1", 30, "it is found")
+            # The node restarts itself at any moment, so it is asked nothing until then.
+            until(lambda: "This node has restarted itself" in log_of(wrong), 30, "it is found")
             cluster.wait_all()
             self.assertEqual(wrong.process.pid, pid, "the process starts itself again")
             self.assert_everybody_tells(cluster, wrong)

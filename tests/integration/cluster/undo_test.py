@@ -65,7 +65,7 @@ class Undo(unittest.TestCase):
         leader.pause()
         for node in others:
             node.start()
-        until(lambda: any(node.answers() and node.raft()["raft_role"] == "leader" for node in others), 30, "another leads")
+        until(lambda: any(node.raft_if_up().get("raft_role") == "leader" for node in others), 30, "another leads")
         leader.resume()
         cluster.wait_compared(30)
         # Keys may expire between the reads of two nodes.
