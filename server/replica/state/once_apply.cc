@@ -75,8 +75,7 @@ std::string once_verdict_error(const OnceCall& call, const OnceTable::Answer& an
     case Verdict::kTooManyGaps:
       return fmt::format(
           "SEQGAPS command {} of session {} is not executed: its client has left out more than {} "
-          "ranges of numbers, or the sessions together take --sessions_bytes_max; send those, or "
-          "say "
+          "ranges of numbers, or --sessions_bytes_max has no room for more; send those, or say "
           "with ACK that they won't come",
           call.sequence, call.session, OnceTable::kGapsMax);
     default:

@@ -206,6 +206,7 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
     table.by_expiry_.insert(expiry_key_of(*at));
     if (!at->second.replies.empty()) table.sessions_with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
+    table.gap_count_ += at->second.gaps.size();
     ++table.counts_by_owner_[at->second.owner];
   }
   if (reader.failed()) return damaged_sessions_error("it is cut off");

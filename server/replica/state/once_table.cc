@@ -18,6 +18,10 @@ constexpr size_t kSessionBytes = 320;
 constexpr size_t kReplyBytes = 128;
 constexpr size_t kGapBytes = 64;
 
+// A session may always have this many gaps. Further ones may take half of the table: unlike
+// replies they can't be dropped, so one client could otherwise leave no room for other sessions.
+constexpr size_t kGapsGuaranteed = 16;
+
 // How many cached replies one command may drop to make room. Dropping blocks every replica's loop.
 constexpr size_t kRepliesDroppedPerCommandMax = 1000;
 
@@ -109,6 +113,7 @@ void OnceTable::link(Sessions::node_type node) {
   by_expiry_.insert(expiry_key_of(session));
   if (!session.second.replies.empty()) sessions_with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
+  gap_count_ += session.second.gaps.size();
   ++counts_by_owner_[session.second.owner];
 }
 
@@ -116,6 +121,7 @@ OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   by_expiry_.erase(expiry_key_of(*at));
   sessions_with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
+  gap_count_ -= at->second.gaps.size();
   if (--counts_by_owner_[at->second.owner] == 0) counts_by_owner_.erase(at->second.owner);
   return sessions_.extract(at);
 }
@@ -172,6 +178,12 @@ bool OnceTable::make_room(size_t more) {
   return before - bytes_ >= more;
 }
 
+bool OnceTable::make_room_for_gap(const OnceSession& session) {
+  const bool gaps_take_half = bytes_max_ != 0 && gap_count_ * kGapBytes >= bytes_max_ / 2;
+  return session.gaps.size() < (gaps_take_half ? kGapsGuaranteed : kGapsMax) &&
+         make_room(kGapBytes);
+}
+
 // --- commands ------------------------------------------------------------------------------------
 
 bool OnceTable::is_duplicate(uint64_t id, uint64_t sequence) const {
@@ -195,8 +207,7 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
   if (sequence < session.acked) {
     answer.verdict = Verdict::kAcked;
   } else if (!session.was_executed(sequence)) {
-    const bool fits =
-        !session.leaves_gap(sequence) || (session.gaps.size() < kGapsMax && make_room(kGapBytes));
+    const bool fits = !session.leaves_gap(sequence) || make_room_for_gap(session);
     answer.verdict = fits ? Verdict::kFresh : Verdict::kTooManyGaps;
   } else if (const auto kept = session.by_sequence.find(sequence);
              kept != session.by_sequence.end()) {
@@ -249,21 +260,26 @@ void OnceTable::mark_executed(SessionEntry& numbered, uint64_t sequence) {
 }
 
 void OnceTable::add_gap(SessionEntry& session, uint64_t first, uint64_t last) {
-  session.second.gaps.emplace(first, last);
-  bytes_ += kGapBytes;
-  data::record_undo(undo_, 0, [this, &session, first] {
-    session.second.gaps.erase(first);
-    bytes_ -= kGapBytes;
-  });
+  insert_gap(session.second, first, last);
+  data::record_undo(undo_, 0, [this, &session, first] { take_gap(session.second, first); });
 }
 
 void OnceTable::remove_gap(SessionEntry& session, uint64_t first) {
-  const uint64_t last = session.second.gaps.extract(first).mapped();
+  const uint64_t last = take_gap(session.second, first);
+  data::record_undo(undo_, 0,
+                    [this, &session, first, last] { insert_gap(session.second, first, last); });
+}
+
+void OnceTable::insert_gap(OnceSession& session, uint64_t first, uint64_t last) {
+  session.gaps.emplace(first, last);
+  bytes_ += kGapBytes;
+  ++gap_count_;
+}
+
+uint64_t OnceTable::take_gap(OnceSession& session, uint64_t first) {
   bytes_ -= kGapBytes;
-  data::record_undo(undo_, 0, [this, &session, first, last] {
-    session.second.gaps.emplace(first, last);
-    bytes_ += kGapBytes;
-  });
+  --gap_count_;
+  return session.gaps.extract(first).mapped();
 }
 
 // The client needs nothing below `lowest_needed` any more, so replies and gaps below that are

@@ -182,10 +182,13 @@ class OnceTable final : public storage::SnapshotPart {
   void cache_reply(SessionEntry& session, uint64_t sequence, std::string reply);
   void drop_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
   bool make_room(size_t more);
+  bool make_room_for_gap(const OnceSession& session);
   void add_gap(SessionEntry& session, uint64_t first, uint64_t last);
   void remove_gap(SessionEntry& session, uint64_t first);
   void save_counters_for_undo(SessionEntry& session);
-  // These four change sessions and cached replies without a record in the undo log.
+  // These change sessions, gaps and cached replies without a record in the undo log.
+  void insert_gap(OnceSession& session, uint64_t first, uint64_t last);
+  uint64_t take_gap(OnceSession& session, uint64_t first);  // returns its last number
   void link(Sessions::node_type session);
   Sessions::node_type unlink(Sessions::iterator at);
   void insert_reply(SessionEntry& session, std::list<CachedReply>::iterator before,
@@ -203,6 +206,7 @@ class OnceTable final : public storage::SnapshotPart {
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
+  size_t gap_count_ = 0;  // of all sessions
   data::UndoLog* undo_ = nullptr;
 
   // A snapshot scan writes the sessions up to scan_last_id_, in the order of their numbers. Those

@@ -305,6 +305,15 @@ TEST_F(OnceUnderMemoryLimit, NumbersAreLeftOutOnlyAsLongAsThatCanBeRemembered) {
   EXPECT_TRUE(execute(id, 1)) << "which leaves none";
 }
 
+TEST_F(OnceUnderMemoryLimit, TheGapsOfOneClientLeaveRoomForOtherSessions) {
+  opening.table_bytes_max = 20'000;
+  const uint64_t hostile = open();
+  for (uint64_t sequence = 2; execute(hostile, sequence);) sequence += 2;
+  const auto other = table.open(opening, now);
+  ASSERT_TRUE(other);
+  EXPECT_TRUE(execute(*other, 2)) << "which leaves a gap";
+}
+
 TEST_F(OnceUnderMemoryLimit, ALoweredLimitIsReachedStepByStepAndNewRepliesAreKeptMeanwhile) {
   opening.table_bytes_max = 10 << 20;
   opening.replies_max = 100'000;
