@@ -41,15 +41,19 @@ class MigrationTestCase(ClusterTestCase):
         self.source = Source(self, cluster=cluster, config=config)
         return self.source.servers[0]
 
-    def start_redis_6(self):
-        """A copy of Debian's program that claims to be one."""
-        version = re.search(rb"redis_version:(\S+)", self.start_source().call("INFO"))[1]
+    def start_patched_source(self, old, new):
+        """A copy of Debian's program, in which one C string is replaced by another of the same length."""
         code = pathlib.Path(shutil.which("redis-server") or shutil.which("redis-check-rdb")).read_bytes()
         program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "redis-server")
-        program.write_bytes(code.replace(version + b"\0", b"6" + version[1:] + b"\0"))
+        program.write_bytes(code.replace(old + b"\0", new + b"\0"))
         program.chmod(0o700)
         self.source = Source(self, str(program))
         return self.source.servers[0]
+
+    def start_redis_6(self):
+        """It only claims to be one."""
+        version = re.search(rb"redis_version:(\S+)", self.start_source().call("INFO"))[1]
+        return self.start_patched_source(version, b"6" + version[1:])
 
     def migrate(self, *flags):
         return Migrate(self, self.cluster, "--from", self.source.address, *flags)

@@ -65,6 +65,17 @@ class ByValue(migration_test.MigrationTestCase):
         self.send(self.start(config="rename-command MOVE NEWMOVE\n"), "SET k 1, NEWMOVE k 1")
         self.assertNotIn("Compared all", self.cut_over())
 
+    def test_an_unknown_command_reaches_another_database(self):
+        theirs = self.start_patched_source(b"copy", b"twin")
+        self.migrate().wait_following()
+        self.assertEqual(self.send(theirs, "SET k 1, TWIN k far DB 1"), ["OK", 1])
+        self.assertIn("Compared all", self.cut_over())
+
+    def test_keys_are_copied_by_value_while_the_source_is_above_maxmemory(self):
+        theirs = self.start()
+        self.send(theirs, "ACL SETUSER default -dump, NEWINCR n 5, CONFIG SET maxmemory 1, ACL SETUSER default +dump")
+        self.running.wait(lambda: self.ours.call("GET", "n") == b"5", "the key has arrived")
+
     def test_a_key_that_is_skipped_by_name_is_not_dumped_after_each_write(self):
         theirs = self.start_source()
         theirs.call("RPUSH", "huge", 1)

@@ -258,7 +258,9 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
     if (progress.needs_comparison) return std::nullopt;
     const auto keys = source_.keys_of(words);
     // A script, which Redis 6 may send, can use keys that it does not declare.
-    if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"})) {
+    if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"}) ||
+        (source_.may_name_database(words[0]) &&
+         !is_any_of(source_.usual_name(words[0]), {"MOVE", "COPY"}))) {
       migration_.require_comparison(keys ? "the keys of the write " +
                                                storage::printable_key(words[0]) + " are not known"
                                          : keys.error());
@@ -353,7 +355,8 @@ OrError<> StreamApplier::commit_values() {
   for (; !values_.empty() && values_.front().dump.offset <= position().offset;
        values_.pop_front()) {
     const auto& [key, dump] = values_.front();
-    // After a failover of the source, the same offset may stand for other writes.
+    // After a failover of the source, the same offset may stand for other writes. The key stays
+    // stale then, and is dumped again.
     if (dump.replication_id != position().id || dump.offset != position().offset) continue;
     // The key may have been flushed, or moved to another database.
     if (!position().stale.contains(key)) continue;

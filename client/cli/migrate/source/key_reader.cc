@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <ranges>
 
 namespace raftkv::client {
 namespace {
@@ -34,15 +35,25 @@ std::optional<std::string> store_destination(std::string_view name,
   return key;
 }
 
+// Searches a reply to COMMAND DOCS for an argument such as "db" or "destination-db".
+bool has_database_argument(const Reply& docs) {
+  const std::vector<Reply>& parts = docs.elements;
+  for (size_t i = 0; i + 1 < parts.size(); i += 2) {
+    if (parts[i].text != "name") continue;
+    for (const auto part : std::views::split(parts[i + 1].text, '-')) {
+      const std::string_view word(part);
+      if (word.starts_with("db") || word.ends_with("db") || word == "database") return true;
+    }
+  }
+  return std::ranges::any_of(parts, has_database_argument);
+}
+
 }  // namespace
 
 OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     const std::vector<std::string>& command) {
-  if (const std::string name = lowercase(command[0]); !usual_names_.contains(name)) {
-    const auto info = ask({"COMMAND", "INFO", name});
-    if (!info) return std::unexpected(info.error());
-    const bool known = !info->elements.empty() && !info->elements[0].elements.empty();
-    usual_names_[name] = known ? info->elements[0].elements[0].text : name;
+  if (auto described = describe(lowercase(command[0])); !described) {
+    return std::unexpected(described.error());
   }
   if (auto destination = store_destination(usual_name(command[0]), command)) {
     return std::vector<KeyArgument>{{command[1], /*read_only=*/true}, {*std::move(destination)}};
@@ -81,7 +92,23 @@ OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
 }
 
 std::string_view KeyReader::usual_name(const std::string& name) const {
-  return usual_names_.at(lowercase(name));
+  return commands_.at(lowercase(name)).usual_name;
+}
+
+bool KeyReader::may_name_database(const std::string& name) const {
+  return commands_.at(lowercase(name)).may_name_database;
+}
+
+OrError<> KeyReader::describe(const std::string& name) {
+  if (commands_.contains(name)) return {};
+  const auto info = ask({"COMMAND", "INFO", name});
+  if (!info) return without_value(info);
+  const auto docs = ask({"COMMAND", "DOCS", name});
+  if (!docs) return without_value(docs);
+  const bool known = !info->elements.empty() && !info->elements[0].elements.empty();
+  commands_[name] = {known ? info->elements[0].elements[0].text : name,
+                     has_database_argument(*docs)};
+  return {};
 }
 
 OrError<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,

@@ -28,6 +28,8 @@ class KeyReader {
   OrError<std::vector<KeyArgument>> keys_of(const std::vector<std::string>& command);
   // The usual name of a command that keys_of() has got: rename-command may have given it another.
   std::string_view usual_name(const std::string& name) const;
+  // For such a command: whether the server documents an argument of it that names a database.
+  bool may_name_database(const std::string& name) const;
   // RedisSource::dump_some(), with offsets.
   OrError<std::vector<RedisSource::Dump>> dump_some(uint32_t database, RedisSource::Keys keys);
 
@@ -39,6 +41,12 @@ class KeyReader {
     int64_t step = 0;
   };
 
+  struct Command {
+    std::string usual_name;
+    bool may_name_database = false;
+  };
+
+  OrError<> describe(const std::string& name);
   OrError<> connect();
   OrError<Reply> ask(const std::vector<std::string>& command);
   void add_ranges(const Reply& commands);
@@ -48,7 +56,7 @@ class KeyReader {
   bool has_ranges_ = false;
   // By "set" or "xgroup|create". Most writes are here, and so need no round trip.
   std::map<std::string, KeyRange> ranges_;
-  std::map<std::string, std::string> usual_names_;  // by the name in lower case
+  std::map<std::string, Command> commands_;  // by the name in lower case
 };
 
 }  // namespace raftkv::client

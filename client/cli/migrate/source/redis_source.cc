@@ -14,8 +14,6 @@ std::string_view advice_for_source(std::string_view command, std::string_view re
     return " (its password comes from --from_password_file or RAFTKV_FROM_PASSWORD)";
   }
   if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
-  // Redis 7.0 refuses even a transaction of reads then.
-  if (refusal.starts_with("OOM ")) return " (raise maxmemory of the source)";
   if (refusal.starts_with("MOVED") || refusal.starts_with("ASK")) {
     return " (move no slots during a migration)";
   }
@@ -126,40 +124,40 @@ OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool w
   size_t count = 0;
   for (int64_t bytes = 0; count < sizes->size() && bytes < kBytesMax; ++count) {
     bytes += (*sizes)[count].integer;
-    // Redis 7.0 refuses transactions while it is above maxmemory, and only an offset needs one.
-    if (with_offsets) queue({"MULTI"});
+    // No transaction, which Redis 7.0 refuses while it is above maxmemory. A server nearly always
+    // runs a pipeline without a break, and equal offsets before and after a key prove that.
+    if (with_offsets && count == 0) queue({"INFO", "replication"});
     queue({"DUMP", keys[count]});
     queue({expiry_command(), keys[count]});
     queue({"TIME"});
-    if (!with_offsets) continue;
-    queue({"INFO", "replication"});
-    queue({"EXEC"});
+    if (with_offsets) queue({"INFO", "replication"});
   }
   std::vector<Dump> dumps;
+  OrError<Position> before = with_offsets ? receive_position() : Position();
+  if (!before) return std::unexpected(before.error());
   while (dumps.size() < count) {
-    auto next = receive_dump(with_offsets);
+    auto next = receive_dump();
     if (!next) return std::unexpected(next.error());
     dumps.push_back(*std::move(next));
+    if (!with_offsets) continue;
+    const OrError<Position> after = receive_position();
+    if (!after) return std::unexpected(after.error());
+    dumps.back().offset = after->second;
+    if (*after == *before) dumps.back().replication_id = after->first;
+    *before = *after;
   }
   return dumps;
 }
 
-OrError<RedisSource::Dump> RedisSource::receive_dump(bool with_offset) {
-  std::vector<const char*> commands = {"DUMP", expiry_command(), "TIME"};
-  if (with_offset) commands = {"MULTI", "DUMP", expiry_command(), "TIME", "INFO", "EXEC"};
+OrError<RedisSource::Dump> RedisSource::receive_dump() {
   std::vector<Reply> replies;
-  for (const char* command : commands) {
+  for (const char* command : {"DUMP", expiry_command(), "TIME"}) {
     auto reply = reply_to(command);
     if (!reply) return std::unexpected(reply.error());
     replies.push_back(*std::move(reply));
   }
-  if (with_offset) replies = std::exchange(replies.back().elements, {});
-  for (const Reply& reply : replies) {
-    if (reply.is_error()) return error("can't dump a key: " + reply.text);
-  }
-  const auto time_ms =
-      replies.size() == (with_offset ? 4 : 3) ? source_time_ms(replies[2]) : std::nullopt;
-  if (!time_ms) return error("does not answer TIME or EXEC as Redis does");
+  const auto time_ms = source_time_ms(replies[2]);
+  if (!time_ms) return error("does not answer TIME as Redis does");
   constexpr int64_t kNoTtl = -1;
   constexpr int64_t kNoKey = -2;
   const int64_t expiry = replies[1].integer;
@@ -168,15 +166,19 @@ OrError<RedisSource::Dump> RedisSource::receive_dump(bool with_offset) {
   if (!result.payload.empty() && expiry != kNoTtl) {
     result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
   }
-  if (!with_offset) return result;
-  const InfoText replication(replies[3].text);
+  return result;
+}
+
+OrError<RedisSource::Position> RedisSource::receive_position() {
+  const auto reply = reply_to("INFO");
+  if (!reply) return std::unexpected(reply.error());
+  const InfoText replication(reply->text);
   // A replica hides an expired key, which its primary may still make persistent.
   if (replication.text("role") == "slave") {
     return error("has become a replica: run raftkv-cli migrate with its primary");
   }
-  result.replication_id = replication.text("master_replid");
-  result.offset = replication.number("master_repl_offset").value_or(0);
-  return result;
+  return Position(replication.text("master_replid"),
+                  replication.number("master_repl_offset").value_or(0));
 }
 
 OrError<Reply> RedisSource::receive() {

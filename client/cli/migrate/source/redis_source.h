@@ -42,7 +42,7 @@ class RedisSource {
     std::string payload;  // empty: there is no such key
     std::optional<int64_t> expiry_ms;
     // Only from dump_some() `with_offsets`: the value is the result of exactly the writes up to
-    // this position of the replication stream.
+    // this position of the replication stream. The id is empty if a write came in between.
     std::string replication_id{};
     uint64_t offset = 0;
   };
@@ -77,10 +77,13 @@ class RedisSource {
   std::unexpected<std::string> error(std::string_view predicate) const;
 
  private:
+  using Position = std::pair<std::string, uint64_t>;  // replication id and offset
+
   RedisSource(Options options, Connection connection);
 
   OrError<> read_info();
-  OrError<Dump> receive_dump(bool with_offset);
+  OrError<Dump> receive_dump();
+  OrError<Position> receive_position();
   void queue(const std::vector<std::string>& args) { connection_.append(args); }
   OrError<Reply> receive();
   OrError<std::vector<Reply>> receive(size_t count);
