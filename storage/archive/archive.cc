@@ -265,6 +265,9 @@ std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& sna
   const auto file = open_snapshot_file(snapshot.path);
   if (!file) return std::unexpected(file.error());
   auto header = verify_snapshot(**file, snapshot.id, cluster_id);
+  if (!header && header.error().code == ErrorCode::kUnsupportedFormat && !is_undamaged(**file)) {
+    header.error().code = ErrorCode::kCorruption;
+  }
   if (!header) return unusable_file_error(snapshot.path, header.error());
   return header;
 }

@@ -199,9 +199,8 @@ void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
                               std::string intact_name) {
   std::string text = archive_.files->with_stored_names(error.text);
   const std::string name = name_of(path);
-  // After any other error the file may be intact.
-  if (error.code == ErrorCode::kCorruption || error.code == ErrorCode::kRefused ||
-      error.code == ErrorCode::kUnsupportedFormat) {
+  // After any other error the file may be intact, for example if a newer release has written it.
+  if (error.code == ErrorCode::kCorruption || error.code == ErrorCode::kRefused) {
     const bool usable = !intact_name.empty() && !known_.contains(intact_name);
     const std::string to = usable ? std::move(intact_name) : name + std::string(kDamagedSuffix);
     const auto renamed = archive_.files->location().rename(name, to);

@@ -346,6 +346,7 @@ class Recovery(ChartTest):
 
     def test_a_lost_quorum_keeps_every_entry_of_the_survivor(self):
         self.assertIn("needs no recovery", self.follow_page("Go on with one node", check=False))
+        self.assertIn("can't be asked", self.follow_page("Go on with one node", {"--set ": "--set auth.user=nobody,"}, check=False))
         self.pause_until_replicated()
         delete_with_volumes(0, 1)
         run("kubectl", "delete", "pod", "raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed

@@ -13,6 +13,9 @@
 
 namespace raftkv::client {
 
+// The default of BackupPlan::max_age without `follow`: a nightly backup may be two hours late.
+inline constexpr std::chrono::seconds kNightlyMaxAge = std::chrono::hours(26);
+
 struct BackupPlan {
   std::vector<Address> nodes;
   storage::Location location;  // has a folder for each cluster
@@ -21,7 +24,7 @@ struct BackupPlan {
   std::chrono::seconds snapshot_every{0};      // only with `follow`
   std::chrono::seconds reread_every{0};        // see ArchiveKeeper::Options
   std::chrono::seconds max_age{0};             // after which the cluster warns; 0: never
-  bool max_age_is_default = false;             // then a limit that the location has already stays
+  bool max_age_is_default = false;             // see max_age_to_record()
   std::optional<std::chrono::seconds> keep{};  // nothing: no file is ever removed
   std::chrono::milliseconds retry_timeout{0};  // without `follow`: how long to retry after errors
   std::chrono::seconds snapshot_time_max{0};

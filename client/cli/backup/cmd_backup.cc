@@ -102,8 +102,10 @@ class BackupCommand : public CliCommand {
     plan.reread_every = read.age("reread_every", reread_every_, remote ? "24h" : "1h");
     if (!keep_.empty()) plan.keep = read.age("keep", keep_);
     plan.max_age_is_default = max_age_.empty();
-    if (max_age_ != "none") {
-      plan.max_age = read.age("max_age", max_age_, follow_ ? kFollowMaxAge : "26h");
+    if (max_age_.empty() && !follow_) {
+      plan.max_age = kNightlyMaxAge;
+    } else if (max_age_ != "none") {
+      plan.max_age = read.age("max_age", max_age_, kFollowMaxAge);
     }
     if (read.failed(console, "backup")) return kExitUsage;
     const auto outcome = execute(console, std::move(plan));

@@ -124,13 +124,18 @@ class BackupVerifyCommand : public CliCommand {
     const std::string folder = archive_name(*leader);
     if (folder.empty()) return std::unexpected("this cluster has never had a backup");
     if (location.name() == folder) location = location.parent();
+    const std::string where = location.canonical_text();
+    const bool known = recorded_max_ages(*leader).contains(where);
+    if (!known) {
+      console.err(
+          fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
+      digest_wait_s_ = 0;  // no archiver writes there
+    }
     nlohmann::json result = restore_with_digest(console, location / folder);
     std::string problem = result.value("error", "");
     if (problem.empty() && result.at("compared_index") == 0) {
       problem = "the archive has no digest after its newest snapshot; does raftkv-cli backup run?";
     }
-    const std::string where = location.canonical_text();
-    const bool known = recorded_max_ages(*leader).contains(where);
     leader = find_leader(probe, timeout);
     if (leader && archive_name(*leader) != folder)
       return std::unexpected("the cluster was replaced");
@@ -161,9 +166,6 @@ class BackupVerifyCommand : public CliCommand {
                         : "the archive restores, but the cluster can't record that: " +
                               reply.error().text;
       }
-    } else {
-      console.err(
-          fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
     }
     if (!problem.empty()) return std::unexpected(problem);
     for (const std::string warning : result.at("warnings"))

@@ -309,7 +309,8 @@ void Destination::remove_old_files(CheckOutcome& outcome) {
 
 std::chrono::seconds max_age_to_record(const BackupPlan& plan, const NodeStatus& leader) {
   const std::chrono::seconds recorded = recorded_max_ages(leader)[plan.location.canonical_text()];
-  return plan.max_age_is_default && recorded != 0s ? recorded : plan.max_age;
+  const bool stays = plan.max_age_is_default && recorded != 0s && recorded != kNightlyMaxAge;
+  return stays ? recorded : plan.max_age;
 }
 
 void Destination::report(CheckOutcome& outcome) {

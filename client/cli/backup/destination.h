@@ -136,8 +136,9 @@ class Destination {
   std::future<CheckOutcome> check_;
 };
 
-// The limit that `leader` is to record for the location of `plan`. A default replaces no limit:
-// otherwise one backup by hand would hide for a day that the archiver has died.
+// The limit that `leader` is to record for the location of `plan`. A default replaces no limit
+// but kNightlyMaxAge. So a backup by hand, before or after the archiver's start, does not hide for
+// a day that the archiver has died.
 std::chrono::seconds max_age_to_record(const BackupPlan& plan, const NodeStatus& leader);
 
 }  // namespace raftkv::client

@@ -53,6 +53,9 @@ std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& sta
       error = source.error();
     } else if (source->extent_.last == 0) {
       error = source_error(node->address, "it has no data yet").error();
+    } else if (source->extent_.last + 1 < wanted && status.leader() == nullptr) {
+      error =
+          source_error(node->address, "it is behind the archive, and no leader is known").error();
     } else if (source->extent_.last + 1 < wanted) {
       error.text = fmt::format(
           "the log of {} ends at index {}, before the archive. If all nodes were set back to an "

@@ -11,6 +11,7 @@ import unittest.mock
 from tests.harness.archiver import Archiver, archive_in, backup_age, backup_warning, offline, online
 from tests.harness.cluster import Cluster, main, until
 from tests.harness.rdb_payloads import crc64
+from tests.integration.cluster.digest_test import alter
 from tests.integration.storage.backup_test import Case, files_of, write
 
 FAST = ("--interval", "1s")
@@ -56,6 +57,15 @@ class Health(Case):
                 self.assertRegex(archiver.told(), r"can't be used.*it is now snapshot-\S+\.damaged")
             self.assertTrue(offline("backup", "list", self.archive)["ok"])
 
+    def test_a_snapshot_of_a_newer_release_is_not_called_damaged(self):
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            (newer,) = snapshots(self.archive)
+            alter(newer, b"raftkv-hash-seed", b"raftkv-new-field")
+            write(cluster.nodes[0], "SET a 1")
+            self.backup(cluster)
+            self.assertIn(newer, snapshots(self.archive))
+
     def test_the_archiver_reports_a_full_disk_and_goes_on_without_a_gap(self):
         os.mkdir(self.archive)
         if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128k", "tmpfs", self.archive], capture_output=True).returncode != 0:
@@ -87,12 +97,14 @@ class Health(Case):
             self.assertTrue(online(cluster, "backup", "end", self.archive)["ok"])
             self.assertEqual(backup_warning(cluster), "")
 
-    def test_a_backup_changes_an_existing_limit_only_on_request(self):
+    def test_a_default_replaces_no_limit_but_that_of_a_nightly_backup(self):
         with Cluster(1) as cluster:
             self.assertEqual(cluster.call("RAFT.BACKUP", "EXPECT", self.archive, 300), "OK")
             for flags, limit in (((), 300), (("--max_age", "2h"), 7200), (("--max_age", "none"), 0), ((), 26 * 3600)):
                 self.backup(cluster, *flags)
                 self.assertIn(f",max_age={limit},", cluster.nodes[0].raft()["raft_backup0"])
+            with Archiver(cluster, self.archive, *FAST):
+                until(lambda: ",max_age=300," in cluster.nodes[0].raft()["raft_backup0"], 20, "the limit is that of --follow")
 
     def test_the_records_outlast_a_failover_a_snapshot_and_a_restart(self):
         with Cluster(3) as cluster:

@@ -23,7 +23,13 @@ cluster_of() {
 [ -n "$OLD_CLUSTER" ] || exit 0
 for number in $(seq 0 $((REPLICAS - 1))); do
   probe "$NAME-$number" /readyz || continue
-  cluster_of "$NAME-$number.$PODS_DOMAIN:7001" | grep -qx "$OLD_CLUSTER" || exit 0
+  running="$(cluster_of "$NAME-$number.$PODS_DOMAIN:7001")"
+  if [ -z "$running" ]; then
+    echo "$NAME-$number serves clients, and can't be asked for its cluster, so that may be $OLD_CLUSTER. Correct the login" \
+      "in auth, or clear the values under recovery." >&2
+    exit 1
+  fi
+  echo "$running" | grep -qx "$OLD_CLUSTER" || exit 0
   echo "Cluster $OLD_CLUSTER has a quorum, so it needs no recovery. To replace it by a backup, uninstall the release first." >&2
   exit 1
 done
