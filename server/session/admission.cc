@@ -102,6 +102,11 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
   verdict.needs = needs_of(
       *unwrap(spec, args).spec,
       spec.runs_script() && script_is_read(spec, args, replica_.state(), is_queued(client, spec)));
+  // Outside of a transaction the script checks that itself, and need not be looked up here.
+  if (spec.runs_script() && is_queued(client, spec) &&
+      script_needs_memory(spec, args, replica_.state())) {
+    verdict.needs |= kNeedsMemory;
+  }
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);

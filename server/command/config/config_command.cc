@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 #include <set>
 
 #include "server/command/args/glob.h"
@@ -37,7 +38,7 @@ constexpr FixedSetting kFixedSettings[] = {
     {"acl-pubsub-default", "resetchannels"},
     {"daemonize", "no"},
     {"supervised", "no"},
-    {"activedefrag", "no"},
+    {"activedefrag", "yes"},
     {"timeout", "0"},
     {"maxclients", "10000"},
     {"proto-max-bulk-len", "536870912"},
@@ -48,24 +49,31 @@ constexpr FixedSetting kFixedSettings[] = {
 // of the node that the client means, so that port neither lists it nor sets it.
 constexpr char kPerNodeSetting[] = "leader_priority";
 
-// Programs ask for less durability than they get here, to save time. That succeeds without effect.
-// Returns Redis's reason if `value` is not valid for the setting, and nothing if the setting is not
-// about durability.
-std::optional<std::string_view> check_durability_setting(std::string_view name,
-                                                         std::string_view value) {
+// True for pairs of seconds and changes.
+bool is_save_schedule(std::string_view value) {
+  size_t count = 0;
+  for (const auto word : std::views::split(value, ' ')) {
+    const int64_t least = count++ % 2 == 0 ? 1 : 0;
+    if (parse_integer(std::string_view(word)).value_or(-1) < least) return false;
+  }
+  return count % 2 == 0;
+}
+
+// Programs turn durability or defragmentation off, to save time. That succeeds without effect.
+// Returns Redis's reason if `value` is not valid for such a setting, and nothing for any other one.
+std::optional<std::string_view> check_ignored_setting(std::string_view name,
+                                                      std::string_view value) {
   const auto is = [value](std::string_view word) { return same_word(value, word); };
-  if (name == "appendonly") return is("yes") || is("no") ? "" : "argument must be 'yes' or 'no'";
+  if (name == "appendonly" || name == "activedefrag") {
+    return is("yes") || is("no") ? "" : "argument must be 'yes' or 'no'";
+  }
   if (name == "appendfsync") {
     return is("everysec") || is("always") || is("no")
                ? ""
                : "argument(s) must be one of the following: everysec, always, no";
   }
   if (name != "save") return std::nullopt;
-  // Pairs of seconds and changes.
-  const bool numbers = value.find_first_not_of("0123456789 ") == std::string_view::npos;
-  return numbers && (value.empty() || std::ranges::count(value, ' ') % 2 == 1)
-             ? ""
-             : "Invalid save parameters";
+  return is_save_schedule(value) ? "" : "Invalid save parameters";
 }
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
@@ -83,7 +91,7 @@ std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& 
     if (!named.insert(name).second) {
       return std::unexpected(config_set_failure(name, "duplicate parameter"));
     }
-    if (const auto problem = check_durability_setting(name, pairs[i + 1])) {
+    if (const auto problem = check_ignored_setting(name, pairs[i + 1])) {
       if (!problem->empty()) return std::unexpected(config_set_failure(name, *problem));
       continue;
     }

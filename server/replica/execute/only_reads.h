@@ -18,6 +18,9 @@ inline bool only_reads(const CommandSpec& spec, Args args) {
 // library changes. False for an unknown script.
 bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& state);
 
+// For such a command: whether its flags forbid it to start while the data exceed `maxmemory`.
+bool script_needs_memory(const CommandSpec& spec, Args args, const StateMachine& state);
+
 // True if this call of a script runs as a read: also on a follower, and while writes can't commit.
 // `queued`: it runs later, in a transaction. By then a function may have other flags.
 bool script_is_read(const CommandSpec& spec, Args args, const StateMachine& state, bool queued);

@@ -25,6 +25,7 @@ def forms_of(call):
     yield [["MULTI"], call, ["EXEC"]]
     yield [["MULTI"], ["DEL", "absent"], call, ["PING"], ["EXEC"]]
     yield from ([["EVAL", head + SCRIPT, 0, *call]] for head in HEADS)
+    yield from ([["MULTI"], ["EVAL", head + SCRIPT, 0, *call], ["EXEC"]] for head in HEADS)
 
 
 def refusals(server, commands):

@@ -86,6 +86,7 @@ ZDIFF 2 y z AGGREGATE COUNT
 CONFIG SET appendonly maybe
 CONFIG SET appendfsync never
 CONFIG SET save 60
+CONFIG SET save "0 1"
 CONFIG SET save "a b"
 CONFIG SET appendonly no appendfsync everysec
 SET n inf

@@ -88,6 +88,9 @@ TEST(ConfigSet, AcceptsLessDurabilityWithoutEffect) {
       world.run({"CONFIG", "SET", "appendonly", "no", "save", "60 1", "appendfsync", "everysec"}),
       "+OK\r\n");
   EXPECT_EQ(world.run({"CONFIG", "GET", "appendonly"}), "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
+  EXPECT_EQ(world.run({"CONFIG", "SET", "activedefrag", "no"}), "+OK\r\n");
+  EXPECT_TRUE(world.run({"CONFIG", "GET", "activedefrag"}).ends_with("yes\r\n"));
+  EXPECT_TRUE(world.run({"CONFIG", "SET", "save", "0 1"}).starts_with("-ERR CONFIG SET failed"));
   for (const char* name : {"appendonly", "save", "appendfsync"}) {
     EXPECT_TRUE(world.run({"CONFIG", "SET", name, "60"}).starts_with("-ERR CONFIG SET failed"));
   }
