@@ -93,6 +93,13 @@ void ReplicaEnvironment::messages_lost(raft::NodeId from, size_t subscribers) {
                   from, subscribers));
 }
 
+void ReplicaEnvironment::command_timed_out(const ClientState& client) {
+  events_.report(Severity::kWarning, "data",
+                 fmt::format("A command of the client {} was stopped after --main_thread_busy_ms, "
+                             "and has changed nothing.",
+                             acl::Audit::client_label(client)));
+}
+
 void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;

@@ -76,6 +76,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
   void log_poison_recovery(const std::string& what) override;
   void log_external_replica(bool warning, const std::string& what) override;
   void messages_lost(raft::NodeId from, size_t subscribers) override;
+  void command_timed_out(const ClientState& client) override;
   void log_script_message(int level, std::string_view text) override;
 
  private:

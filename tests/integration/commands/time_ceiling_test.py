@@ -42,6 +42,8 @@ class TimeCeiling(unittest.TestCase):
         term = node.raft()["raft_term"]
         with node.connect(20 * TIME_FACTOR) as connection:
             reply = connection.pipeline([("READONLY",), *commands])[-1]
+            client = "%s:%d" % connection.socket.getsockname()
+        self.assertIn(f"A command of the client {client} was stopped", node.log_tail())
         self.assertIsInstance(reply, ErrorReply)
         self.assertIn(STOPPED, str(reply))
         self.assertEqual(self.leader.call("EXISTS", "out"), 0)
