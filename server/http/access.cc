@@ -137,6 +137,10 @@ std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const Stan
              .password_hash = acl::hash_password(given->password)};
   }
   const acl::User* user = accounts.verify(login, request.from_loopback);
+  if (user == nullptr && login.proof == acl::Login::Proof::kPassword) {
+    *access.failed_logins = {access.failed_logins->count + 1, std::string(request.address),
+                             login.user};
+  }
   if (user != nullptr && !status_page_acl_denial(*user, /*shows_events=*/false))
     return std::nullopt;
   return ask_for_password(request);

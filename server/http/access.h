@@ -31,10 +31,18 @@ bool is_safe_from_dns_rebinding(std::string_view name);
 std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
                                          bool shows_events = false);
 
+// The failed logins that the main thread has yet to report.
+struct FailedLogins {
+  uint64_t count = 0;
+  std::string last_address;
+  std::string last_user;
+};
+
 // What the standby thread has instead of acl::Access, which belongs to the main thread.
 struct StandbyAccess {
   const acl::Accounts* accounts = nullptr;
   bool protected_mode = true;
+  FailedLogins* failed_logins = nullptr;
 };
 // Like the http_refusal() above, but for the standby thread: it reads only the members from
 // `cluster`, and writes nothing to the ACL log.

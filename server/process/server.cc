@@ -223,7 +223,7 @@ void Server::tick() {
   const ClusterStatus cluster = status_.monitor().cluster();
   watch_.on_members(cluster);
   yield_to_preferred_leader(cluster, now_us);
-  status_.record_readiness(host_);
+  status_.tick(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
   sampler_.sample_rates(stats_, now_us);
 }

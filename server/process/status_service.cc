@@ -72,12 +72,19 @@ void StatusService::set_tls(const TlsPortConfig& terms) {
   http_->set_tls(terms);
 }
 
-void StatusService::record_readiness(const Host& host) {
+void StatusService::tick(const Host& host) {
   const bool ready =
       std::ranges::all_of(ready_checks(host, process_, *monitor_), &ReadyCheck::passed);
-  const std::lock_guard lock(peer_loop_.lock());
+  std::unique_lock lock(peer_loop_.lock());
   was_ready_ = ready;
   last_report_ = monitor_->own();
+  const FailedLogins failed = std::exchange(failed_logins_, {});
+  lock.unlock();
+  if (failed.count == 0) return;
+  acl::Access& access = replica_->access();
+  access.audit().login_failed(failed.last_address,
+                              access.users().in_force().find(failed.last_user).get(),
+                              monotonic_clock_us(), failed.count);
 }
 
 bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
@@ -117,7 +124,8 @@ void StatusService::answer_as_standby() {
                         .stuck = core.main_thread_is_stuck(),
                         .was_ready = was_ready_,
                         .access = {.accounts = authentication_.standby_accounts(),
-                                   .protected_mode = config_.clients.protected_mode}};
+                                   .protected_mode = config_.clients.protected_mode,
+                                   .failed_logins = &failed_logins_}};
   if (busy.away_us < kHttpWaitUs) return;
   http_->answer([&](const HttpRequest& request) {
     return answer_while_busy(cluster_, core.node().status(), busy, request);

@@ -35,8 +35,9 @@ class StatusService {
   // Before the loops run: answers health checks in a thread, until the result is destroyed.
   std::jthread serve_during_import();
   void set_tls(const TlsPortConfig& terms);
-  // Call this twice a second. The standby answers /readyz from the last result.
-  void record_readiness(const Host& host);
+  // Call this twice a second. Records the readiness, from which the standby answers /readyz, and
+  // reports the logins that the standby has refused.
+  void tick(const Host& host);
   Monitor& monitor() { return *monitor_; }
   const Monitor& monitor() const { return *monitor_; }
   uint16_t port() const { return http_->port(); }  // 0: there is none
@@ -66,6 +67,7 @@ class StatusService {
 
   // Under the consensus lock.
   bool was_ready_ = false;
+  FailedLogins failed_logins_;
   NodeReport last_report_;
   uint64_t hang_reported_us_ = 0;
   std::unique_ptr<HttpServer> http_;

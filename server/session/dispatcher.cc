@@ -18,11 +18,6 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr char kUsersOutdatedError[] =
-    "TRYAGAIN this node may lack the latest changes of users, so it can't tell whether this "
-    "command "
-    "is permitted; wait until it has caught up, or log in as the operator";
-
 // True for the commands that a revoked user must not run on a node that is behind: those that
 // control the node or copy its files out. And for PUBLISH, whose subscribers may be revoked.
 bool needs_latest_users(const CommandSpec& spec) {
@@ -218,7 +213,7 @@ std::optional<Execution> Dispatcher::await_latest_users(const CommandSpec& spec,
     return std::nullopt;
   if (replica.monotonic_us() < context_.ticket.deadline_us())
     return context_.wait.begin(WaitReason::kReadIndex);
-  return reject({.error = kUsersOutdatedError, .spec = &spec}, args);
+  return reject({.error = std::string(acl::kUsersOutdated), .spec = &spec}, args);
 }
 
 // True if AUTH or HELLO has a wrong password, but this node may lack the latest ACL changes.

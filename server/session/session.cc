@@ -29,7 +29,7 @@ void Session::close() {
   RAFTKV_CHECK(!context_.replies.closed(), "a session was closed twice");
   // The delay has told the client that its password is wrong. To hang up must not hide that guess.
   if (context_.login_waits) {
-    context_.replica.access().audit().login_failed(state_, nullptr,
+    context_.replica.access().audit().login_failed(state_.address, nullptr,
                                                    context_.replica.monotonic_us());
   }
   context_.replies.close();

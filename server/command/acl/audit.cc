@@ -55,19 +55,30 @@ std::string Audit::client_label(const ClientState& client) {
 }
 
 bool Audit::record_migration(const ClientState& client, Args args, uint64_t now_us) {
-  if (now_us >= migration_interval_end_us_) {
-    migration_interval_end_us_ = now_us + kMigrationIntervalUs;
-    migration_routes_.clear();
-  }
-  std::set<std::string>& routes = migration_routes_[client.login.user];
-  std::string route = fmt::format("{} {} {}", split_address(client.address).host,
-                                  printable(args[1]), printable(args[2]));
-  if (routes.contains(route)) return true;
-  if (routes.size() == kMigrationRoutesMax) return false;
-  routes.insert(std::move(route));
   // The options that follow have passwords, and any number of keys.
   constexpr size_t kWordsBeforeOptions = 6;
-  command(describe(client, args.first(kWordsBeforeOptions)));
+  return record_route(client, printable(args[1]) + " " + printable(args[2]),
+                      args.first(kWordsBeforeOptions), now_us);
+}
+
+void Audit::record_read(const ClientState& client, Args args, uint64_t now_us) {
+  // A backup is not refused because of its user's other routes.
+  if (!record_route(client, lower_word(args[0]), args, now_us)) command(describe(client, args));
+}
+
+// Reports `words` if the route is new in this interval. False if the user has too many routes.
+bool Audit::record_route(const ClientState& client, std::string_view route, Args words,
+                         uint64_t now_us) {
+  if (now_us >= copy_interval_end_us_) {
+    copy_interval_end_us_ = now_us + kCopyIntervalUs;
+    routes_.clear();
+  }
+  std::set<std::string>& routes = routes_[client.login.user];
+  std::string whole = fmt::format("{} {}", split_address(client.address).host, route);
+  if (routes.contains(whole)) return true;
+  if (routes.size() == kRoutesMax) return false;
+  routes.insert(std::move(whole));
+  command(describe(client, words));
   return true;
 }
 
@@ -76,10 +87,11 @@ void Audit::operator_logged_in(const ClientState& client) const {
         fmt::format("The client {} has logged in with the operator's password.", client.address));
 }
 
-void Audit::login_failed(const ClientState& client, const User* user, uint64_t now_us) {
-  last_failure_ = fmt::format("The client {} has failed to log in as {}", client.address,
+void Audit::login_failed(const std::string& address, const User* user, uint64_t now_us,
+                         uint64_t count) {
+  last_failure_ = fmt::format("The client {} has failed to log in as {}", address,
                               user != nullptr ? printable(user->name()) : "an unknown user");
-  ++failures_;
+  failures_ += count;
   tick(now_us);
 }
 

@@ -152,6 +152,10 @@ void genpass(LocalContext& context) {
 void acl_log(LocalContext& context) {
   DenialLog& denials = context.host.services.access().denials();
   if (context.args.size() == 3 && same_word(context.args[2], "reset")) {
+    if (context.host.services.access().may_lack_changes() &&
+        context.client.login.user_id != acl::kOperatorId) {
+      return context.reply.error(acl::kUsersOutdated);
+    }
     denials.clear();
     context.host.services.access().audit().command(Audit::describe(context.client, context.args));
     return context.reply.ok();

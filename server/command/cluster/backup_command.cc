@@ -19,8 +19,8 @@ void backup_log(LocalContext& context) {
   const LogPart part = context.host.persistence.read_log(
       context.client, static_cast<uint64_t>(*index), static_cast<uint64_t>(*bytes));
   if (!part.records.empty() && !std::exchange(context.client.login.audited_log_read, true)) {
-    context.host.services.access().audit().command(
-        acl::Audit::describe(context.client, context.args));
+    context.host.services.access().audit().record_read(context.client, context.args,
+                                                       context.host.node.monotonic_us());
   }
   context.reply.array(4);
   context.reply.bulk(context.host.cluster.cluster_id());

@@ -42,8 +42,8 @@ void snapshot_read(LocalContext& context) {
   const auto bytes = context.host.persistence.read_snapshot(index, term, offset, count);
   if (!bytes) return context.reply.error(bytes.error());
   if (std::exchange(context.client.login.audited_snapshot_index, index) != index) {
-    context.host.services.access().audit().command(
-        acl::Audit::describe(context.client, context.args));
+    context.host.services.access().audit().record_read(context.client, context.args,
+                                                       context.host.node.monotonic_us());
   }
   context.reply.bulk(*bytes);
 }

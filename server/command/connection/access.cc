@@ -90,11 +90,14 @@ std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientSt
       guesses_.count_failure(client.address, login.user + login.password_hash, node.monotonic_us());
   // Repeating one password is no guess, but it must not keep the node busy either.
   client.guesses_passwords |= !client.authenticated && client.commands > GuessLimiter::kBurst;
+  // The password may be right: this node can't tell.
+  if (locked_ && credentials.user != kOperator) return std::unexpected(kUsersLost);
   ++node.stats().wrong_passwords;
   denials_.add({"auth", client.multi_queued >= 0 ? "multi" : "toplevel", command, credentials.user,
                 client_line(client, node.monotonic_us())},
                node.wall_us() / 1000);
-  audit_.login_failed(client, users_.in_force().find(credentials.user).get(), node.monotonic_us());
+  audit_.login_failed(client.address, users_.in_force().find(credentials.user).get(),
+                      node.monotonic_us());
   return std::unexpected(locked_ ? kUsersLost : kWrongPassword);
 }
 

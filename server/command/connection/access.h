@@ -25,6 +25,9 @@ inline constexpr std::string_view kTooManyGuesses =
 inline constexpr std::string_view kUsersLost =
     "LOADING this node has lost its file of users, and admits no client until it has learned them "
     "from the cluster";
+inline constexpr std::string_view kUsersOutdated =
+    "TRYAGAIN this node may lack the latest changes of users, so it can't tell whether this "
+    "command is permitted; wait until it has caught up, or log in as the operator";
 
 struct Credentials {
   std::string_view user;

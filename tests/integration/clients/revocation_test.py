@@ -135,12 +135,14 @@ class NodeThatIsBehind(unittest.TestCase):
                 self.assertRegex(stranger.call(*command), "^LOADING this node has lost")
         wait_for_file(self.node, b"former")
         self.assertEqual(self.node.call("PING"), "PONG")
+        self.assertNotIn("failed to log in", self.node.log_tail(1000))
 
     def test_before_it_has_joined_the_first_password_does_not_control_it(self):
         new = self.cluster.new_node(4)
         with connect(new) as early:
             self.assertEqual(early.call("AUTH", "first"), "OK")
             self.assertRegex(early.call("CONFIG", "SET", "acllog-max-len", 7), "^TRYAGAIN")
+            self.assertRegex(early.call("ACL", "LOG", "RESET"), "^TRYAGAIN")
             self.assertRegex(early.pipeline([["MULTI"], ["CLIENT", "PAUSE", 1], ["EXEC"]])[-1], "^EXECABORT")
             added = self.cluster.run_cli("members", "add", "--id", "4", "--client", f"{HOST}:{new.port}", "--peer", f"{HOST}:{new.peer_port}")
             self.assertEqual(added.returncode, 0, added.stdout + added.stderr)

@@ -172,7 +172,7 @@ class AccessControl(ClusterTestCase):
         others = ["MIGRATE 127.0.0.1 1 none 0 9", "RAFT.BACKUP EXPECT a 0", "RAFT.BACKUP END a"]
         others += ["CLIENT KILL ID 99999", "CLIENT PAUSE 0", "SLOWLOG RESET", "CONFIG RESETSTAT", "MONITOR"]
         with self.leader.connect() as connection:
-            for user, commands in (("first", copies * 2), ("second", copies + others)):
+            for user, commands in (("first", copies * 2), ("first", copies), ("second", copies + others)):
                 connection.call("AUTH", *self.set_user(user, *ALL))
                 for command in commands:
                     self.assertNotIsInstance(connection.call(*command.split()), ErrorReply)

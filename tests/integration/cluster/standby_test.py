@@ -1,5 +1,6 @@
 """Consensus goes on while the main thread is busy, and a leader whose main thread hangs is replaced."""
 
+import base64
 import os
 import time
 import unittest
@@ -46,6 +47,15 @@ class StandbyTest(unittest.TestCase):
                     self.assertEqual(connection.read(), "OK")
             self.assertEqual(leader.call("SET", "k", "v"), "OK")
             self.assertEqual(terms(cluster), before)
+
+    def test_a_wrong_password_that_the_standby_refuses_is_in_the_audit_trail(self):
+        with Cluster(3, FLAGS, password="right") as cluster:
+            node = cluster.followers()[0]
+            with begin(node, "DEBUG", "BLOCK", 2 * TIME_FACTOR):
+                wait_busy(node)
+                guess = "Basic " + base64.b64encode(b"default:wrong").decode()
+                self.assertEqual(get(node, "/metrics", Authorization=guess)[0], 401)
+                until(lambda: "has failed to log in as default" in node.log_tail(), 20, "the node reports it")
 
     def test_writes_commit_while_all_followers_are_blocked(self):
         with Cluster(3, FLAGS) as cluster:
