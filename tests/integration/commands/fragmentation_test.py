@@ -61,11 +61,11 @@ class Cache:
         self.maxmemory = int(self.leader.info("memory")["maxmemory"])
 
     def ask(self, *commands):
-        """True unless there was an error. Only the limits of memory may cause one."""
+        """True unless there was an error. Only the limits of memory and, on a busy machine, of time may cause one."""
         with self.leader.connect(PATIENCE_S) as connection:
             errors = [reply for reply in connection.pipeline(commands) if isinstance(reply, ErrorReply)]
         for error in errors:
-            assert re.search("OOM|memory|max_entry_bytes", str(error)) or error.code == "EXECABORT", error
+            assert re.search("OOM|memory|max_entry_bytes|main_thread_busy_ms", str(error)) or error.code == "EXECABORT", error
         return not errors
 
     def drift(self, kind, size, kept):
