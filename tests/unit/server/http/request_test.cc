@@ -126,13 +126,15 @@ TEST_F(AccessTest, WithoutAPasswordOnlyThisMachineIsAnswered) {
 
 TEST_F(AccessTest, TheStandbyAcceptsTheRightPasswordAfterAnyNumberOfWrongOnes) {
   host.require_password("open sesame");
-  const StandbyAccess access{.accounts = host.access().accounts().get()};
+  FailedLogins failed;
+  const StandbyAccess access{.accounts = host.access().accounts().get(), .failed_logins = &failed};
   const auto is_refused = [&](const std::string& credentials) {
     const std::string header = "Basic " + credentials;
     return http_refusal(host, access, {.authorization = header}).has_value();
   };
   for (int i = 0; i < 100; ++i) EXPECT_TRUE(is_refused("ZGVmYXVsdDpv" + std::to_string(1000 + i)));
   EXPECT_FALSE(is_refused("ZGVmYXVsdDpvcGVuIHNlc2FtZQ=="));
+  EXPECT_EQ(failed.count, 100U);
 }
 
 // A web page of another site could otherwise read the answers, if the name of its site leads to
