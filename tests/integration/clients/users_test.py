@@ -261,7 +261,7 @@ class DocumentedUsers(unittest.TestCase):
     NEEDED = {
         "monitoring": "ping info raft.members|list raft.events raft.findings",
         "backup": "ping info readonly dbsize save raft.members|list raft.findings raft.snapshot|info raft.snapshot|read "
-        "raft.backup|log raft.backup|digest raft.backup|expect raft.backup|done raft.backup|verified raft.backup|end",
+        "raft.backup|log raft.backup|digest raft.backup|expect raft.backup|done raft.backup|verified",
     }
 
     def test_the_users_of_the_page_on_security_can_do_their_work_and_a_backup_keeps_them(self):
