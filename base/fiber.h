@@ -54,8 +54,12 @@ class Fiber {
   }
 
  private:
-  // As large as a thread's stack. Only the pages that are used take memory.
-  static constexpr size_t kStackBytes = size_t{8} << 20;
+  // Only the pages that are used take memory.
+#ifdef __SANITIZE_ADDRESS__
+  static constexpr size_t kStackBytes = size_t{64} << 20;  // its frames are much larger
+#else
+  static constexpr size_t kStackBytes = size_t{8} << 20;  // as large as a thread's stack
+#endif
   static constexpr size_t kGuardBytes = size_t{64} << 10;
 
   void create() {
