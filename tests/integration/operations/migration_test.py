@@ -192,7 +192,7 @@ class Migrations(MigrationTestCase):
             theirs.call("ACL", "SETUSER", name, "on", ">old", "~app:*", "+@read", "(+set ~tmp:*)")
         theirs.call("FUNCTION", "LOAD", LIBRARY)
         theirs.call("CONFIG", "SET", "requirepass", "secret")
-        rights = "+@read +@connection +@transaction +info +time +psync +replconf +acl|list +function|list +config +client"
+        rights = "+@read +@connection +info +time +psync +replconf +acl|list +function|list +config +client"
         theirs.call("ACL", "SETUSER", "mover", "on", ">other", "~*", *rights.split())
         self.fails("--from_password_file", "migrate", "--from", self.source.address)
         self.enterContext(mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="other"))

@@ -35,17 +35,35 @@ std::optional<std::string> store_destination(std::string_view name,
   return key;
 }
 
-// Searches a reply to COMMAND DOCS for an argument such as "db" or "destination-db".
-bool has_database_argument(const Reply& docs) {
-  const std::vector<Reply>& parts = docs.elements;
-  for (size_t i = 0; i + 1 < parts.size(); i += 2) {
-    if (parts[i].text != "name") continue;
-    for (const auto part : std::views::split(parts[i + 1].text, '-')) {
+// The bytes of the reply to COMMAND DOCS, which is nested more deeply than hiredis allows.
+OrError<std::string> read_docs(const RedisSource::Options& options, const std::string& name) {
+  auto server = RedisSource::open(options);
+  if (!server) return std::unexpected(server.error());
+  Connection& connection = server->connection();
+  connection.bypass_parser();
+  connection.append(std::vector<std::string>{"COMMAND", "DOCS", name});
+  connection.append(std::vector<std::string>{"PING"});
+  std::string bytes;
+  for (const Deadline deadline = Clock::now() + options.timeout; !bytes.ends_with("+PONG\r\n");) {
+    if (!connection.wait(deadline) || Clock::now() >= deadline) {
+      return server->error("does not answer COMMAND DOCS");
+    }
+    bytes += connection.take_bytes();
+  }
+  return bytes;
+}
+
+// True if these bytes have an argument with a name such as "db" or "destination-db".
+bool has_database_argument(std::string_view docs) {
+  constexpr std::string_view kField = "\r\nname\r\n$";
+  for (size_t at = 0; (at = docs.find(kField)) != std::string_view::npos;) {
+    docs.remove_prefix(docs.find('\n', at + kField.size()) + 1);
+    for (const auto part : std::views::split(docs.substr(0, docs.find('\r')), '-')) {
       const std::string_view word(part);
       if (word.starts_with("db") || word.ends_with("db") || word == "database") return true;
     }
   }
-  return std::ranges::any_of(parts, has_database_argument);
+  return false;
 }
 
 }  // namespace
@@ -103,7 +121,7 @@ OrError<> KeyReader::describe(const std::string& name) {
   if (commands_.contains(name)) return {};
   const auto info = ask({"COMMAND", "INFO", name});
   if (!info) return without_value(info);
-  const auto docs = ask({"COMMAND", "DOCS", name});
+  const auto docs = read_docs(options_, name);
   if (!docs) return without_value(docs);
   const bool known = !info->elements.empty() && !info->elements[0].elements.empty();
   commands_[name] = {known ? info->elements[0].elements[0].text : name,
