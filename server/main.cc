@@ -194,7 +194,7 @@ int main(int argc, char** argv) {
   require(server.read_secret_files(), EX_CONFIG);
   require(server.resolve_hosts(), EX_CONFIG);
   if (FLAGS_check_config) {
-    std::puts("The settings are valid.");
+    std::puts("The settings are valid. The data and the file of import_rdb were not checked.");
     std::fflush(stdout);
     _exit(0);  // only run() closes the server's event loop
   }

@@ -2,6 +2,7 @@
 // whether it should have one.
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/backup/archiver.h"
@@ -29,6 +30,17 @@ std::optional<std::chrono::seconds> parse_age(std::string_view text) {
 
 constexpr char kLocationHelp[] = "a directory, s3://bucket/path, or remote:path of rclone";
 constexpr char kFollowMaxAge[] = "5m";
+
+// True if `location` is the data directory of a node, or inside one. A restore would read the
+// archive instead of the node's newer log, and the archive would be set aside with the node's data.
+bool is_in_data_directory(const storage::Location& location) {
+  if (location.is_remote()) return false;
+  std::filesystem::path path = location.canonical_text();
+  for (std::error_code unknown; path.has_relative_path(); path = path.parent_path()) {
+    if (std::filesystem::is_regular_file(path / "IDENTITY", unknown)) return true;
+  }
+  return false;
+}
 
 // Reads the values of flags, and keeps the first error.
 struct BackupFlagReader {
@@ -107,6 +119,9 @@ class BackupCommand : public CliCommand {
     } else if (max_age_ != "none") {
       plan.max_age = read.age("max_age", max_age_, kFollowMaxAge);
     }
+    if (is_in_data_directory(plan.location)) {
+      read.error = "--to is in the data directory of a node. Choose a place on another disk";
+    }
     if (read.failed(console, "backup")) return kExitUsage;
     const auto outcome = execute(console, std::move(plan));
     if (!outcome) return backup_failed(console, common.json, "backup", outcome.error());
@@ -152,30 +167,36 @@ class BackupExpectCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.argument("to", &to_, "the location, as raftkv-cli backup gets it");
-    flags.text("max_age", &max_age_, "the cluster warns if the backup gets older");
+    flags.text("max_age", &max_age_,
+               "the cluster warns if the backup gets older; give 26h for a nightly one;\n"
+               "      default: the limit that it has, or else 5m");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     BackupFlagReader read;
     const std::string where = read.location(to_).canonical_text();
-    const std::chrono::seconds max_age = read.age("max_age", max_age_);
+    std::chrono::seconds max_age = read.age("max_age", max_age_, kFollowMaxAge);
     if (read.failed(console, "backup expect")) return kExitUsage;
     ClusterProbe probe(nodes);
     const auto leader = find_leader(probe, std::chrono::milliseconds(common.timeout_ms));
+    if (leader && max_age_.empty()) {
+      const std::chrono::seconds recorded = recorded_max_ages(*leader)[where];
+      if (recorded.count() != 0) max_age = recorded;
+    }
     const auto reply =
         leader ? expect_backup(*leader, where, max_age) : std::unexpected(leader.error());
     if (!reply) return backup_failed(console, common.json, "backup expect", reply.error().text);
     console.out(common.json ? dump({{"ok", true}, {"location", where}})
-                            : fmt::format("The cluster expects a backup at {} that is at most {} "
+                            : fmt::format("The cluster expects a backup at {} that is at most {} s "
                                           "old.\n",
-                                          where, max_age_));
+                                          where, max_age.count()));
     return kExitOk;
   }
 
  private:
   std::string to_;
-  std::string max_age_ = kFollowMaxAge;
+  std::string max_age_;
 };
 
 class BackupEndCommand : public CliCommand {

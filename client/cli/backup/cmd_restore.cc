@@ -46,10 +46,15 @@ int exec_server(const Console& console, std::vector<std::string> arguments, bool
 }
 
 // Restores the newest state into a temporary file. Returns the JSON object of raftkv-cli restore.
-nlohmann::json try_restore(const storage::Location& archive) {
+// An error means that this machine can't try it, and says nothing about the archive.
+std::expected<nlohmann::json, std::string> try_restore(const storage::Location& archive) {
   const auto failure = [](const std::string& why) {
-    return nlohmann::json{{"ok", false}, {"error", why}};
+    return std::unexpected(why + ". The archive was not checked");
   };
+  if (archive.is_remote()) {
+    const auto listed = archive.list();
+    if (!listed) return failure(listed.error().text);
+  }
   const auto scratch = storage::ScratchDirectory::create();
   if (!scratch) return failure(scratch.error().text);
   const auto ran = storage::run_program(
@@ -60,8 +65,9 @@ nlohmann::json try_restore(const storage::Location& archive) {
   if (ran->exit_code == storage::ProgramResult::kNotStarted) return failure(kNeedsServer);
   auto result = nlohmann::json::parse(ran->output, nullptr, false);
   if (result.is_object()) return result;
-  return failure(fmt::format(
-      "the restore has ended with code {}; it needs as much memory as a node", ran->exit_code));
+  const std::string why = fmt::format(
+      "the restore has ended with code {}; it needs as much memory as a node", ran->exit_code);
+  return nlohmann::json{{"ok", false}, {"error", why}};
 }
 
 // Whether the cluster has had the entry with which a restore has ended. Its id and the digests in
@@ -131,7 +137,9 @@ class BackupVerifyCommand : public CliCommand {
           fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
       digest_wait_s_ = 0;  // no archiver writes there
     }
-    nlohmann::json result = restore_with_digest(console, location / folder);
+    auto tried = restore_with_digest(console, location / folder);
+    if (!tried) return tried;
+    nlohmann::json& result = *tried;
     std::string problem = result.value("error", "");
     if (problem.empty() && result.at("compared_index") == 0) {
       problem = "the archive has no digest after its newest snapshot; does raftkv-cli backup run?";
@@ -172,16 +180,18 @@ class BackupVerifyCommand : public CliCommand {
       console.err("warning: " + warning + "\n");
     result.erase("file");
     result["recorded"] = known;
-    return result;
+    return tried;
   }
 
   // The archiver has a digest put into the log after each snapshot, which takes a while.
-  nlohmann::json restore_with_digest(const Console& console, const storage::Location& archive) {
+  std::expected<nlohmann::json, std::string> restore_with_digest(const Console& console,
+                                                                 const storage::Location& archive) {
     const Deadline deadline = Clock::now() + std::chrono::seconds(digest_wait_s_);
     for (std::chrono::seconds pause{1};; pause *= 2) {
       began_ = Clock::now();
-      nlohmann::json result = try_restore(archive);
-      if (result.value("compared_index", uint64_t{1}) != 0 || Clock::now() + pause > deadline) {
+      auto result = try_restore(archive);
+      if (!result || result->value("compared_index", uint64_t{1}) != 0 ||
+          Clock::now() + pause > deadline) {
         return result;
       }
       console.err("waiting for a digest after the newest snapshot\n");

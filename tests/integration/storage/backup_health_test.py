@@ -106,6 +106,29 @@ class Health(Case):
             with Archiver(cluster, self.archive, *FAST):
                 until(lambda: ",max_age=300," in cluster.nodes[0].raft()["raft_backup0"], 20, "the limit is that of --follow")
 
+    def test_expect_keeps_the_limit_of_a_nightly_backup(self):
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            for flags, limit in (((), 26 * 3600), (("--max_age", "2h"), 7200)):
+                self.assertTrue(online(cluster, "backup", "expect", self.archive, *flags)["ok"])
+                self.assertIn(f",max_age={limit},", cluster.nodes[0].raft()["raft_backup0"])
+
+    def test_a_data_directory_is_no_place_for_a_backup(self):
+        with Cluster(1) as cluster:
+            for place in ("", "/below/it"):
+                refused = cluster.run_cli("backup", "--to", f"{cluster.nodes[0].data_dir}{place}")
+                self.assertIn("data directory", refused.stderr)
+            self.assertNotIn("raft_backup0", cluster.nodes[0].raft())
+
+    def test_a_verification_that_cannot_begin_does_not_condemn_the_archive(self):
+        with Cluster(1) as cluster:
+            remote = f":local:{self.archive}"
+            self.assertTrue(online(cluster, "backup", "--to", remote)["ok"])
+            for lack in ({"TMPDIR": "/nonexistent"}, {"PATH": "/nonexistent"}):
+                failed = offline("backup", "verify", remote, RAFTKV_NODES="{}:{}".format(*cluster.nodes[0].address), **lack)
+                self.assertIn("was not checked", failed["error"])
+                self.assertEqual(backup_warning(cluster), "")
+
     def test_the_records_outlast_a_failover_a_snapshot_and_a_restart(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()
