@@ -79,11 +79,23 @@ class Migrations(MigrationTestCase):
         self.assertEqual(self.cluster.nodes[0].raft()["raft_import_source"], self.source.address)
         self.fails("import mode", "doctor")
         self.assertIn("import mode", cli(self.cluster, "status"))
-        self.assertIn("following", cli(self.cluster, "migrate", "status"))
+        self.assertIn("following", self.cluster.run_cli("migrate", "status").stdout)
         cli(self.cluster, "migrate", "abort")
         self.assertEqual(migrate.exit_code(), 0)
         self.assertEqual([server.call("SET", "k", "w") for server in (self.ours, theirs)], ["OK", "OK"])
         self.fails("without keys", "migrate", "--from", self.source.address)
+
+    def test_the_status_of_a_dead_migrate_fails_within_seconds(self):
+        self.start_source()
+        self.migrate().wait_following().kill()
+        until(lambda: int(self.ours.call("RAFT.IMPORT", "STATE")[3]) >= 1500, 20, "three heartbeats are missing")
+        self.fails("nothing has arrived", "migrate", "status")
+
+    def test_a_cutover_refuses_another_source(self):
+        self.start_source()
+        self.migrate().wait_following()
+        refused = self.cluster.run_cli("migrate", "cutover", "--from", Source(self).address)
+        self.assertIn(f"the migration is from {self.source.address}", refused.stderr)
 
     def test_a_cutover_fences_the_source_only_if_it_succeeds(self):
         theirs = self.start_source("repl-diskless-sync no\n")

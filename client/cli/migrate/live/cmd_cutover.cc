@@ -1,6 +1,8 @@
 // migrate cutover: moves the writes from the source to the cluster.
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "client/cli/commands.h"
 #include "client/cli/migrate/live/consumer_groups.h"
 #include "client/cli/migrate/live/fence.h"
@@ -287,6 +289,11 @@ class CutoverCommand : public CliCommand {
     }
     auto shards = open_primaries(*source);
     if (!shards) return reporter.fail(shards.error());
+    const auto is_followed = [&](const Shard& one) { return import->progress.is_history_of(one); };
+    if (import->progress.following && source_name(*source) != import->source &&
+        std::ranges::none_of(*shards, is_followed)) {
+      return reporter.fail("--from: the migration is from " + import->source, kExitUsage);
+    }
     Target target(nodes, source->timeout);
     return Cutover(plan_, *shards, target, *std::move(import), reporter).run(common);
   }

@@ -16,6 +16,9 @@
 namespace raftkv::client {
 namespace {
 
+// A migrate that runs and reaches the cluster is seldom silent for so long.
+constexpr auto kSilence = 3 * kHeartbeatInterval;
+
 // All nodes of a cluster report its id as their replication id.
 OrError<> check_not_own_source(const Shards& shards, Target& target) {
   const auto ours = target.call({"INFO", "replication"});
@@ -60,7 +63,6 @@ OrError<> check_same_source(const Shards& shards, const std::string& name,
 // `new_primary`: the source is now at an address that the other process can't find, so that process
 // is replaced if it waits.
 OrError<> check_not_running(Target& target, bool new_primary) {
-  constexpr auto kSilence = 3 * kHeartbeatInterval;
   for (const Deadline deadline = Clock::now() + 2 * kSilence; Clock::now() < deadline;) {
     const auto import = target.running_import();
     if (!import) return without_value(import);
@@ -235,9 +237,10 @@ class MigrateStatusCommand : public CliCommand {
       reporter.result(fmt::format("migration from {}, by {}\n{}", import->source,
                                   progress.by_scan ? "SCAN" : "PSYNC", progress.text()));
     }
-    if (!import->is_stalled()) return progress.trouble.empty() ? kExitOk : kExitFailed;
+    if (import->idle < kSilence) return progress.trouble.empty() ? kExitOk : kExitFailed;
     return reporter.fail(fmt::format(
-        "nothing has arrived for {} s. If raftkv-cli migrate does not run, start it again",
+        "nothing has arrived for {} s, so this may be out of date. See the output of raftkv-cli "
+        "migrate; if it does not run, start it again",
         import->idle.count() / 1000));
   }
 };

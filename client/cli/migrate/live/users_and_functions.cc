@@ -147,7 +147,8 @@ OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>
       if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
         reporter.warn(
             "WARNING: the source requires a password, and the cluster does not. Before the "
-            "cutover: ACL SETUSER default >PASSWORD");
+            "cutover: ACL SETUSER default >PASSWORD. Then start raftkv-cli migrate again, with "
+            "that password in RAFTKV_PASSWORD");
       }
     } else if (auto set = set_user(target, name, rules + channels); !set) {
       return set;
