@@ -41,6 +41,8 @@ class HealthyFollower(ClusterTestCase):
                 for subscriber in (revoked, entitled):
                     subscriber.call("SUBSCRIBE", "news")
                 leader.call("ACL", "SETUSER", "reader", "resetchannels")
+                # A message counts as old as the users of the publisher's node: see security.md.
+                self.cluster.wait_caught_up(publisher)
                 self.assertIsInstance(publishing.call("PUBLISH", "news", "secret"), int)
                 self.assertEqual(entitled.read()[-1], b"secret")
                 self.assertRaises(CLOSED, revoked.read)
