@@ -247,7 +247,8 @@ void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
   const std::string leader = node_name(cluster.leader);
   all.push_back(
       {Severity::kError, Rule::kProxy, failing.size() == 1 ? failing[0] : 0,
-       fmt::format("{} can't proxy new clients of the standalone port to the leader, {} ({}).",
+       fmt::format("{} can't open a new connection to the leader, {}, for the clients of the "
+                   "standalone port ({}).",
                    node_names(failing), leader, last->proxy_error),
        last->proxy_lacks_secret
            ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "

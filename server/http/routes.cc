@@ -57,7 +57,7 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
       {"leader", host.cluster.raft_status().leader != 0, "it knows no leader"},
       {"caught up", monitor.caught_up(),
        "it still lacks entries that were committed when it started"},
-      {"proxy", !process.proxy_error, "it can't proxy clients to the leader"},
+      {"proxy", !process.proxy_error, "it can't connect to the leader to proxy clients"},
       {"running", !process.stopping, "it is shutting down"},
   };
 }

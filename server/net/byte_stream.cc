@@ -2,11 +2,9 @@
 
 #include <fcntl.h>
 #include <glog/logging.h>
-#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -388,11 +386,6 @@ size_t ByteStream::unsent() const {
   return tls_ != nullptr ? tls_->writer.unsent() : uv_stream_get_write_queue_size(socket_.stream());
 }
 
-bool ByteStream::delivered() const {
-  int bytes = 0;
-  return !writing_ && ioctl(socket_.descriptor(), SIOCOUTQ, &bytes) == 0 && bytes == 0;
-}
-
 void ByteStream::end_output() {
   output_ended_ = true;
   if (!writing_) shut_down_output();
@@ -436,7 +429,7 @@ std::string ByteStream::error_text(int status) const {
   return tls() != nullptr && tls()->failed() ? tls()->error() : uv_strerror(status);
 }
 
-size_t ByteStream::encrypted_bytes() const {
+size_t ByteStream::buffered_output() const {
   return tls_ == nullptr ? 0 : tls_->writer.encrypted_bytes();
 }
 

@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "base/tls/session.h"
+#include "server/net/duplex_stream.h"
 #include "server/net/sockets.h"
 
 namespace raftkv::server {
@@ -86,43 +87,12 @@ class TcpSocket {
   uv_tcp_t tcp_{};
 };
 
-// One connection. A status is 0 or a negative libuv error.
-class ByteStream {
+// One connection with a socket of its own.
+class ByteStream final : public DuplexStream {
  public:
-  // A stream calls its owner only from the loop, and never from inside one of its own functions.
-  // After close() it calls only on_closed().
-  class Owner {
-   public:
-    virtual ~Owner() = default;
-    // The result of connect().
-    virtual void on_connected(int /*status*/) {}
-    // The result of await_input().
-    virtual void on_input_waiting() {}
-    // Where the next bytes go. If there is no room, the bytes wait in the socket, and the stream
-    // asks again in each turn. To prevent that, the owner may call set_reading(false) from here. It
-    // must not call close() from here.
-    virtual std::span<char> space() = 0;
-    // The first `bytes` (more than 0) of the last space() are filled.
-    virtual void on_received(size_t bytes) = 0;
-    // No more bytes will come. UV_EOF: the other side has ended its output properly, and may still
-    // read ours.
-    virtual void on_input_end(int status) = 0;
-    // The result of write().
-    virtual void on_written(int status) = 0;
-    // The last call. It may destroy the stream.
-    virtual void on_closed() = 0;
-  };
-
-  // Bytes to send. Only piece() makes one.
-  using Piece = uv_buf_t;
-  static Piece piece(std::string_view bytes) {
-    // libuv only reads the bytes.
-    return uv_buf_init(const_cast<char*>(bytes.data()), static_cast<unsigned>(bytes.size()));
-  }
-
   ByteStream(uv_loop_t* loop, Owner& owner);
   // Destroy a stream only after close() and Owner::on_closed(), even if it never had a connection.
-  ~ByteStream();
+  ~ByteStream() override;
   ByteStream(const ByteStream&) = delete;
   ByteStream& operator=(const ByteStream&) = delete;
 
@@ -147,40 +117,24 @@ class ByteStream {
   // Describes an error `status` of this stream: the TLS error if there is one, else libuv's text.
   std::string error_text(int status) const;
 
-  // --- input
-  // Reading is off at first. This does nothing after on_input_end().
-  void set_reading(bool reading);
-
-  // --- output
-  // Sends the bytes for which the socket has room now. Returns their number, which may be 0, or a
-  // negative libuv error. TLS may have encrypted more than that. So if bytes are left, the next
-  // call must be write() with those that follow, or close().
-  int try_write(std::span<const Piece> pieces);
-  // Sends all bytes. They must stay where they are until Owner::on_written() or close(). Only one
-  // write() at a time. Returns a status; on_written() follows if this is 0.
-  int write(std::span<const Piece> pieces);
-  // How many bytes of write() the socket has not taken yet.
-  size_t unsent() const;
-  // The memory for an encrypted copy of some of these bytes: about 64 KiB at most.
-  size_t encrypted_bytes() const;
-  // True if the kernel of the other side has acknowledged all bytes.
-  bool delivered() const;
-  // Tells the other side that no more bytes come, once write() is done. An error is not reported
-  // here: the connection is lost then, and reading will show that.
-  void end_output();
+  // --- input and output
+  void set_reading(bool reading) override;
+  int try_write(std::span<const Piece> pieces) override;
+  int write(std::span<const Piece> pieces) override;
+  size_t unsent() const override;
+  // An encrypted copy of some of the unsent bytes: about 64 KiB at most.
+  size_t buffered_output() const override;
+  void end_output() override;
 
   // --- the end
-  // Closes the connection at once. Bytes that the socket has not taken yet are lost.
-  void close();
-  // Like close(), but the kernel also drops the bytes that the other side has not taken yet. It
-  // would keep them for minutes, and the other side would not learn that the connection is over.
-  void reset();
+  void close() override;
+  void reset() override;
   bool is_closing() const { return uv_is_closing(socket_.handle()) != 0; }
   // Takes the connection out, for another stream. No bytes may be unsent. close() must follow.
   OpenSocket detach();
 
   // --- the socket
-  uv_loop_t* loop() const { return socket_.tcp_.loop; }
+  uv_loop_t* loop() const override { return socket_.tcp_.loop; }
   TcpSocket& socket() { return socket_; }
   const TcpSocket& socket() const { return socket_; }
 

@@ -65,9 +65,14 @@ ClientConnection::ClientConnection(ConnectionContext& context, uint64_t id, Clie
     : context_(context),
       id_(id),
       input_(context),
-      stream_(context.loop, *this),
-      output_(context, stream_),
-      route_(route) {}
+      multiplexed_(context.loop, *this),
+      output_(context),
+      route_(route) {
+  if (route == ClientRoute::kDirect) {
+    stream_ = &socket_.emplace(context.loop, static_cast<DuplexStream::Owner&>(*this));
+  }
+  output_.set_stream(*stream_);
+}
 
 void ClientConnection::start(RequestSink* sink) {
   RAFTKV_CHECK(sink_ == nullptr && sink != nullptr, "a connection is started once, with a sink");
@@ -78,7 +83,7 @@ void ClientConnection::start(RequestSink* sink) {
     context_.not_logged_in.push(*this, source_of_client(sink->state()));
     account_memory();
   }
-  stream_.set_reading(true);
+  stream_->set_reading(true);
 }
 
 void ClientConnection::prefetch() const {
@@ -97,7 +102,7 @@ std::span<char> ClientConnection::space() {
   if (is_execution_paused() && !reads_ahead()) {
     // Reading stops here, and not already when the command began to wait: most waits end before the
     // client sends more, and stopping and starting costs two system calls.
-    stream_.set_reading(false);
+    stream_->set_reading(false);
     return {};
   }
   const size_t allowance = input_.allowance(logged_in_);
@@ -274,7 +279,7 @@ void ClientConnection::proceed() {
   if (input_ended_) {
     no_more_requests();
   } else {
-    stream_.set_reading(true);
+    stream_->set_reading(true);
   }
 }
 
@@ -287,7 +292,7 @@ void ClientConnection::drain() {
   if (phase_ != Phase::kOpen) return;
   phase_ = Phase::kDraining;
   sink_->stop_blocking();
-  stream_.set_reading(false);
+  stream_->set_reading(false);
   mark_dirty();
 }
 
@@ -321,7 +326,8 @@ void ClientConnection::account_memory() {
   ClientMemory now{.buffers = input_.memory() + sink_->buffer_bytes() + output_.buffer_bytes(),
                    .unsent = unsent == 0 ? 0 : std::max(unsent, memory_.unsent)};
   if (!logged_in_) [[unlikely]] {
-    now.before_login = now.buffers + socket_bytes_ + (stream_.tls() ? kTlsSessionBytes : 0);
+    now.before_login = now.buffers + socket_bytes_ + multiplexed_.buffered_input() +
+                       (socket_ && socket_->tls() ? kTlsSessionBytes : 0);
   }
   context_.set_memory(memory_, now);
 }
@@ -368,7 +374,7 @@ void ClientConnection::write_replies() {
   if (killed_) return close();
   if (has_no_more_work() && sink_->output().empty() && !output_.busy()) return finish();
   if (can_proceed()) return mark_dirty();
-  if (phase_ == Phase::kOpen && is_execution_paused() && reads_ahead()) stream_.set_reading(true);
+  if (phase_ == Phase::kOpen && is_execution_paused() && reads_ahead()) stream_->set_reading(true);
 }
 
 void ClientConnection::on_written(int status) {
@@ -393,10 +399,10 @@ void ClientConnection::finish() {
   phase_ = Phase::kLingering;
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
-  stream_.end_output();
+  stream_->end_output();
   // Input is read and dropped only for a client that has logged in: even dropping it costs CPU
   // time.
-  stream_.set_reading(logged_in_);
+  stream_->set_reading(logged_in_);
 }
 
 void ClientConnection::kill() {
@@ -407,19 +413,18 @@ void ClientConnection::kill() {
 
 void ClientConnection::close() {
   if (phase_ == Phase::kClosed) return;
+  // A relay goes on sending the replies that it keeps only if the connection ends in order.
+  const bool drops_replies =
+      output_.busy() || (phase_ == Phase::kOpen && multiplexed_.buffered_output() != 0);
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
   if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);
   if (!logged_in_) context_.not_logged_in.remove(*this);
   if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
-  // The side that ends a connection first keeps its port for a minute (TIME_WAIT), unless it gets a
-  // reset. A node that proxies many short connections would have no port left. Linux lets that
-  // node still read the bytes that it has acknowledged.
-  const bool frees_port = route_ == ClientRoute::kProxied && input_ended_ && stream_.delivered();
-  if (output_.busy() || frees_port) {
-    stream_.reset();
+  if (drops_replies) {
+    stream_->reset();
   } else {
-    stream_.close();
+    stream_->close();
   }
   context_.on_closing(*this);
 }
@@ -428,8 +433,8 @@ void ClientConnection::housekeep() {
   const uint64_t now = uv_now(context_.loop);
   output_.account_sent(sink_->state());
   if (sink_->state().guesses_passwords) end_pause_after_guess(now);
-  if (!logged_in_) {
-    socket_bytes_ = queued_bytes(stream_.socket().descriptor());
+  if (!logged_in_ && socket_) {
+    socket_bytes_ = queued_bytes(socket_->socket().descriptor());
     account_memory();
   }
   const bool must_log_in = !logged_in_ && !sink_->state().password_optional;

@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string_view>
 
@@ -22,20 +23,23 @@
 #include "server/net/client_output.h"
 #include "server/net/client_source.h"
 #include "server/net/connection_context.h"
+#include "server/net/multiplexer.h"
 #include "server/session/request_sink.h"
 #include "server/stats/stats.h"
 
 namespace raftkv::server {
 
-class ClientConnection final : public SessionOwner, private ByteStream::Owner {
+class ClientConnection final : public SessionOwner, private DuplexStream::Owner {
  public:
   ClientConnection(ConnectionContext& context, uint64_t id, ClientRoute route);
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;
 
-  // Before start(), the caller connects the stream. If that fails, or the client is not served, it
-  // must call close() instead.
-  ByteStream& stream() { return stream_; }
+  // Before start(), the caller connects the stream: the socket of a direct client, or else the
+  // multiplexed one. If that fails, or the client is not served, it must call close() instead.
+  ByteStream& socket() { return *socket_; }
+  MultiplexedStream& multiplexed() { return multiplexed_; }
+  DuplexStream& stream() { return *stream_; }
   // Begins to read. From now on `sink` belongs to the connection.
   void start(RequestSink* sink);
 
@@ -87,6 +91,8 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Input.
   std::span<char> space() override;
   void on_received(size_t bytes) override;
+  size_t expected_bytes() const override { return input_.expected_bytes(); }
+  void on_buffered() override { account_memory(); }
   void on_input_end(int status) override;
   bool reads_into_shared() const;
   std::span<char> private_read_space(size_t allowance);
@@ -117,7 +123,9 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   const uint64_t id_;
   RequestSink* sink_ = nullptr;
   ClientInput input_;
-  ByteStream stream_;
+  std::optional<ByteStream> socket_;
+  MultiplexedStream multiplexed_;
+  DuplexStream* stream_ = &multiplexed_;  // the one of these two that is in use
   ClientOutput output_;
   ClientMemory memory_;  // its part of ConnectionContext::memory
 

@@ -6,6 +6,7 @@
 // connection needs none. Loop thread only.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -55,6 +56,10 @@ class ClientInput {
   // These return room for at least `bytes` (more than 0), and invalidate views.
   std::span<char> prepare(size_t bytes) { return buffer_.prepare(bytes); }
   std::span<char> prepare_large(size_t bytes);
+  // How many of the bytes that the request still needs have their memory already.
+  size_t expected_bytes() const {
+    return std::min(parser_.bytes_needed(), buffer_.capacity() + reserved_growth_bytes_ - size());
+  }
   // Adds the first `bytes` of that room to the content.
   void commit(size_t bytes) { buffer_.commit(bytes); }
 

@@ -22,7 +22,7 @@ int ClientOutput::flush(RequestSink& sink) {
     account_sent(client);
   }
   if (replies.empty()) time_reply(client.outstanding);
-  client.output_bytes = replies.size() + writer_.unsent() + stream_.encrypted_bytes();
+  client.output_bytes = replies.size() + writer_.unsent() + writer_.buffered_output();
   return 0;
 }
 

@@ -5,8 +5,8 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "server/net/byte_stream.h"
 #include "server/net/connection_context.h"
+#include "server/net/duplex_stream.h"
 #include "server/net/output_writer.h"
 #include "server/session/request_sink.h"
 
@@ -14,14 +14,15 @@ namespace raftkv::server {
 
 class ClientOutput {
  public:
-  ClientOutput(ConnectionContext& context, ByteStream& stream)
-      : context_(context), stream_(stream), writer_(stream) {}
+  explicit ClientOutput(ConnectionContext& context) : context_(context) {}
+  // Call this first, and again only while the output is not busy().
+  void set_stream(DuplexStream& stream) { writer_.set_stream(stream); }
 
   // --- sending. These return 0, or the libuv error that has ended the output.
 
   // Sends the sink's output, unless busy().
   int flush(RequestSink& sink);
-  // Takes the status of ByteStream::Owner::on_written().
+  // Takes the status of DuplexStream::Owner::on_written().
   int written(int status, ClientState& client);
 
   // True if bytes of an earlier flush() are still unsent.
@@ -55,7 +56,6 @@ class ClientOutput {
   void time_reply(size_t outstanding);
 
   ConnectionContext& context_;
-  const ByteStream& stream_;
   OutputWriter writer_;
   uint64_t last_send_progress_ms_ = 0;
   uint64_t above_soft_ms_ = 0;  // since when OutputLimit::soft_bytes is exceeded; 0: it is not

@@ -21,9 +21,6 @@ struct ClientSource {
   bool password_required = false;  // by that node, if it proxies the client
   std::string certificate_name{};  // tls::Session::verified_name(), as that node has found it
   ClientChannel channel = ClientChannel::kTrusted;
-
-  // There is no client: the node only checks that it could proxy one.
-  bool is_probe() const { return address.empty(); }
 };
 
 // Whether the other end of a connection is the client, or a node that proxies it.

@@ -9,13 +9,12 @@
 
 namespace raftkv::server {
 
-size_t raise_fd_limit(size_t clients, size_t each) {
-  const size_t connections = clients * each;
-  const rlim_t wanted = connections + kReservedDescriptors;
+size_t raise_fd_limit(size_t clients) {
+  const rlim_t wanted = clients + kReservedDescriptors;
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
     LOG(WARNING) << "can't read the limit on open files: " << std::strerror(errno);
-    return connections;
+    return clients;
   }
   if (limit.rlim_cur < wanted) {
     const rlimit before = limit;
@@ -27,15 +26,15 @@ size_t raise_fd_limit(size_t clients, size_t each) {
       if (setrlimit(RLIMIT_NOFILE, &limit) != 0) limit = before;
     }
   }
-  if (limit.rlim_cur >= wanted) return connections;
+  if (limit.rlim_cur >= wanted) return clients;
   const size_t open_files = limit.rlim_cur;
-  const size_t fit = open_files > kReservedDescriptors ? open_files - kReservedDescriptors : 1;
+  const size_t fit = clients_that_fit(open_files);
   LOG(WARNING)
-      << "only " << fit / each << " of " << clients << " clients fit: the limit on open files is "
+      << "only " << fit << " of " << clients << " clients fit: the limit on open files is "
       << open_files << " and can't be raised. Raise it to " << wanted
       << " (ulimit -n, LimitNOFILE= of a systemd unit, --ulimit nofile= of docker), or lower"
       << " --maxclients";
-  return std::min(fit, connections);
+  return std::min(fit, clients);
 }
 
 }  // namespace raftkv::server

@@ -62,14 +62,14 @@ void send_refusal(ClientConnection& connection, std::string_view reply) {
   connection.stream().try_write({&piece, 1});
 }
 
-// The id, the addresses and the descriptor, for the new session.
-ClientState initial_state(ClientConnection& connection) {
-  const TcpSocket& socket = connection.stream().socket();
+// What the session of a client of the standalone port begins with.
+ClientState standalone_state(const ClientSource& source, int descriptor) {
   ClientState state;
-  state.id = connection.id();
-  state.address = format_address(socket.remote_end());
-  state.local_address = format_address(socket.local_end());
-  state.fd = socket.descriptor();
+  state.standalone = true;
+  state.address = source.address;
+  state.local_address = source.local_address;
+  state.from_loopback = source.from_loopback;
+  state.fd = descriptor;
   return state;
 }
 
@@ -96,10 +96,11 @@ class ClientListener::Impl {
   std::expected<void, std::string> listen_on_second_port(const ListenRequest& request,
                                                          OpenSession open);
   void stop(uint64_t grace_ms, std::function<void()> done);
-  void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
+  void serve_standalone(OpenSocket socket, const ClientSource& source);
+  void serve_proxied(Multiplexer& proxy, uint64_t stream, int descriptor,
+                     const ClientSource& source);
   void disconnect_standalone();
   std::string_view reserve_proxy_slot(bool from_loopback);
-  void prepare_for_proxying() { has_room(kDescriptorsPerProxied); }
   void release_proxy_slot() { --proxied_; }
   bool password_required() const { return views_.services.access().password_required(); }
   void resume();
@@ -114,15 +115,17 @@ class ClientListener::Impl {
 
  private:
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
-  bool has_room(size_t descriptors);
+  bool has_room();
+  size_t descriptors_in_use() const { return clients_.size() + proxied_; }
   void drop_one_not_logged_in();
   void shed_not_logged_in(size_t bytes_max);
   size_t not_logged_in_max(bool standalone_port) const;
   size_t handshakes_max() const;
-  std::string_view refusal(bool from_loopback, size_t descriptors);
+  std::string_view refusal(bool from_loopback);
   std::string_view refusal_of_proxied(const ClientSource& source) const;
-  void register_connection(std::unique_ptr<ClientConnection> made, int error,
+  void register_connection(std::unique_ptr<ClientConnection> made, ClientState state,
                            const ClientSource* source, const OpenSession& open_session);
+  void discard(std::unique_ptr<ClientConnection> made);
   void closing(ClientConnection& connection);
   void closed(ClientConnection& connection);
   void evict_clients();
@@ -188,17 +191,14 @@ std::expected<void, std::string> ClientListener::Impl::listen_on_second_port(
   return opened;
 }
 
-// True if there is room for one more client, which needs `descriptors` file descriptors.
-bool ClientListener::Impl::has_room(size_t descriptors) {
+// True if there is room for one more client.
+bool ClientListener::Impl::has_room() {
   const size_t clients_max = context_.options.clients_max;
-  // Twice as many descriptors are requested only if clients may be proxied: most nodes never do
-  // that.
-  if (clients_max * descriptors > fd_limit_connections_) {
-    fd_limit_connections_ = clients_max * descriptors;
-    descriptors_ = raise_fd_limit(clients_max, descriptors);
+  if (clients_max > fd_limit_connections_) {
+    fd_limit_connections_ = clients_max;
+    descriptors_ = raise_fd_limit(clients_max);
   }
-  const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
-  return clients_.size() + proxied_ < clients_max && taken + descriptors <= descriptors_;
+  return clients_.size() + proxied_ < clients_max && descriptors_in_use() < descriptors_;
 }
 
 // Closes a connection that has not logged in, in favour of a new one.
@@ -229,10 +229,10 @@ void ClientListener::Impl::shed_not_logged_in(size_t bytes_max) {
 }
 
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
-std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors) {
-  while (!has_room(descriptors) && !context_.not_logged_in.empty()) drop_one_not_logged_in();
+std::string_view ClientListener::Impl::refusal(bool from_loopback) {
+  while (!has_room() && !context_.not_logged_in.empty()) drop_one_not_logged_in();
   std::string_view why;
-  if (!has_room(descriptors)) {
+  if (!has_room()) {
     why = kTooManyClients;
   } else if (!from_loopback && !views_.services.access().password_required() &&
              context_.options.protected_mode) {
@@ -255,7 +255,7 @@ std::string_view ClientListener::Impl::refusal_of_proxied(const ClientSource& so
 }
 
 std::string_view ClientListener::Impl::reserve_proxy_slot(bool from_loopback) {
-  const std::string_view why = refusal(from_loopback, kDescriptorsPerProxied);
+  const std::string_view why = refusal(from_loopback);
   if (why.empty()) ++proxied_;
   return why;
 }
@@ -267,52 +267,63 @@ void ClientListener::Impl::accept(ListeningSocket& listener, const OpenSession& 
     return;
   }
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kDirect);
-  const int error = made->stream().accept(listener);
-  if (error == 0) made->stream().socket().set_tcp_options(context_.options.keepalive_s);
-  register_connection(std::move(made), error, nullptr, open_session);
+  if (made->socket().accept(listener) != 0) return discard(std::move(made));
+  TcpSocket& socket = made->socket().socket();
+  socket.set_tcp_options(context_.options.keepalive_s);
+  const sockaddr_storage remote = socket.remote_end();
+  ClientState state;
+  state.address = format_address(remote);
+  state.local_address = format_address(socket.local_end());
+  state.from_loopback = is_loopback(remote);
+  state.fd = socket.descriptor();
+  register_connection(std::move(made), std::move(state), nullptr, open_session);
 }
 
-void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source,
-                                            ClientRoute route) {
-  auto made = std::make_unique<ClientConnection>(context_, ++last_id_, route);
+void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source) {
+  if (stopping_) return;
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kDirect);
   // The socket has its TCP options already.
-  const int error = stopping_ ? UV_ECANCELED : made->stream().attach(socket);
-  register_connection(std::move(made), error, &source, open_session_);
+  if (made->socket().attach(socket) != 0) return discard(std::move(made));
+  ClientState state = standalone_state(source, made->socket().socket().descriptor());
+  register_connection(std::move(made), std::move(state), &source, open_session_);
 }
 
-// Opens a session, or refuses the client. `source` is null unless the client came to the standalone
-// port. If `error` is not 0, accepting the connection has failed.
-void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection> made, int error,
-                                               const ClientSource* source,
+void ClientListener::Impl::serve_proxied(Multiplexer& proxy, uint64_t stream, int descriptor,
+                                         const ClientSource& source) {
+  if (stopping_) return;
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kProxied);
+  made->multiplexed().accept(proxy, stream);
+  ClientState state = standalone_state(source, descriptor);
+  state.proxied = true;
+  register_connection(std::move(made), std::move(state), &source, open_session_);
+}
+
+// Closes a connection that does not become a client.
+void ClientListener::Impl::discard(std::unique_ptr<ClientConnection> made) {
+  ClientConnection& connection = *made;
+  closing_.emplace(&connection, std::move(made));
+  connection.close();
+}
+
+// Opens a session, or refuses the client. `state` has its addresses and its descriptor. `source` is
+// null unless the client came to the standalone port.
+void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection> made,
+                                               ClientState state, const ClientSource* source,
                                                const OpenSession& open_session) {
   ClientConnection& connection = *made;
-  std::string_view why;
-  bool from_loopback = false;
-  if (error == 0) {
-    from_loopback = source == nullptr ? is_loopback(connection.stream().socket().remote_end())
-                                      : source->from_loopback;
-    if (source != nullptr) why = refusal_of_proxied(*source);
-    if (!why.empty()) ++context_.stats->connections_rejected;
-    if (why.empty()) why = refusal(from_loopback, 1);
-  }
-  if (error != 0 || !why.empty()) {
-    if (error == 0) send_refusal(connection, why);
-    closing_.emplace(&connection, std::move(made));
-    return connection.close();
+  std::string_view why = source == nullptr ? "" : refusal_of_proxied(*source);
+  if (!why.empty()) ++context_.stats->connections_rejected;
+  if (why.empty()) why = refusal(state.from_loopback);
+  if (!why.empty()) {
+    send_refusal(connection, why);
+    return discard(std::move(made));
   }
   ++context_.stats->connections_received;
-  ClientState state = initial_state(connection);
-  if (source != nullptr) {
-    state.standalone = true;
-    state.proxied = connection.route() == ClientRoute::kProxied;
-    state.address = source->address;
-    state.local_address = source->local_address;
-  }
+  state.id = connection.id();
   state.created_us = views_.node.monotonic_us();
-  state.from_loopback = from_loopback;
   // The TLS of a proxied client ends at the other node.
   const std::string name =
-      source != nullptr ? source->certificate_name : connection.stream().certificate_name();
+      source != nullptr ? source->certificate_name : connection.socket().certificate_name();
   views_.services.access().reset_login(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));
@@ -327,17 +338,14 @@ size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
   if (!standalone_port) return limit;
-  const size_t slots =
-      clients_max * std::min(descriptors_, fd_limit_connections_) / fd_limit_connections_;
+  const size_t slots = std::min(clients_max, descriptors_);
   return std::min(limit, slots - slots / 4);
 }
 
 // How many TLS handshakes may be in flight: they use only file descriptors that clients leave free.
 size_t ClientListener::Impl::handshakes_max() const {
-  const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
-  const size_t each =
-      fd_limit_connections_ > context_.options.clients_max ? kDescriptorsPerProxied : 1;
-  return std::min(not_logged_in_max(false), (descriptors_ - std::min(descriptors_, taken)) / each);
+  return std::min(not_logged_in_max(false),
+                  descriptors_ - std::min(descriptors_, descriptors_in_use()));
 }
 
 void ClientListener::Impl::disconnect_standalone() {
@@ -503,15 +511,15 @@ std::expected<void, std::string> ClientListener::listen_on_second_port(const Lis
 void ClientListener::stop(uint64_t grace_ms, std::function<void()> done) {
   impl_->stop(grace_ms, std::move(done));
 }
-void ClientListener::serve_standalone(OpenSocket socket, const ClientSource& source,
-                                      ClientRoute route) {
-  impl_->serve_standalone(std::move(socket), source, route);
+void ClientListener::serve_standalone(OpenSocket socket, const ClientSource& source) {
+  impl_->serve_standalone(std::move(socket), source);
+}
+void ClientListener::serve_proxied(Multiplexer& proxy, uint64_t stream, int descriptor,
+                                   const ClientSource& source) {
+  impl_->serve_proxied(proxy, stream, descriptor, source);
 }
 void ClientListener::disconnect_standalone() {
   impl_->disconnect_standalone();
-}
-void ClientListener::prepare_for_proxying() {
-  impl_->prepare_for_proxying();
 }
 std::string_view ClientListener::reserve_proxy_slot(bool from_loopback) {
   return impl_->reserve_proxy_slot(from_loopback);

@@ -19,6 +19,7 @@
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
+#include "server/net/multiplexer.h"
 #include "server/net/tls_policy.h"
 #include "server/session/request_sink.h"
 
@@ -56,15 +57,16 @@ class ClientListener {
 
   // Serves a client of the standalone port (ClientState::standalone), or refuses it with an error
   // reply.
-  void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
+  void serve_standalone(OpenSocket socket, const ClientSource& source);
+  // The same for a client that another node proxies, in Multiplexer::Carrier::on_open(). CLIENT
+  // LIST shows the `descriptor` of the connection with that node.
+  void serve_proxied(Multiplexer& proxy, uint64_t stream, int descriptor,
+                     const ClientSource& source);
   // Closes all connections of the standalone port, because this node no longer leads, so that their
   // clients reconnect. Each client first gets the replies that it waits for.
   void disconnect_standalone();
-  // Raises the limit on open files as far as reserve_proxy_slot() may need it.
-  void prepare_for_proxying();
-  // Reserves a maxclients slot for a client that this node proxies to the leader. Such a client
-  // counts as one client and needs two descriptors. Returns an empty string, or the error reply for
-  // the client if it is refused.
+  // Reserves a maxclients slot for a client that this node proxies to the leader. Returns an empty
+  // string, or the error reply for the client if it is refused.
   std::string_view reserve_proxy_slot(bool from_loopback);
   // Frees a slot that reserve_proxy_slot() has reserved.
   void release_proxy_slot();

@@ -23,18 +23,18 @@ constexpr size_t kStepBytes = size_t{4} << 20;
 constexpr size_t kSlowToFreeBytes = size_t{16} << 20;
 
 struct Pieces {
-  std::array<ByteStream::Piece, kPieces> all;
+  std::array<DuplexStream::Piece, kPieces> all;
   size_t count = 0;
   size_t bytes = 0;
 
-  std::span<const ByteStream::Piece> span() const { return {all.data(), count}; }
+  std::span<const DuplexStream::Piece> span() const { return {all.data(), count}; }
 };
 
 // Collects the front of `output`, at most `limit` bytes.
 void gather(const resp::ReplyBuffer& output, size_t limit, Pieces& pieces) {
   output.for_each_piece([&](std::string_view piece) {
     piece = piece.substr(0, limit - pieces.bytes);
-    pieces.all[pieces.count++] = ByteStream::piece(piece);
+    pieces.all[pieces.count++] = DuplexStream::piece(piece);
     pieces.bytes += piece.size();
     return pieces.count < kPieces && pieces.bytes < limit;
   });
@@ -47,7 +47,7 @@ int OutputWriter::write(resp::ReplyBuffer& output) {
   submitted_bytes_ += output.size();
   Pieces pieces;
   gather(output, kStepBytes, pieces);
-  const int taken = stream_.try_write(pieces.span());
+  const int taken = stream_->try_write(pieces.span());
   if (taken < 0) return taken;
   output.drop_front(static_cast<size_t>(taken));
   if (output.empty()) {
@@ -63,7 +63,7 @@ int OutputWriter::write_step() {
   Pieces pieces;
   gather(pending_replies_, kStepBytes, pieces);
   bytes_in_flight_ = pieces.bytes;
-  return stream_.write(pieces.span());
+  return stream_->write(pieces.span());
 }
 
 int OutputWriter::written(int status) {
@@ -75,7 +75,7 @@ int OutputWriter::written(int status) {
   if (pending_replies_.text().capacity() >= kSlowToFreeBytes) {
     const auto text = std::make_shared<std::string>(std::move(pending_replies_.text()));
     on_pool(
-        stream_.loop(), [text] { std::string().swap(*text); }, [] {});
+        stream_->loop(), [text] { std::string().swap(*text); }, [] {});
   }
   pending_replies_.clear();
   return status;

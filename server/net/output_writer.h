@@ -7,13 +7,14 @@
 #include <cstdint>
 
 #include "resp/reply_buffer.h"
-#include "server/net/byte_stream.h"
+#include "server/net/duplex_stream.h"
 
 namespace raftkv::server {
 
 class OutputWriter {
  public:
-  explicit OutputWriter(ByteStream& stream) : stream_(stream) {}
+  // Call this first, and again only while the writer is not busy().
+  void set_stream(DuplexStream& stream) { stream_ = &stream; }
 
   // Sends `output` and leaves it empty. Does nothing while busy(). Returns 0 or a negative libuv
   // error.
@@ -24,18 +25,19 @@ class OutputWriter {
 
   // Bytes of an earlier write() are still unsent.
   bool busy() const { return busy_; }
-  // Bytes given to write() and not yet taken by the kernel.
+  // Bytes given to write() and not yet taken by the stream.
   size_t unsent() const {
-    return busy_ ? pending_replies_.size() - bytes_in_flight_ + stream_.unsent() : 0;
+    return busy_ ? pending_replies_.size() - bytes_in_flight_ + stream_->unsent() : 0;
   }
   // Memory for the kept replies, without the long strings that they refer to.
-  size_t buffer_bytes() const { return pending_replies_.memory() + stream_.encrypted_bytes(); }
+  size_t buffer_bytes() const { return pending_replies_.memory() + buffered_output(); }
+  size_t buffered_output() const { return stream_->buffered_output(); }
   uint64_t sent() const { return submitted_bytes_ - unsent(); }
 
  private:
   int write_step();
 
-  ByteStream& stream_;
+  DuplexStream* stream_ = nullptr;
   resp::ReplyBuffer
       pending_replies_;         // the kept replies; the stream is sending the bytes at the front
   size_t bytes_in_flight_ = 0;  // how many bytes those are

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -85,7 +86,6 @@ class Dialer::Attempt final : public FrameStream::Owner {
     const auto lock = lock_if_any(dialer_.registry_lock_);
     Hello hello = is_inquiry() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
                                : dialer_.registry_.hello(request_.peer_id, request_.purpose);
-    hello.client = request_.client;
     hello.cluster_name = dialer_.options_.cluster_name;
     hello.uses_leases = dialer_.options_.uses_leases;
     handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());

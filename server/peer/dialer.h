@@ -10,7 +10,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 
 #include "server/peer/frame_stream.h"
@@ -32,8 +31,7 @@ class Dialer {
     uint16_t port = 0;
     // Selects one of the name's addresses: a caller that adds one for each attempt tries them all.
     uint64_t attempt = 0;
-    std::optional<ClientSource> client{};  // for Purpose::kClient
-    std::string inquiry{};                 // for Purpose::kInquiry, which any node may answer
+    std::string inquiry{};  // for Purpose::kInquiry, which any node may answer
   };
   // Valid during the call of Done. To keep the stream, move it out and call set_owner(). Otherwise
   // the dialer closes it.

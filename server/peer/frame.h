@@ -40,6 +40,8 @@ enum class FrameType : uint8_t {
   // The handshake, between hello and welcome:
   kChallenge = 12,  // the acceptor's nonce
   kProof = 13,      // the dialler's proof that it knows the secret
+  // A connection for proxied clients, in both directions:
+  kClients = 14,  // one batch (server/net/multiplexer.h)
 };
 
 inline constexpr uint8_t kFrameVersion = 1;

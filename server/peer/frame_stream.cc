@@ -52,6 +52,12 @@ void FrameStream::accept(ListeningSocket& listener) {
   start_reading();
 }
 
+void FrameStream::attach(OpenSocket& socket) {
+  const int error = stream_.attach(socket);
+  if (error != 0) return fail(error);
+  start_reading();
+}
+
 void FrameStream::set_timeouts(unsigned keepalive_s, uint64_t user_timeout_ms) {
   stream_.socket().set_tcp_options(keepalive_s);
   stream_.socket().set_tcp_user_timeout(user_timeout_ms);
@@ -136,7 +142,8 @@ void FrameStream::recycle() {
 void FrameStream::on_written(int status) {
   sending_.clear();
   if (status != 0) return fail(status);
-  if (closing_after_send_) finish_ending();
+  if (closing_after_send_) return finish_ending();
+  owner_->on_sent();
 }
 
 void FrameStream::close_after_sending(std::string reason, size_t discard_bytes_max) {
@@ -152,12 +159,11 @@ void FrameStream::finish_ending() {
   if (!is_closing() && sending_.empty()) stream_.end_output();
 }
 
-FrameStream::Rest FrameStream::hand_over(std::string reason) {
+OpenSocket FrameStream::hand_over(std::string reason) {
   RAFTKV_CHECK(unsent_bytes() == 0U, "frames can't follow the socket");
-  stream_.socket().enable_keepalive_probes();
-  Rest rest{.socket = stream_.detach(), .received = std::string(reader_.rest())};
+  OpenSocket socket = reader_.rest().empty() ? stream_.detach() : OpenSocket();
   close(std::move(reason));
-  return rest;
+  return socket;
 }
 
 void FrameStream::close(std::string reason) {

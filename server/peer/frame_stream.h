@@ -30,6 +30,8 @@ class FrameStream final : private ByteStream::Owner {
     virtual std::expected<void, std::string> on_frame(const Frame& frame) = 0;
     // More bytes of a frame came in, and it is still not complete.
     virtual void on_part_of_frame() {}
+    // The socket has taken the frames for which it had no room at flush().
+    virtual void on_sent() {}
     // The last call. `reason` is what close() was given, or what went wrong. May destroy the
     // stream.
     virtual void on_closed(const std::string& reason) = 0;
@@ -45,9 +47,12 @@ class FrameStream final : private ByteStream::Owner {
   void connect(const sockaddr_storage& address, std::unique_ptr<tls::Session> session = nullptr);
   // Takes the next connection of `listener` and begins to read. on_closed() reports a failure.
   void accept(ListeningSocket& listener);
+  // The same for a connection that another stream has handed over.
+  void attach(OpenSocket& socket);
   // Sets TCP keepalive, which detects dead hosts, and TCP_USER_TIMEOUT, which ends a connection
   // whose bytes are not acknowledged.
   void set_timeouts(unsigned keepalive_s, uint64_t user_timeout_ms);
+  void enable_keepalive_probes() { stream_.socket().enable_keepalive_probes(); }
 
   // Queues a frame. flush() hands what is queued to the kernel, with one vectored write.
   void send(FrameType type, std::string_view payload);
@@ -75,13 +80,9 @@ class FrameStream final : private ByteStream::Owner {
   // is no timeout here: the owner may call close().
   void close_after_sending(std::string reason, size_t discard_bytes_max = SIZE_MAX);
 
-  // Gives the socket to another owner, which uses it without frames. Closes the stream.
-  struct Rest {
-    OpenSocket socket;
-    std::string received;  // the bytes that have come after the last frame
-  };
-  // Call this only when all queued bytes are sent.
-  Rest hand_over(std::string reason);
+  // Takes the connection out, for a stream of another loop, and closes this one. All queued bytes
+  // must be sent. Returns no connection if bytes have come after the last frame.
+  OpenSocket hand_over(std::string reason);
 
   // All further calls go to `owner`. May be called from Owner::on_frame().
   void set_owner(Owner& owner) { owner_ = &owner; }
@@ -98,6 +99,7 @@ class FrameStream final : private ByteStream::Owner {
   // Loop time at which bytes last came in.
   uint64_t received_ms() const { return received_ms_; }
   sockaddr_storage remote_end() const { return stream_.socket().remote_end(); }
+  int descriptor() const { return stream_.socket().descriptor(); }
   bool has_tls() const { return stream_.tls() != nullptr; }
   // The TLS channel binding, for the handshake. Empty without TLS.
   std::string channel() const { return has_tls() ? stream_.tls()->channel_binding() : ""; }

@@ -36,10 +36,10 @@ std::string encode_refusal(const PeerError& refusal) {
 }
 
 PeerError decode_refusal(std::string_view bytes) {
-  constexpr size_t kLengthAt = 1 + sizeof(uint64_t);
-  constexpr size_t kTextAt = kLengthAt + sizeof(uint16_t);
+  constexpr size_t kTextLengthAt = 1 + sizeof(uint64_t);
+  constexpr size_t kTextAt = kTextLengthAt + sizeof(uint16_t);
   if (bytes.size() < kTextAt) return peer_refusal("it refuses us");
-  const std::string_view text = bytes.substr(kTextAt, load_fixed<uint16_t>(&bytes[kLengthAt]));
+  const std::string_view text = bytes.substr(kTextAt, load_fixed<uint16_t>(&bytes[kTextLengthAt]));
   return {.code = std::max(static_cast<PeerError::Code>(bytes[0]), PeerError::Code::kRefused),
           .node = load_fixed<uint64_t>(&bytes[1]),
           .text = "it refuses us: " + printable(text),

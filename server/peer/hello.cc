@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "base/tls/session.h"
 #include "base/wire.h"
 #include "raft/membership.h"
 #include "server/peer/tagged_fields.h"
@@ -43,19 +42,13 @@ enum Tag : uint8_t {
   kPeerHost = 14,
   kPeerPort = 15,
   kNonce = 16,
-  kProxiedAddress = 17,
-  kProxiedLocalAddress = 18,
-  kProxiedFromLoopback = 19,
-  kProxiedPasswordRequired = 20,
   kRun = 21,
   kFounders = 22,
   kListDigest = 23,
   kListedAddress = 24,
   kTargetAddress = 25,
-  kProxiedCertificateName = 26,
   kImportDigest = 27,
   kInquiry = 28,
-  kProxiedChannel = 29,
   kUsesLeases = 30,
   kClusterName = 31,
 };
@@ -70,25 +63,6 @@ bool get_claim(const TaggedFields& fields, std::optional<MembershipClaim>& claim
                      fields.get(kClaimMark, kMarkBytesMax, said.mark);
   said.committed = committed != 0;
   return whole;
-}
-
-bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client) {
-  if (!fields.has(kProxiedAddress)) return true;
-  ClientSource& said = client.emplace();
-  uint8_t from_loopback = 0;
-  const bool whole = fields.get(kProxiedAddress, kAddressBytesMax, said.address) &&
-                     fields.get(kProxiedLocalAddress, kAddressBytesMax, said.local_address) &&
-                     fields.get(kProxiedFromLoopback, from_loopback);
-  said.from_loopback = from_loopback != 0;
-  uint8_t password_required = 0;
-  said.password_required =
-      fields.get(kProxiedPasswordRequired, password_required) && password_required != 0;
-  if (uint8_t channel = 0; fields.get(kProxiedChannel, channel)) {
-    said.channel = std::min(ClientChannel{channel}, ClientChannel::kPlain);
-  }
-  if (!fields.has(kProxiedCertificateName)) return whole;
-  return whole &&
-         fields.get(kProxiedCertificateName, tls::Session::kNameBytesMax, said.certificate_name);
 }
 
 void put_founders(std::string& out, const std::map<uint64_t, uint64_t>& founders) {
@@ -120,14 +94,8 @@ void put_optional(std::string& out, const Hello& hello) {
   if (hello.founding()) put_field(out, kListDigest, hello.list_digest);
   if (!hello.listed_address.empty()) put_field(out, kListedAddress, hello.listed_address);
   if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
-  if (hello.client && !hello.client->certificate_name.empty()) {
-    put_field(out, kProxiedCertificateName, hello.client->certificate_name);
-  }
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
   if (!hello.inquiry.empty()) put_field(out, kInquiry, hello.inquiry);
-  if (hello.client && hello.client->channel != ClientChannel::kTrusted) {
-    put_field(out, kProxiedChannel, static_cast<uint8_t>(hello.client->channel));
-  }
   if (!hello.uses_leases) put_field(out, kUsesLeases, uint8_t{0});
   if (!hello.cluster_name.empty()) put_field(out, kClusterName, hello.cluster_name);
 }
@@ -174,12 +142,6 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_field(out, kPeerHost, hello.peer_host);
   put_field(out, kPeerPort, hello.peer_port);
   put_field(out, kNonce, hello.nonce);
-  if (hello.client) {
-    put_field(out, kProxiedAddress, hello.client->address);
-    put_field(out, kProxiedLocalAddress, hello.client->local_address);
-    put_field(out, kProxiedFromLoopback, static_cast<uint8_t>(hello.client->from_loopback));
-    put_field(out, kProxiedPasswordRequired, static_cast<uint8_t>(hello.client->password_required));
-  }
   put_optional(out, hello);
 }
 
@@ -199,8 +161,8 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
-      fields->get(kPeerPort, hello.peer_port) && get_client(*fields, hello.client) &&
-      fields->get(kNonce, kNonceBytes, hello.nonce) && get_optional(*fields, hello);
+      fields->get(kPeerPort, hello.peer_port) && fields->get(kNonce, kNonceBytes, hello.nonce) &&
+      get_optional(*fields, hello);
   if (!whole) return std::unexpected(std::string("the hello lacks something, or says it wrongly"));
   hello.purpose = static_cast<Purpose>(purpose);
   return hello;

@@ -11,8 +11,6 @@
 #include <string>
 #include <string_view>
 
-#include "server/net/client_source.h"
-
 namespace raftkv::server {
 
 // The versions of the peer protocol that this program speaks after the handshake. The handshake
@@ -31,7 +29,6 @@ inline constexpr size_t kClusterNameBytesMax = 127;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
 inline constexpr size_t kImportDigestBytesMax = 127;
-inline constexpr size_t kAddressBytesMax = 127;  // the path of a unix socket fits
 inline constexpr size_t kFoundersMax = 31;
 inline constexpr size_t kNonceBytes = 32;
 // INCRBYFLOAT calculates with the processor's long double, which has 64 binary digits on x86-64 and
@@ -42,7 +39,7 @@ inline constexpr uint16_t kFloatDigits = std::numeric_limits<long double>::digit
 enum class Purpose : uint8_t {
   kMessages = 1,  // raft messages and pings
   kSnapshot = 2,  // one snapshot (server/peer/snapshot/snapshot_frames.h)
-  kClient = 3,    // after the welcome nothing but the bytes of one client, both ways
+  kClient = 3,    // the clients that the dialler proxies (server/proxy/proxy_link.h)
   kInquiry = 4,   // the hello asks, and the welcome answers (server/cluster/inquiry.h)
 };
 
@@ -51,6 +48,12 @@ struct MembershipClaim {
   uint64_t index = 0;      // log index of the sender's membership; 0: the bootstrap one
   bool committed = false;  // that node knows that this membership is committed
   std::string mark{};      // Member::mark
+};
+
+// One run of a node's process: Hello::node_id and Hello::run.
+struct PeerProcess {
+  uint64_t node_id = 0;
+  uint64_t run = 0;
 };
 
 struct Hello {
@@ -68,7 +71,6 @@ struct Hello {
   uint16_t client_port = 0;
   std::string peer_host{};
   uint16_t peer_port = 0;
-  std::optional<ClientSource> client{};  // Purpose::kClient
   // Random bytes, so that an answer can't be replayed. Only in a dialler's hello.
   std::string nonce{};
   // A random id of the sending process, 0 if it is not sent. It tells apart two processes that run

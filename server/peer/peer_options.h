@@ -110,10 +110,10 @@ struct PeerOptions {
   std::map<uint64_t, KnownPeer> known;
   std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known_peer_changed;
 
-  // For clients that another member proxies. The first function accepts or refuses such a client,
-  // and the second takes its connection. Without these functions all such clients are refused.
+  // For the connection over which another member proxies its clients. The first function accepts or
+  // refuses it, and the second takes it. Without these functions it is refused.
   std::function<std::expected<void, std::string>()> serves_clients;
-  std::function<void(OpenSocket socket, const ClientSource& client)> on_client;
+  std::function<void(OpenSocket socket, PeerProcess from)> on_proxy;
 
   // Answers a connection of Purpose::kInquiry (server/cluster/inquiry.h) with at most
   // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.

@@ -331,7 +331,7 @@ PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (auto met = check_compatible(hello); !met) return met;
   if (auto single = validate_process(hello, probe); !single) return single;
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
-      (hello.purpose != Purpose::kClient || !hello.client)) {
+      hello.purpose != Purpose::kClient) {
     return refusal(
         fmt::format("node {} wants something that node {} does not know: run the same "
                     "program on both",

@@ -18,9 +18,9 @@ void ClientPorts::add_peer_callbacks(PeerOptions& options) {
     if (!serves_proxied_) return std::unexpected("this node does not lead");
     return {};
   };
-  options.on_client = [this](OpenSocket socket, const ClientSource& source) {
-    peer_loop_.post([this, socket = std::move(socket), source]() mutable {
-      if (standalone_->serves_clients()) standalone_->serve(std::move(socket), source);
+  options.on_proxy = [this](OpenSocket socket, PeerProcess from) {
+    peer_loop_.post([this, socket = std::move(socket), from]() mutable {
+      standalone_->serve(std::move(socket), from);
     });
   };
 }

@@ -65,8 +65,7 @@ void ProcessSampler::sample() {
   process_.resident_bytes = resident_bytes();
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-    const bool proxies = !config_.standalone_host.empty() || !config_.unix_socket.empty();
-    process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur, proxies);
+    process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur);
   }
   const bool in_network =
       !is_loopback_name(config_.listen_host) ||

@@ -22,11 +22,32 @@ constexpr uint64_t kWaitMsMin = 2000;
 constexpr uint64_t kDrainMs = 250;
 // After this time without a leader, the connections to the last leader are closed.
 constexpr uint64_t kLeaderlessMs = 1000;
-// Each dial counts as an unauthenticated connection at the leader's peer port until its handshake
-// is over. After a change of leaders, all other nodes dial at the same time.
-constexpr size_t kDialsMax = 16;
+// How many clients the leader is asked to take at a time. After a failover all come at once, and
+// each costs it a few microseconds.
+constexpr size_t kOpeningMax = 128;
+// If the leader answers a dial, but has not answered on the link for this time, new clients get a
+// new link. A firewall may have forgotten the old one, which TCP notices only after many minutes.
+constexpr uint64_t kSilentLinkMs = 3000;
 // Dials fail for a moment at each change of leaders. Failures that last this long are reported.
 constexpr uint64_t kFailingMs = 1000;
+
+ClientChannel channel_of(const tls::Session* session) {
+  if (session == nullptr) return ClientChannel::kPlain;
+  return session->has_verified_certificate() ? ClientChannel::kTrusted
+                                             : ClientChannel::kAnonymousTls;
+}
+
+ClientSource describe_client(const ByteStream& client) {
+  const sockaddr_storage remote = client.socket().remote_end();
+  const sockaddr_storage local = client.socket().local_end();
+  const bool is_unix = local.ss_family == AF_UNIX;
+  // The client of a unix socket has no address of its own.
+  return {.address = format_address(is_unix ? local : remote),
+          .local_address = format_address(local),
+          .from_loopback = is_loopback(remote),
+          .certificate_name = client.certificate_name(),
+          .channel = is_unix ? ClientChannel::kTrusted : channel_of(client.tls())};
+}
 
 }  // namespace
 
@@ -40,7 +61,7 @@ StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTra
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
 
 StandalonePort::~StandalonePort() {
-  RAFTKV_CHECK(open_handles_ == 0 && proxies_.empty(),
+  RAFTKV_CHECK(open_handles_ == 0 && proxies_.empty() && links_.empty(),
                "the standalone port was destroyed before stop() was done");
 }
 
@@ -73,7 +94,6 @@ std::expected<void, std::string> StandalonePort::listen_unix(const std::string& 
 
 void StandalonePort::begin_listening() {
   ++open_handles_;
-  clients_.prepare_for_proxying();
   watch();
 }
 
@@ -82,21 +102,21 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<ProxyConnection>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
-                                                *dialer_, *this);
-  ProxyConnection& proxy = *made;
-  Entry& entry = proxies_[&proxy];
-  entry.proxy = std::move(made);
-  if (proxy.accept(listener, clients_.options().keepalive_s) != 0) return proxy.close();
-  watch();
-  // The leader serves the client directly, without reserving the two descriptors of a proxied
-  // client.
-  if (leader_.here)
-    return clients_.serve_standalone(proxy.take_client(), proxy.source(), ClientRoute::kDirect);
-  const std::string_view why = clients_.reserve_proxy_slot(proxy.source().from_loopback);
-  if (!why.empty()) return proxy.refuse(why);
+  auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
+                                      static_cast<Relay::Owner&>(*this));
+  Relay& relay = *made;
+  Entry& entry = proxies_[&relay];
+  entry.relay = std::move(made);
+  if (relay.client().accept(listener) != 0) return relay.close();
+  relay.client().socket().set_tcp_options(clients_.options().keepalive_s);
+  entry.source = describe_client(relay.client());
+  entry.accepted_ms = uv_now(loop_);
+  if (leader_.here) return clients_.serve_standalone(relay.take_client(), entry.source);
+  const std::string_view why = clients_.reserve_proxy_slot(entry.source.from_loopback);
+  if (!why.empty()) return relay.refuse(why);
   entry.has_slot = true;
-  waiting_.push_back(&proxy);
+  waiting_.push_back(&relay);
+  watch();
   serve_waiting();
 }
 
@@ -105,75 +125,100 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
 void StandalonePort::follow(const Leader& leader) {
   if (leader == leader_) return;
   const Leader before = std::exchange(leader_, leader);
-  dialer_->cancel(std::exchange(probe_, 0));
+  dialer_->cancel(std::exchange(dial_, 0));
   clear_failures();
   if (before.here) clients_.disconnect_standalone();
+  if (!proxies_.empty()) watch();
   if (leader.id == 0) {
     if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);
-    if (!proxies_.empty()) watch();
     return;
   }
-  for (auto& [proxy, entry] : proxies_) {
-    if (!proxy->belongs_to(leader.id, leader.term)) proxy->end(kDrainMs);
+  if (std::exchange(last_known_, leader) != leader) {
+    for (auto& [relay, entry] : proxies_) relay->end(kDrainMs);
+    leave_link();
   }
   retry_at_ms_ = 0;
-  if (!proxies_.empty()) watch();
   serve_waiting();
 }
 
+// New clients no longer use the link, which closes after its last client.
+void StandalonePort::leave_link() {
+  if (link_ != nullptr) std::exchange(link_, nullptr)->retire();
+}
+
 void StandalonePort::serve_waiting() {
-  if (stopping_ || leader_.id == 0) return;
-  if (leader_.here) {
-    serve_waiting_locally();
-  } else {
-    dial_leader();
+  if (stopping_ || leader_.id == 0 || waiting_.empty()) return;
+  if (leader_.here) return serve_waiting_locally();
+  if (uv_now(loop_) < retry_at_ms_) return;
+  if (link_ == nullptr) return dial_leader();
+  while (!waiting_.empty() && link_->multiplexer().opening() < kOpeningMax) {
+    Entry& entry = proxies_.at(waiting_.front());
+    waiting_.pop_front();
+    ClientSource source = entry.source;
+    source.password_required = clients_.password_required();
+    link_->pass_on(*entry.relay, source);
   }
 }
 
 void StandalonePort::serve_waiting_locally() {
-  while (!waiting_.empty()) {
-    ProxyConnection& proxy = *waiting_.front();
-    waiting_.pop_front();
-    release_slot(proxies_.at(&proxy));
-    clients_.serve_standalone(proxy.take_client(), proxy.source(), ClientRoute::kDirect);
+  for (Relay* relay : std::exchange(waiting_, {})) {
+    Entry& entry = proxies_.at(relay);
+    release_slot(entry);
+    clients_.serve_standalone(relay->take_client(), entry.source);
   }
 }
 
-void StandalonePort::dial_leader() {
-  while (!waiting_.empty() && dials_in_flight_ < kDialsMax && uv_now(loop_) >= retry_at_ms_) {
-    ProxyConnection& proxy = *waiting_.front();
-    ClientSource source = proxy.source();
-    source.password_required = clients_.password_required();
-    auto leader = peers_.proxy_request(leader_.id, std::move(source));
-    if (!leader) return dial_failed(leader.error());
-    waiting_.pop_front();
-    ++dials_in_flight_;
-    proxy.dial(std::move(*leader), leader_.term);
-  }
-}
-
-void StandalonePort::on_dialled(ProxyConnection& proxy, const PeerVerdict& result) {
-  --dials_in_flight_;
-  if (result) {
+void StandalonePort::on_opened(Relay& relay, bool accepted) {
+  if (accepted) {
     leader_last_reached_ms_ = uv_now(loop_);
-    clear_failures();
   } else if (stopping_) {
-    proxy.close_gracefully();
+    relay.close_gracefully();
   } else {
-    waiting_.push_front(&proxy);
-    if (result.error()) dial_failed(result.error());
+    const auto accepted_ms = [this](Relay* each) { return proxies_.at(each).accepted_ms; };
+    waiting_.insert(std::ranges::upper_bound(waiting_, accepted_ms(&relay), {}, accepted_ms),
+                    &relay);
+    retry_at_ms_ = uv_now(loop_) + kTickMs;
+    watch();
   }
   serve_waiting();
 }
 
-void StandalonePort::probe_leader() {
-  if (!listens() || leader_.id == 0 || leader_.here || probe_ != 0) return;
-  auto leader = peers_.proxy_request(leader_.id, ClientSource{});
+void StandalonePort::dial_leader() {
+  if (!listens() || leader_.id == 0 || leader_.here || dial_ != 0) return;
+  auto leader = peers_.proxy_request(leader_.id);
   if (!leader) return dial_failed(leader.error());
-  probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
-    probe_ = 0;
-    return result ? clear_failures() : dial_failed(result.error());
+  dial_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
+    dial_ = 0;
+    return result ? dialled(result->stream) : dial_failed(result.error());
   });
+}
+
+// Keeps the new connection only if there is no link that works.
+void StandalonePort::dialled(std::unique_ptr<FrameStream>& stream) {
+  clear_failures();
+  if (link_ != nullptr) {
+    const std::optional<uint64_t> silent_ms = link_->unanswered_ms();
+    // The leader may be running a long command. Clients go on waiting for it.
+    if (silent_ms >= kTickMs) leader_last_reached_ms_ = uv_now(loop_);
+    if (silent_ms < kSilentLinkMs) return;
+    for (auto& [relay, entry] : proxies_) {
+      if (relay->is_opening()) relay->end(kDrainMs);
+    }
+    leave_link();
+  }
+  link_ = &add(
+      std::make_unique<ProxyLink>(loop_, static_cast<ProxyLink::Owner&>(*this), std::move(stream)));
+  serve_waiting();
+}
+
+ProxyLink& StandalonePort::add(std::unique_ptr<ProxyLink> link) {
+  ProxyLink& added = *link;
+  links_.emplace(&added, std::move(link));
+  return added;
+}
+
+void StandalonePort::on_disconnected(ProxyLink& link) {
+  if (&link == link_) link_ = nullptr;
 }
 
 void StandalonePort::dial_failed(const PeerError& error) {
@@ -196,9 +241,19 @@ void StandalonePort::clear_failures() {
   failures_.reset();
 }
 
-void StandalonePort::serve(OpenSocket socket, const ClientSource& source) {
-  if (source.is_probe()) return;
-  clients_.serve_standalone(std::move(socket), source, ClientRoute::kProxied);
+// --- the clients of other nodes ---------------------------------------------------------------
+
+void StandalonePort::serve(OpenSocket socket, PeerProcess from) {
+  if (!serves_clients()) return;
+  add(std::make_unique<ProxyLink>(loop_, static_cast<ProxyLink::Owner&>(*this), std::move(socket),
+                                  from));
+}
+
+// A link was authenticated once, and may outlast its node's membership. So it may bring new clients
+// only while that node's messages are accepted, too.
+void StandalonePort::on_client(ProxyLink& link, uint64_t stream, const ClientSource& source) {
+  if (!serves_clients() || !peers_.is_connected_from(link.from())) return;
+  clients_.serve_proxied(link.multiplexer(), stream, link.descriptor(), source);
 }
 
 // --- time -------------------------------------------------------------------------------------
@@ -218,19 +273,29 @@ void StandalonePort::check() {
   bool more = leader_.id == 0 && !proxies_.empty();
   const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
   // Closing only begins here, so nothing leaves the map while it is walked.
-  for (auto& [proxy, entry] : proxies_) {
-    if (abandoned) proxy->end(kDrainMs);
-    if (stopping_ && now >= stop_deadline_ms_) proxy->close();
-    more |= proxy->check();
+  const bool overdue = stopping_ && now >= stop_deadline_ms_;
+  for (auto& [relay, entry] : proxies_) {
+    if (abandoned) relay->end(kDrainMs);
+    if (overdue) relay->close();
+    if (relay->is_opening() && has_waited_too_long(entry)) give_up(*relay);
+    more |= relay->check();
   }
-  give_up_waiting();
+  for (auto& [link, owned] : links_) {
+    // The last replies get a moment beyond the grace, in which the listener cuts its clients off.
+    if (overdue && now - stop_deadline_ms_ >= kDrainMs) link->close();
+    link->check();
+  }
+  for (; !waiting_.empty() && has_waited_too_long(proxies_.at(waiting_.front()));
+       waiting_.pop_front()) {
+    give_up(*waiting_.front());
+  }
   if (now - slow_tick_ms_ >= kSlowTickMs) {
     slow_tick_ms_ = now;
     drop_hung_up();
-    probe_leader();
+    dial_leader();
   }
   serve_waiting();
-  if (more || !waiting_.empty()) return;
+  if (more || stopping_ || !waiting_.empty()) return;
   if (proxies_.empty() && !listens()) {
     uv_timer_stop(&timer_);
   } else {
@@ -238,30 +303,29 @@ void StandalonePort::check() {
   }
 }
 
-// Disconnects clients that have waited too long for a leader. No error is sent: a client library
+bool StandalonePort::has_waited_too_long(const Entry& entry) const {
+  return uv_now(loop_) - std::max(entry.accepted_ms, leader_last_reached_ms_) >= wait_ms_;
+}
+
+// Disconnects a client that has waited too long for a leader. No error is sent: a client library
 // would take it for the reply to its first command, while after a plain close it reconnects and
 // keeps its commands.
-void StandalonePort::give_up_waiting() {
-  const uint64_t now = uv_now(loop_);
-  while (!waiting_.empty()) {
-    ProxyConnection& proxy = *waiting_.front();
-    if (now - std::max(proxy.accepted_ms(), leader_last_reached_ms_) < wait_ms_) return;
-    waiting_.pop_front();
-    proxy.close_gracefully();
-    LOG_EVERY_T(WARNING, 10) << "standalone clients are disconnected: for " << wait_ms_ / 1000
-                             << " s there was no leader that took them";
-  }
+void StandalonePort::give_up(Relay& relay) {
+  relay.close_gracefully();
+  LOG_EVERY_T(WARNING, 10) << "standalone clients are disconnected: for " << wait_ms_ / 1000
+                           << " s there was no leader that took them";
 }
 
 // Closes waiting clients that have hung up, to free their maxclients slots; they are not read, so
 // no EOF is reported. A half-closed client looks the same, so each still waits for kWaitMsMin.
 void StandalonePort::drop_hung_up() {
   const uint64_t now = uv_now(loop_);
-  for (ProxyConnection* proxy : std::exchange(waiting_, {})) {
-    if (now - proxy->accepted_ms() >= kWaitMsMin && proxy->client_has_hung_up()) {
-      proxy->close_gracefully();
+  for (Relay* relay : std::exchange(waiting_, {})) {
+    if (now - proxies_.at(relay).accepted_ms >= kWaitMsMin &&
+        relay->client().socket().has_hung_up()) {
+      relay->close_gracefully();
     } else {
-      waiting_.push_back(proxy);
+      waiting_.push_back(relay);
     }
   }
 }
@@ -272,10 +336,15 @@ void StandalonePort::release_slot(Entry& entry) {
   if (std::exchange(entry.has_slot, false)) clients_.release_proxy_slot();
 }
 
-void StandalonePort::gone(ProxyConnection& proxy) {
-  const auto entry = proxies_.find(&proxy);
+void StandalonePort::gone(Relay& relay) {
+  const auto entry = proxies_.find(&relay);
   release_slot(entry->second);
   proxies_.erase(entry);
+  finish_if_stopped();
+}
+
+void StandalonePort::gone(ProxyLink& link) {
+  links_.erase(&link);
   finish_if_stopped();
 }
 
@@ -284,7 +353,7 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;
-  dialer_->cancel(std::exchange(probe_, 0));
+  dialer_->cancel(std::exchange(dial_, 0));
   for (ListeningSocket* listener : {&listener_, &unix_listener_}) {
     if (!listener->is_open()) continue;
     listener->close([this] {
@@ -292,8 +361,9 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
       finish_if_stopped();
     });
   }
-  for (ProxyConnection* proxy : std::exchange(waiting_, {})) proxy->close_gracefully();
-  for (auto& [proxy, entry] : proxies_) proxy->end(grace_ms);
+  for (Relay* relay : std::exchange(waiting_, {})) relay->close_gracefully();
+  for (auto& [relay, entry] : proxies_) relay->end(grace_ms);
+  for (auto& [link, owned] : links_) link->retire();
   watch();
   ++open_handles_;
   dialer_->stop([this] {
@@ -305,7 +375,8 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
 // The timer goes last: until then it checks the grace period.
 void StandalonePort::finish_if_stopped() {
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
-  if (!stopping_ || !proxies_.empty() || open_handles_ != 1 || uv_is_closing(timer) != 0) return;
+  if (!stopping_ || !proxies_.empty() || !links_.empty()) return;
+  if (open_handles_ != 1 || uv_is_closing(timer) != 0) return;
   uv_close(timer, [](uv_handle_t* handle) {
     auto* port = static_cast<StandalonePort*>(handle->data);
     --port->open_handles_;

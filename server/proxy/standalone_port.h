@@ -5,7 +5,7 @@
 //
 // On the leader, a connection to this port is an ordinary session that says
 // `redis_mode:standalone`. Any other node proxies the connection to the leader
-// (proxy_connection.h), which serves the client as its own. When the leader changes, all these
+// (proxy_link.h), which serves the client as its own. When the leader changes, all these
 // connections end after their pending replies. To a client library this looks like a restart of
 // Redis, so it connects again. The new connection waits here for the new leader.
 //
@@ -13,7 +13,7 @@
 // with its own settings. Only the leader checks passwords, because only it parses the commands. A
 // leader without a password refuses the clients of a node with one.
 //
-// Once a second, a node with this port checks that the leader would take a client. So a fault is
+// Once a second, a node with this port checks that the leader would take a new link. So a fault is
 // reported before a client hits it, and is cleared even if a load balancer has stopped sending
 // clients.
 //
@@ -34,12 +34,13 @@
 #include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/net/listener.h"
+#include "server/net/relay.h"
 #include "server/peer/transport/transport.h"
-#include "server/proxy/proxy_connection.h"
+#include "server/proxy/proxy_link.h"
 
 namespace raftkv::server {
 
-class StandalonePort final : public ProxyConnection::Port {
+class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
  public:
   // The leader, as this node knows it.
   struct Leader {
@@ -70,37 +71,45 @@ class StandalonePort final : public ProxyConnection::Port {
   // each turn, before the replies of the turn are written.
   void follow(const Leader& leader);
 
-  // For a client that another member proxies: whether it is served here, and its connection.
+  // For the clients that another member proxies: whether they are served here, and their link.
   bool serves_clients() const { return leader_.here && !stopping_; }
-  void serve(OpenSocket socket, const ClientSource& source);
+  void serve(OpenSocket socket, PeerProcess from);
 
   // The number of clients that this node proxies, or is about to.
   size_t proxied() const { return proxies_.size(); }
-  // Why this node has been unable to proxy clients to the present leader for a second or more.
+  // Why this node has been unable to open a link to the present leader for a second or more.
   // Empty if it can, if it leads, if it knows no leader, or if it has no standalone port.
   const PeerError& proxy_error() const { return proxy_error_; }
   uint16_t port() const { return listener_.port(); }
 
  private:
   struct Entry {
-    std::unique_ptr<ProxyConnection> proxy;
+    std::unique_ptr<Relay> relay;
+    ClientSource source;
+    uint64_t accepted_ms = 0;
     bool has_slot = false;  // of ClientListener::reserve_proxy_slot()
   };
 
-  void on_dialled(ProxyConnection& proxy, const PeerVerdict& result) override;
+  void on_opened(Relay& relay, bool accepted) override;
   void watch() override;
-  void gone(ProxyConnection& proxy) override;
+  void gone(Relay& relay) override;
+  void on_client(ProxyLink& link, uint64_t stream, const ClientSource& source) override;
+  void on_disconnected(ProxyLink& link) override;
+  void gone(ProxyLink& link) override;
 
   bool listens() const { return listener_.is_open() || unix_listener_.is_open(); }
   void begin_listening();
   void accept(ListeningSocket& listener, int status);
   void serve_waiting();
   void dial_leader();
-  void probe_leader();
+  void dialled(std::unique_ptr<FrameStream>& stream);
+  ProxyLink& add(std::unique_ptr<ProxyLink> link);
+  void leave_link();
   void dial_failed(const PeerError& reason);
   void clear_failures();
   void serve_waiting_locally();
-  void give_up_waiting();
+  bool has_waited_too_long(const Entry& entry) const;
+  void give_up(Relay& relay);
   void drop_hung_up();
   void release_slot(Entry& entry);
   void check();
@@ -119,14 +128,17 @@ class StandalonePort final : public ProxyConnection::Port {
   int open_handles_ = 0;  // open or closing listeners and timer, plus the dialer while it stops
 
   Leader leader_;
+  Leader last_known_;  // leader_, or the one before while none is known
   uint64_t leaderless_since_ms_ = 0;
-  std::unordered_map<ProxyConnection*, Entry> proxies_;
-  std::deque<ProxyConnection*> waiting_;      // for a leader, or for a dial; oldest first
-  size_t dials_in_flight_ = 0;                // in flight to the leader
-  uint64_t retry_at_ms_ = 0;                  // no dial before this time, after one has failed
+  std::unordered_map<Relay*, Entry> proxies_;
+  std::deque<Relay*> waiting_;  // for a leader, or for the link to it; oldest first
+  // Those that this node has dialled, and those of nodes that proxy their clients to this one.
+  std::unordered_map<ProxyLink*, std::unique_ptr<ProxyLink>> links_;
+  ProxyLink* link_ = nullptr;                 // to last_known_, for new clients; null: none
+  Dialer::Id dial_ = 0;                       // 0: none is in flight
+  uint64_t retry_at_ms_ = 0;                  // clients wait until then, after a failure
   uint64_t leader_last_reached_ms_ = 0;       // when the leader took the last client
   uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last
-  Dialer::Id probe_ = 0;                      // 0: none is in flight
   std::optional<uint64_t> failing_since_ms_;  // the first failed dial since the last good one
   PeerError proxy_error_;
   LogThrottle failures_;

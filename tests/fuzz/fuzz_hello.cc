@@ -81,7 +81,6 @@ void check_refusal(std::string_view bytes) {
 std::vector<std::string> seeds() {
   Hello relay = member();
   relay.purpose = Purpose::kClient;
-  relay.client.emplace().address = "10.0.0.9:50000";
   Hello founder = member();
   founder.run = 5;
   founder.founders = {{1, 77}, {2, 78}};

@@ -91,7 +91,7 @@ FLAG = re.compile(r"^DEFINE_(?:bool|u?int32|u?int64|double|string)\(\s*(\w+)", r
 
 # All connections of the server are of the class ByteStream, so that TLS has one place. Only this class names what libuv
 # has for TCP.
-STREAM_HOME = ("server/net/byte_stream.h", "server/net/byte_stream.cc")
+STREAM_HOME = ("server/net/byte_stream.h", "server/net/byte_stream.cc", "server/net/duplex_stream.h")
 STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown|stream|tcp|try_write|write)\w*")
 
 # A command's declaration says what the command is. Code that compares names would miss a new relative of it.

@@ -102,7 +102,7 @@ void Inbound::welcome(const Hello& hello) {
 }
 
 std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
-  if (const auto verdict = owner_.validate_client(); !verdict) {
+  if (const auto verdict = owner_.validate_proxy(); !verdict) {
     refuse(peer_refusal(verdict.error()));
     return {};
   }
@@ -110,8 +110,7 @@ std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
   if (stream_.is_closing()) return {};
   if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
   served_ = true;
-  FrameStream::Rest rest = stream_.hand_over("it is a client's connection now");
-  if (rest.received.empty()) owner_.client(std::move(rest.socket), *hello.client);
+  owner_.proxy(stream_.hand_over("it carries clients now"), {hello.node_id, hello.run});
   return {};
 }
 

@@ -1,5 +1,6 @@
 // A connection that was accepted at the peer port: a member's outgoing link, a snapshot that a
-// member sends, a client that a member proxies, or an unauthenticated connection. Loop thread only.
+// member sends, the clients that a member proxies, or an unauthenticated connection. Loop thread
+// only.
 #pragma once
 
 #include <uv.h>
@@ -33,10 +34,10 @@ class InboundOwner {
   // The handshake of a snapshot's connection is over. Returns its receiver, or the refusal.
   virtual std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
-  // Decides whether this node serves a proxied client's connection. After the welcome the
-  // connection is the client's, and no longer ours.
-  virtual std::expected<void, std::string> validate_client() = 0;
-  virtual void client(OpenSocket socket, const ClientSource& client) = 0;
+  // Decides whether this node serves the clients that a member proxies. After the welcome their
+  // connection is no longer ours.
+  virtual std::expected<void, std::string> validate_proxy() = 0;
+  virtual void proxy(OpenSocket socket, PeerProcess from) = 0;
   virtual void message(raft::Message message) = 0;
   // A part of a message of the member `peer_id` came in.
   virtual void part_of_message(uint64_t peer_id) = 0;
@@ -59,7 +60,7 @@ class Inbound final : public FrameStream::Owner {
   uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
   const Hello& hello() const { return hello_; }
   bool is_for_snapshot() const { return snapshot_ != nullptr; }
-  // True if the connection was handed to a proxied client or has answered an inquiry. It then
+  // True if the connection was handed over for proxied clients or has answered an inquiry. It then
   // closes without is_established(), but was not refused.
   bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }

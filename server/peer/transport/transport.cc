@@ -14,8 +14,7 @@ namespace raftkv::server {
 namespace {
 
 // The limit for accepted connections before their handshake, so that they can't use up the
-// descriptors. After a change of leaders each node opens several at a time for its clients
-// (server/proxy).
+// descriptors.
 constexpr size_t kUnauthenticatedMax = 128;
 
 PeerRegistry::Options registry_options(const PeerOptions& options) {
@@ -166,8 +165,7 @@ void PeerTransport::Impl::flush() {
   snapshots_.flush();
 }
 
-std::expected<Dialer::Request, PeerError> PeerTransport::Impl::proxy_request(
-    uint64_t to, ClientSource client) const {
+std::expected<Dialer::Request, PeerError> PeerTransport::Impl::proxy_request(uint64_t to) const {
   const auto lock = lock_if_any(options_.lock);
   const auto contact = contacts_.find(to);
   if (stopping_ || contact == contacts_.end())
@@ -183,8 +181,14 @@ std::expected<Dialer::Request, PeerError> PeerTransport::Impl::proxy_request(
   return Dialer::Request{.peer_id = to,
                          .purpose = Purpose::kClient,
                          .host = numeric_host(address),
-                         .port = port_of(address),
-                         .client = std::move(client)};
+                         .port = port_of(address)};
+}
+
+bool PeerTransport::Impl::is_connected_from(const PeerProcess& peer) const {
+  const auto lock = lock_if_any(options_.lock);
+  const auto contact = contacts_.find(peer.node_id);
+  return contact != contacts_.end() && contact->second.inbound != nullptr &&
+         contact->second.inbound->hello().run == peer.run;
 }
 
 std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
@@ -242,9 +246,11 @@ std::vector<SnapshotProgress> PeerTransport::snapshots() const {
   return impl_->snapshots().progress();
 }
 
-std::expected<Dialer::Request, PeerError> PeerTransport::proxy_request(uint64_t to,
-                                                                       ClientSource client) const {
-  return impl_->proxy_request(to, std::move(client));
+std::expected<Dialer::Request, PeerError> PeerTransport::proxy_request(uint64_t to) const {
+  return impl_->proxy_request(to);
+}
+bool PeerTransport::is_connected_from(const PeerProcess& peer) const {
+  return impl_->is_connected_from(peer);
 }
 std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
   return impl_->make_dialer(loop);

@@ -76,9 +76,11 @@ class PeerTransport {
                      std::function<void(SnapshotResult)> done);
   std::vector<SnapshotProgress> snapshots() const;
 
-  // Returns what to dial to proxy a client to the member `to`: the address at which our link has
+  // Returns what to dial to proxy clients to the member `to`: the address at which our link has
   // reached it. An error while that link is down. For the clients' loop: takes PeerOptions::lock.
-  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to, ClientSource client) const;
+  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to) const;
+  // True while this node accepts the messages of that process. For the clients' loop, too.
+  bool is_connected_from(const PeerProcess& peer) const;
   // A dialer for such requests in the clients' loop. It must not outlive the transport.
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 

@@ -46,7 +46,8 @@ class PeerTransport::Impl final : public InboundOwner {
   SnapshotChannel& snapshots() { return snapshots_; }
   const SnapshotChannel& snapshots() const { return snapshots_; }
 
-  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to, ClientSource client) const;
+  std::expected<Dialer::Request, PeerError> proxy_request(uint64_t to) const;
+  bool is_connected_from(const PeerProcess& peer) const;
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop) {
     return std::make_unique<Dialer>(loop, options_, registry_, options_.lock);
   }
@@ -82,9 +83,9 @@ class PeerTransport::Impl final : public InboundOwner {
   void established(Inbound& connection, const Hello& hello) override;
   std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) override;
-  std::expected<void, std::string> validate_client() override;
-  void client(OpenSocket socket, const ClientSource& client) override {
-    options_.on_client(std::move(socket), client);
+  std::expected<void, std::string> validate_proxy() override;
+  void proxy(OpenSocket socket, PeerProcess from) override {
+    options_.on_proxy(std::move(socket), from);
   }
   void message(raft::Message message) override { on_message_(std::move(message)); }
   void part_of_message(uint64_t peer_id) override {

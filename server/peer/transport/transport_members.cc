@@ -218,9 +218,9 @@ std::expected<std::unique_ptr<SnapshotReceiver>, std::string> PeerTransport::Imp
   return snapshots_.accept(stream, hello.node_id);
 }
 
-std::expected<void, std::string> PeerTransport::Impl::validate_client() {
+std::expected<void, std::string> PeerTransport::Impl::validate_proxy() {
   if (stopping_) return std::unexpected(std::string("this node stops"));
-  if (!options_.on_client) return std::unexpected(std::string("this node serves no clients"));
+  if (!options_.on_proxy) return std::unexpected(std::string("this node serves no clients"));
   return options_.serves_clients();
 }
 

@@ -70,9 +70,8 @@ TEST_F(ListenerLimitsTest, AClientMaySendItsWholePipelineBeforeItReads) {
 }
 
 TEST(FdLimit, AClientThatIsProxiedNeedsTwoDescriptors) {
-  EXPECT_EQ(clients_that_fit(kReservedDescriptors + 100, false), 100u);
-  EXPECT_EQ(clients_that_fit(kReservedDescriptors + 100, true), 50u);
-  EXPECT_EQ(clients_that_fit(10, false), 1u);
+  EXPECT_EQ(clients_that_fit(kReservedDescriptors + 100), 100u);
+  EXPECT_EQ(clients_that_fit(10), 1u);
 }
 
 TEST_F(ListenerLimitsTest, APipelineOfSlowCommandsTakesManyTurns) {

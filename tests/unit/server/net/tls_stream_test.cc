@@ -84,14 +84,14 @@ TEST_F(TlsStream, AReaderThatWaitsCostsTheWriterOneBatchOfMemory) {
   loop_.turns(5);
   EXPECT_GT(server.stream.unsent(), text.size() / 4);
   EXPECT_LE(server.stream.unsent(), rest);
-  EXPECT_GT(server.stream.encrypted_bytes(), 0U);
-  EXPECT_LT(server.stream.encrypted_bytes(), tls::Session::kBatchBytes + 1024);
+  EXPECT_GT(server.stream.buffered_output(), 0U);
+  EXPECT_LT(server.stream.buffered_output(), tls::Session::kBatchBytes + 1024);
   client.stream.set_reading(true);
   ASSERT_TRUE(loop_.until([&] { return client.input_end.has_value(); }));
   EXPECT_EQ(client.input_end, UV_EOF);
   EXPECT_TRUE(client.input == text);
   EXPECT_EQ(server.written, std::vector{0});
-  EXPECT_EQ(server.stream.unsent() + server.stream.encrypted_bytes(), 0U);
+  EXPECT_EQ(server.stream.unsent() + server.stream.buffered_output(), 0U);
 }
 
 TEST_F(TlsStream, PiecesOfAllSizesArriveInOrder) {

@@ -57,18 +57,6 @@ TEST(Hello, IsReadBackAsItWasSaid) {
   EXPECT_EQ(read->peer_host, "peer.example");
   EXPECT_EQ(read->peer_port, 17001);
   EXPECT_EQ(read->nonce, "random");
-  EXPECT_FALSE(read->client);
-}
-
-TEST(Hello, ReportsWhoseBytesFollow) {
-  Hello hello = full_hello();
-  hello.client = {
-      .address = "10.0.0.7:51234", .local_address = "10.0.0.1:6379", .from_loopback = true};
-  const auto read = decode_hello(bytes_of(hello));
-  ASSERT_TRUE(read && read->client);
-  EXPECT_EQ(read->client->address, "10.0.0.7:51234");
-  EXPECT_EQ(read->client->local_address, "10.0.0.1:6379");
-  EXPECT_TRUE(read->client->from_loopback);
 }
 
 TEST(Hello, ANonMemberClaimsNoMembership) {

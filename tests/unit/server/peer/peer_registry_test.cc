@@ -113,7 +113,7 @@ TEST(PeerRegistry, EachThingThatIsWrongIsNamed) {
               HasSubstr("this is node 1, not node 3"));
   EXPECT_THAT(with([](Hello& hello) { hello.node_id = 1; }), HasSubstr("two nodes claim the id 1"));
   EXPECT_THAT(with([](Hello& hello) { hello.node_id = 9; }), HasSubstr("node 9 is not a member"));
-  EXPECT_THAT(with([](Hello& hello) { hello.purpose = static_cast<Purpose>(3); }),
+  EXPECT_THAT(with([](Hello& hello) { hello.purpose = static_cast<Purpose>(99); }),
               HasSubstr("wants something that node 1 does not know"));
   EXPECT_THAT(with([](Hello& hello) { hello.lowest_version = hello.highest_version = 9; }),
               AllOf(HasSubstr("node 2 speaks versions 9 to 9"), HasSubstr("--version")));

@@ -7,6 +7,7 @@
 #include <fstream>
 #include <map>
 #include <memory>
+#include <optional>
 
 #include "tests/support/net_listener_kit.h"
 #include "tests/support/peer_kit.h"
@@ -20,6 +21,7 @@ struct Place {
   Stats stats;
   ::raftkv::test::FakeHost host;
   std::vector<std::string> secrets = kSecrets;
+  std::optional<PeerProcess> impostor;  // from whom its links seem to come
   std::unique_ptr<ClientListener> clients;
   std::unique_ptr<Node> node;
   std::unique_ptr<StandalonePort> single;
@@ -66,8 +68,8 @@ class ProxyTest : public PeerTransportTest {
       if (place.single->serves_clients()) return {};
       return std::unexpected("this node does not lead");
     };
-    peers.on_client = [&place](OpenSocket socket, const ClientSource& source) {
-      place.single->serve(std::move(socket), source);
+    peers.on_proxy = [&place](OpenSocket socket, PeerProcess from) {
+      place.single->serve(std::move(socket), place.impostor.value_or(from));
     };
     place.node = start(std::move(peers));
     place.single =
@@ -144,6 +146,26 @@ TEST_F(ProxyTest, RepliesThatNobodyTakesStayWithTheLeader) {
   EXPECT_GT(places_[1].world.sinks.at(0)->state().output_bytes, kBytes / 2);
   client.reading = true;
   EXPECT_TRUE(until([&] { return client.incoming.size() > kBytes; }));
+}
+
+TEST_F(ProxyTest, RepliesThatWaitAtTheNodeCountForTheLeadersLimit) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.reading = false;
+  client.send(request({"ECHO", "hello"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  places_[1].clients->options().buffer_bytes_max = Multiplexer::kReplyWindowBytes / 2;
+  size_t most_at_leader = 0;
+  EXPECT_TRUE(until([&] {
+    if (places_[1].world.sinks.empty()) return true;
+    ScriptedSink& sink = *places_[1].world.sinks.front();
+    most_at_leader = std::max(most_at_leader, sink.output().size());
+    sink.produce(32'000);
+    return false;
+  }));
+  EXPECT_EQ(places_[1].stats.evicted_clients, 1u);
+  EXPECT_EQ(most_at_leader, 0u);
+  EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
 }
 
 TEST_F(ProxyTest, ALeaderThatIsReplacedAnswersBeforeItClosesTheConnection) {
@@ -264,18 +286,82 @@ size_t connections_to(uint16_t port) {
   return count;
 }
 
-TEST_F(ProxyTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
-  constexpr size_t kClients = 40;
+TEST_F(ProxyTest, AllClientsOfANodeShareOneConnection) {
+  constexpr size_t kClients = 300;  // more than the leader is asked to take at a time
   lead(1, 5);
   const size_t before = connections_to(port(1));
-  for (size_t i = 0; i < kClients; ++i) {
-    Socket& client = connect(2);
-    client.send(request({"ECHO", "hello"}));
-    ASSERT_TRUE(answers(client, bulk("hello")));
-    client.close();
+  for (size_t i = 0; i < kClients; ++i) connect(2).send(request({"ECHO", std::to_string(i)}));
+  for (size_t i = 0; i < kClients; ++i) ASSERT_TRUE(answers(*sockets_[i], bulk(std::to_string(i))));
+  // Each node also dials the leader once a second.
+  EXPECT_LT(connections_to(port(1)), before + kClients / 4);
+  sockets_.clear();
+  EXPECT_TRUE(
+      until([&] { return places_[2].single->proxied() + places_[1].clients->size() == 0; }));
+}
+
+TEST_F(ProxyTest, ClientsThatDoNotReadOrAreNotReadDelayNoOther) {
+  lead(1, 5);
+  Socket& deaf = connect(2);
+  deaf.reading = false;
+  deaf.send(request({"BIG", "32000000"}));
+  Socket& held = connect(2);
+  places_[1].clients->options().outstanding_commands_max = 1;
+  const std::string value(8'000'000, 'v');
+  held.send(request({"HOLD", "first"}) + request({"ECHO", value}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 2; }));
+  Socket& other = connect(2);
+  for (int i = 0; i < 100; ++i) {
+    other.send(request({"ECHO", "hello"}));
+    ASSERT_TRUE(answers(other, bulk("hello")));
   }
-  ASSERT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
-  EXPECT_LT(connections_to(port(1)), before + kClients / 2);
+  for (ScriptedSink* sink : places_[1].world.sinks) {
+    EXPECT_LT(sink->state().input_bytes, value.size() / 8);
+    sink->release();
+  }
+  EXPECT_TRUE(answers(held, bulk("first") + bulk(value)));
+}
+
+TEST_F(ProxyTest, AClientThatTheOldLeaderRefusesWaitsForTheNext) {
+  lead(1, 5);
+  Socket& first = connect(2);
+  first.send(request({"ECHO", "first"}));
+  ASSERT_TRUE(answers(first, bulk("first")));
+  learns(1, 3, 6);
+  learns(3, 3, 6);
+  Socket& second = connect(2);
+  second.send(request({"ECHO", "second"}));
+  loop_.turns(50);
+  learns(2, 3, 6);
+  EXPECT_TRUE(answers(second, bulk("second")));
+  EXPECT_EQ(places_[1].world.executed.size(), 1u);
+}
+
+TEST_F(ProxyTest, ALinkBringsNoClientsUnlessTheMessagesOfItsProcessAreAccepted) {
+  places_[1].impostor = PeerProcess{.node_id = 2, .run = 2};
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"ECHO", "hello"}));
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_EQ(places_[1].stats.connections_received, 0u);
+}
+
+TEST(ProxiedClient, KeepsItsIdentityOnTheWayToTheLeader) {
+  const std::string bytes = encode_client_source({.address = "10.0.0.7:51234",
+                                                  .local_address = "10.0.0.1:6379",
+                                                  .from_loopback = true,
+                                                  .password_required = true,
+                                                  .certificate_name = "billing",
+                                                  .channel = ClientChannel::kAnonymousTls});
+  const std::optional<ClientSource> read = decode_client_source(bytes);
+  ASSERT_TRUE(read);
+  EXPECT_EQ(read->address, "10.0.0.7:51234");
+  EXPECT_EQ(read->local_address, "10.0.0.1:6379");
+  EXPECT_TRUE(read->from_loopback && read->password_required);
+  EXPECT_EQ(read->certificate_name, "billing");
+  EXPECT_EQ(read->channel, ClientChannel::kAnonymousTls);
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(decode_client_source(bytes.substr(0, size))) << size;
+  }
 }
 
 // The leader closes its connection while the end of the reply waits in the socket of the node, or

@@ -1,4 +1,4 @@
-// Copies bytes from one socket to another, in one direction, without looking at them. Bytes that
+// Copies bytes from one stream to another, in one direction, without looking at them. Bytes that
 // the receiver does not take at once are kept, and nothing is read until it has taken them. So at
 // most one buffer waits here, and a slow receiver applies back-pressure. Loop thread only.
 #pragma once
@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/net/byte_stream.h"
+#include "server/net/duplex_stream.h"
 
 namespace raftkv::server {
 
@@ -27,13 +27,13 @@ class Pump {
   static constexpr size_t kBufferBytes = size_t{64} << 10;
 
   // `buffer` may be shared by all pumps of a loop. The pump lives until both streams are closed.
-  Pump(ByteStream& from, ByteStream& to, std::span<char> buffer, Owner& owner)
+  Pump(DuplexStream& from, DuplexStream& to, std::span<char> buffer, Owner& owner)
       : from_(from), to_(to), buffer_(buffer), owner_(owner) {}
   Pump(const Pump&) = delete;
   Pump& operator=(const Pump&) = delete;
 
-  // Begins to read. `received` has been read already.
-  void start(std::string_view received = {});
+  // Begins to read.
+  void start();
   // Reads no more. What is kept is still sent.
   void pause();
   // Goes on reading, and drops the bytes. Otherwise the sender's last bytes would cause a reset,
@@ -54,8 +54,8 @@ class Pump {
  private:
   void forward(std::string_view bytes);
 
-  ByteStream& from_;
-  ByteStream& to_;
+  DuplexStream& from_;
+  DuplexStream& to_;
   std::span<char> buffer_;
   Owner& owner_;
   std::string unsent_data_;  // what the receiver has yet to take

@@ -1,11 +1,10 @@
-#include "server/proxy/pump.h"
+#include "server/net/pump.h"
 
 namespace raftkv::server {
 
-void Pump::start(std::string_view received) {
+void Pump::start() {
   last_activity_ms_ = uv_now(from_.loop());
-  if (!received.empty()) forward(received);
-  from_.set_reading(!busy_ && !paused_);
+  from_.set_reading(true);
 }
 
 void Pump::pause() {
@@ -24,13 +23,13 @@ void Pump::received(size_t bytes) {
 }
 
 void Pump::forward(std::string_view bytes) {
-  ByteStream::Piece piece = ByteStream::piece(bytes);
+  DuplexStream::Piece piece = DuplexStream::piece(bytes);
   const int sent = to_.try_write({&piece, 1});
   if (sent < 0) return owner_.target_failed(*this);
   bytes.remove_prefix(static_cast<size_t>(sent));
   if (bytes.empty()) return;
   unsent_data_ = bytes;
-  piece = ByteStream::piece(unsent_data_);
+  piece = DuplexStream::piece(unsent_data_);
   if (to_.write({&piece, 1}) != 0) return owner_.target_failed(*this);
   busy_ = true;
   from_.set_reading(false);

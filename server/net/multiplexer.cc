@@ -1,0 +1,371 @@
+#include "server/net/multiplexer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "base/wire.h"
+
+namespace raftkv::server {
+namespace {
+
+// The most data in one record. Streams with more take turns.
+constexpr size_t kDataRecordBytesMax = size_t{128} << 10;
+// The most credit for Owner::expected_bytes().
+constexpr size_t kExpectedBytesMax = size_t{1} << 20;
+
+size_t total_bytes(std::span<const DuplexStream::Piece> pieces) {
+  size_t bytes = 0;
+  for (const DuplexStream::Piece& piece : pieces) bytes += piece.len;
+  return bytes;
+}
+
+template <typename Handle>
+Multiplexer& multiplexer_of(Handle* handle) {
+  return *static_cast<Multiplexer*>(handle->data);
+}
+
+}  // namespace
+
+Multiplexer::Multiplexer(uv_loop_t* loop, Role role, Carrier& carrier)
+    : role_(role), carrier_(carrier) {
+  RAFTKV_CHECK(uv_idle_init(loop, &before_poll_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_check_init(loop, &after_poll_) == 0, "libuv can't make a handle");
+  before_poll_.data = after_poll_.data = this;
+  // A relay's requests leave as soon as all sockets are read, and not after the rest of the turn.
+  if (role == Role::kServer) return;
+  uv_check_start(&after_poll_, [](uv_check_t* check) { multiplexer_of(check).flush(); });
+}
+
+Multiplexer::~Multiplexer() {
+  RAFTKV_CHECK(open_handles_ == 0, "a multiplexer ends by on_finished()");
+}
+
+std::expected<void, std::string> Multiplexer::receive(std::string_view batches) {
+  for (WireReader reader(batches); !reader.rest().empty();) {
+    const Record type{reader.byte("a record's type")};
+    const uint64_t id = reader.varint("a stream's id");
+    const uint64_t number = reader.varint("a record's number");
+    const bool has_bytes = type == Record::kOpen || type == Record::kData;
+    const std::string_view bytes = reader.take(has_bytes ? number : 0, "a record's bytes");
+    if (reader.failed()) return std::unexpected("a batch can't be read: " + reader.error());
+    if (!dispatch(type, id, number, bytes)) {
+      return std::unexpected(fmt::format("a record of type {} for stream {} is out of place",
+                                         std::to_underlying(type), id));
+    }
+  }
+  return {};
+}
+
+// False if the record breaks the protocol.
+bool Multiplexer::dispatch(Record type, uint64_t id, uint64_t number, std::string_view bytes) {
+  if (type == Record::kOpen) {
+    if (id <= std::exchange(last_id_, id)) return false;
+    // The carrier may accept the stream and close it again. A second kClose does no harm.
+    carrier_.on_open(id, bytes);
+    if (!streams_.contains(id)) put(Record::kClose, id);
+    return true;
+  }
+  const auto found = streams_.find(id);
+  if (found == streams_.end()) return id <= last_id_;
+  MultiplexedStream& stream = *found->second;
+  switch (type) {
+    case Record::kAccept:
+      if (!stream.stop_opening()) return false;
+      stream.owner_->on_connected(0);
+      return true;
+    case Record::kData:
+      return stream.on_data(bytes);
+    case Record::kCredit:
+    case Record::kStalled:
+      stream.on_credit(number, type == Record::kStalled);
+      return true;
+    case Record::kEnd:
+      stream.input_status_ = UV_EOF;
+      stream.schedule();
+      return true;
+    case Record::kClose:
+    case Record::kReset:
+      stream.hang_up(type == Record::kClose ? UV_EOF : UV_ECONNRESET);
+      return true;
+    case Record::kOpen:
+      break;
+  }
+  return false;
+}
+
+void Multiplexer::put(Record type, uint64_t id, uint64_t number) {
+  if (disconnected_) return;
+  if (batch_.empty()) wake();
+  put_byte(batch_, std::to_underlying(type));
+  put_varint(batch_, id);
+  put_varint(batch_, number);
+}
+
+void Multiplexer::wake() {
+  if (uv_is_closing(reinterpret_cast<uv_handle_t*>(&before_poll_)) != 0) return;
+  uv_idle_start(&before_poll_, [](uv_idle_t* idle) { multiplexer_of(idle).run(); });
+}
+
+// The idle handle stops only in a turn in which no owner was called, so that the loop does not
+// sleep before the owners have finished the turn.
+void Multiplexer::run() {
+  flush();
+  if (continue_writes() || !due_.empty()) {
+    for (MultiplexedStream* stream : std::exchange(due_, {})) stream->serve();
+    return flush();
+  }
+  uv_idle_stop(&before_poll_);
+  if (!streams_.empty()) return;
+  if (disconnected_) return finish();
+  if (batch_.empty() && std::exchange(draining_, false)) carrier_.on_drained();
+}
+
+void Multiplexer::flush() {
+  if (!batch_.empty()) carrier_.send(batch_);
+}
+
+// Long writes fill only half of a batch, so that short replies pass them. True if there was any.
+bool Multiplexer::continue_writes() {
+  bool any = false;
+  for (; !writers_.empty() && batch_.size() < kBatchBytes / 2; any = true) {
+    const auto found = streams_.find(writers_.front());
+    writers_.pop_front();
+    if (found != streams_.end()) found->second->continue_write();
+  }
+  return any;
+}
+
+void Multiplexer::drain() {
+  draining_ = true;
+  wake();
+}
+
+void Multiplexer::disconnect() {
+  if (std::exchange(disconnected_, true)) return;
+  batch_.clear();
+  for (const auto& [id, stream] : streams_) stream->hang_up(UV_EOF);
+  wake();
+}
+
+void Multiplexer::finish() {
+  for (auto* each : {reinterpret_cast<uv_handle_t*>(&before_poll_),
+                     reinterpret_cast<uv_handle_t*>(&after_poll_)}) {
+    uv_close(each, [](uv_handle_t* handle) {
+      Multiplexer& self = multiplexer_of(handle);
+      if (--self.open_handles_ == 0) self.carrier_.on_finished();
+    });
+  }
+}
+
+// --- a stream's beginning and end -------------------------------------------------------------
+
+MultiplexedStream::~MultiplexedStream() {
+  RAFTKV_CHECK(!is_attached(), "a stream must not be destroyed before its owner's on_closed()");
+}
+
+void MultiplexedStream::open(Multiplexer& multiplexer, std::string_view description) {
+  attach(multiplexer, ++multiplexer.last_id_);
+  opening_ = true;
+  ++multiplexer.opening_;
+  multiplexer.put(Multiplexer::Record::kOpen, id_, description.size());
+  multiplexer.batch_.append(description);
+}
+
+void MultiplexedStream::accept(Multiplexer& multiplexer, uint64_t id) {
+  attach(multiplexer, id);
+  multiplexer.put(Multiplexer::Record::kAccept, id_);
+}
+
+void MultiplexedStream::attach(Multiplexer& multiplexer, uint64_t id) {
+  RAFTKV_CHECK(!is_attached(), "the stream is in use");
+  RAFTKV_CHECK(!multiplexer.disconnected_, "a connection that is over takes no streams");
+  multiplexer_ = &multiplexer;
+  id_ = id;
+  multiplexer.streams_.emplace(id, this);
+  granted_ = input_window();
+  credit_ = is_relay() ? Multiplexer::kRequestWindowBytes : Multiplexer::kReplyWindowBytes;
+}
+
+size_t MultiplexedStream::input_window() const {
+  return is_relay() ? Multiplexer::kReplyWindowBytes : Multiplexer::kRequestWindowBytes;
+}
+
+// True if the stream has waited for the answer to open().
+bool MultiplexedStream::stop_opening() {
+  if (opening_) --multiplexer_->opening_;
+  return std::exchange(opening_, false);
+}
+
+void MultiplexedStream::close_with(Multiplexer::Record record) {
+  if (!is_attached() || std::exchange(closing_, true)) return;
+  stop_opening();
+  if (!hung_up_) multiplexer_->put(record, id_);
+  multiplexer_->streams_.erase(id_);
+  schedule();
+}
+
+void MultiplexedStream::hang_up(int status) {
+  if (std::exchange(hung_up_, true)) return;
+  input_status_ = status;
+  if (status != UV_EOF) input_.reset();
+  if (unsent_ != 0) end_write(UV_EPIPE);
+  schedule();
+}
+
+void MultiplexedStream::schedule() {
+  if (std::exchange(scheduled_, true)) return;
+  multiplexer_->due_.push_back(this);
+  multiplexer_->wake();
+}
+
+// Makes the calls to the owner that are due. The owner may close the stream in each of them.
+void MultiplexedStream::serve() {
+  scheduled_ = false;
+  if (closing_) {
+    *this = MultiplexedStream(loop_, *owner_);
+    return owner_->on_closed();
+  }
+  if (hung_up_ && stop_opening()) owner_->on_connected(UV_ECONNREFUSED);
+  if (write_status_ && !closing_) owner_->on_written(*std::exchange(write_status_, std::nullopt));
+  if (!input_.empty() && !closing_) {
+    input_.consume(deliver(input_.view()));
+    if (input_.empty()) input_.reset();
+    grant_credit();
+    if (!closing_) owner_->on_buffered();
+  }
+  if (closing_ || input_ended_) return;
+  if (!input_.empty()) {
+    if (reading_) schedule();
+  } else if (input_status_ != 0 && (reading_ || input_status_ != UV_EOF)) {
+    reading_ = false;
+    input_ended_ = true;
+    owner_->on_input_end(input_status_);
+  }
+}
+
+// --- a stream's input -------------------------------------------------------------------------
+
+void MultiplexedStream::set_reading(bool reading) {
+  if (reading == reading_ || input_ended_ || closing_) return;
+  reading_ = reading;
+  if (reading && (!input_.empty() || input_status_ != 0)) schedule();
+}
+
+// False if the other end has no right to send the bytes.
+bool MultiplexedStream::on_data(std::string_view bytes) {
+  if (bytes.size() > granted_ || input_status_ != 0) return false;
+  granted_ -= bytes.size();
+  if (input_.empty()) bytes.remove_prefix(deliver(bytes));
+  if (closing_) return true;
+  input_.append(bytes);
+  grant_credit();
+  if (bytes.empty()) return true;
+  if (reading_) schedule();
+  owner_->on_buffered();
+  return true;
+}
+
+// Gives the owner as much as it has room for, and returns the number of bytes.
+size_t MultiplexedStream::deliver(std::string_view bytes) {
+  size_t done = 0;
+  while (done < bytes.size() && reading_ && !closing_) {
+    const std::span<char> space = owner_->space();
+    if (space.empty() || !reading_) break;
+    const size_t copied = bytes.copy(space.data(), space.size(), done);
+    done += copied;
+    owner_->on_received(copied);
+  }
+  return done;
+}
+
+// Credit is granted in large steps, so that most requests cause no record for it.
+void MultiplexedStream::grant_credit() {
+  if (closing_ || hung_up_) return;
+  const size_t window = input_window() + std::min(owner_->expected_bytes(), kExpectedBytesMax);
+  const size_t credit = window - std::min(window, granted_ + input_.size());
+  const bool stalled = is_relay() && !input_.empty();
+  if (std::exchange(reported_stall_, stalled) == stalled && credit < input_window() / 4) return;
+  granted_ += credit;
+  multiplexer_->put(stalled ? Multiplexer::Record::kStalled : Multiplexer::Record::kCredit, id_,
+                    credit);
+}
+
+// --- a stream's output ------------------------------------------------------------------------
+
+int MultiplexedStream::try_write(std::span<const Piece> pieces) {
+  if (hung_up_ || closing_) return UV_EPIPE;
+  if (multiplexer_->batch_.size() >= Multiplexer::kBatchBytes) return 0;
+  const size_t bytes = std::min({total_bytes(pieces), credit_, kDataRecordBytesMax});
+  if (bytes != 0) put_data(pieces, 0, bytes);
+  return static_cast<int>(bytes);
+}
+
+int MultiplexedStream::write(std::span<const Piece> pieces) {
+  RAFTKV_CHECK(unsent_ == 0 && !write_status_, "the write before is not done");
+  if (hung_up_ || closing_) return UV_EPIPE;
+  pieces_.assign(pieces.begin(), pieces.end());
+  unsent_ = total_bytes(pieces);
+  sent_ = 0;
+  if (unsent_ == 0) end_write(0);
+  await_room();
+  return 0;
+}
+
+// Adds `bytes` of the pieces, from `offset` on, to the batch.
+void MultiplexedStream::put_data(std::span<const Piece> pieces, size_t offset, size_t bytes) {
+  credit_ -= bytes;
+  multiplexer_->put(Multiplexer::Record::kData, id_, bytes);
+  for (auto piece = pieces.begin(); bytes != 0; ++piece) {
+    const size_t skipped = std::min(offset, piece->len);
+    const size_t taken = std::min(bytes, piece->len - skipped);
+    multiplexer_->batch_.append(piece->base + skipped, taken);
+    offset -= skipped;
+    bytes -= taken;
+  }
+}
+
+void MultiplexedStream::await_room() {
+  if (unsent_ == 0 || credit_ == 0 || std::exchange(awaits_room_, true)) return;
+  multiplexer_->writers_.push_back(id_);
+  multiplexer_->wake();
+}
+
+void MultiplexedStream::continue_write() {
+  awaits_room_ = false;
+  if (hung_up_) return;
+  const size_t bytes = std::min({unsent_, credit_, kDataRecordBytesMax});
+  put_data(pieces_, sent_, bytes);
+  sent_ += bytes;
+  unsent_ -= bytes;
+  if (unsent_ != 0) return await_room();
+  if (output_ended_) multiplexer_->put(Multiplexer::Record::kEnd, id_);
+  end_write(0);
+}
+
+void MultiplexedStream::end_write(int status) {
+  pieces_ = std::vector<Piece>();
+  unsent_ = 0;
+  write_status_ = status;
+  schedule();
+}
+
+void MultiplexedStream::on_credit(uint64_t bytes, bool stalled) {
+  credit_ += bytes;
+  await_room();
+  if (std::exchange(relay_stalled_, stalled) || stalled) owner_->on_buffered();
+}
+
+size_t MultiplexedStream::buffered_output() const {
+  constexpr size_t kWindow = Multiplexer::kReplyWindowBytes;
+  return relay_stalled_ ? kWindow - std::min(kWindow, credit_) : 0;
+}
+
+void MultiplexedStream::end_output() {
+  if (std::exchange(output_ended_, true) || unsent_ != 0 || hung_up_ || closing_) return;
+  multiplexer_->put(Multiplexer::Record::kEnd, id_);
+}
+
+}  // namespace raftkv::server

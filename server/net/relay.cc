@@ -1,0 +1,170 @@
+#include "server/net/relay.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kRelayLingerMs = 1000;
+// Once the connection is ending, a client that reads nothing for this time is disconnected, and
+// loses its unread replies.
+constexpr uint64_t kRelayStallMs = 10'000;
+
+}  // namespace
+
+Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Owner& owner)
+    : owner_(owner),
+      client_side_(*this, to_server_, to_client_),
+      server_side_(*this, to_client_, to_server_),
+      client_(loop, client_side_),
+      server_(loop, server_side_),
+      to_server_(client_, server_, buffer, *this),
+      to_client_(server_, client_, buffer, *this) {}
+
+OpenSocket Relay::take_client() {
+  RAFTKV_CHECK(state_ == State::kWaiting, "bytes of this client may be elsewhere");
+  OpenSocket socket = client_.detach();
+  close();
+  return socket;
+}
+
+void Relay::refuse(std::string_view words) {
+  const ByteStream::Piece piece = ByteStream::piece(words);
+  client_.try_write({&piece, 1});
+  close();
+}
+
+void Relay::open(Multiplexer& server, std::string_view description) {
+  RAFTKV_CHECK(state_ == State::kWaiting, "only a client that waits is passed on");
+  state_ = State::kOpening;
+  server_.open(server, description);
+}
+
+void Relay::on_answer(int status) {
+  if (status != 0) return server_.close();
+  start();
+  owner_.on_opened(*this, true);
+}
+
+void Relay::start() {
+  state_ = State::kForwarding;
+  to_client_.start();
+  to_server_.start();
+}
+
+// --- the conversation -------------------------------------------------------------------------
+
+void Relay::Side::on_received(size_t bytes) {
+  relay_.awaits_reply_ = is_client();
+  if (relay_.state_ == State::kEnding) relay_.end_requests();
+  input_.received(bytes);
+}
+
+void Relay::on_source_end(Pump& pump, int status) {
+  if (state_ == State::kClosed) return;
+  if (status != UV_EOF) return reset();
+  if (&pump == &to_client_) return close_gracefully();
+  client_input_ended_ = true;
+  if (state_ == State::kForwarding) return server_.end_output();
+  // The client may still be reading its last replies: see check().
+  if (!to_client_.busy()) close();
+}
+
+void Relay::target_failed(Pump& pump) {
+  if (state_ == State::kClosed) return;
+  if (&pump == &to_client_) return reset();
+  // Replies that the server has sent before it ended are still to be read.
+  to_server_.drop_rest();
+}
+
+void Relay::end(uint64_t quiet_ms) {
+  if (state_ == State::kOpening) return server_.close();
+  if (state_ != State::kForwarding) return;
+  state_ = State::kEnding;
+  since_ms_ = uv_now(client_.loop());
+  close_after_idle_ms_ = quiet_ms;
+  to_server_.pause();
+  end_requests();
+}
+
+// The server gives a client that sends no more only a second for its replies, because a client that
+// crashed looks the same. So the relay passes the end of the input on only after the server has
+// replied.
+void Relay::end_requests() {
+  if (!client_input_ended_ && !awaits_reply_) server_.end_output();
+}
+
+void Relay::close_gracefully() {
+  if (state_ == State::kLingering || state_ == State::kClosed) return;
+  state_ = State::kLingering;
+  since_ms_ = uv_now(client_.loop());
+  server_.close();
+  to_client_.pause();
+  if (client_input_ended_ && !to_client_.busy()) return close();
+  // Start the timer for check(), because the client may never close its side.
+  owner_.watch();
+  client_.end_output();
+  if (!client_input_ended_) to_server_.drop_rest();
+}
+
+bool Relay::check() {
+  const uint64_t now = uv_now(client_.loop());
+  const uint64_t quiet_ms = now - std::max(since_ms_, to_client_.last_activity_ms());
+  switch (state_) {
+    case State::kEnding:
+      // While the client reads slowly, the server may have more replies.
+      if (!to_client_.busy() && quiet_ms >= close_after_idle_ms_) {
+        close_gracefully();
+      } else if (quiet_ms >= kRelayStallMs) {
+        close();
+      }
+      return true;
+    case State::kLingering:
+      if (now - since_ms_ >= kRelayLingerMs || client_input_ended_) {
+        if (!to_client_.busy() || quiet_ms >= kRelayStallMs) close();
+      }
+      return true;
+    case State::kWaiting:
+    case State::kOpening:
+      return true;
+    case State::kForwarding:
+      // The server's stream is not read while the client takes nothing, so its end is not reported.
+      if (to_client_.busy() && quiet_ms >= kRelayStallMs && server_.has_hung_up()) close();
+      return false;
+    case State::kClosed:
+      return false;
+  }
+  return false;
+}
+
+// --- the end ----------------------------------------------------------------------------------
+
+// One side has failed, or has dropped the connection. The other one learns that at once.
+void Relay::reset() {
+  client_.reset();
+  server_.reset();
+  close();
+}
+
+void Relay::close() {
+  state_ = State::kClosed;
+  client_.close();
+  server_.close();
+}
+
+void Relay::Side::on_closed() {
+  relay_.client_closed_ |= is_client();
+  relay_.on_stream_closed();
+}
+
+void Relay::on_stream_closed() {
+  if (client_closed_ && !server_.is_attached()) return owner_.gone(*this);
+  if (state_ != State::kOpening) return;
+  state_ = State::kWaiting;
+  owner_.on_opened(*this, false);
+}
+
+}  // namespace raftkv::server
