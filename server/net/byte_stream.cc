@@ -284,12 +284,11 @@ OpenSocket ByteStream::detach() {
   OpenSocket socket;
   // The peer has not even read our TLS handshake records, so give up: return an empty OpenSocket.
   if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
+  // libuv can't release a descriptor without closing it, so the new owner gets a duplicate.
+  socket.descriptor_ = fcntl(socket_.descriptor(), F_DUPFD_CLOEXEC, 0);
+  if (socket.descriptor_ < 0) return socket;
   if (tls_ != nullptr) socket.session_ = std::move(tls_->session);
   socket.plaintext_count_token_ = std::move(plaintext_count_token_);
-  // libuv can't release a descriptor without closing it, so the new owner gets a duplicate.
-  if (const int fd = socket_.descriptor(); fd >= 0) {
-    socket.descriptor_ = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-  }
   return socket;
 }
 

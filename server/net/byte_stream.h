@@ -2,7 +2,7 @@
 // byte_stream.cc name libuv's functions for TCP, and a test checks that.
 //
 // The owner of a stream sees plain text, whether or not the connection has TLS
-// (docs/internals/network.md, section "TLS"). Loop thread only.
+// (docs/internals/network.md, section "TLS"). Only for the thread of its loop.
 #pragma once
 
 #include <sys/socket.h>
@@ -29,7 +29,7 @@ class ListeningSocket;
 class TlsAcceptor;
 
 // A connection that is being moved from one ByteStream to another. The destructor closes the
-// connection if no stream has taken it.
+// connection if no stream has taken it. It may be moved to another thread.
 class OpenSocket {
  public:
   OpenSocket() = default;
@@ -43,6 +43,8 @@ class OpenSocket {
   }
   OpenSocket(const OpenSocket&) = delete;
   OpenSocket& operator=(const OpenSocket&) = delete;
+
+  int descriptor() const { return descriptor_; }
 
  private:
   friend class ByteStream;
@@ -130,7 +132,8 @@ class ByteStream final : public DuplexStream {
   void close() override;
   void reset() override;
   bool is_closing() const { return uv_is_closing(socket_.handle()) != 0; }
-  // Takes the connection out, for another stream. No bytes may be unsent. close() must follow.
+  // Takes the connection out, for another stream. No bytes may be unsent. close() must follow,
+  // unless the result has no descriptor: then this stream still has the connection.
   OpenSocket detach();
 
   // --- the socket

@@ -377,6 +377,24 @@ void ClientConnection::write_replies() {
   if (phase_ == Phase::kOpen && is_execution_paused() && reads_ahead()) stream_->set_reading(true);
 }
 
+void ClientConnection::move_to(IoThreads& threads) {
+  if (stream_ == &multiplexed_ || !logged_in_) return;
+  if (phase_ != Phase::kOpen || input_ended_ || output_.busy()) return;
+  OpenSocket socket = socket_->detach();
+  if (socket.descriptor() < 0) return;
+  sink_->state().fd = socket.descriptor();
+  socket_->close();
+  threads.adopt(std::move(socket), multiplexed_);
+  ++open_streams_;
+  stream_ = &multiplexed_;
+  output_.set_stream(multiplexed_);
+  multiplexed_.set_reading(true);
+}
+
+void ClientConnection::on_closed() {
+  if (--open_streams_ == 0) context_.on_closed(*this);
+}
+
 void ClientConnection::on_written(int status) {
   if (output_.written(status, sink_->state()) != 0) return close();
   if (!output_.busy()) mark_dirty();

@@ -23,6 +23,7 @@
 #include "server/net/client_output.h"
 #include "server/net/client_source.h"
 #include "server/net/connection_context.h"
+#include "server/net/io_threads.h"
 #include "server/net/multiplexer.h"
 #include "server/session/request_sink.h"
 #include "server/stats/stats.h"
@@ -51,6 +52,9 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   // Writes the replies, and closes the connection if no more can follow. Takes the connection off
   // the dirty list, and adds it again if proceed() has more to do at once.
   void write_replies();
+  // Gives the socket to an I/O thread, if that is possible now. A client stays here until it has
+  // logged in, because the limits for strangers count what the socket and TLS hold.
+  void move_to(IoThreads& threads);
   void moved_to_slot(size_t slot) { dirty_slot_ = slot; }
 
   // Closes at the next flush, after one attempt to send the replies that are ready then.
@@ -112,7 +116,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
 
   // Output and the end.
   void on_written(int status) override;
-  void on_closed() override { context_.on_closed(*this); }
+  void on_closed() override;
   void account_memory();
   void close_for_output();
   bool has_no_more_work() const;
@@ -131,10 +135,11 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
 
   Phase phase_ = Phase::kOpen;
   const ClientRoute route_;
-  bool blocked_ = false;    // the request at the front of input_ returned kWait
-  bool resume_ = false;     // may_resume() was called after that
-  bool throttled_ = false;  // execution stopped at a limit, with input left
-  bool logged_in_ = false;  // or needs no password. Stays true after RESET
+  uint8_t open_streams_ = 1;  // 2 after move_to(), until socket_ has closed
+  bool blocked_ = false;      // the request at the front of input_ returned kWait
+  bool resume_ = false;       // may_resume() was called after that
+  bool throttled_ = false;    // execution stopped at a limit, with input left
+  bool logged_in_ = false;    // or needs no password. Stays true after RESET
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more

@@ -19,6 +19,11 @@ struct ClientOptions {
   // A client is logged in as the user that has the common name of its certificate.
   bool certificate_names_user = false;
   size_t clients_max = 10'000;
+  // As in Valkey, the main thread counts: with 1 there are no I/O threads.
+  size_t io_threads = 1;
+  // Clients move to the I/O threads in a turn that serves at least this many. Fewer are served
+  // sooner by the main thread itself.
+  size_t io_threads_clients_min = 4;
   // TCP keepalive, in seconds (Redis's tcp-keepalive). 0: off.
   unsigned keepalive_s = 300;
   OutputLimits output_limits = kDefaultOutputLimits;  // has all classes

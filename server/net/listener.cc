@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -116,7 +117,7 @@ class ClientListener::Impl {
  private:
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
   bool has_room();
-  size_t descriptors_in_use() const { return clients_.size() + proxied_; }
+  size_t descriptors_in_use() const;
   void drop_one_not_logged_in();
   void shed_not_logged_in(size_t bytes_max);
   size_t not_logged_in_max(bool standalone_port) const;
@@ -142,7 +143,8 @@ class ClientListener::Impl {
   ListeningSocket listener_;
   ListeningSocket second_listener_;
   uv_timer_t timer_{};
-  int open_handles_ = 0;  // how many of the two listeners and the timer are open or closing
+  std::optional<IoThreads> io_threads_;
+  int open_handles_ = 0;  // how many of the two listeners, the timer and io_threads_ have not ended
 
   std::map<uint64_t, std::unique_ptr<ClientConnection>> clients_;
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
@@ -177,6 +179,10 @@ std::expected<void, std::string> ClientListener::Impl::start() {
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->housekeep(); },
       kHousekeepingTickMs, kHousekeepingTickMs);
   open_handles_ = 2;
+  if (context_.options.io_threads > 1) {
+    io_threads_.emplace(context_.loop, context_.options.io_threads - 1);
+    ++open_handles_;
+  }
   return {};
 }
 
@@ -189,6 +195,10 @@ std::expected<void, std::string> ClientListener::Impl::listen_on_second_port(
   });
   if (opened) ++open_handles_;
   return opened;
+}
+
+size_t ClientListener::Impl::descriptors_in_use() const {
+  return clients_.size() + proxied_ + (io_threads_ ? io_threads_->lingering_sockets() : 0);
 }
 
 // True if there is room for one more client.
@@ -364,10 +374,14 @@ void ClientListener::Impl::resume() {
 void ClientListener::Impl::flush() {
   resume();
   const size_t count = context_.dirty.size();
+  const bool moves = io_threads_ && count >= context_.options.io_threads_clients_min;
   for (size_t slot = 0; slot < count; ++slot) {
     const ClientConnection* next = slot + 1 < count ? context_.dirty.at(slot + 1) : nullptr;
     if (next != nullptr) next->prefetch();  // while the system call writes
-    if (ClientConnection* connection = context_.dirty.at(slot)) connection->write_replies();
+    ClientConnection* connection = context_.dirty.at(slot);
+    if (connection == nullptr) continue;
+    connection->write_replies();
+    if (moves) connection->move_to(*io_threads_);
   }
   if (count != 0) context_.dirty.drop_front(count);
   evict_clients();
@@ -476,6 +490,7 @@ void ClientListener::Impl::stop(uint64_t grace_ms, std::function<void()> done) {
   listener_.close([this] { handle_closed(); });
   if (second_listener_.is_open()) second_listener_.close([this] { handle_closed(); });
   for (const auto& [id, connection] : clients_) connection->drain();
+  if (io_threads_) io_threads_->stop(stop_deadline_ms_, [this] { handle_closed(); });
   finish_if_stopped();
 }
 

@@ -43,6 +43,12 @@ void Relay::open(Multiplexer& server, std::string_view description) {
   server_.open(server, description);
 }
 
+void Relay::accept(Multiplexer& server, uint64_t id) {
+  always_lingers_ = false;
+  server_.accept(server, id);
+  start();
+}
+
 void Relay::on_answer(int status) {
   if (status != 0) return server_.close();
   start();
@@ -66,7 +72,9 @@ void Relay::Side::on_received(size_t bytes) {
 void Relay::on_source_end(Pump& pump, int status) {
   if (state_ == State::kClosed) return;
   if (status != UV_EOF) return reset();
-  if (&pump == &to_client_) return close_gracefully();
+  if (&pump == &to_client_) {
+    return always_lingers_ || !server_.has_hung_up() ? close_gracefully() : close();
+  }
   client_input_ended_ = true;
   if (state_ == State::kForwarding) return server_.end_output();
   // The client may still be reading its last replies: see check().

@@ -1,7 +1,7 @@
 // Passes the bytes of one client between its socket and a stream of a Multiplexer, without parsing
 // them. The server at the other end of that stream is the leader, for a node that proxies the
-// client. Nothing is ever sent to a second server: when the stream ends, the client's connection
-// ends too. Only for the thread of its loop.
+// client, or the main thread, for an I/O thread. Nothing is ever sent to a second server: when the
+// stream ends, the client's connection ends too. Only for the thread of its loop.
 #pragma once
 
 #include <uv.h>
@@ -42,6 +42,9 @@ class Relay final : private Pump::Owner {
   // server may be asked instead.
   void open(Multiplexer& server, std::string_view description);
   bool is_opening() const { return state_ == State::kOpening; }
+  // Begins to forward, for a server that has had the client's socket itself and opens the stream
+  // `id`. That server decides whether the connection lingers at its end.
+  void accept(Multiplexer& server, uint64_t id);
   // Takes the connection out, and closes the relay.
   OpenSocket take_client();
   // Tries once to send the text, and closes the relay. It does not wait, because many clients may
@@ -101,8 +104,9 @@ class Relay final : private Pump::Owner {
   uint64_t since_ms_ = 0;             // loop time at which the state began
   uint64_t close_after_idle_ms_ = 0;  // end()
   bool client_input_ended_ = false;   // the client sends no more
-  bool client_closed_ = false;        // its stream has called on_closed()
-  bool awaits_reply_ = false;         // the client has sent bytes, and the server none since then
+  bool always_lingers_ = true;  // also if the server has closed, and not only ended its output
+  bool client_closed_ = false;  // its stream has called on_closed()
+  bool awaits_reply_ = false;   // the client has sent bytes, and the server none since then
 
   Side client_side_;
   Side server_side_;

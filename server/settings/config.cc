@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <optional>
 #include <random>
 #include <set>
@@ -219,6 +220,15 @@ size_t default_script_memory() {
                               128 * kMiB);
 }
 
+// The default of io_threads leaves half of the cores to the log, snapshots and the kernel. For
+// tests, the variable turns the threads on whatever the cores are, and moves even a lone client.
+void choose_io_threads(ClientOptions& clients) {
+  const bool always = std::getenv("RAFTKV_TEST_ALWAYS_IO_THREADS") != nullptr;
+  if (always) clients.io_threads_clients_min = 1;
+  if (clients.io_threads != 0) return;
+  clients.io_threads = std::clamp<uint64_t>(usable_cores() / 2, always ? 3 : 1, 8);
+}
+
 // Sets the options that follow from several settings, and the random seeds.
 void derive_options(Config& config) {
   std::random_device random;
@@ -244,6 +254,7 @@ void derive_options(Config& config) {
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;
   replica.backlog_bytes_max = config.clients.output_limits.replica->hard_bytes;
   config.clients.request_bytes_min = replica.command_bytes_max + replica.command_bytes_max / 2;
+  choose_io_threads(config.clients);
   config.clients.listen_host = config.listen_host;
   config.clients.listen_port = config.listen_port;
 }

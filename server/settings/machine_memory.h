@@ -1,4 +1,5 @@
-// How much memory this process may use: all memory of the machine, or less if a limit is set.
+// How much memory and how many cores this process may use: all of the machine, or less if a limit
+// is set.
 #pragma once
 
 #include <cstdint>
@@ -21,5 +22,8 @@ constexpr uint64_t small_machine_divisor(uint64_t usable_bytes) {
 // Returns the process's cgroup (v1 or v2) memory limit in bytes; UINT64_MAX: none. `root` is the
 // folder that has /proc and /sys.
 uint64_t control_group_limit(const std::string& root = "");
+
+// The cores that the process may run on, or as many as its cgroup's quota of processor time fills.
+uint64_t usable_cores(const std::string& root = "");
 
 }  // namespace raftkv::server

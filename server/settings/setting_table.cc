@@ -200,6 +200,15 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(unparsed.http_listen),
      .meaning = "Where the node serves metrics, health checks and a status page over HTTP; `off`: "
                 "nowhere. If the default port is occupied, the node runs without it."},
+    {.name = "io_threads",
+     .default_value = "0",
+     .unit = "threads",
+     .max = 128,
+     .redis_name = "io-threads",
+     .field = FIELD(clients.io_threads),
+     .meaning =
+         "How many threads read, write and encrypt for clients. The main thread counts, so 1 "
+         "turns the others off. 0: half of the cores that the process may use, 8 at most."},
     {.name = "tcp_keepalive",
      .default_value = "300",
      .unit = "s",

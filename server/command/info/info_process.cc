@@ -65,7 +65,7 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("uptime_in_days", uptime_s / 86'400);
   text.field("executable", executable_path());
   text.field("config_file", "");
-  text.field("io_threads_active", 0);
+  text.field("io_threads_active", number_setting(host, "io-threads") > 1 ? 1 : 0);
 }
 
 void write_info_memory(const InfoSource& source, InfoText& text) {

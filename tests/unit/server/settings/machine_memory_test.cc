@@ -55,6 +55,20 @@ TEST_F(ControlGroups, InAContainerTheLimitStandsAtTheTop) {
   EXPECT_EQ(limit(), 4'000'000u);
 }
 
+TEST_F(ControlGroups, AQuotaOfProcessorTimeLimitsTheCores) {
+  const uint64_t all = usable_cores(dir.path());
+  write("/proc/self/cgroup", "9:cpu,cpuacct:/a\n0::/b");
+  write("/sys/fs/cgroup/b/cpu.max", "max 100000");
+  write("/sys/fs/cgroup/cpu/a/cpu.cfs_quota_us", "-1");
+  write("/sys/fs/cgroup/cpu/a/cpu.cfs_period_us", "100000");
+  EXPECT_EQ(usable_cores(dir.path()), all);
+  write("/sys/fs/cgroup/b/cpu.max", "150000 100000");
+  EXPECT_EQ(usable_cores(dir.path()), 1u);
+  write("/sys/fs/cgroup/b/cpu.max", "max 100000");
+  write("/sys/fs/cgroup/cpu/a/cpu.cfs_quota_us", "50000");
+  EXPECT_EQ(usable_cores(dir.path()), 1u);
+}
+
 TEST(UsableMemory, IsSomeAndNotMoreThanTheControlGroupsAllow) {
   EXPECT_GT(usable_memory(), 1'000'000u);
   EXPECT_LE(usable_memory(), control_group_limit());

@@ -1,0 +1,63 @@
+"""I/O threads. With RAFTKV_TEST_ALWAYS_IO_THREADS=1 in the environment, all other tests run with them, too."""
+
+import os
+import tempfile
+import unittest
+from pathlib import Path
+
+from tests.harness.certificates import Authority
+from tests.harness.cluster import ONE_LEADER, Cluster, main, until
+from tests.harness.wire import Connection, ConnectionLost
+
+CLIENTS = 16
+
+
+def writes_by_thread(node):
+    """The number of system calls with which each I/O thread has written."""
+    counts = {}
+    for task in Path(f"/proc/{node.process.pid}/task").iterdir():
+        try:
+            name, counters = (task / "comm").read_text().strip(), (task / "io").read_text()
+        except (FileNotFoundError, ProcessLookupError):  # a thread that has ended
+            continue
+        if name.startswith("io-"):
+            counts[name] = int(dict(line.split(": ") for line in counters.splitlines())["syscw"])
+    return counts
+
+
+class IoThreads(unittest.TestCase):
+    def test_plain_and_tls_clients_are_served_by_all_threads_until_the_node_stops(self):
+        authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        flags = [*authority.server_flags(authority.issue("node"), "allow"), *ONE_LEADER, "--io_threads=3"]
+        node = self.enterContext(Cluster(1, flags)).wait_leader()
+        self.assertEqual(node.call("CONFIG", "GET", "io-threads"), [b"io-threads", b"3"])
+        self.assertEqual(node.info("server")["io_threads_active"], "1")
+        contexts = (None, authority.context(authority.issue("client")))
+        address = (node.host, node.port)
+        clients = [self.enterContext(Connection(address, 60, contexts[number % 2])) for number in range(CLIENTS)]
+
+        # One message makes one turn serve all of them, so they all move.
+        for client in clients:
+            self.assertEqual(client.call("SUBSCRIBE", "all"), [b"subscribe", b"all", 1])
+        self.assertEqual(node.call("PUBLISH", "all", "go"), CLIENTS)
+        for client in clients:
+            self.assertEqual(client.read(), [b"message", b"all", b"go"])
+            self.assertEqual(client.call("RESET"), "RESET")
+
+        before = writes_by_thread(node)
+        self.assertEqual(sorted(before), ["io-1", "io-2"])
+        value = os.urandom(1_500_000)
+        for client in clients[:4]:
+            self.assertTrue(client.call("SET", "large", value) == "OK" and client.call("GET", "large") == value)
+        for number, client in enumerate(clients * 10):
+            self.assertEqual(client.call("INCR", "n"), number + 1)
+        until(lambda: all(writes_by_thread(node)[name] >= count + 5 * CLIENTS for name, count in before.items()), 10, "they wrote")
+
+        self.assertEqual(node.terminate(), 0)
+        for client in clients:
+            with self.assertRaises(ConnectionLost):
+                client.read()
+
+
+if __name__ == "__main__":
+    main()
