@@ -91,6 +91,16 @@ void ClientConnection::prefetch() const {
   sink_->prefetch();
 }
 
+// The first keys of several clients are prefetched together, like those of a pipeline. Most clients
+// use the same database.
+void ClientConnection::preview(std::span<const std::string_view> inputs) const {
+  if (!logged_in_) return;
+  std::string_view keys[Multiplexer::kPreviewsMax];
+  size_t count = 0;
+  for (const std::string_view input : inputs) count += resp::peek_keys(input, {keys + count, 1});
+  sink_->prefetch_keys({keys, count});
+}
+
 // --- input ------------------------------------------------------------------------------------
 
 std::span<char> ClientConnection::space() {

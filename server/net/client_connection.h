@@ -96,6 +96,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   std::span<char> space() override;
   void on_received(size_t bytes) override;
   size_t expected_bytes() const override { return input_.expected_bytes(); }
+  void preview(std::span<const std::string_view> inputs) const override;
   void on_buffered() override { account_memory(); }
   void on_input_end(int status) override;
   bool reads_into_shared() const;

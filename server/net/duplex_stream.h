@@ -31,6 +31,8 @@ class DuplexStream {
     // For how many further bytes the owner has set memory aside. A MultiplexedStream lets the other
     // side send that much beyond its window.
     virtual size_t expected_bytes() const { return 0; }
+    // A hint: this MultiplexedStream and others are about to deliver these inputs.
+    virtual void preview(std::span<const std::string_view> /*inputs*/) const {}
     // The buffered input or output of a MultiplexedStream has changed.
     virtual void on_buffered() {}
     // No more bytes will come. UV_EOF: the other side has ended its output properly, and may still

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/check.h"
@@ -45,22 +46,45 @@ Multiplexer::~Multiplexer() {
 
 std::expected<void, std::string> Multiplexer::receive(std::string_view batches) {
   for (WireReader reader(batches); !reader.rest().empty();) {
-    const Record type{reader.byte("a record's type")};
-    const uint64_t id = reader.varint("a stream's id");
-    const uint64_t number = reader.varint("a record's number");
-    const bool has_bytes = type == Record::kOpen || type == Record::kData;
-    const std::string_view bytes = reader.take(has_bytes ? number : 0, "a record's bytes");
+    std::array<Received, kPreviewsMax> group;
+    size_t count = 0;
+    while (count < group.size() && !reader.rest().empty()) {
+      auto& [type, id, number, bytes] = group[count++];
+      type = Record{reader.byte("a record's type")};
+      id = reader.varint("a stream's id");
+      number = reader.varint("a record's number");
+      if (type == Record::kOpen || type == Record::kData)
+        bytes = reader.take(number, "a record's bytes");
+    }
     if (reader.failed()) return std::unexpected("a batch can't be read: " + reader.error());
-    if (!dispatch(type, id, number, bytes)) {
+    const std::span<const Received> records(group.data(), count);
+    if (role_ == Role::kServer) preview(records);
+    for (const Received& record : records) {
+      if (dispatch(record)) continue;
       return std::unexpected(fmt::format("a record of type {} for stream {} is out of place",
-                                         std::to_underlying(type), id));
+                                         std::to_underlying(record.type), record.id));
     }
   }
   return {};
 }
 
+void Multiplexer::preview(std::span<const Received> records) const {
+  std::array<std::string_view, kPreviewsMax> inputs;
+  size_t count = 0;
+  uint64_t id = 0;
+  for (const Received& record : records) {
+    if (record.type != Record::kData) continue;
+    inputs[count++] = record.bytes;
+    id = record.id;
+  }
+  if (count < 2) return;
+  const auto found = streams_.find(id);
+  if (found != streams_.end()) found->second->owner_->preview({inputs.data(), count});
+}
+
 // False if the record breaks the protocol.
-bool Multiplexer::dispatch(Record type, uint64_t id, uint64_t number, std::string_view bytes) {
+bool Multiplexer::dispatch(const Received& record) {
+  const auto& [type, id, number, bytes] = record;
   if (type == Record::kOpen) {
     if (id <= std::exchange(last_id_, id)) return false;
     // The carrier may accept the stream and close it again. A second kClose does no harm.

@@ -41,6 +41,9 @@ class Multiplexer {
   // A batch takes no more data once it has this size.
   static constexpr size_t kBatchBytes = size_t{1} << 20;
 
+  // The most inputs of one DuplexStream::Owner::preview().
+  static constexpr size_t kPreviewsMax = 16;
+
   // The connection to the other end.
   class Carrier {
    public:
@@ -88,8 +91,16 @@ class Multiplexer {
     kReset = 8,    // like kClose, and unread data are dropped
   };
 
+  struct Received {
+    Record type{};
+    uint64_t id = 0;
+    uint64_t number = 0;
+    std::string_view bytes{};
+  };
+
   void put(Record type, uint64_t id, uint64_t number = 0);
-  bool dispatch(Record type, uint64_t id, uint64_t number, std::string_view bytes);
+  void preview(std::span<const Received> records) const;
+  bool dispatch(const Received& record);
   void wake();
   void run();
   void flush();
