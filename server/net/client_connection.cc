@@ -441,9 +441,10 @@ void ClientConnection::kill() {
 
 void ClientConnection::close() {
   if (phase_ == Phase::kClosed) return;
-  // A relay goes on sending the replies that it keeps only if the connection ends in order.
-  const bool drops_replies =
-      output_.busy() || (phase_ == Phase::kOpen && multiplexed_.buffered_output() != 0);
+  // No limit counts the replies that a relay keeps after this. So it goes on sending them only for
+  // a user whose connection ends in order.
+  const bool in_order = logged_in_ && phase_ != Phase::kOpen;
+  const bool drops_replies = output_.busy() || (!in_order && multiplexed_.buffered_output() != 0);
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
   if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);

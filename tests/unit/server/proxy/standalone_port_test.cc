@@ -168,6 +168,25 @@ TEST_F(ProxyTest, RepliesThatWaitAtTheNodeCountForTheLeadersLimit) {
   EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
 }
 
+TEST_F(ProxyTest, TheNodeKeepsNoRepliesForAStrangerWhoHasLeft) {
+  lead(1, 5);
+  places_[1].host.require_password("secret");
+  Socket& client = connect(2);
+  client.reading = false;
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 1; }));
+  ScriptedSink& sink = *places_[1].world.sinks.front();
+  ASSERT_TRUE(until([&] {
+    if (sink.state().output_bytes != 0) return true;
+    sink.produce(16'000);
+    return false;
+  }));
+  client.shutdown_sending();
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.empty(); }));
+  client.reading = true;
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_TRUE(client.was_reset);
+}
+
 TEST_F(ProxyTest, ALeaderThatIsReplacedAnswersBeforeItClosesTheConnection) {
   lead(1, 5);
   Socket& client = connect(2);
