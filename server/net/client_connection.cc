@@ -26,6 +26,8 @@ constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
+// A client that only logs in and sends one request would cost more to move than to serve.
+constexpr uint8_t kDeclinedMoves = 2;
 // What OpenSSL keeps for a connection, with the buffer for an incomplete record.
 constexpr size_t kTlsSessionBytes = size_t{32} << 10;
 
@@ -390,6 +392,10 @@ void ClientConnection::write_replies() {
 void ClientConnection::move_to(IoThreads& threads) {
   if (stream_ == &multiplexed_ || !logged_in_) return;
   if (phase_ != Phase::kOpen || input_ended_ || output_.busy()) return;
+  if (declined_moves_ < kDeclinedMoves) {
+    ++declined_moves_;
+    return;
+  }
   OpenSocket socket = socket_->detach();
   if (socket.descriptor() < 0) return;
   sink_->state().fd = socket.descriptor();

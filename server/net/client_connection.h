@@ -136,6 +136,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
 
   Phase phase_ = Phase::kOpen;
   const ClientRoute route_;
+  uint8_t declined_moves_ = 0;
   uint8_t open_streams_ = 1;  // 2 after move_to(), until socket_ has closed
   bool blocked_ = false;      // the request at the front of input_ returned kWait
   bool resume_ = false;       // may_resume() was called after that

@@ -36,12 +36,13 @@ class IoThreads(unittest.TestCase):
         address = (node.host, node.port)
         clients = [self.enterContext(Connection(address, 60, contexts[number % 2])) for number in range(CLIENTS)]
 
-        # One message makes one turn serve all of them, so they all move.
+        # A message makes one turn serve all of them, and they move in the third such turn.
         for client in clients:
             self.assertEqual(client.call("SUBSCRIBE", "all"), [b"subscribe", b"all", 1])
-        self.assertEqual(node.call("PUBLISH", "all", "go"), CLIENTS)
+        for _ in range(3):
+            self.assertEqual(node.call("PUBLISH", "all", "go"), CLIENTS)
+            self.assertEqual([client.read() for client in clients], [[b"message", b"all", b"go"]] * CLIENTS)
         for client in clients:
-            self.assertEqual(client.read(), [b"message", b"all", b"go"])
             self.assertEqual(client.call("RESET"), "RESET")
 
         before = writes_by_thread(node)

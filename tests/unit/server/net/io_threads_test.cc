@@ -17,10 +17,14 @@ class IoThreadsTest : public ListenerTest {
 
   // A socket gets another descriptor when it moves.
   int descriptor() { return world_.sinks.back()->state().fd; }
-  void echo(Socket& client) {
-    client.send(request({"ECHO", "hello"}));
-    EXPECT_TRUE(answers(client, bulk("hello")));
-    client.incoming.clear();
+  // As many requests as a client needs to move.
+  void echo(Socket& client, int times = 3) {
+    for (int i = 0; i < times; ++i) {
+      client.send(request({"ECHO", "hello"}));
+      EXPECT_TRUE(answers(client, bulk("hello")));
+      client.incoming.clear();
+    }
+    world_.executed.clear();
   }
   Socket& connect_to_thread() {
     Socket& client = connect();
@@ -49,6 +53,10 @@ TEST_F(IoThreadsTest, AClientMovesOnlyAfterItsLogin) {
   EXPECT_EQ(descriptor(), before);
   client.send(request({"AUTH"}));
   EXPECT_TRUE(answers(client, bulk("AUTH")));
+  client.incoming.clear();
+  echo(client, 1);
+  EXPECT_EQ(descriptor(), before) << "a short connection stays";
+  echo(client, 1);
   EXPECT_NE(descriptor(), before);
 }
 
@@ -69,7 +77,7 @@ TEST_F(IoThreadsTest, AReplyThatIsHeldIsNotSent) {
   start();
   Socket& client = connect_to_thread();
   client.send(request({"HOLD", "late"}));
-  ASSERT_TRUE(until([&] { return world_.executed.size() == 2; }));
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
   some_turns();
   EXPECT_EQ(client.incoming, "");
   world_.sinks.back()->release();
@@ -93,7 +101,7 @@ TEST_F(IoThreadsTest, AStopWaitsUntilTheThreadsHaveSentTheLastReplies) {
   start();
   Socket& client = connect_to_thread();
   client.send(request({"BIG", std::to_string(kBytes)}));
-  ASSERT_TRUE(until([&] { return world_.executed.size() == 2; }));
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
   stop(kPatienceMs);
   EXPECT_TRUE(until([&] { return client.ended; }));
   EXPECT_EQ(client.incoming.size(), bulk(std::string(kBytes, 'b')).size());
@@ -104,7 +112,7 @@ TEST_F(IoThreadsTest, AClientThatDoesNotReadCannotDelayAStopBeyondTheGrace) {
   Socket& client = connect_to_thread();
   client.reading = false;
   client.send(request({"BIG", "20000000"}));
-  ASSERT_TRUE(until([&] { return world_.executed.size() == 2; }));
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
   stop(50);
   client.reading = true;
   EXPECT_TRUE(until([&] { return client.ended; }));
