@@ -22,6 +22,8 @@ struct Place {
   ::raftkv::test::FakeHost host;
   std::vector<std::string> secrets = kSecrets;
   std::optional<PeerProcess> impostor;  // from whom its links seem to come
+  uint64_t deaf_to = 0;                 // the node whose next link is never read
+  OpenSocket unread_link;
   std::unique_ptr<ClientListener> clients;
   std::unique_ptr<Node> node;
   std::unique_ptr<StandalonePort> single;
@@ -69,6 +71,11 @@ class ProxyTest : public PeerTransportTest {
       return std::unexpected("this node does not lead");
     };
     peers.on_proxy = [&place](OpenSocket socket, PeerProcess from) {
+      if (from.node_id == place.deaf_to) {
+        place.deaf_to = 0;
+        place.unread_link = std::move(socket);
+        return;
+      }
       place.single->serve(std::move(socket), place.impostor.value_or(from));
     };
     place.node = start(std::move(peers));
@@ -353,6 +360,15 @@ TEST_F(ProxyTest, AClientThatTheOldLeaderRefusesWaitsForTheNext) {
   learns(2, 3, 6);
   EXPECT_TRUE(answers(second, bulk("second")));
   EXPECT_EQ(places_[1].world.executed.size(), 1u);
+}
+
+TEST_F(ProxyTest, ALinkOnWhichTheLeaderDoesNotAnswerIsReplacedWhileItsClientWaits) {
+  places_[1].deaf_to = 2;
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"ECHO", "hello"}));
+  EXPECT_TRUE(answers(client, bulk("hello")));
+  EXPECT_GE(places_[1].unread_link.descriptor(), 0);
 }
 
 TEST_F(ProxyTest, ALinkBringsNoClientsUnlessTheMessagesOfItsProcessAreAccepted) {
