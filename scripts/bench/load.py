@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Callable
 
 from scripts.bench.report import progress
-from scripts.bench.servers import VALUE_BYTES, cpu_s, wait_idle
+from scripts.bench.servers import VALUE_BYTES, cpu_s, main_thread_cpu_s, wait_idle
 from tests.harness.cluster import HOST, die_with_parent
 
 KEYS = 1_000_000
@@ -84,12 +84,13 @@ def measure(target, load, requests):
     """One run. Processor times are those of the servers, for one command."""
     pids = target.server.pids()
     with target.around(), load.around(target, requests):
-        before = [cpu_s(pid) for pid in pids]
+        before, main_before = [cpu_s(pid) for pid in pids], main_thread_cpu_s(pids[0])
         with generating(target, load, requests) as process:
             run = result_of(process)
     wait_idle(pids)
     used_us = [(cpu_s(pid) - start) * 1e6 / requests for pid, start in zip(pids, before)]
-    return run | {"requests": requests, "cpu_us": sum(used_us), "leader_cpu_us": used_us[0]}
+    main_us = (main_thread_cpu_s(pids[0]) - main_before) * 1e6 / requests
+    return run | {"requests": requests, "cpu_us": sum(used_us), "leader_cpu_us": used_us[0], "main_us": main_us}
 
 
 def in_turns(name, load, targets, rounds, seconds):

@@ -8,11 +8,12 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, disk, features, hit_rate, round_trips, snapshot, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, round_trips, snapshot, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
     "table": table.run,
+    "cost": cost.run,
     "types": containers.speed,
     "memory": containers.memory,
     "proxy": features.proxy,

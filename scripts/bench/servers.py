@@ -129,6 +129,12 @@ def cpu_s(pid):
     return time.clock_gettime(clock.value)
 
 
+def main_thread_cpu_s(pid):
+    """The kernel updates this time when the thread sleeps, and with each tick."""
+    with open(f"/proc/{pid}/task/{pid}/schedstat") as file:
+        return int(file.read().split()[0]) / 1e9
+
+
 def wait_idle(pids):
     """Waits, for at most 3 s, until the processes have finished what a load left them to do, such as flushing the log.
     Otherwise that work would slow down the server whose turn is next."""

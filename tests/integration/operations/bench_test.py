@@ -55,6 +55,13 @@ class Bench(unittest.TestCase):
         self.assertEqual(self.bench("--saved", saved, "--chart", chart), table)
         self.assertLessEqual(set(rows), set(ElementTree.parse(chart).getroot().itertext()))
 
+    def test_the_cost_of_a_command_is_measured_also_through_a_proxy(self):
+        table = self.bench("cost", "--loads", "^GET c50(, proxied)?$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--dir", self.folder)
+        rows = [line.split(" | ") for line in table.splitlines() if line.startswith("| GET")]
+        self.assertEqual([row[0] for row in rows], ["| GET c50", "| GET c50, proxied"])
+        for row in rows:
+            self.assertGreater(min(map(float, row[1:4])), 0, row)
+
     def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
         said = self.bench("--delays_ms", 0, "--dir", self.folder, "--", "--bogus", code=1)
         self.assertIn("there is no flag --bogus", said)
