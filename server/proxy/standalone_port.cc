@@ -272,8 +272,8 @@ void StandalonePort::check() {
   const uint64_t now = uv_now(loop_);
   bool more = leader_.id == 0 && !proxies_.empty();
   const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
-  // Closing only begins here, so nothing leaves the map while it is walked.
   const bool overdue = stopping_ && now >= stop_deadline_ms_;
+  // Closing only begins here, so nothing leaves the maps while they are walked.
   for (auto& [relay, entry] : proxies_) {
     if (abandoned) relay->end(kDrainMs);
     if (overdue) relay->close();
