@@ -335,11 +335,12 @@ void ClientConnection::may_resume() {
 
 void ClientConnection::account_memory() {
   const size_t unsent = output_.unsent_bytes(*sink_);
-  ClientMemory now{.buffers = input_.memory() + sink_->buffer_bytes() + output_.buffer_bytes(),
+  ClientMemory now{.buffers = input_.memory() + multiplexed_.buffered_input() +
+                              sink_->buffer_bytes() + output_.buffer_bytes(),
                    .unsent = unsent == 0 ? 0 : std::max(unsent, memory_.unsent)};
   if (!logged_in_) [[unlikely]] {
-    now.before_login = now.buffers + socket_bytes_ + multiplexed_.buffered_input() +
-                       (socket_ && socket_->tls() ? kTlsSessionBytes : 0);
+    now.before_login =
+        now.buffers + socket_bytes_ + (socket_ && socket_->tls() ? kTlsSessionBytes : 0);
   }
   context_.set_memory(memory_, now);
 }

@@ -111,8 +111,10 @@ bool Multiplexer::dispatch(const Received& record) {
       stream.schedule();
       return true;
     case Record::kClose:
+      stream.on_close_record();
+      return true;
     case Record::kReset:
-      stream.hang_up(type == Record::kClose ? UV_EOF : UV_ECONNRESET);
+      stream.hang_up(UV_ECONNRESET);
       return true;
     case Record::kOpen:
       break;
@@ -228,7 +230,20 @@ void MultiplexedStream::close_with(Multiplexer::Record record) {
   stop_opening();
   if (!hung_up_) multiplexer_->put(record, id_);
   multiplexer_->streams_.erase(id_);
+  multiplexer_->orphaned_bytes_ -= orphaned_bytes_;
   schedule();
+}
+
+void MultiplexedStream::on_close_record() {
+  if (hung_up_) return;
+  // At the server, the owner of a stream counts its input.
+  const size_t bytes = is_relay() && !input_.empty() ? input_.capacity() : 0;
+  if (multiplexer_->orphaned_bytes_ + bytes > Multiplexer::kOrphanedBytesMax) {
+    return hang_up(UV_ECONNRESET);
+  }
+  orphaned_bytes_ = bytes;
+  multiplexer_->orphaned_bytes_ += bytes;
+  hang_up(UV_EOF);
 }
 
 void MultiplexedStream::hang_up(int status) {

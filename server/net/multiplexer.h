@@ -38,6 +38,9 @@ class Multiplexer {
   // have the larger window, because a subscriber must keep up with many publishers.
   static constexpr size_t kRequestWindowBytes = size_t{128} << 10;
   static constexpr size_t kReplyWindowBytes = size_t{1} << 20;
+  // The unread data of all streams that the other end has closed. That end no longer counts them,
+  // so beyond this limit a stream is reset instead.
+  static constexpr size_t kOrphanedBytesMax = size_t{16} << 20;
   // A batch takes no more data once it has this size.
   static constexpr size_t kBatchBytes = size_t{1} << 20;
 
@@ -116,6 +119,7 @@ class Multiplexer {
   std::unordered_map<uint64_t, MultiplexedStream*> streams_;
   uint64_t last_id_ = 0;
   size_t opening_ = 0;
+  size_t orphaned_bytes_ = 0;
   std::string batch_;
   std::deque<uint64_t> writers_;         // streams that have credit, and wait for room in a batch
   std::vector<MultiplexedStream*> due_;  // streams that have something to tell their owners
@@ -165,6 +169,7 @@ class MultiplexedStream final : public DuplexStream {
   size_t input_window() const;
   bool stop_opening();
   void close_with(Multiplexer::Record record);
+  void on_close_record();
   void hang_up(int status);
   void schedule();
   void serve();
@@ -193,6 +198,7 @@ class MultiplexedStream final : public DuplexStream {
   bool reported_stall_ = false;  // the last credit was a kStalled
   int input_status_ = 0;         // for on_input_end(); 0: more data may come
   size_t granted_ = 0;           // bytes that the other end may still send
+  size_t orphaned_bytes_ = 0;    // its part of Multiplexer::orphaned_bytes_
   ByteBuffer input_;
 
   bool awaits_room_ = false;  // in Multiplexer::writers_

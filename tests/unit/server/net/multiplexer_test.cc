@@ -138,6 +138,23 @@ TEST_F(MultiplexerTest, ALargeRequestThatHasItsMemoryGetsMoreThanTheWindow) {
             Multiplexer::kRequestWindowBytes + 500'000);
 }
 
+TEST_F(MultiplexerTest, TheUnreadRepliesOfClosedStreamsHaveACommonLimit) {
+  const auto leave_unread_reply = [this]() -> StreamEnd& {
+    StreamEnd& client = open();
+    server_.streams.back().send(std::string(Multiplexer::kReplyWindowBytes, 'r'));
+    settle();
+    server_.streams.back().stream.close();
+    settle();
+    return client;
+  };
+  size_t kept = 0;
+  while (leave_unread_reply().input_end != UV_ECONNRESET) {
+    ASSERT_LE(++kept * Multiplexer::kReplyWindowBytes, Multiplexer::kOrphanedBytesMax);
+  }
+  relay_.streams.front().stream.close();
+  EXPECT_NE(leave_unread_reply().input_end, UV_ECONNRESET);
+}
+
 TEST_F(MultiplexerTest, TheServerKnowsWhatARelayKeepsForAClientThatDoesNotRead) {
   StreamEnd& client = open();
   StreamEnd& session = server_.streams.back();

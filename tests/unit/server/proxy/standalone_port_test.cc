@@ -194,6 +194,18 @@ TEST_F(ProxyTest, TheNodeKeepsNoRepliesForAStrangerWhoHasLeft) {
   EXPECT_TRUE(client.was_reset);
 }
 
+TEST_F(ProxyTest, RequestsThatWaitInAStreamCountForMaxmemoryClients) {
+  lead(1, 5);
+  places_[1].clients->options().buffer_bytes_max = 20 * Multiplexer::kRequestWindowBytes;
+  for (int i = 0; i < 30; ++i) connect(2).send(request({"WAIT"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 30; }));
+  loop_.turns(20);
+  for (const auto& socket : sockets_) {
+    socket->send(request({"ECHO", std::string(Multiplexer::kRequestWindowBytes, 'x')}));
+  }
+  EXPECT_TRUE(until([&] { return places_[1].stats.evicted_clients != 0; }));
+}
+
 TEST_F(ProxyTest, ALeaderThatIsReplacedAnswersBeforeItClosesTheConnection) {
   lead(1, 5);
   Socket& client = connect(2);
