@@ -99,7 +99,7 @@ class Victim:
         began = time.time()
 
         def green():
-            assert self.archiver.process.poll() is None, "the archiver has ended"
+            assert self.archiver.process.poll() is None, f"the archiver has ended with {self.archiver.process.returncode}"
             return (self.claimed_time() or 0) > began - 1 and offline("backup", "list", self.directory)["ok"] and self.verify()
 
         until(green, 90, "the archive is mended", 0.5)
