@@ -109,17 +109,20 @@ bool Multiplexer::dispatch(const Received& record) {
     case Record::kEnd:
       stream.input_status_ = UV_EOF;
       stream.schedule();
-      return true;
+      break;
     case Record::kClose:
       stream.on_close_record();
-      return true;
+      break;
     case Record::kReset:
       stream.hang_up(UV_ECONNRESET);
-      return true;
-    case Record::kOpen:
       break;
+    default:
+      return false;
   }
-  return false;
+  // The server learns of an end before it executes the requests that follow in the batch. Otherwise
+  // a blocked client that has left would get the element that another one pushes afterwards.
+  if (role_ == Role::kServer) stream.report_end();
+  return true;
 }
 
 void Multiplexer::put(Record type, uint64_t id, uint64_t number) {
@@ -150,7 +153,10 @@ void Multiplexer::run() {
 }
 
 void Multiplexer::flush() {
-  if (!batch_.empty()) carrier_.send(batch_);
+  if (batch_.empty()) return;
+  carrier_.send(batch_);
+  // A carrier that has found room by itself does not call on_ready().
+  if (batch_.empty() && !writers_.empty()) wake();
 }
 
 // Long writes fill only half of a batch, so that short replies pass them. True if there was any.
@@ -276,9 +282,13 @@ void MultiplexedStream::serve() {
     if (!closing_) owner_->on_buffered();
   }
   if (closing_ || input_ended_) return;
-  if (!input_.empty()) {
-    if (reading_) schedule();
-  } else if (input_status_ != 0 && (reading_ || input_status_ != UV_EOF)) {
+  if (!input_.empty() && reading_) schedule();
+  report_end();
+}
+
+void MultiplexedStream::report_end() {
+  if (closing_ || input_ended_ || !input_.empty()) return;
+  if (input_status_ != 0 && (reading_ || input_status_ != UV_EOF)) {
     reading_ = false;
     input_ended_ = true;
     owner_->on_input_end(input_status_);
@@ -335,7 +345,7 @@ void MultiplexedStream::grant_credit() {
 // --- a stream's output ------------------------------------------------------------------------
 
 int MultiplexedStream::try_write(std::span<const Piece> pieces) {
-  if (hung_up_ || closing_) return UV_EPIPE;
+  if (hung_up_ || closing_ || output_ended_) return UV_EPIPE;
   if (multiplexer_->batch_.size() >= Multiplexer::kBatchBytes) return 0;
   const size_t bytes = std::min({total_bytes(pieces), credit_, kDataRecordBytesMax});
   if (bytes != 0) put_data(pieces, 0, bytes);
@@ -344,7 +354,7 @@ int MultiplexedStream::try_write(std::span<const Piece> pieces) {
 
 int MultiplexedStream::write(std::span<const Piece> pieces) {
   RAFTKV_CHECK(unsent_ == 0 && !write_status_, "the write before is not done");
-  if (hung_up_ || closing_) return UV_EPIPE;
+  if (hung_up_ || closing_ || output_ended_) return UV_EPIPE;
   pieces_.assign(pieces.begin(), pieces.end());
   unsent_ = total_bytes(pieces);
   sent_ = 0;

@@ -173,6 +173,7 @@ class MultiplexedStream final : public DuplexStream {
   void hang_up(int status);
   void schedule();
   void serve();
+  void report_end();
 
   bool on_data(std::string_view bytes);
   size_t deliver(std::string_view bytes);

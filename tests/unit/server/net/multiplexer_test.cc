@@ -208,6 +208,26 @@ TEST_F(MultiplexerTest, AWriteFailsWhenTheOtherEndCloses) {
   EXPECT_EQ(client.written, UV_EPIPE);
 }
 
+TEST_F(MultiplexerTest, AWriteAfterTheEndOfOutputFailsAsOnASocket) {
+  open();
+  MultiplexedStream& session = server_.streams.back().stream;
+  session.end_output();
+  const DuplexStream::Piece late = DuplexStream::piece("late");
+  EXPECT_EQ(session.try_write({&late, 1}), UV_EPIPE);
+  EXPECT_EQ(session.write({&late, 1}), UV_EPIPE);
+  settle();
+}
+
+TEST_F(MultiplexerTest, TheServerLearnsOfAnEndBeforeItGetsLaterRequests) {
+  using namespace std::string_literals;
+  for (const std::string& end_of_stream : {"\6\1\0"s, "\7\2\0"s, "\10\3\0"s}) {
+    open();
+    server_.streams.back().stream.set_reading(true);
+    ASSERT_TRUE(server_.multiplexer.receive(end_of_stream));
+    EXPECT_TRUE(server_.streams.back().input_end);
+  }
+}
+
 TEST_F(MultiplexerTest, AStreamThatIsNotAcceptedIsRefused) {
   EXPECT_EQ(open("unwelcome").connected, UV_ECONNREFUSED);
   EXPECT_EQ(relay_.multiplexer.opening(), 0u);
