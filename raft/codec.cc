@@ -58,6 +58,7 @@ void put_body(const Heartbeat& body, std::string& out) {
   put_byte(out, static_cast<uint8_t>(Kind::kHeartbeat));
   put_varint(out, body.commit);
   put_varint(out, body.round);
+  put_varint(out, body.lease_us);
 }
 
 void put_body(const HeartbeatReply& body, std::string& out) {
@@ -147,6 +148,7 @@ Heartbeat parse_heartbeat(WireReader& in) {
   Heartbeat body;
   body.commit = in.varint("the commit index");
   body.round = in.varint("the round");
+  body.lease_us = in.varint("the lease");
   return body;
 }
 

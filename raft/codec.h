@@ -9,7 +9,7 @@
 //   2 VoteReply       flags (1 pre, 2 granted)
 //   3 Append          prev_index, prev_term, commit, number of entries, entries
 //   4 AppendReply     flags (1 accepted), match, rejected_prev, hint_index, hint_term
-//   5 Heartbeat       commit, round
+//   5 Heartbeat       commit, round, lease_us
 //   6 HeartbeatReply  round, last_index
 //   7 TimeoutNow      -
 //   8 ReadRequest     number

@@ -22,6 +22,8 @@ Core::Core(Options options_in, const RecoveredState& restored, const LogReader& 
   RAFTKV_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
                "a heartbeat must come before the election timeout");
   RAFTKV_CHECK(options.clock_drift_percent < 100, "a clock drift of 100 % leaves no lease");
+  RAFTKV_CHECK(options.lease_us <= options.election_timeout_us,
+               "a restarted node waits only for an election timeout");
   RAFTKV_CHECK(options.inflight_messages_max > 0 && options.inflight_bytes_max > 0 &&
                    options.append_bytes_max > 0 && options.apply_bytes_max > 0,
                "a window of size 0 lets nothing through");

@@ -7,7 +7,7 @@ namespace raftkv::raft {
 Election::Election(Core& core)
     : core_(core),
       random_(core.options.random_seed ^ (core.self() * 0xd1342543de82ef95)),
-      last_contact_(core.now) {
+      promised_until_(core.now + core.options.election_timeout_us) {
   set_timer();
   if (is_only_voter() && may_campaign()) campaign(false);
 }
@@ -57,7 +57,12 @@ void Election::heard_from_leader() {
   set_timer();
 }
 
+void Election::promise(uint64_t lease_us) {
+  promised_until_ = std::max(promised_until_, core_.now + lease_us);
+}
+
 void Election::tick() {
+  if (core_.now < promised_until_) return;
   if (core_.now >= early_deadline_) pre_campaign_early();
   if (core_.role == Role::kLeader || core_.now < deadline_) return;
   if (core_.disk_stalled() || !may_campaign()) {
@@ -76,23 +81,20 @@ void Election::tick() {
 }
 
 bool Election::has_recent_leader() const {
-  if (core_.role == Role::kLeader) return true;
+  if (core_.role == Role::kLeader || core_.now < promised_until_) return true;
   return !leader_down_ && core_.now < last_contact_ + core_.options.election_timeout_us;
 }
 
 // --- a leader that is down ---------------------------------------------------------------------
 
-void Election::on_peer_down(NodeId peer, bool uses_leases) {
+void Election::on_peer_down(NodeId peer) {
   if (core_.role != Role::kFollower || peer == 0 || peer != core_.leader || leader_down_) return;
-  // The report may be false, and a leader that is alive counts on this node's promise not to vote
-  // while its lease lasts (thesis 6.4.1). Leases of earlier leaders ended before it was elected.
-  if (uses_leases) return;
   leader_down_ = true;
   const auto rank = std::ranges::count_if(core_.config().all_voters(), [&](NodeId voter) {
     return voter != peer && voter < core_.self();
   });
   // Voters start their pre-votes in the order of their ids. Even the first waits a little, so that
-  // the other voters have also noticed that the leader is down.
+  // the other voters have also noticed that the leader is down, and their promises have ended.
   set_early_timer(stagger_us() / 2 + static_cast<uint64_t>(rank) * stagger_us());
 }
 
@@ -107,7 +109,7 @@ uint64_t Election::stagger_cycle_us() const {
 }
 
 void Election::set_early_timer(uint64_t delay_us) {
-  const MonotonicUs at = core_.now + delay_us;
+  const MonotonicUs at = std::max(core_.now, promised_until_) + delay_us;
   early_deadline_ = at < last_contact_ + core_.options.election_timeout_us ? at : kNever;
 }
 

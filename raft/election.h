@@ -13,9 +13,10 @@
 // still had them. If it did not vote at all, a group in which two of three nodes lost entries would
 // never have a leader, although the third node has everything.
 //
-// A follower whose leader is reported down does not wait for its election timer. For the rest of
-// the election timeout it grants votes, and starts early pre-votes: the voters take turns, in the
-// order of their ids. The timer runs on meanwhile, in case no early pre-vote succeeds.
+// A follower whose leader is reported down waits only for the end of that leader's lease, if there
+// is one: the report may be false. For the rest of the election timeout it grants votes, and starts
+// early pre-votes: the voters take turns, in the order of their ids. The timer runs on meanwhile,
+// in case no early pre-vote succeeds.
 #pragma once
 
 #include <algorithm>
@@ -29,20 +30,24 @@ namespace raftkv::raft {
 
 class Election {
  public:
-  // A restart counts as a message from a leader, whose lease may still rely on this node not
-  // voting. The only voter of a group campaigns at once.
+  // A restart counts as a promise for an election timeout, because a leader's lease may still rely
+  // on one that this node has forgotten. The only voter of a group campaigns at once.
   explicit Election(Core& core);
 
   // Becomes a follower in `term`, which is at least the present one. `leader`: 0 if not known.
   void become_follower(Term term, NodeId leader);
   // The leader of this term has sent something: restarts the election timer.
   void heard_from_leader();
+  // This node neither votes nor campaigns for `lease_us` from now, unless the leader asks for it.
+  void promise(uint64_t lease_us);
   // See Node::peer_down().
-  void on_peer_down(NodeId peer, bool uses_leases);
+  void on_peer_down(NodeId peer);
 
   // Campaigns if no leader was heard for long enough.
   void tick();
-  MonotonicUs deadline() const { return std::min(deadline_, early_deadline_); }
+  MonotonicUs deadline() const {
+    return std::max(promised_until_, std::min(deadline_, early_deadline_));
+  }
   // The host allows this node to lead from now on. The only voter of a group campaigns at once.
   void on_electable();
 
@@ -78,7 +83,8 @@ class Election {
   Core& core_;
   SplitMix random_;
   std::map<NodeId, Vote> votes_;  // of voters only
-  MonotonicUs last_contact_;
+  MonotonicUs last_contact_ = 0;
+  MonotonicUs promised_until_;  // the leader's lease ends before this
   MonotonicUs deadline_ = 0;
   bool leader_down_ = false;             // reported so, and no leader was heard since
   MonotonicUs early_deadline_ = kNever;  // of the next early pre-vote

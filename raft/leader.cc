@@ -114,7 +114,7 @@ void Leader::append(EntryKind kind, Payload payload, uint64_t time_us) {
 }
 
 void Leader::send_pending() {
-  if (reads_.wants_round() && !lease_valid()) start_round();
+  if (reads_.wants_round() && (!lease_valid() || lease_needs_renewal())) start_round();
   for (Progress& peer : peers_) send_appends(peer);
 }
 
@@ -241,10 +241,13 @@ void Leader::send_heartbeats() {
 
 void Leader::start_round() {
   const uint64_t round = reads_.start_round(core_.now, core_.commit());
+  round_started_at_ = core_.now;
   for (Progress& peer : peers_) {
     peer.heartbeat_sent(round);
     core_.send(peer.id(), core_.term(),
-               Heartbeat{.commit = std::min(core_.commit(), peer.match()), .round = round});
+               Heartbeat{.commit = std::min(core_.commit(), peer.match()),
+                         .round = round,
+                         .lease_us = core_.options.lease_us});
   }
   update_rounds();
 }
@@ -276,12 +279,14 @@ void Leader::add_remote_read(NodeId from, uint64_t number) {
 }
 
 bool Leader::lease_valid() const {
-  if (!core_.options.lease_reads || transfer_.lease_revoked() || core_.commit() < noop_index_) {
-    return false;
-  }
-  const uint64_t length =
-      core_.options.election_timeout_us * (100 - core_.options.clock_drift_percent) / 100;
+  if (transfer_.lease_revoked() || core_.commit() < noop_index_) return false;
+  const uint64_t length = core_.options.lease_us * (100 - core_.options.clock_drift_percent) / 100;
   return reads_.confirmed_at() != 0 && core_.now < reads_.confirmed_at() + length;
+}
+
+// Reads renew the lease at half time, and do not wait for that round. Without reads it runs out.
+bool Leader::lease_needs_renewal() const {
+  return core_.now >= round_started_at_ + core_.options.lease_us / 2;
 }
 
 void Leader::take_grants(std::vector<ReadGrant>& grants) {

@@ -87,6 +87,7 @@ class Leader {
   void send_heartbeats();
   void start_round();
   void update_rounds();
+  bool lease_needs_renewal() const;
   MonotonicUs quorum_deadline() const;
   std::string check_membership_invariants() const;
 
@@ -97,6 +98,7 @@ class Leader {
   std::vector<NodeId> served_from_disk_;  // followers sent entries from disk since the last tick
   Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
+  MonotonicUs round_started_at_ = 0;
   MonotonicUs next_heartbeat_;
   LeadershipTransfer transfer_;
 };

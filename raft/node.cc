@@ -203,6 +203,7 @@ void Node::Impl::on(const Message& message, Append& append) {
 void Node::Impl::on(const Message& message, Heartbeat& heartbeat) {
   if (message.term < core.term()) return reject_stale_term(message);
   follow_sender(message);
+  election.promise(heartbeat.lease_us);
   on_heartbeat(core, message, heartbeat);
 }
 
@@ -322,8 +323,8 @@ void Node::receiving_from(NodeId peer) {
   impl_->receiving_from(peer);
 }
 
-void Node::peer_down(NodeId peer, bool uses_leases) {
-  impl_->election.on_peer_down(peer, uses_leases);
+void Node::peer_down(NodeId peer) {
+  impl_->election.on_peer_down(peer);
 }
 
 std::expected<Index, ProposeError> Node::propose(Payload payload, uint64_t time_us,

@@ -45,7 +45,10 @@ struct Options {
   uint64_t disk_stall_us = 2'000'000;
   // Another node's clock may be faster by this percentage. Leases are shortened by as much.
   uint32_t clock_drift_percent = 10;
-  bool lease_reads = false;
+  // As the leader, this node grants reads without a round for this time after a quorum has answered
+  // a heartbeat (thesis 6.4.1). 0: never. At most the election timeout of any voter, because that
+  // is how long a node waits which has forgotten its promise in a restart.
+  uint64_t lease_us = 0;
 
   // Flow control, for each follower: limits for the Appends in flight.
   size_t inflight_messages_max = 256;
@@ -183,10 +186,9 @@ class Node {
   // --- inputs -------------------------------------------------------------------------------
 
   // Sets the time, which must never go backwards. Call this before the other inputs of a
-  // turn, because they are handled as of this time. Under Options::lease_reads, also call it before
-  // each message. A follower grants no vote for one election timeout after it has heard its leader,
-  // and the leader's lease counts on that. If the process was stopped since the last tick, this
-  // time would end too early.
+  // turn, because they are handled as of this time. If a leader may have a lease, also call it
+  // before each message. A follower's promise not to vote begins at this time, and the lease counts
+  // on that. If the process was stopped since the last tick, the promise would end too early.
   void tick(MonotonicUs now);
   // When to call tick() if there is no other input; UINT64_MAX: never. Any input may change this.
   MonotonicUs next_deadline() const;
@@ -200,11 +202,10 @@ class Node {
   void receiving_from(NodeId peer);
 
   // The process of `peer` seems to have exited or crashed. If it is this follower's leader, the
-  // node grants votes from now on, and starts a pre-vote within a fraction of the election timeout.
-  // Any message of a leader cancels that. A false report is safe, and causes an election only if a
-  // quorum gets one. `uses_leases` must be true unless that process has declared that it runs
-  // without Options::lease_reads. If it is true, the report is ignored.
-  void peer_down(NodeId peer, bool uses_leases);
+  // node grants votes once that leader's lease is over, and starts a pre-vote within a fraction of
+  // the election timeout after that. Any message of a leader cancels this. A false report is safe,
+  // and causes an election only if a quorum gets one.
+  void peer_down(NodeId peer);
 
   // Appends an entry to the log if this node is the leader, and returns its index. `time_us` is the
   // host's clock; the entry gets max(time_us, time of the entry before). `kind`: kCommands or
@@ -217,7 +218,7 @@ class Node {
   // the role or the term changes. Returns 0 if this node is not the leader.
   //
   // Under a lease, the next take_ready() grants all reads, as of the last tick(). The process
-  // may have been stopped between that tick and a read. So with lease_reads, the host calls tick()
+  // may have been stopped between that tick and a read. So with a lease, the host calls tick()
   // once more between its last read() and take_ready().
   uint64_t read();
 
@@ -305,7 +306,7 @@ class Node {
   // True if the newest membership is committed and the group is not in a joint phase. False while
   // this node does not know its group.
   bool membership_settled() const;
-  // Under Options::lease_reads: whether a read may be answered now without asking other nodes.
+  // Whether a read may be answered now without asking other nodes.
   bool lease_valid() const;
   Status status() const;
 

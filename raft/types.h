@@ -137,6 +137,8 @@ struct AppendReply {
 struct Heartbeat {
   Index commit = 0;    // min(commit, match), so that the receiver has this entry
   uint64_t round = 0;  // numbers grow within a term
+  // By its reply, the receiver promises to elect no other node for this time (Options::lease_us).
+  uint64_t lease_us = 0;
 };
 
 struct HeartbeatReply {

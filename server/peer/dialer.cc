@@ -87,7 +87,6 @@ class Dialer::Attempt final : public FrameStream::Owner {
     Hello hello = is_inquiry() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
                                : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.cluster_name = dialer_.options_.cluster_name;
-    hello.uses_leases = dialer_.options_.uses_leases;
     handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
     stream_->send(FrameType::kHello, handshake_->hello());
     stream_->flush();

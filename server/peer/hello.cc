@@ -49,7 +49,6 @@ enum Tag : uint8_t {
   kTargetAddress = 25,
   kImportDigest = 27,
   kInquiry = 28,
-  kUsesLeases = 30,
   kClusterName = 31,
 };
 
@@ -96,7 +95,6 @@ void put_optional(std::string& out, const Hello& hello) {
   if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
   if (!hello.inquiry.empty()) put_field(out, kInquiry, hello.inquiry);
-  if (!hello.uses_leases) put_field(out, kUsesLeases, uint8_t{0});
   if (!hello.cluster_name.empty()) put_field(out, kClusterName, hello.cluster_name);
 }
 
@@ -107,7 +105,6 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
   const auto text = [&](Tag tag, size_t bytes_max, std::string& value) {
     return !fields.has(tag) || fields.get(tag, bytes_max, value);
   };
-  if (uint8_t uses = 0; fields.get(kUsesLeases, uses)) hello.uses_leases = uses != 0;
   return number(kRun, hello.run) && get_founders(fields, hello.founders) &&
          number(kListDigest, hello.list_digest) &&
          text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&

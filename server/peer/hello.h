@@ -85,9 +85,7 @@ struct Hello {
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target
   std::string inquiry{};         // Purpose::kInquiry: request or reply; the rest is ignored
-  // False if the sending process never serves reads under a leader's lease. Only a dialler says so.
-  bool uses_leases = true;
-  std::string cluster_name{};  // --cluster_name. Only a dialler sends it
+  std::string cluster_name{};    // --cluster_name. Only a dialler sends it
 
   bool founding() const { return list_digest != 0; }
 };

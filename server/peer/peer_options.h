@@ -90,14 +90,10 @@ struct PeerOptions {
   // is not complete yet. May be empty.
   std::function<void(uint64_t id)> on_part_of_message;
 
-  // Hello::uses_leases. Peers rely on it for as long as this process runs, so --read_mode must not
-  // change at run time.
-  bool uses_leases = true;
   // Called once when a peer's connection to this node has closed, and a new connection to that peer
   // is then rejected (PeerError::is_port_closed()). Its process has probably exited, but a firewall
-  // or a proxy can look the same. `uses_leases` is from the hello of the closed connection. May be
-  // empty.
-  std::function<void(uint64_t id, bool uses_leases)> on_peer_down;
+  // or a proxy can look the same. May be empty.
+  std::function<void(uint64_t id)> on_peer_down;
 
   // The connection to a removed member stays for this time, because the message that commits the
   // removal needs a reply.

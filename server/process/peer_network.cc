@@ -38,10 +38,7 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
   options.on_part_of_message = [this](uint64_t id) {
     replica_->consensus().shared().receiving_from(id);
   };
-  options.uses_leases = config_.replica.read_mode == ReadMode::kLease;
-  options.on_peer_down = [this](uint64_t id, bool uses_leases) {
-    replica_->consensus().shared().peer_down(id, uses_leases);
-  };
+  options.on_peer_down = [this](uint64_t id) { replica_->consensus().shared().peer_down(id); };
   transport_ = std::make_unique<PeerTransport>(peer_loop_.get(), std::move(options),
                                                std::bind_front(&PeerNetwork::receive, this));
   return transport_->start();

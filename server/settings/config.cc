@@ -269,6 +269,11 @@ std::optional<std::string> find_conflict(const Config& config) {
         "least: give a shorter one, or an --election_timeout_ms from {} on",
         raft.heartbeat_us / 1000, raft.election_timeout_us / 1000, 3 * raft.heartbeat_us / 1000);
   }
+  if (config.replica.read_mode == ReadMode::kLease &&
+      config.replica.lease_us > raft.election_timeout_us) {
+    return fmt::format("--lease_ms={} is longer than --election_timeout_ms={}: give at most that",
+                       config.replica.lease_us / 1000, raft.election_timeout_us / 1000);
+  }
   const ClientOptions& clients = config.clients;
   if (clients.output_bytes_hard < clients.output_bytes_soft) {
     return fmt::format(

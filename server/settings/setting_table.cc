@@ -322,6 +322,16 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "each batch of reads. `lease`: no round trip while the leader's lease lasts; "
                 "linearizable as long as clocks drift by less than 10 %. `stale`: any node replies "
                 "at once, perhaps with old data."},
+    {.name = "lease_ms",
+     .default_value = "10",
+     .unit = "ms",
+     .min = 1,
+     .max = 60'000,
+     .scale = 1000,
+     .field = FIELD(replica.lease_us),
+     .meaning = "The length of the lease with `read_mode = lease`. It saves every round trip if it "
+                "is three times as long as one. The failover after a crash takes up to this much "
+                "longer. At most `election_timeout_ms`."},
     {.name = "follower_reads",
      .kind = Kind::kChoice,
      .default_value = "linearizable",

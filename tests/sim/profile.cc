@@ -116,6 +116,19 @@ void draw_down_reports(uint64_t seed, Profile& profile) {
   if (random.chance(0.7)) profile.false_down_reports = 0.05;
 }
 
+// A lease as long as the election timeout tests the promises of nodes that restart or are stopped.
+// Only a shorter one lets a report that the leader is down begin an election.
+void draw_lease(uint64_t seed, Profile& profile) {
+  Random random(seed ^ 0x1ea5'e1ea'5e1e'a5e1);
+  server::ReplicaOptions& options = profile.node.options;
+  const uint64_t longest = options.raft.election_timeout_us;
+  if (profile.down_reports == 0 && random.chance(0.75)) {
+    options.lease_us = longest;
+  } else if (random.chance(0.7)) {
+    options.lease_us = random.between(options.lease_us, longest * 3 / 4);
+  }
+}
+
 void draw_members(Faults& faults, Profile& profile) {
   profile.transfers = faults.sometimes(0.1);
   if (profile.nodes < 3) return;
@@ -186,6 +199,7 @@ Profile Profile::of_seed(uint64_t seed) {
   draw_undos(seed, profile);
   draw_upgrades(seed, profile);
   draw_down_reports(seed, profile);
+  draw_lease(seed, profile);
   profile.users = seed % 16 >= 14 && !profile.applications;
   return profile;
 }

@@ -88,16 +88,14 @@ void SimCluster::crash(SimNode& node) {
 void SimCluster::report_down(const SimNode& node) {
   if (profile_.down_reports == 0) return;
   Random& random = world_.random();
-  const bool uses_leases = node.profile().read_mode == server::ReadMode::kLease;
   for (auto& other : nodes_) {
     if (other.get() == &node || !random.chance(profile_.down_reports)) continue;
-    world_.after(random.below(kDownReportUsMax),
-                 [this, to = other.get(), id = node.id(), uses_leases] {
-                   if (!faults_on_ || !to->up()) return;
-                   ++totals_.down_reports;
-                   trace_.say("node {} gets the report that node {} is down", to->id(), id);
-                   to->peer_down(id, uses_leases);
-                 });
+    world_.after(random.below(kDownReportUsMax), [this, to = other.get(), id = node.id()] {
+      if (!faults_on_ || !to->up()) return;
+      ++totals_.down_reports;
+      trace_.say("node {} gets the report that node {} is down", to->id(), id);
+      to->peer_down(id);
+    });
   }
 }
 

@@ -168,9 +168,9 @@ void SimNode::deliver(raft::Message message) {
   });
 }
 
-void SimNode::peer_down(raft::NodeId peer, bool uses_leases) {
+void SimNode::peer_down(raft::NodeId peer) {
   if (!up()) return;
-  enqueue_for_core([=](server::SharedCore& core) { core.peer_down(peer, uses_leases); });
+  enqueue_for_core([=](server::SharedCore& core) { core.peer_down(peer); });
 }
 
 void SimNode::enqueue_for_core(std::function<void(server::SharedCore&)> input) {

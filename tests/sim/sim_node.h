@@ -197,7 +197,7 @@ class SimNode final : public server::ReplicaPorts {
 
   // Input for the next turn.
   void deliver(raft::Message message);
-  void peer_down(raft::NodeId peer, bool uses_leases);
+  void peer_down(raft::NodeId peer);
   // A snapshot has arrived. Calls `respond` with the index that was installed, 0 if none was. Does
   // not call it if the process ends before.
   void receive_snapshot(const SnapshotTransfer& transfer, std::function<void(raft::Index)> respond);

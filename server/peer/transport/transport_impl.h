@@ -63,9 +63,9 @@ class PeerTransport::Impl final : public InboundOwner {
     std::unique_ptr<Link> link;            // outgoing, to the registry's address
     std::unique_ptr<Link> earlier;         // to where the peer was, until `link` is connected
     Inbound* inbound = nullptr;            // incoming, once it is established
-    // The hello of the peer's incoming connection after that has closed. Cleared when the peer
-    // reconnects or is reported down.
-    std::optional<Hello> closed_hello;
+    // The peer's incoming connection has closed. Cleared when the peer reconnects or is reported
+    // down.
+    bool inbound_closed = false;
     uint64_t leaving_since_ms = 0;
     // Since when `link` has been dialling its address without an answer. Set by the next check(),
     // not at the dial, because the loop's clock stands still while the node starts.

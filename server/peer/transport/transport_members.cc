@@ -152,10 +152,9 @@ void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
 // member has yet to move.
 void PeerTransport::Impl::on_port_closed(uint64_t id) {
   Contact& contact = contacts_.at(id);
-  if (!contact.closed_hello || contact.in_use().connected()) return;
-  const bool uses_leases = contact.closed_hello->uses_leases;
-  contact.closed_hello.reset();
-  if (options_.on_peer_down) options_.on_peer_down(id, uses_leases);
+  if (!contact.inbound_closed || contact.in_use().connected()) return;
+  contact.inbound_closed = false;
+  if (options_.on_peer_down) options_.on_peer_down(id);
 }
 
 void PeerTransport::Impl::check() {
@@ -197,7 +196,7 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
     contact.inbound->close("replaced by a newer connection of the same peer");
   }
   contact.inbound = &connection;
-  contact.closed_hello.reset();
+  contact.inbound_closed = false;
   if (contact.connect_log_throttle.should_log("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
               << (contact.state == PeerState::kGuest
@@ -247,7 +246,7 @@ void PeerTransport::Impl::on_inbound_closed(Inbound& connection, const std::stri
     if (contact.inbound == &connection) {
       contact.inbound = nullptr;
       if (!stopping_) {
-        contact.closed_hello = connection.hello();
+        contact.inbound_closed = true;
         contact.link->redial_soon();
         registry_.on_disconnected(found->first);
         update_links();

@@ -42,6 +42,7 @@ struct SnapshotManagerOptions {
 struct ReplicaOptions {
   raft::Options raft;
   ReadMode read_mode = ReadMode::kReadIndex;
+  uint64_t lease_us = 10'000;  // raft::Options::lease_us under ReadMode::kLease
   FollowerReads follower_reads = FollowerReads::kLinearizable;
   // A batch of writes (one log entry) is closed at this size, and the next batch begins.
   size_t batch_bytes = size_t{1} << 20;

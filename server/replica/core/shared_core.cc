@@ -13,7 +13,7 @@ namespace {
 raft::Options core_options(const ReplicaOptions& options, bool electable) {
   raft::Options core = options.raft;
   core.electable = electable;
-  core.lease_reads = options.read_mode == ReadMode::kLease;
+  core.lease_us = options.read_mode == ReadMode::kLease ? options.lease_us : 0;
   core.opening = std::make_shared<const std::string>(
       LeaderNoopPayload{.hash_seed = options.hash_seed,
                         .databases = options.databases,
@@ -88,9 +88,9 @@ void SharedCore::receiving_from(raft::NodeId peer) {
   node_.receiving_from(peer);
 }
 
-void SharedCore::peer_down(raft::NodeId peer, bool uses_leases) {
+void SharedCore::peer_down(raft::NodeId peer) {
   tick();
-  node_.peer_down(peer, uses_leases);
+  node_.peer_down(peer);
 }
 
 void SharedCore::persisted(raft::DiskWrite write) {

@@ -60,7 +60,7 @@ class SharedCore {
   // A part of a message from `peer` has arrived (raft::Node::receiving_from).
   void receiving_from(raft::NodeId peer);
   // The process of `peer` seems to have exited (raft::Node::peer_down).
-  void peer_down(raft::NodeId peer, bool uses_leases);
+  void peer_down(raft::NodeId peer);
   void persisted(raft::DiskWrite write);
 
   // --- for the main thread ------------------------------------------------------------------

@@ -170,19 +170,6 @@ class PausedLeaderWithLease(PausedLeader, ClusterTestCase):
     FLAGS = ("--read_mode=lease",)
 
 
-class KilledLeaderWithLease(ClusterTestCase):
-    NODES = 3
-    FLAGS = ("--read_mode=lease",)
-
-    def test_the_followers_wait_for_the_election_timeout(self):
-        leader = self.cluster.wait_leader(agreed=True)
-        before_last_message = time.monotonic()
-        self.assertEqual(leader.call("SET", "k", "v"), "OK")
-        leader.kill()
-        self.cluster.wait_leader(besides=leader)
-        self.assertGreater(time.monotonic() - before_last_message, 0.9 * ELECTION_TIMEOUT_S)
-
-
 class Scans(ClusterTestCase):
     NODES = 3
 

@@ -27,7 +27,7 @@ std::vector<Message> one_of_each() {
       Append{},
       AppendReply{.accepted = true, .match = 1ULL << 63},
       AppendReply{.accepted = false, .rejected_prev = 9, .hint_index = 8, .hint_term = 7},
-      Heartbeat{.commit = 1, .round = 2},
+      Heartbeat{.commit = 1, .round = 2, .lease_us = 10'000},
       HeartbeatReply{.round = 3, .last_index = 4},
       TimeoutNow{},
       ReadRequest{.number = 1ULL << 50},
@@ -90,6 +90,7 @@ TEST(Codec, EveryFieldSurvivesARoundTrip) {
   const auto heartbeat = std::get<Heartbeat>(decode_message(encoded(messages[8]))->body);
   EXPECT_EQ(heartbeat.commit, 1U);
   EXPECT_EQ(heartbeat.round, 2U);
+  EXPECT_EQ(heartbeat.lease_us, 10'000U);
   const auto read = std::get<ReadReply>(decode_message(encoded(messages[12]))->body);
   EXPECT_EQ(read.number, 77U);
   EXPECT_EQ(read.index, 88U);

@@ -18,6 +18,7 @@ namespace raftkv::raft::test {
 inline constexpr uint64_t kMs = 1000;
 inline constexpr uint64_t kHeartbeat = 50 * kMs;
 inline constexpr uint64_t kTimeout = 400 * kMs;
+inline constexpr uint64_t kLease = 10 * kMs;
 inline constexpr MonotonicUs kStart = 1'000'000;
 inline const std::vector<NodeId> kThree = {1, 2, 3};
 

@@ -10,12 +10,11 @@ namespace raftkv::raft::test {
 namespace {
 
 constexpr uint64_t kStagger = kTimeout / 20;
-constexpr bool kLeases = true;
-constexpr bool kNoLeases = false;
 
 // A node of three that has just heard its leader in term 1. Its log has one entry.
 Host follower_of(NodeId leader, NodeId id) {
-  Host host(options_for(id, kThree), kStart);
+  Host host(options_for(id, kThree), kStart - kTimeout);
+  host.tick_to(kStart);
   host.hears(leader, 1, append(0, 0, {1}));
   host.take_sent();
   return host;
@@ -28,32 +27,65 @@ bool grants_pre_vote(Host& host, NodeId candidate, Index last_index = 1) {
 }
 
 void report_down(Cluster& cluster, NodeId leader, const std::vector<NodeId>& followers) {
-  for (const NodeId id : followers) cluster[id]->peer_down(leader, kNoLeases);
+  for (const NodeId id : followers) cluster[id]->peer_down(leader);
 }
 
 TEST(PeerDown, AFollowerGrantsVotesOnceItsLeaderIsDown) {
   Host host = follower_of(1, 3);
   ASSERT_FALSE(grants_pre_vote(host, 2));
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   EXPECT_TRUE(grants_pre_vote(host, 2));
   host.hears(2, 2, VoteRequest{.last_index = 1, .last_term = 1});
   EXPECT_TRUE(host.take<VoteReply>().at(0).granted);
   EXPECT_GE(host->next_deadline(), host.now() + kTimeout) << "it would disturb the election";
 }
 
-TEST(PeerDown, AReportDoesNotShortenALease) {
-  Cluster cluster(3, [](Options& options) { options.lease_reads = options.id == 1; });
+TEST(PeerDown, AFollowerGrantsNoVoteUntilTheLeaseIsOver) {
+  Host host = follower_of(1, 3);
+  host.hears(1, 1, Heartbeat{.round = 1, .lease_us = kLease});
+  host->peer_down(1);
+  host.advance(kLease - 1);
+  EXPECT_FALSE(grants_pre_vote(host, 2));
+  host.hears(2, 2, VoteRequest{.last_index = 1, .last_term = 1});
+  EXPECT_FALSE(host.take<VoteReply>().at(0).granted);
+  host.advance(1);
+  EXPECT_TRUE(grants_pre_vote(host, 2));
+}
+
+TEST(PeerDown, TheTurnsOfTheVotersBeginWhenTheLeaseIsOver) {
+  Host host = follower_of(1, 3);
+  host.hears(1, 1, Heartbeat{.round = 1, .lease_us = 5 * kStagger});
+  host->peer_down(1);
+  EXPECT_EQ(host->next_deadline(), kStart + 5 * kStagger + kStagger / 2 + kStagger);
+}
+
+TEST(PeerDown, AFollowerWithAShorterElectionTimeoutDoesNotCampaignWithinTheLease) {
+  Host host = follower_of(1, 2);
+  host.hears(1, 1, Heartbeat{.round = 1, .lease_us = 3 * kTimeout});
+  EXPECT_EQ(host->next_deadline(), kStart + 3 * kTimeout);
+  host.tick_to(kStart + 3 * kTimeout - 1);
+  EXPECT_EQ(host->role(), Role::kFollower);
+  host.advance_to_deadline();
+  EXPECT_EQ(host->role(), Role::kPreCandidate);
+}
+
+TEST(PeerDown, AFalseReportDelaysTheNextLeaderByTheLeaseAndNoMore) {
+  constexpr uint64_t kLongLease = 5 * kStagger;
+  Cluster cluster(3, [](Options& options) { options.lease_us = options.id == 1 ? kLongLease : 0; });
   cluster.make_leader(1).run(kHeartbeat).isolate(1);
-  for (const NodeId id : {2U, 3U}) cluster[id]->peer_down(1, kLeases);
-  cluster.run(kTimeout / 2);
+  report_down(cluster, 1, {2, 3});
+  cluster.run(kStagger);
   ASSERT_TRUE(cluster[1]->lease_valid());
-  EXPECT_EQ(cluster.leader(), 1U);
+  EXPECT_EQ(cluster[2]->term(), cluster[1]->term());
+  cluster.run(kLongLease);
+  EXPECT_FALSE(cluster[1]->lease_valid());
+  EXPECT_EQ(cluster[2]->role(), Role::kLeader);
 }
 
 TEST(PeerDown, AReportAboutAnotherNodeChangesNothing) {
   Host host = follower_of(1, 3);
   const MonotonicUs deadline = host->next_deadline();
-  host->peer_down(2, kNoLeases);
+  host->peer_down(2);
   EXPECT_EQ(host->next_deadline(), deadline);
   EXPECT_FALSE(grants_pre_vote(host, 2));
 }
@@ -61,13 +93,14 @@ TEST(PeerDown, AReportAboutAnotherNodeChangesNothing) {
 TEST(PeerDown, ARestartedNodeKeepsThePromiseThatItMayHaveMade) {
   Host host = follower_of(1, 3);
   host.restart();
-  host->peer_down(1, kNoLeases);
+  host.hears(1, 1, Heartbeat{.round = 1});  // the promise may have been to a later leader
+  host->peer_down(1);
   EXPECT_FALSE(grants_pre_vote(host, 2));
 }
 
 TEST(PeerDown, AMessageOfTheLeaderCancelsTheReport) {
   Host host = follower_of(1, 3);
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   host.hears(1, 1, Heartbeat{.round = 1});
   EXPECT_GE(host->next_deadline(), host.now() + kTimeout);
   EXPECT_FALSE(grants_pre_vote(host, 2));
@@ -76,8 +109,8 @@ TEST(PeerDown, AMessageOfTheLeaderCancelsTheReport) {
 TEST(PeerDown, TheVotersTakeTurnsByTheirIds) {
   Host first = follower_of(1, 2);
   Host second = follower_of(1, 3);
-  first->peer_down(1, kNoLeases);
-  second->peer_down(1, kNoLeases);
+  first->peer_down(1);
+  second->peer_down(1);
   EXPECT_EQ(first->next_deadline(), kStart + kStagger / 2);
   EXPECT_EQ(second->next_deadline(), first->next_deadline() + kStagger);
   first.advance_to_deadline();
@@ -88,7 +121,7 @@ TEST(PeerDown, TheVotersTakeTurnsByTheirIds) {
 TEST(PeerDown, EarlyPreVotesEndAfterOneTimeoutAndDoNotDelayTheTimer) {
   Host host = follower_of(1, 2);
   const MonotonicUs timer = host->next_deadline();
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   while (host->next_deadline() < kStart + kTimeout) host.advance_to_deadline();
   EXPECT_THAT(host.take<VoteRequest>(3), testing::SizeIs(10));
   EXPECT_EQ(host->next_deadline(), timer);
@@ -97,7 +130,7 @@ TEST(PeerDown, EarlyPreVotesEndAfterOneTimeoutAndDoNotDelayTheTimer) {
 TEST(PeerDown, ANodeThatMayNotLeadOnlyVotes) {
   Host host = follower_of(1, 2);
   host->set_electable(false);
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   host.advance_to_deadline();
   EXPECT_EQ(host->role(), Role::kFollower);
   EXPECT_TRUE(grants_pre_vote(host, 3));
@@ -105,7 +138,7 @@ TEST(PeerDown, ANodeThatMayNotLeadOnlyVotes) {
 
 TEST(PeerDown, ACandidateWaitsForItsVotes) {
   Host host = follower_of(1, 2);
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   host.advance_to_deadline();
   host.hears(3, 2, VoteReply{.pre = true, .granted = true});
   ASSERT_EQ(host->role(), Role::kCandidate);
@@ -114,7 +147,7 @@ TEST(PeerDown, ACandidateWaitsForItsVotes) {
 
 TEST(PeerDown, AGrantedPreVotePostponesTheOwnTurn) {
   Host host = follower_of(1, 3);
-  host->peer_down(1, kNoLeases);
+  host->peer_down(1);
   host.tick_to(host->next_deadline() - 1);
   ASSERT_TRUE(grants_pre_vote(host, 2));
   EXPECT_EQ(host->next_deadline(), host.now() + 2 * kStagger);
@@ -123,7 +156,7 @@ TEST(PeerDown, AGrantedPreVotePostponesTheOwnTurn) {
 TEST(PeerDown, OfTwoPreVotesThatCrossTheOneWithTheShorterLogOrTheHigherIdIsWithdrawn) {
   const auto role_after_granting = [](NodeId id, NodeId rival, Index rival_last_index) {
     Host host = follower_of(1, id);
-    host->peer_down(1, kNoLeases);
+    host->peer_down(1);
     host.advance_to_deadline();
     EXPECT_TRUE(grants_pre_vote(host, rival, rival_last_index));
     return host->role();

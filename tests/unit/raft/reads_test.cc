@@ -14,7 +14,7 @@ class Read : public testing::Test {
  protected:
   static Host leader(bool lease = false) {
     Options options = options_for(1, {1, 2, 3});
-    options.lease_reads = lease;
+    options.lease_us = lease ? kLease : 0;
     Host host(options, kStart);
     host.become_leader();
     return host;
@@ -97,7 +97,7 @@ TEST_F(Read, MustSeeWhatWasCommittedWhenItCame) {
 TEST_F(Read, WaitsForTheTermsFirstCommitOnEveryPath) {
   for (const bool lease : {false, true}) {
     Options options = options_for(1, {1, 2, 3});
-    options.lease_reads = lease;
+    options.lease_us = lease ? kLease : 0;
     Host host(options, kStart, {1, 1}, {.term = 1, .vote = 0, .commit = 1});
     host.advance_to_deadline();
     host.hears(2, 2, VoteReply{.pre = true, .granted = true});
@@ -244,18 +244,34 @@ TEST_F(Read, ALeaseCountsFromWhenTheRoundLeftAndAllowsForDrift) {
   host.advance(kHeartbeat);
   const uint64_t round = last_round(host);
   const MonotonicUs left = host.now();
-  host.advance(kHeartbeat / 2);
+  host.advance(kLease / 2);
   answer(host, 2, round);
-  host->tick(left + kTimeout * 9 / 10 - 1);
+  host->tick(left + kLease * 9 / 10 - 1);
   EXPECT_TRUE(host->lease_valid());
-  host->tick(left + kTimeout * 9 / 10);
+  host->tick(left + kLease * 9 / 10);
   EXPECT_FALSE(host->lease_valid());
+}
+
+TEST_F(Read, ASteadyReaderRenewsTheLeaseAtHalfTimeAndNeverWaits) {
+  Host host = leader(true);
+  host.take_sent();
+  int rounds = 0;
+  for (uint64_t passed = 0; passed < 4 * kLease; passed += kMs) {
+    host.advance(kMs);
+    ASSERT_TRUE(host.granted(host.read()));
+    for (const Heartbeat& heartbeat : host.take<Heartbeat>(2)) {
+      EXPECT_EQ(heartbeat.lease_us, kLease);
+      answer(host, 2, heartbeat.round);
+      rounds++;
+    }
+  }
+  EXPECT_EQ(rounds, 8);
 }
 
 TEST_F(Read, AfterTheLeaseARoundIsNeeded) {
   Host host = leader(true);
   ASSERT_TRUE(host->lease_valid());
-  host.advance(kTimeout - kMs);
+  host.advance(kLease);
   ASSERT_EQ(host->role(), Role::kLeader);
   ASSERT_FALSE(host->lease_valid());
   const uint64_t read = host.read();
@@ -266,7 +282,7 @@ TEST_F(Read, AfterTheLeaseARoundIsNeeded) {
 
 TEST_F(Read, AnAnswerOfOneOfFiveIsNoLease) {
   Options options = options_for(1, {1, 2, 3, 4, 5});
-  options.lease_reads = true;
+  options.lease_us = kLease;
   Host host(options, kStart);
   host.advance_to_deadline();
   for (NodeId id : {2, 3}) host.hears(id, 1, VoteReply{.pre = true, .granted = true});

@@ -16,7 +16,7 @@ World::World(Profile profile, uint64_t seed) : profile_(profile), random_(seed) 
   for (NodeId id = 1; id <= all; id++) {
     Member& member = members_[id - 1];
     member.options = options_for(id, id <= profile_.nodes ? voters : std::vector<NodeId>{});
-    member.options.lease_reads = profile_.lease_reads;
+    member.options.lease_us = profile_.lease_reads ? kTimeout : 0;
     member.options.random_seed = seed;
     member.options.cache_bytes_max = 1000;
     if (profile_.small_windows) {

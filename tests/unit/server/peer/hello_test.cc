@@ -67,15 +67,6 @@ TEST(Hello, ANonMemberClaimsNoMembership) {
   EXPECT_FALSE(read->claim);
 }
 
-TEST(Hello, ANodeMayUseLeasesUnlessItDeclaresOtherwise) {
-  Hello hello = full_hello();
-  const std::string without_field = bytes_of(hello);
-  EXPECT_TRUE(decode_hello(without_field).value().uses_leases);
-  hello.uses_leases = false;
-  EXPECT_GT(bytes_of(hello).size(), without_field.size());
-  EXPECT_FALSE(decode_hello(bytes_of(hello)).value().uses_leases);
-}
-
 TEST(Hello, WhatALaterReleaseAddsIsPassedOver) {
   std::string bytes = bytes_of(full_hello());
   put_field(bytes, 200, "the weather");

@@ -15,10 +15,8 @@ using namespace test;  // NOLINT: the kit of these tests
 
 class PeerDownTest : public PeerTransportTest {
  protected:
-  using Report = std::pair<uint64_t, bool>;  // the peer, and whether it uses leases
-
   std::unique_ptr<Node> start_observer(PeerOptions with) {
-    with.on_peer_down = [this](uint64_t id, bool leases) { reports_.emplace_back(id, leases); };
+    with.on_peer_down = [this](uint64_t id) { reports_.push_back(id); };
     return start(std::move(with));
   }
   bool until_linked(const Node& one, const Node& two) {
@@ -44,19 +42,17 @@ class PeerDownTest : public PeerTransportTest {
     }
   }
 
-  std::vector<Report> reports_;
+  std::vector<uint64_t> reports_;
 };
 
-TEST_F(PeerDownTest, EachProcessThatExitsIsReportedWithWhatItHasDeclared) {
+TEST_F(PeerDownTest, EachProcessThatExitsIsReported) {
   const auto one = start_observer(options(1));
-  std::vector<Report> expected;
-  for (const bool uses_leases : {false, true, false}) {
-    PeerOptions with = options(2);
-    with.uses_leases = uses_leases;
-    auto two = start(std::move(with));
+  std::vector<uint64_t> expected;
+  for (int process = 0; process < 3; ++process) {
+    auto two = start(options(2));
     ASSERT_TRUE(until_linked(*one, *two));
     two.reset();
-    expected.emplace_back(2, uses_leases);
+    expected.push_back(2);
     ASSERT_TRUE(until([&] { return reports_.size() >= expected.size(); }));
     EXPECT_EQ(reports_, expected);
   }
@@ -79,7 +75,7 @@ TEST_F(PeerDownTest, APeerBehindAProxyThatClosesEachConnectionIsReportedOnce) {
   const auto one = start_observer(options(1));
   connect_and_close(*one);
   close_dials(proxy, 4);
-  EXPECT_THAT(reports_, testing::ElementsAre(Report(2, true)));
+  EXPECT_THAT(reports_, testing::ElementsAre(2U));
 }
 
 TEST_F(PeerDownTest, APeerThatClosesConnectionsButStillAnswersIsNotReported) {

@@ -20,6 +20,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   Member() {
     server::ReplicaOptions options;
     options.read_mode = server::ReadMode::kLease;
+    options.lease_us = options.raft.election_timeout_us;
     options.raft.id = 1;
     options.raft.bootstrap = server::bootstrap_membership(host_.members_field);
     replica_ = std::make_unique<server::Replica>(options, *disk_.recover(), disk_, snapshots_,

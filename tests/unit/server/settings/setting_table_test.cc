@@ -64,6 +64,12 @@ TEST(SettingTable, WhatIsOutOfRangeGetsAnErrorWithTheLimits) {
   EXPECT_THAT(config_of({"--maxmemory=101%"}).error(), HasSubstr("1% to 100%"));
 }
 
+TEST(SettingTable, ALeaseIsNoLongerThanTheElectionTimeout) {
+  EXPECT_TRUE(config_of({"--read_mode=lease", "--lease_ms=400"}));
+  EXPECT_THAT(config_of({"--read_mode=lease", "--lease_ms=401"}).error(),
+              HasSubstr("--election_timeout_ms=400"));
+}
+
 TEST(SettingTable, ANegativeNumberGetsAnErrorWithTheLimits) {
   EXPECT_EQ(config_of({"--timeout=-1"}).error(),
             "--timeout=-1: give a number from 0 to 2147483647");
