@@ -115,7 +115,12 @@ bool Replica::work_in_background() {
   } else {
     dataset_.on_garbage_freed();
   }
-  more |= defragmenter_.advance(monotonic_us());
+  // While expiry lags, a pass would move keys that are about to go, and triple the time for that.
+  if (data::is_due(state_.next_expiry(), state_.log_time_ms()) && !defragmenter_.holds_writes()) {
+    defragmenter_.observe();
+  } else {
+    more |= defragmenter_.advance(monotonic_us());
+  }
   dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
   return more || consensus_.node().has_ready(applier_.accepts_entries());
 }

@@ -74,7 +74,8 @@ struct ReplicaOptions {
   uint64_t digest_interval_us = 0;
   // Time that a turn may spend on hashing the dataset for the check that replicas have equal data.
   uint64_t digest_slice_us = 500;
-  // An entry that only expires keys is proposed at most this often.
+  // An entry that only expires keys is proposed at most this often, unless more keys are due than
+  // one entry deletes.
   uint64_t expire_interval_us = 20'000;
   // A leader whose disk is full transfers leadership after it has led for this time, and tries
   // again after the same time. If all disks are full, leadership changes no more often than this.

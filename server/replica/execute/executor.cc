@@ -224,9 +224,10 @@ void Executor::advance() {
 
 void Executor::expire_keys() {
   const data::Databases& databases = state_.databases();
+  expiry_lags_ = false;
   if (data::is_due(state_.next_expiry(), consensus_.log_now_ms()) ||
       state_.once().has_expired(consensus_.log_now_us())) {
-    last_expiry_us_ = consensus_.monotonic_us();
+    const raft::MonotonicUs began_us = consensus_.monotonic_us();
     const size_t ttls = count_ttls(databases);
     // Raises the expiry limit by the TTLs that writes have added, but by at most the bytes they
     // have logged: one COPY of a hash adds any number of TTLs, and must not cause a long pause.
@@ -234,6 +235,14 @@ void Executor::expire_keys() {
         std::min(ttls - std::min(ttls, ttl_count_after_expiry_), bytes_since_expiry_);
     const size_t limit = kExpiredPerTurn + added;
     execute_without_client([limit](Item& item) { item.expire(limit); });
+    expiry_lags_ = data::is_due(state_.next_expiry(), item_.replay_inputs().time_ms());
+    next_expiry_us_ = began_us + consensus_.options().expire_interval_us;
+    if (expiry_lags_) {
+      // Clients keep at least a third of the time.
+      consensus_.read_clock();
+      const raft::MonotonicUs now = consensus_.monotonic_us();
+      next_expiry_us_ = std::min(next_expiry_us_, now + (now - began_us) / 2);
+    }
   }
   ttl_count_after_expiry_ = count_ttls(databases);
   bytes_since_expiry_ = 0;
@@ -241,7 +250,9 @@ void Executor::expire_keys() {
 
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.
 raft::MonotonicUs Executor::expiry_deadline() const {
-  if (!active_expiry_ || !batches_.empty() || !may_write()) return UINT64_MAX;
+  if (!active_expiry_ || !may_write()) return UINT64_MAX;
+  // While expiry lags, it does not wait for commits, or the disk would limit its rate.
+  if (expiry_lags_ ? batches_.has_open() : !batches_.empty()) return UINT64_MAX;
   const data::TimeMs earliest = state_.next_expiry();
   if (earliest == data::kNoExpiry) return UINT64_MAX;
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
@@ -249,7 +260,7 @@ raft::MonotonicUs Executor::expiry_deadline() const {
   const data::TimeMs now = consensus_.log_now_ms();
   const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kExpiryTimerMaxMs) : 0;
   return std::max(consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,
-                  last_expiry_us_ + consensus_.options().expire_interval_us);
+                  next_expiry_us_);
 }
 
 // --- leadership ---------------------------------------------------------------------------------

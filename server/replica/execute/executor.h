@@ -164,7 +164,8 @@ class Executor {
   bool writes_held_ = false;
   bool evicting_ = false;
   bool active_expiry_ = true;
-  raft::MonotonicUs last_expiry_us_ = 0;
+  bool expiry_lags_ = false;              // the last pass of expiry has left due keys
+  raft::MonotonicUs next_expiry_us_ = 0;  // no batch that only expires keys begins before this
   size_t ttl_count_after_expiry_ = 0;
   size_t bytes_since_expiry_ = 0;  // bytes logged since expire_keys() last ran
 };

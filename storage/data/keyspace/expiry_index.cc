@@ -16,8 +16,22 @@ void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
 
 void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (expiry == kNoExpiry) return;
-  RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a TTL is indexed");
+  // An entry that expires is the first. To search it would compare the keys of its neighbours.
+  if (first() == entry) {
+    set_.erase(set_.begin());
+  } else {
+    RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a TTL is indexed");
+  }
   sum_ -= expiry;
+}
+
+std::span<Entry*> ExpiryIndex::due(TimeMs time, std::span<Entry*> entries) const {
+  size_t count = 0;
+  for (const Item& item : set_) {
+    if (count == entries.size() || !is_due(item.expiry, time)) break;
+    entries[count++] = item.entry();
+  }
+  return entries.first(count);
 }
 
 TimeMs ExpiryIndex::average_ttl(TimeMs now) const {

@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 #include "base/check.h"
 #include "storage/data/entry.h"
@@ -67,6 +68,9 @@ class ExpiryIndex {
 
   // An entry with the earliest expiry, null if there is none.
   Entry* first() const { return set_.empty() ? nullptr : set_.begin()->entry(); }
+  // Fills `entries` with the first ones that are due at `time`, and returns the part that is
+  // filled.
+  std::span<Entry*> due(TimeMs time, std::span<Entry*> entries) const;
   // An entry with the earliest expiry later than `time`, null if there is none.
   Entry* after(TimeMs time) const {
     const auto at = set_.upper_bound(time);

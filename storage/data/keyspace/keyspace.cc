@@ -1,6 +1,7 @@
 #include "storage/data/keyspace.h"
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <utility>
 
@@ -11,6 +12,11 @@
 #include "storage/data/keyspace/keyspace_impl.h"
 
 namespace raftkv::data {
+namespace {
+
+constexpr size_t kPrefetchBatch = 16;  // about as many lines as a core can wait for at once
+
+}  // namespace
 
 Keyspace::Keyspace(uint64_t hash_seed, UndoLog* undo)
     : impl_(std::make_unique<Impl>(hash_seed, undo)) {}
@@ -45,11 +51,10 @@ const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
 }
 
 void Keyspace::prefetch(std::span<const std::string_view> keys) const {
-  constexpr size_t kBatch = 16;  // about as many lines as a core can wait for at once
   const Table& table = impl_->live->table;
-  uint64_t hashes[kBatch];
+  uint64_t hashes[kPrefetchBatch];
   while (!keys.empty()) {
-    const size_t count = std::min(keys.size(), kBatch);
+    const size_t count = std::min(keys.size(), kPrefetchBatch);
     for (size_t i = 0; i < count; ++i) {
       hashes[i] = table.hash(keys[i]);
       table.prefetch_bucket(hashes[i]);
@@ -294,12 +299,22 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
 
 size_t Keyspace::expire_due(TimeMs now, size_t limit,
                             const std::function<void(std::string_view key)>& on_expired) {
+  // The keys are far apart in memory, so several are fetched at a time.
+  std::array<Entry*, kPrefetchBatch> entries;
+  std::array<std::string_view, kPrefetchBatch> keys;
   size_t expired = 0;
-  while (expired < limit && is_due(impl_->depend_on_all_keys().expiry.earliest(), now)) {
-    const std::string_view key = impl_->live->expiry.first()->key();
-    if (on_expired) on_expired(key);
-    RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
-    ++expired;
+  while (expired < limit) {
+    const auto due = impl_->depend_on_all_keys().expiry.due(
+        now, std::span(entries).first(std::min(entries.size(), limit - expired)));
+    if (due.empty()) break;
+    for (const Entry* entry : due) raftkv::prefetch(entry);
+    std::ranges::transform(due, keys.begin(), &Entry::key);
+    prefetch(std::span(keys).first(due.size()));
+    for (const std::string_view key : std::span(keys).first(due.size())) {
+      if (on_expired) on_expired(key);
+      RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
+    }
+    expired += due.size();
   }
   return expired;
 }

@@ -68,14 +68,16 @@ TEST(Expiry, ManyFieldsThatAreDueAtOnceAreDeletedInSmallEntries) {
                                                "__keyspace@0__:all");
   const data::Keyspace& keyspace = node.replica().state().keyspace();
   node.pass_ms(100);
-  EXPECT_EQ(client.call("HLEN most"), ":1\r\n");
-  size_t rounds = 1;
-  for (; keyspace.fields_with_expiry() != 0 && rounds < 100; ++rounds) {
-    node.pass_ms(20);
-    node.settle();
+  ASSERT_TRUE(client.send("HLEN most"));
+  size_t turns = 0;
+  for (; keyspace.fields_with_expiry() != 0 && turns < 100; ++turns) {
+    node.turn();
+    node.finish_writes();
   }
-  EXPECT_GE(rounds, 5u);
-  EXPECT_LE(rounds, 6u) << "a hash whose fields are all due is deleted in one step";
+  node.settle();
+  EXPECT_EQ(client.take(), ":1\r\n");
+  EXPECT_GE(turns, 5u);
+  EXPECT_LE(turns, 6u) << "a hash whose fields are all due is deleted in one step";
   EXPECT_EQ(keyspace.size(), 1u);
   EXPECT_EQ(node.replica().stats().expired_fields, 2 * kFields);
   EXPECT_THAT(subscriber.take(), testing::ContainsRegex("hexpired.*del"));
@@ -183,10 +185,36 @@ TEST(Expiry, NeitherALargeWriteNorItsCopiesExpireInOneStep) {
   client.call(command);
   const uint64_t& expired = node.replica().stats().expired_fields;
   node.pass_ms(100);
-  node.settle();
+  node.turn();
   EXPECT_EQ(expired, 2000u);
-  client.call("COPY h copy");
+  ASSERT_TRUE(client.send("COPY h copy"));
+  node.turn();
   EXPECT_LT(expired, 5000u);
+}
+
+TEST(Expiry, ManyDueKeysWaitNeitherForTheIntervalNorForCommits) {
+  constexpr size_t kFields = 7'000;
+  OneNode node;
+  Client client(node);
+  std::string command = fmt::format("HSETEX h PX 100 FIELDS {}", kFields);
+  for (size_t i = 0; i < kFields; ++i) command += fmt::format(" {} v", i);
+  client.call("HSET h stays v");
+  client.call(command);
+  client.call("SET later v PX 101");
+  node.stop_disk();
+  node.pass_ms(100);
+  const server::Stats& stats = node.replica().stats();
+  for (size_t expired = 2000; expired < kFields + 2000; expired += 2000) {
+    node.turn();
+    EXPECT_EQ(stats.expired_fields, std::min(expired, kFields));
+  }
+  node.start_disk();
+  node.pass_ms(1);
+  node.settle();
+  EXPECT_EQ(stats.expired_keys, 0u) << "without a backlog the interval holds";
+  node.pass_ms(19);
+  node.settle();
+  EXPECT_EQ(stats.expired_keys, 1u);
 }
 
 // The script changes nothing, but the next leader's clock may be slower.

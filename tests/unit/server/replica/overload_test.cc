@@ -198,5 +198,24 @@ TEST_F(Overload, TheOldDataAreFreedBeforeAnInstalledSnapshotIsLoaded) {
   EXPECT_LT(*node_.heap_bytes_at_load, empty + kMiB);
 }
 
+TEST(Defragmenter, BeginsNoPassWhileDueKeysWaitForTheirDeletion) {
+  test::OneNode node;
+  test::Client client(node);
+  for (int i = 0; i < 20'000; ++i) {
+    client.send("SET k" + std::to_string(i) + " v PX 1000");
+    if (i % 100 == 99) node.settle();
+  }
+  node.pass_ms(1000);
+  for (int i = 0; i < 3; ++i) {
+    node.turn();
+    node.finish_writes();
+  }
+  node.fragmented_bytes = 30 << 20;
+  node.pass_ms(500);
+  node.turn();
+  ASSERT_GT(node.replica().state().databases().size(), 10'000u);
+  EXPECT_FALSE(node.replica().defragmenter().running());
+}
+
 }  // namespace
 }  // namespace raftkv
