@@ -19,8 +19,9 @@ constexpr uint64_t kBehindSecondsMax = 10;
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
 // A disk is reported as slow above this p99 fsync latency. A suitable disk needs a tenth of it.
 constexpr uint64_t kSlowSyncUs = 20'000;
-// Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes and
-// kLogBytesMin. A smaller excess is normal while the log is kept for new members.
+// Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes, or
+// of the data if they are larger, and kLogBytesMin. A smaller excess is normal while the log is
+// kept for new members.
 constexpr uint64_t kLogToSnapshotThresholdRatioMax = 4;
 constexpr uint64_t kLogBytesMin = uint64_t{4} << 30;
 // How long a finding remains after a member's data were found to differ from the others'.
@@ -62,7 +63,8 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
                    fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
                    "The node tries again by itself. Until that succeeds its log grows."});
   } else if (report.log_bytes > kLogBytesMin &&
-             report.log_bytes / kLogToSnapshotThresholdRatioMax > report.snapshot_log_bytes) {
+             report.log_bytes / kLogToSnapshotThresholdRatioMax >
+                 std::max(report.snapshot_log_bytes, report.memory_bytes)) {
     all.push_back({Severity::kWarning, Rule::kSnapshot, id,
                    fmt::format("{} has taken no snapshot for long: its log has {}, and a start "
                                "takes as long as reading that.",

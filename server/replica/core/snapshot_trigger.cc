@@ -36,11 +36,21 @@ void SnapshotTrigger::restored(raft::Index index) {
   marks_ = {{index, bytes_total_}};
 }
 
-bool SnapshotTrigger::due() const {
+bool SnapshotTrigger::due(uint64_t snapshot_bytes) const {
+  // A start loads about this much of a snapshot in the default time of `apply_us`.
+  constexpr uint64_t kMiBPerApplyLimit = 1024;
   if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
-  return (limits_.apply_us != 0 && apply_us_total_ - apply_us_at_snapshot_ >= limits_.apply_us) ||
+  const uint64_t apply_us =
+      std::max(limits_.apply_us, limits_.apply_us * (snapshot_bytes >> 20) / kMiBPerApplyLimit);
+  return (apply_us != 0 && apply_us_total_ - apply_us_at_snapshot_ >= apply_us) ||
          (limits_.log_entries != 0 && entries_since() >= limits_.log_entries) ||
-         (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
+         (limits_.log_bytes != 0 && bytes_since() >= log_bytes(snapshot_bytes));
+}
+
+uint64_t SnapshotTrigger::log_bytes(uint64_t snapshot_bytes) const {
+  const uint64_t period = std::max(limits_.log_bytes, snapshot_bytes);
+  if (!next_is_first_ || limits_.first_log_bytes == 0) return period;
+  return static_cast<uint64_t>(__uint128_t{period} * limits_.first_log_bytes / limits_.log_bytes);
 }
 
 bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes, bool last_is_durable) const {

@@ -42,7 +42,9 @@ class SnapshotTrigger {
   // The state was replaced by a snapshot from another node.
   void restored(raft::Index index);
 
-  bool due() const;
+  // `snapshot_bytes`: the size of the newest snapshot. The limits of bytes and time grow with it,
+  // so that the work for snapshots stays in proportion to the writes, whatever the dataset's size.
+  bool due(uint64_t snapshot_bytes = 0) const;
   // True if a restart would be clearly faster from a new snapshot of a dataset of this size.
   // `last_is_durable`: false while a restart could not use the snapshot that was begun last.
   bool replay_is_long(uint64_t dataset_bytes, bool last_is_durable) const;
@@ -65,10 +67,7 @@ class SnapshotTrigger {
   void log_begins_at(raft::Index first);
 
  private:
-  uint64_t log_bytes() const {
-    return next_is_first_ && limits_.first_log_bytes != 0 ? limits_.first_log_bytes
-                                                          : limits_.log_bytes;
-  }
+  uint64_t log_bytes(uint64_t snapshot_bytes) const;
 
   // How many bytes had been applied when an entry ended. There is a mark for about every
   // kMarkBytes, as far back as the log goes.

@@ -44,7 +44,8 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
 }
 
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
-  if (job_ != nullptr || !newest_in_log_metadata_ || !(status_.requested || trigger_.due()))
+  if (job_ != nullptr || !newest_in_log_metadata_ ||
+      !(status_.requested || trigger_.due(newest_bytes_)))
     return false;
   if (!status_.requested && clock_() < retry_at_us_) return false;
   return state.applied_index() > newest_.index && state.applied_index() >= lost_snapshot_index_ &&

@@ -2,6 +2,7 @@
 // starts from one.
 #include <gtest/gtest.h>
 
+#include "base/split_mix.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -74,6 +75,18 @@ TEST(SnapshotLifecycle, ASnapshotByBytesIsDueWhenTheThresholdIsReached) {
   EXPECT_EQ(node.replica().snapshot_status().index, 0u);
   write_range(node, 10, 60);
   EXPECT_GT(node.replica().snapshot_status().index, 0u);
+}
+
+TEST(SnapshotLifecycle, SnapshotsComeLessOftenAsTheDataGrows) {
+  server::ReplicaOptions options;
+  options.snapshots.limits.log_bytes = 2000;
+  OneNode node(options);
+  Client client(node);
+  std::string value;  // one that does not compress
+  for (uint64_t i = 0; value.size() < 2000; ++i) value += std::to_string(mix_bits(i));
+  for (int i = 0; i < 256; ++i) client.call("SET key:" + std::to_string(i) + " " + value);
+  EXPECT_GE(node.replica().snapshot_status().saves, 5u);
+  EXPECT_LE(node.replica().snapshot_status().saves, 12u) << "each is about twice the one before";
 }
 
 TEST(SnapshotLifecycle, ARestartedNodeHasTheSnapshotAndTheLogBehindIt) {

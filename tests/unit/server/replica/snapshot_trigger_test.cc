@@ -20,9 +20,9 @@ class TriggerFeed {
 
   void restore(raft::Index index) { pace.restored(last_ = index); }
   // Applies entries until a snapshot is due. Returns their bytes.
-  uint64_t until_due() {
+  uint64_t until_due(uint64_t snapshot_bytes = 0) {
     const uint64_t before = pace.bytes_applied();
-    while (!pace.due()) {
+    while (!pace.due(snapshot_bytes)) {
       raft::Entry entry;
       entry.index = ++last_;
       entry.payload = std::make_shared<const std::string>(1000 - raft::Entry::kEntryOverhead, 'x');
@@ -101,6 +101,20 @@ TEST(Stagger, ConsecutiveIdsLieApart) {
 TEST(Stagger, WorksAtTheBoundaries) {
   EXPECT_EQ(per_node_offset(1, 0), 0u);
   EXPECT_LT(per_node_offset(~raft::NodeId{0}, ~uint64_t{0}), ~uint64_t{0});
+}
+
+TEST(SnapshotTrigger, TheLimitsGrowWithTheSnapshot) {
+  TriggerFeed feed;
+  EXPECT_EQ(feed.until_due(500'000), 150'000U) << "the first one keeps its share of the period";
+  feed.pace.begun();
+  EXPECT_EQ(feed.until_due(500'000), 500'000U);
+
+  constexpr uint64_t kThreeGiB = uint64_t{3} << 30;
+  SnapshotTrigger trigger({.apply_us = 1000}, 0);
+  trigger.applied({.index = 1, .payload = {}}, 2999);
+  EXPECT_FALSE(trigger.due(kThreeGiB));
+  trigger.applied({.index = 2, .payload = {}}, 3000);
+  EXPECT_TRUE(trigger.due(kThreeGiB));
 }
 
 TEST(SnapshotTrigger, ShortEntriesThatTookLongMakeASnapshotDue) {
