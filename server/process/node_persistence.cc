@@ -43,7 +43,7 @@ void NodePersistence::tick(uint64_t now_us) {
 DiskStats NodePersistence::disk() const {
   DiskStats result;
   result.full = storage_.disk_full();
-  const storage::LogStoreStats log = storage_.log().stats();
+  const storage::LogStoreStats log = storage_.log().recent_stats();
   result.log_bytes = log.bytes_on_disk;
   result.first_index = log.first_index;
   const storage::LogWriterStats writer = storage_.writer().stats();

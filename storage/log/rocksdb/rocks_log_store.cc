@@ -4,6 +4,7 @@
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
+#include <rocksdb/rate_limiter.h>
 #include <rocksdb/write_batch.h>
 #include <sys/stat.h>
 
@@ -23,6 +24,7 @@
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/disk_space_guard.h"
+#include "storage/log/rocksdb/flush_rate.h"
 #include "storage/log/rocksdb/log_survey.h"
 #include "storage/log/rocksdb/log_sweeper.h"
 #include "storage/log/rocksdb/rocks_database.h"
@@ -82,7 +84,8 @@ class RocksLogStore::Impl {
   std::expected<void, Error> write(std::span<const raft::DiskWrite* const> batch);
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const;
-  LogStoreStats stats() const;
+  LogStoreStats recent_stats() const;
+  uint64_t measure_files() const;
   bool disk_full() const { return space_guard_.is_low_on_space(); }
   const std::optional<LogDamage>& damage() const { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const {
@@ -146,6 +149,7 @@ class RocksLogStore::Impl {
   // For the writing thread only.
   LogState state_;
   raft::HardState hard_state_;
+  FlushRate flush_rate_;
   uint64_t write_number_ = 0;
   uint64_t origin_ = 0;             // see Position
   bool commit_hint_dirty_ = false;  // hard_state_.commit is ahead of the disk
@@ -155,6 +159,7 @@ class RocksLogStore::Impl {
 
   std::atomic<raft::Index> first_index_ = 1;  // for other threads: only what is durable
   std::atomic<raft::Index> last_index_ = 0;
+  std::atomic<uint64_t> bytes_on_disk_ = 0;           // as the sweeper has measured them last
   std::atomic<bool> may_delete_damaged_log_ = false;  // repair is over: delete the kept damaged log
 };
 
@@ -168,7 +173,11 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
                    {.reserve_bytes = options_.disk_reserve_bytes != 0 ? options_.disk_reserve_bytes
                                                                       : 7 * options_.memtable_bytes,
                     .slack_bytes = options_.disk_slack_bytes}),
-      sweeper_([this] { sweep(); }, [this] { space_guard_.refresh(); }),
+      sweeper_([this] { sweep(); },
+               [this] {
+                 space_guard_.refresh();
+                 bytes_on_disk_ = measure_files();
+               }),
       listener_(std::make_shared<LogListener>(sweeper_)),
       bytes_until_first_flush_(options_.first_flush_bytes) {}
 
@@ -338,6 +347,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   last_index_ = extent.last_index;
   may_delete_damaged_log_ = extent.repair_until == 0;
   recovered_ = true;
+  bytes_on_disk_ = measure_files();
   sweeper_.start();
   sweeper_.request();
   return std::move(log).finish(hard_state_, state_);
@@ -501,6 +511,9 @@ std::expected<void, Error> RocksLogStore::Impl::commit(PendingWriteBatch& draft,
   }
   write_number_ = write_number;
   if (bytes_until_first_flush_ != 0) start_first_flush_if_due(draft.updates.GetDataSize());
+  if (flush_rate_.count(draft.updates.GetDataSize(), base_env_->NowNanos() / 1000)) {
+    database_->db().GetDBOptions().rate_limiter->SetBytesPerSecond(flush_rate_.bytes_per_second());
+  }
   adopt_batch_state(draft);
   return {};
 }
@@ -572,19 +585,26 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
   }
 }
 
-LogStoreStats RocksLogStore::Impl::stats() const {
+LogStoreStats RocksLogStore::Impl::recent_stats() const {
   LogStoreStats stats;
   stats.last_index = last_index_;
   const raft::Index first_index = first_index_;
   stats.first_index = first_index > stats.last_index ? 0 : first_index;
-  std::error_code ignored;  // a file may be deleted in the meantime
-  for (const auto& file : std::filesystem::directory_iterator(path_, ignored)) {
+  stats.bytes_on_disk = bytes_on_disk_;
+  return stats;
+}
+
+uint64_t RocksLogStore::Impl::measure_files() const {
+  uint64_t bytes = 0;
+  std::error_code error;  // a file may be deleted in the meantime
+  for (std::filesystem::directory_iterator file(path_, error), end; file != end;
+       file.increment(error)) {
     struct stat metadata = {};
-    if (::stat(file.path().c_str(), &metadata) == 0) {
-      stats.bytes_on_disk += static_cast<uint64_t>(metadata.st_blocks) * 512;
+    if (::stat(file->path().c_str(), &metadata) == 0) {
+      bytes += static_cast<uint64_t>(metadata.st_blocks) * 512;
     }
   }
-  return stats;
+  return bytes;
 }
 
 // --- the public interface ----------------------------------------------------------------------
@@ -623,7 +643,12 @@ void RocksLogStore::read(raft::Index first, raft::Index last, size_t bytes_limit
   impl_->read(first, last, bytes_limit, out);
 }
 LogStoreStats RocksLogStore::stats() const {
-  return impl_->stats();
+  LogStoreStats stats = recent_stats();
+  stats.bytes_on_disk = impl_->measure_files();
+  return stats;
+}
+LogStoreStats RocksLogStore::recent_stats() const {
+  return impl_->recent_stats();
 }
 
 }  // namespace raftkv::storage

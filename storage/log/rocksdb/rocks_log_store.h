@@ -76,6 +76,8 @@ class RocksLogStore : public LogStore {
 
   // Any thread. Reads the directory, so it should not be called in every turn.
   LogStoreStats stats() const override;
+  // Any thread. Reads nothing: `bytes_on_disk` may be a second old.
+  LogStoreStats recent_stats() const;
 
  private:
   class Impl;

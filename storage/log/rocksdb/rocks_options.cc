@@ -12,15 +12,14 @@
 #include <cstdio>
 #include <memory>
 
+#include "storage/log/rocksdb/flush_rate.h"
 #include "storage/log/rocksdb/table_guard.h"
 
 namespace raftkv::storage {
 namespace {
 
 constexpr size_t kMiB = size_t{1} << 20;
-// The rate limit for RocksDB's flushes. It is above the log's highest write rate, and spreads a
-// memtable over a quarter of a second. The limiter refills often, to avoid bursts.
-constexpr int64_t kFlushBytesPerSecond = 128 * kMiB;
+// The rate limiter refills often, to avoid bursts.
 constexpr int64_t kRefillUs = 10'000;
 constexpr int32_t kRateLimiterFairness = 10;  // RocksDB's default, between priorities
 
@@ -87,10 +86,8 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   // Flushed files go to the disk in small steps. Otherwise a log sync waits for one large
   // write-back.
   options.bytes_per_sync = kMiB;
-  // The speed of flushes is limited, too. A memtable that is written as fast as the disk takes it
-  // makes each log sync take ten times as long.
   options.rate_limiter.reset(
-      rocksdb::NewGenericRateLimiter(kFlushBytesPerSecond, kRefillUs, kRateLimiterFairness,
+      rocksdb::NewGenericRateLimiter(FlushRate::kBytesPerSecondMin, kRefillUs, kRateLimiterFairness,
                                      rocksdb::RateLimiter::Mode::kWritesOnly));
   options.use_fsync = false;
   options.allow_mmap_reads = false;
