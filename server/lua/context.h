@@ -176,6 +176,18 @@ bool write_value(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max);
 // that is not 0, the error is at the top instead. Fails if the run times out.
 int load_text(lua_State* lua, std::string_view text, const char* name);
 
+// --- reachable.cc -------------------------------------------------------------------------------
+
+// The indexes in a record at which the function and its globals are.
+inline constexpr int kRecordedFunction = 1;
+inline constexpr int kRecordedGlobals = 2;
+// Pushes a record of the function at the top, of the present globals, and of all that they can
+// reach. Returns about how many bytes that keeps alive. Returns 0 and pushes nothing if there are
+// too many values, or one that can't be compared.
+size_t push_reachable(lua_State* lua);
+// True if all objects of the record at the top are still as they were. Allocates nothing.
+bool is_unchanged(lua_State* lua);
+
 // --- the globals --------------------------------------------------------------------------------
 
 // Pushes a table with all globals of scripts (sandbox.cc).

@@ -7,7 +7,7 @@
 #include <array>
 #include <cstring>
 #include <functional>
-#include <unordered_map>
+#include <map>
 
 #include "server/lua/context.h"
 
@@ -16,12 +16,11 @@ namespace raftkv::lua {
 namespace {
 
 constexpr uint64_t kNsPerInstruction = 10;
-// What Lua may keep between runs, beside the limit: compiled scripts and garbage.
+// What Lua may keep between runs, beside the limit: garbage, and twice as much of compiled code.
 constexpr size_t kIdleBytesMax = size_t{8} << 20;
 constexpr size_t kIdleMemoryDivisor = 16;  // of the memory limit
 // A larger Lua state is freed on a background thread: collecting it would block the event loop.
 constexpr size_t kInlineGcBytesMax = 2 * kIdleBytesMax;
-constexpr size_t kCompiledScriptsMax = 1000;
 constexpr size_t kSourceBytesMax = size_t{1} << 20;
 
 // The hook is called after a number of instructions, and at each call: the library function that
@@ -157,7 +156,7 @@ class Interpreter::LuaVm {
   LuaVm(const LuaVm&) = delete;
   LuaVm& operator=(const LuaVm&) = delete;
 
-  bool knows(std::string_view sha) const { return functions_.contains(sha); }
+  bool knows(std::string_view sha) const { return compiled_.contains(sha); }
 
   // Returns an empty string, or the error for the client.
   std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library) {
@@ -170,10 +169,15 @@ class Interpreter::LuaVm {
     // Precompiled byte code is refused: Lua does not verify it safely, so it could corrupt memory.
     if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
     context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
+    const size_t bytes_before = bytes();
     const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
     context_.end();
     if (status == 0) {
-      functions_.emplace(sha, luaL_ref(lua_, LUA_REGISTRYINDEX));
+      // The collector may have freed something meanwhile.
+      const size_t grown = bytes() - std::min(bytes(), bytes_before);
+      const auto added =
+          compiled_.emplace(sha, Compiled{.code = luaL_ref(lua_, LUA_REGISTRYINDEX)});
+      add_bytes(added.first, kBytesPerEntry + std::max(grown, source.size()));
       return {};
     }
     const std::string error = refused + lua_tostring(lua_, -1);
@@ -185,9 +189,11 @@ class Interpreter::LuaVm {
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
     const Limits& limits = context_.limits();
     const resp::ReplyBuffer::Position before = reply.buffer().end();
+    const auto compiled = compiled_.find(run.sha);
+    Record record;
     begin(caller, run.random_seed, limits.run_us, /*may_continue=*/true);
-    int status =
-        run.function.empty() ? run_protected([&] { push_script(run); }) : push_function(run);
+    int status = run.function.empty() ? run_protected([&] { push_script(run, compiled->second); })
+                                      : push_function(run, compiled->second, record);
     if (status == 0)
       status = lua_pcall(lua_, lua_gettop(lua_) - kReservedStackSlots - 1, 1, kDescribeError);
     bool fits = true;
@@ -205,6 +211,7 @@ class Interpreter::LuaVm {
       reply_error(run.function.empty() ? run.sha : run.function, reply);
     }
     clear_stack();
+    if (done && !run.function.empty()) keep_if_unchanged(compiled, run.function, record);
     return done;
   }
 
@@ -214,7 +221,7 @@ class Interpreter::LuaVm {
     Functions functions;
     Registrations registrations{.functions = &functions};
     begin(caller, 0, context_.limits().load_us, /*may_continue=*/false);
-    const int status = run_library(sha, registrations);
+    const int status = run_library(compiled_.find(sha)->second, registrations);
     end();
     std::string why;
     if (context_.timed_out()) {
@@ -234,9 +241,10 @@ class Interpreter::LuaVm {
 
   // Frees memory between runs. False if this machine should not be reused.
   bool reclaim_memory() {
-    if (functions_.size() > kCompiledScriptsMax || bytes() > kInlineGcBytesMax) return false;
-    const size_t most =
-        std::min(kIdleBytesMax, context_.limits().memory_bytes / kIdleMemoryDivisor);
+    // Lua's own collector begins a cycle when the memory has doubled.
+    const size_t for_code = 2 * compiled_bytes_;
+    if (bytes() > for_code + kInlineGcBytesMax) return false;
+    const size_t most = for_code + idle_bytes_max();
     if (bytes() > most) lua_gc(lua_, LUA_GCCOLLECT, 0);
     return bytes() <= most;
   }
@@ -256,6 +264,65 @@ class Interpreter::LuaVm {
   static constexpr int kLibraryGlobals = 6;
   static constexpr int kRunStep = 8;
   static constexpr int kReservedStackSlots = 8;
+
+  static constexpr size_t kBytesPerEntry = 128;  // of a map, with its key
+
+  // The numbers are references in Lua's registry.
+  struct Compiled {
+    int code = LUA_NOREF;
+    size_t bytes = 0;
+    // For each function of a library that was called: its record (push_reachable()). LUA_NOREF if
+    // the library's code must run for each call.
+    std::map<std::string, int, std::less<>> records{};
+  };
+  using CompiledBySha = std::map<std::string, Compiled, std::less<>>;
+
+  // The record of the function that is being called.
+  struct Record {
+    int reference = LUA_NOREF;
+    size_t bytes = 0;  // if it is new
+  };
+
+  size_t idle_bytes_max() const {
+    return std::min(kIdleBytesMax, context_.limits().memory_bytes / kIdleMemoryDivisor);
+  }
+
+  // Evicts other code if there is too much. The order of the SHAs makes that a random choice, which
+  // unlike LRU still has hits if too many scripts are used in turn.
+  void add_bytes(CompiledBySha::iterator grown, size_t bytes) {
+    grown->second.bytes += bytes;
+    compiled_bytes_ += bytes;
+    while (compiled_bytes_ > 2 * idle_bytes_max() && compiled_.size() > 1) {
+      const auto evicted =
+          std::next(grown) != compiled_.end() ? std::next(grown) : compiled_.begin();
+      luaL_unref(lua_, LUA_REGISTRYINDEX, evicted->second.code);
+      for (const auto& [name, record] : evicted->second.records) {
+        luaL_unref(lua_, LUA_REGISTRYINDEX, record);
+      }
+      compiled_bytes_ -= evicted->second.bytes;
+      compiled_.erase(evicted);
+    }
+  }
+
+  // A function that has changed nothing of its library can be called again without running that.
+  void keep_if_unchanged(CompiledBySha::iterator library, std::string_view function,
+                         Record record) {
+    if (record.reference != LUA_NOREF) {
+      lua_rawgeti(lua_, LUA_REGISTRYINDEX, record.reference);
+      if (!is_unchanged(lua_)) {
+        luaL_unref(lua_, LUA_REGISTRYINDEX, record.reference);
+        record = {};
+      }
+      lua_pop(lua_, 1);
+    }
+    auto& records = library->second.records;
+    if (const auto known = records.find(function); known != records.end()) {
+      known->second = record.reference;
+      return;
+    }
+    records.emplace(function, record.reference);
+    add_bytes(library, kBytesPerEntry + record.bytes);
+  }
 
   void push_readonly_metatable(int globals) {
     lua_createtable(lua_, 0, 3);
@@ -313,8 +380,8 @@ class Interpreter::LuaVm {
 
   // Pushes the compiled code, with a new table of globals. If the code manages to write to that
   // table, the next run does not see it.
-  void push_code(std::string_view sha, int globals) {
-    lua_rawgeti(lua_, LUA_REGISTRYINDEX, functions_.find(sha)->second);
+  void push_code(const Compiled& compiled, int globals) {
+    lua_rawgeti(lua_, LUA_REGISTRYINDEX, compiled.code);
     lua_createtable(lua_, 0, 0);
     lua_pushvalue(lua_, globals + 1);
     lua_setmetatable(lua_, -2);
@@ -323,43 +390,65 @@ class Interpreter::LuaVm {
     lua_setfenv(lua_, -2);
   }
 
-  void push_script(const Run& run) {
+  void push_script(const Run& run, const Compiled& script) {
     push_list(run.keys);
     lua_setfield(lua_, kGlobals, "KEYS");
     push_list(run.arguments);
     lua_setfield(lua_, kGlobals, "ARGV");
-    push_code(run.sha, kGlobals);
+    push_code(script, kGlobals);
     lua_pushvalue(lua_, LUA_GLOBALSINDEX);
     lua_setfield(lua_, kGlobals, "_G");
   }
 
   // Runs the code of a library. Returns Lua's status; if that is not 0, the error is at the top.
-  int run_library(std::string_view sha, Registrations& registrations) {
-    if (const int status = run_protected([&] { push_code(sha, kLibraryGlobals); })) return status;
+  int run_library(const Compiled& library, Registrations& registrations) {
+    if (const int status = run_protected([&] { push_code(library, kLibraryGlobals); }))
+      return status;
     context_.registrations = &registrations;
     const int status = lua_pcall(lua_, 0, 0, kDescribeError);
     context_.registrations = nullptr;
     return status;
   }
 
-  // Runs the code of the library, then pushes the function to call and its two arguments. Returns
-  // Lua's status; if that is not 0, the error is at the top instead.
-  int push_function(const Run& run) {
+  // Pushes the function to call and its two arguments. Runs the code of the library first, unless
+  // the function has a record. Returns Lua's status; if that is not 0, the error is at the top
+  // instead.
+  int push_function(const Run& run, const Compiled& library, Record& record) {
+    const auto known = library.records.find(run.function);
+    if (known != library.records.end() && known->second != LUA_NOREF) {
+      record.reference = known->second;
+      return run_protected([&] {
+        lua_rawgeti(lua_, LUA_REGISTRYINDEX, record.reference);
+        lua_rawgeti(lua_, -1, kRecordedGlobals);
+        lua_replace(lua_, LUA_GLOBALSINDEX);
+        lua_rawgeti(lua_, -1, kRecordedFunction);
+        lua_remove(lua_, -2);
+        push_arguments(run);
+      });
+    }
     Registrations registrations{.wanted = run.function};
-    if (const int status = run_library(run.sha, registrations)) return status;
+    if (const int status = run_library(library, registrations)) return status;
     if (!registrations.found) {  // the code may register it in some runs only
       const int status = run_protected([&] { push_error(lua_, "ERR Function not found"); });
       return status != 0 ? status : LUA_ERRRUN;
     }
     return run_protected([&] {
-      lua_pushvalue(lua_, LUA_GLOBALSINDEX);
       lua_pushvalue(lua_, kFunctionGlobals + 1);
-      lua_setmetatable(lua_, -2);
-      lua_setfield(lua_, kFunctionGlobals, "_G");
+      lua_setmetatable(lua_, LUA_GLOBALSINDEX);
       lua_getfield(lua_, LUA_REGISTRYINDEX, Registrations::kCallback);
-      push_list(run.keys);
-      push_list(run.arguments);
+      if (known == library.records.end() && library.bytes < idle_bytes_max()) {
+        record.bytes = push_reachable(lua_);
+        if (record.bytes != 0) record.reference = luaL_ref(lua_, LUA_REGISTRYINDEX);
+      }
+      push_arguments(run);
     });
+  }
+
+  void push_arguments(const Run& run) {
+    lua_pushvalue(lua_, LUA_GLOBALSINDEX);
+    lua_setfield(lua_, kFunctionGlobals, "_G");
+    push_list(run.keys);
+    push_list(run.arguments);
   }
 
   void reply_error(std::string_view name, resp::ReplyWriter& reply) {
@@ -375,14 +464,10 @@ class Interpreter::LuaVm {
     reply.error(text);
   }
 
-  struct Hash {
-    using is_transparent = void;
-    size_t operator()(std::string_view text) const { return std::hash<std::string_view>{}(text); }
-  };
-
   Context context_;
   lua_State* lua_;
-  std::unordered_map<std::string, int, Hash, std::equal_to<>> functions_;
+  CompiledBySha compiled_;
+  size_t compiled_bytes_ = 0;
 };
 
 Interpreter::Interpreter(const Limits& limits) : limits_(limits) {}

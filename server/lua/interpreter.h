@@ -55,9 +55,9 @@ struct Limits {
 struct Run {
   std::string_view sha;
   std::string_view source;
-  // If `source` is a library: the function to call, by its registered name. The code of the library
-  // runs again for each call. So its variables don't keep values for the next call, which might run
-  // on another node.
+  // If `source` is a library: the function to call, by its registered name. Each call finds
+  // the variables of the library as its code has set them, because the next call might run on
+  // another node.
   std::string_view function = {};
   std::span<const std::string_view> keys;
   std::span<const std::string_view> arguments;

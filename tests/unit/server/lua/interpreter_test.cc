@@ -177,6 +177,22 @@ TEST_F(Scripts, CanNotRunByteCode) {
   EXPECT_THAT(run("\x1bLuaQ"), HasSubstr("byte code"));
 }
 
+// Compiled code may take an eighth of the memory limit, here 4 MiB.
+TEST_F(Scripts, StayCompiledUpToALimitAndAreEvictedOneByOne) {
+  const auto kept_kib = [&] {
+    return std::stoi(run_by(patient, "collectgarbage() return collectgarbage('count')").substr(1));
+  };
+  for (int i = 1; i <= 4000; ++i) {
+    const std::string text = std::to_string(i) + std::string(2000, 'x');
+    ASSERT_EQ(run_by(patient, "return #'" + text + "'"),
+              ":" + std::to_string(text.size()) + "\r\n");
+    if (i >= 1500 && i % 500 == 0) {
+      EXPECT_GT(kept_kib(), 2500) << i;
+      EXPECT_LT(kept_kib(), 5000) << i;
+    }
+  }
+}
+
 TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
   for (const char* endless : {
            "while true do end",

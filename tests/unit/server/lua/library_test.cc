@@ -16,10 +16,13 @@ using testing::HasSubstr;
 
 class OkAnswers final : public Caller {
  public:
-  void call(std::span<const std::string_view>, resp::ReplyWriter& reply) override { reply.ok(); }
+  void call(std::span<const std::string_view>, resp::ReplyWriter& reply) override {
+    reply.simple(status);
+  }
   bool knows(std::span<const std::string_view>) override { return true; }
   void log(int, std::string_view text) override { logged.emplace_back(text); }
 
+  std::string status = "OK";
   std::vector<std::string> logged;
 };
 
@@ -34,24 +37,28 @@ class Libraries : public testing::Test {
     return names;
   }
   std::string call(const std::string& code, std::string_view function) {
+    return call_by(interpreter, code, function);
+  }
+  std::string call_by(Interpreter& by, const std::string& code, std::string_view function) {
     const std::string sha = sha1_hex(code);
     const std::string_view keys[] = {"k"};
     const std::string_view arguments[] = {"a", "b"};
     resp::ReplyBuffer out;
     resp::ReplyWriter reply(out);
-    interpreter.run({.sha = sha,
-                     .source = code,
-                     .function = function,
-                     .keys = keys,
-                     .arguments = arguments,
-                     .random_seed = 1},
-                    answers, reply);
+    by.run({.sha = sha,
+            .source = code,
+            .function = function,
+            .keys = keys,
+            .arguments = arguments,
+            .random_seed = 1},
+           answers, reply);
     return out.str();
   }
   static uint64_t clock_ns() {
     return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
   }
 
+  Interpreter clockless{Limits{}};  // counts instructions
   Interpreter interpreter{
       {.run_us = 20'000, .load_us = 5'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
   OkAnswers answers;
@@ -63,6 +70,59 @@ constexpr char kCounter[] =
 // Otherwise a reply would depend on which node leads.
 TEST_F(Libraries, KeepNothingFromOneCallToTheNext) {
   for (int i = 0; i < 3; ++i) EXPECT_EQ(call(kCounter, "count"), ":1\r\n");
+}
+
+TEST_F(Libraries, KeepNoChangeHoweverDeepOrLateItIs) {
+  for (const char* change : {
+           "t.a.b[1] = 2",
+           "t.a.b[1] = nil",
+           "t.a.b[2] = 1",
+           "t.a = {b = {1}}",
+           "key.x = 1",
+           "set()",
+           "nothing = 1",
+           "zero = -zero",
+           "setmetatable(t, {})",
+           "table.insert(_G, 1)",
+           "words()",
+           "t.a.b[1] = 2 error('x')",
+           "coroutine.wrap(set)()",
+       }) {
+    // The function changes something only in its second call, and shows the state in the others.
+    const std::string code = std::string(R"(
+        local key = {}
+        local t = {a = {b = {1}}, [key] = true}
+        t.self, t.first = t, t.a
+        local hidden, zero, nothing = 0, 0
+        local function set() hidden = 1 end
+        local function get() return hidden end
+        local words = ('a b c d e'):gmatch('%a')
+        local function state()
+          return {t.a.b, t.a == t.first, key.x or 0, get(), nothing or 0, tostring(1 / zero),
+                  getmetatable(t) == nil, #_G}
+        end
+        redis.register_function('f', function()
+          if redis.call('PING').ok == 'OK' then return state() end
+        )") + change + (std::string_view(change) == "words()" ? " return words()" : "") +
+                             " end)";
+    const std::string fresh = call_by(clockless, code, "f");
+    ASSERT_THAT(fresh, testing::StartsWith("*8")) << change;
+    answers.status = "CHANGE";
+    const std::string changed = call_by(clockless, code, "f");
+    EXPECT_EQ(call_by(clockless, code, "f"), changed) << change;
+    answers.status = "OK";
+    EXPECT_EQ(call_by(clockless, code, "f"), fresh) << change;
+  }
+}
+
+TEST_F(Libraries, DoNotRunAgainForAFunctionThatChangesNothing) {
+  const std::string code =
+      "local t = {sum = 0} for i = 1, 100000 do t.sum = t.sum + 1 end "
+      "redis.register_function('f', function() return t.sum end)";
+  EXPECT_EQ(call_by(clockless, code, "f"), ":100000\r\n");
+  const uint64_t first_ns = clockless.busy_ns();
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(call_by(clockless, code, "f"), ":100000\r\n");
+  EXPECT_LT(clockless.busy_ns() - first_ns, first_ns / 10);
 }
 
 TEST_F(Libraries, GiveTheirFunctionsKeysAndArguments) {
