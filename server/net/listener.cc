@@ -107,6 +107,7 @@ class ClientListener::Impl {
   void resume();
   void flush();
   bool kill(uint64_t client_id);
+  ClientBuffers buffers() const;
 
   const ConnectionContext& context() const { return context_; }
   ConnectionContext& context() { return context_; }
@@ -150,6 +151,8 @@ class ClientListener::Impl {
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
   uint64_t last_id_ = 0;
   uint64_t housekept_id_ = 0;  // the last client that the present round of housekeeping has done
+  ClientBuffers this_round_;   // the largest buffers that it has seen
+  ClientBuffers last_round_;
   size_t fd_limit_connections_ = 0;   // how many connections the limit on open files was asked for
   size_t descriptors_ = 0;            // how many it allows
   size_t memory_low_since_trim_ = 0;  // the least memory of all clients since trim_clients()
@@ -468,9 +471,19 @@ void ClientListener::Impl::housekeep() {
     ClientConnection& connection = *next->second;
     housekept_id_ = next->first;
     ++next;  // before the connection may go away
+    this_round_.input_max = std::max(this_round_.input_max, connection.state().input_bytes);
+    this_round_.output_max = std::max(this_round_.output_max, connection.state().output_bytes);
     connection.housekeep();
   }
-  if (next == clients_.end()) housekept_id_ = 0;
+  if (next != clients_.end()) return;
+  housekept_id_ = 0;
+  last_round_ = std::exchange(this_round_, {});
+}
+
+ClientBuffers ClientListener::Impl::buffers() const {
+  return {.total = context_.memory.buffers,
+          .input_max = std::max(this_round_.input_max, last_round_.input_max),
+          .output_max = std::max(this_round_.output_max, last_round_.output_max)};
 }
 
 void ClientListener::Impl::close_all() {
@@ -568,6 +581,9 @@ uint16_t ClientListener::port() const {
 }
 size_t ClientListener::size() const {
   return impl_->clients().size();
+}
+ClientBuffers ClientListener::buffers() const {
+  return impl_->buffers();
 }
 void ClientListener::for_each(const std::function<void(const ClientState&)>& visit) const {
   for (const auto& [id, connection] : impl_->clients()) visit(connection->state());

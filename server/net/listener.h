@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "base/histogram.h"
+#include "server/command/core/client_registry.h"
 #include "server/command/core/command_services.h"
 #include "server/command/core/dataset_view.h"
 #include "server/command/core/node_control.h"
@@ -91,6 +92,7 @@ class ClientListener {
   TlsPolicy& tls();          // of this port and the other ports for clients
   uint16_t port() const;     // the port that it listens on
   size_t size() const;
+  ClientBuffers buffers() const;
   void for_each(const std::function<void(const ClientState&)>& visit) const;  // by ascending id
   const ClientState* find(uint64_t client_id) const;  // null if there is no such client
   // Closes the client's connection at the next flush, after one attempt to send its output. False

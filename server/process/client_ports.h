@@ -57,6 +57,7 @@ class ClientPorts final : public ClientRegistry {
   }
   const ClientState* find(uint64_t id) const override { return listener_->find(id); }
   size_t count() const override { return listener_->size(); }
+  ClientBuffers buffers() const override { return listener_->buffers(); }
   size_t proxied_count() const override { return standalone_->proxied(); }
   bool kill(uint64_t id) override { return listener_->kill(id); }
 

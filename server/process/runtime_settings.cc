@@ -100,27 +100,29 @@ RuntimeSettings::RuntimeSettings(Config& config, std::mutex& consensus_lock,
       certificates_(certificates),
       events_(events) {}
 
-std::vector<Setting> RuntimeSettings::all() const {
+std::vector<Setting> RuntimeSettings::matching(const SettingFilter& wanted) const {
   std::vector<Setting> settings;
   for (const SettingSpec& spec : setting_table()) {
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // requirepass is added below, masked
     for (const std::string_view name : {spec.config_name(), spec.redis_alias}) {
-      if (name.empty()) continue;
+      if (name.empty() || !wanted(name)) continue;
       settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
                           spec.change == SettingSpec::Change::kAtOnce});
     }
   }
-  inert_settings_.add_to(settings);
+  inert_settings_.add_to(settings, wanted);
   const SharedSettingValues& shared = replica_->state().settings();
   for (const std::string_view name : SharedSettingValues::names()) {
-    settings.push_back({std::string(name), shared.text(name), true});
+    if (wanted(name)) settings.push_back({std::string(name), shared.text(name), true});
   }
-  settings.push_back({std::string(kRequirepass),
-                      replica_->access().password_required() ? "(not shown)" : "", true});
-  settings.push_back({"port", std::to_string(config_.listen_port), false});
-  settings.push_back({"bind", config_.listen_host, false});
-  settings.push_back({"peer_port", std::to_string(config_.peer_port), false});
-  settings.push_back({"http_port", std::to_string(status_.port()), false});
+  const auto add = [&](std::string_view name, std::string value, bool writable = false) {
+    if (wanted(name)) settings.push_back({std::string(name), std::move(value), writable});
+  };
+  add(kRequirepass, replica_->access().password_required() ? "(not shown)" : "", true);
+  add("port", std::to_string(config_.listen_port));
+  add("bind", config_.listen_host);
+  add("peer_port", std::to_string(config_.peer_port));
+  add("http_port", std::to_string(status_.port()));
   return settings;
 }
 

@@ -19,6 +19,7 @@ SessionStats ReplicaDatasetView::sessions() const {
 
 ObservedKeys ReplicaCommandServices::observed_keys() const {
   return {.watched = replica_->observers().watches().key_count(),
+          .watching_clients = replica_->observers().watches().client_count(),
           .blocking = replica_->observers().key_waits().key_count(),
           .blocking_on_deletion = replica_->observers().key_waits().group_key_count()};
 }

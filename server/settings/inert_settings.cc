@@ -96,15 +96,16 @@ InertSettings::InertSettings() {
     values_[limit.name] = limit.default_value;
 }
 
-void InertSettings::add_to(std::vector<Setting>& settings) const {
+void InertSettings::add_to(std::vector<Setting>& settings, const SettingFilter& wanted) const {
   for (const InertSettingSpec& limit : kInertSettingSpecs) {
-    const int64_t number = values_.at(limit.name);
-    const std::string value = limit.unit != InertValueKind::kSwitch ? std::to_string(number)
-                              : number != 0                         ? "yes"
-                                                                    : "no";
-    settings.push_back({std::string(limit.name), value, true});
-    if (limit.former_name.empty()) continue;
-    settings.push_back({std::string(limit.former_name), value, true});
+    for (const std::string_view name : {limit.name, limit.former_name}) {
+      if (name.empty() || (wanted && !wanted(name))) continue;
+      const int64_t number = values_.at(limit.name);
+      const std::string value = limit.unit != InertValueKind::kSwitch ? std::to_string(number)
+                                : number != 0                         ? "yes"
+                                                                      : "no";
+      settings.push_back({std::string(name), value, true});
+    }
   }
 }
 

@@ -16,7 +16,8 @@ class InertSettings {
  public:
   InertSettings();
 
-  void add_to(std::vector<Setting>& settings) const;
+  // Adds those that are `wanted`; without a filter, all.
+  void add_to(std::vector<Setting>& settings, const SettingFilter& wanted = nullptr) const;
   static bool has(std::string_view name);
   // For docs/reference/settings.md. has() must be true for `name`.
   static std::string_view why_inert(std::string_view name);

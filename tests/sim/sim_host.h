@@ -41,7 +41,7 @@ class SimHost final : private server::ReplicaClusterState,
   bool kill(uint64_t) override { return false; }
 
   // Settings
-  std::vector<server::Setting> all() const override { return {}; }
+  std::vector<server::Setting> matching(const server::SettingFilter&) const override { return {}; }
   std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     if (changes.empty()) return {};

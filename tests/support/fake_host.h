@@ -113,7 +113,11 @@ class FakeHost : public server::ClusterState,
     return acl_file_field.empty() ? Settings::read_acl_file() : acl_file_field;
   }
 
-  std::vector<server::Setting> all() const override { return settings_field; }
+  std::vector<server::Setting> matching(const server::SettingFilter& wanted) const override {
+    std::vector<server::Setting> found = settings_field;
+    std::erase_if(found, [&](const server::Setting& setting) { return !wanted(setting.name); });
+    return found;
+  }
   std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     for (const server::SettingChange& change : changes) {

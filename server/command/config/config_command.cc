@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <ranges>
 #include <set>
 
@@ -49,6 +48,30 @@ constexpr FixedSetting kFixedSettings[] = {
 // of the node that the client means, so that port neither lists it nor sets it.
 constexpr char kPerNodeSetting[] = "leader_priority";
 
+// The `wanted` ones of the host's settings and of the fixed ones, sorted by name. If both have the
+// same name, the host's value counts.
+std::vector<Setting> settings_matching(const Host& host, const SettingFilter& wanted) {
+  std::vector<Setting> settings = host.settings.matching(wanted);
+  std::ranges::reverse(settings);  // of several with one name, the last counts
+  const auto add = [&](std::string_view name, std::string value, bool writable = false) {
+    settings.push_back({std::string(name), std::move(value), writable});
+  };
+  if (wanted(kNotifyEvents)) add(kNotifyEvents, host.dataset.notified_events().letters(), true);
+  if (wanted("databases")) add("databases", std::to_string(host.dataset.database_count()));
+  for (const Member& member : host.cluster.members()) {
+    if (member.id != host.cluster.self_id()) continue;
+    if (wanted("port")) add("port", std::to_string(member.client_port));
+    if (wanted("bind")) add("bind", member.client_host);
+  }
+  for (const FixedSetting& fixed : kFixedSettings) {
+    if (wanted(fixed.name)) add(fixed.name, fixed.value);
+  }
+  std::ranges::stable_sort(settings, {}, &Setting::name);
+  const auto hidden = std::ranges::unique(settings, {}, &Setting::name);
+  settings.erase(hidden.begin(), hidden.end());
+  return settings;
+}
+
 // True for pairs of seconds and changes.
 bool is_save_schedule(std::string_view value) {
   size_t count = 0;
@@ -78,12 +101,13 @@ std::optional<std::string_view> check_ignored_setting(std::string_view name,
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
 std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
-  const std::vector<Setting> settings = all_settings(host);
   std::vector<SettingChange> changes;
   std::set<std::string> named;
   for (size_t i = 0; i + 1 < pairs.size(); i += 2) {
     const std::string name = lower_word(pairs[i]);
-    const auto setting = std::ranges::find(settings, name, &Setting::name);
+    const auto settings =
+        settings_matching(host, [&](std::string_view each) { return each == name; });
+    const auto setting = settings.begin();
     if (setting == settings.end()) {
       return std::unexpected(
           fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", pairs[i]));
@@ -114,21 +138,20 @@ void config_get(LocalContext& context) {
   }
   const auto globs = Glob::compile_all(patterns, Case::kIgnored);
   if (!globs) return context.reply.error(globs.error());
-  std::vector<Setting> settings = all_settings(context.host);
-  if (context.client.standalone) {
-    std::ranges::find(settings, "cluster-enabled", &Setting::name)->value = "no";
-    std::erase_if(settings, [](const Setting& setting) { return setting.name == kPerNodeSetting; });
-  }
-  std::map<size_t, const Setting&> found;  // by index in `settings`
-  for (const Glob& glob : *globs) {
-    for (size_t i = 0; i < settings.size(); ++i) {
-      if (glob.matches(settings[i].name)) found.emplace(i, settings[i]);
-    }
-  }
+  // Most calls have one name, and a comparison takes a fraction of the time of a match.
+  const bool is_name =
+      patterns.size() == 1 && patterns[0].find_first_of("*?[\\") == std::string::npos;
+  const std::string only_name = is_name ? lower_word(patterns[0]) : "";
+  const bool standalone = context.client.standalone;
+  const auto found = settings_matching(context.host, [&](std::string_view name) {
+    const auto matches = [name](const Glob& glob) { return glob.matches(name); };
+    return (is_name ? name == only_name : std::ranges::any_of(*globs, matches)) &&
+           !(standalone && name == kPerNodeSetting);
+  });
   context.reply.map(found.size());
-  for (const auto& [index, setting] : found) {
+  for (const Setting& setting : found) {
     context.reply.bulk(setting.name);
-    context.reply.bulk(setting.value);
+    context.reply.bulk(standalone && setting.name == "cluster-enabled" ? "no" : setting.value);
   }
 }
 
@@ -180,32 +203,10 @@ std::string change_node_settings(Host& host, Args pairs) {
   return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);
 }
 
-std::vector<Setting> all_settings(const Host& host) {
-  std::map<std::string, Setting> merged;
-  for (const FixedSetting& fixed : kFixedSettings)
-    merged[fixed.name] = Setting{fixed.name, fixed.value, false};
-  merged[std::string(kNotifyEvents)] =
-      Setting{std::string(kNotifyEvents), host.dataset.notified_events().letters(), true};
-  merged["databases"] = Setting{"databases", std::to_string(host.dataset.database_count()), false};
-  for (const Member& member : host.cluster.members()) {
-    if (member.id != host.cluster.self_id()) continue;
-    merged["port"] = Setting{"port", std::to_string(member.client_port), false};
-    merged["bind"] = Setting{"bind", member.client_host, false};
-  }
-  for (Setting& setting : host.settings.all()) {
-    std::string name = setting.name;
-    merged[std::move(name)] = std::move(setting);
-  }
-  std::vector<Setting> settings;
-  settings.reserve(merged.size());
-  for (auto& [name, setting] : merged) settings.push_back(std::move(setting));
-  return settings;
-}
-
 std::string setting_value(const Host& host, std::string_view name) {
-  const std::vector<Setting> settings = all_settings(host);
-  const auto found = std::ranges::find(settings, name, &Setting::name);
-  return found == settings.end() ? std::string() : found->value;
+  const std::vector<Setting> found =
+      settings_matching(host, [name](std::string_view each) { return each == name; });
+  return found.empty() ? std::string() : found.front().value;
 }
 
 uint64_t number_setting(const Host& host, std::string_view name) {

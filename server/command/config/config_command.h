@@ -17,10 +17,6 @@ std::span<const CommandSpec> config_subcommands();
 std::string change_node_settings(Host& host, Args pairs);
 std::string config_set_failure(std::string_view name, std::string_view reason);
 
-// The host's settings, and fixed values for settings of Redis that tools ask for, sorted by name.
-// If both have the same name, the host's value counts.
-std::vector<Setting> all_settings(const Host& host);
-
 // Empty if there is no such setting.
 std::string setting_value(const Host& host, std::string_view name);
 // 0 if there is no such setting, or its value is not a number.

@@ -9,6 +9,14 @@
 
 namespace raftkv::server {
 
+// In bytes.
+struct ClientBuffers {
+  size_t total = 0;
+  // Of one client within about the last second. These are sampled, as in Redis.
+  size_t input_max = 0;
+  size_t output_max = 0;
+};
+
 // Main thread only.
 class ClientRegistry {
  public:
@@ -19,6 +27,7 @@ class ClientRegistry {
   // Null if there is no client with this id.
   virtual const ClientState* find(uint64_t id) const = 0;
   virtual size_t count() const = 0;
+  virtual ClientBuffers buffers() const { return {}; }
   // Connections that this node proxies to the leader. Only the leader counts them as its clients.
   virtual size_t proxied_count() const { return 0; }
   // Closes the connection once the replies so far are sent. False if there is no such client.

@@ -20,7 +20,8 @@ struct RunningScript;
 
 // The keys that clients of this node are interested in.
 struct ObservedKeys {
-  size_t watched = 0;               // WATCH
+  size_t watched = 0;  // WATCH
+  size_t watching_clients = 0;
   size_t blocking = 0;              // blocking commands, such as BLPOP
   size_t blocking_on_deletion = 0;  // of these, XREADGROUP, which also ends when the key is gone
 };

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <expected>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -20,6 +21,8 @@ struct Setting {
   bool writable = false;  // CONFIG SET may change it at run time
 };
 
+using SettingFilter = std::function<bool(std::string_view name)>;
+
 // One pair of a CONFIG SET.
 struct SettingChange {
   std::string name;  // in lower case
@@ -37,7 +40,11 @@ class Settings {
  public:
   virtual ~Settings() = default;
 
-  virtual std::vector<Setting> all() const = 0;
+  // Those whose names are `wanted`. The values of the others are not formatted.
+  virtual std::vector<Setting> matching(const SettingFilter& wanted) const = 0;
+  std::vector<Setting> all() const {
+    return matching([](std::string_view) { return true; });
+  }
   // Makes all changes or none. Only the result of all changes must be free of conflicts.
   virtual std::expected<void, SettingError> change(std::span<const SettingChange> changes) = 0;
   // Writes the settings that were changed by change() into the configuration file.

@@ -68,6 +68,11 @@ std::string human_bytes(uint64_t bytes) {
   return fmt::format("{:.2f}{}", value, units.front());
 }
 
+void InfoText::line(std::string_view name, std::string_view value) {
+  text_.append(name) += ':';
+  text_.append(value).append("\r\n");
+}
+
 void InfoText::record(std::string_view name, const InfoRecordSubject& subject,
                       std::initializer_list<InfoRecordField> parts) {
   const auto out = std::back_inserter(text_);

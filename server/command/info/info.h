@@ -49,7 +49,11 @@ class InfoText {
   }
   template <typename Value>
   void field(std::string_view name, const Value& value) {
-    fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
+    if constexpr (std::convertible_to<Value, std::string_view>) {
+      line(name, value);
+    } else {
+      line(name, fmt::to_string(value));
+    }
     if constexpr (std::integral<Value>) add_number(name, {}, static_cast<double>(value));
   }
   // Writes a field with two decimal places, as Redis prints ratios.
@@ -67,6 +71,7 @@ class InfoText {
   const std::string& text() const { return text_; }
 
  private:
+  void line(std::string_view name, std::string_view value);
   void add_number(std::string_view name, std::string_view label, double value) {
     if (numbers_ != nullptr) numbers_->push_back({std::string(name), std::string(label), value});
   }

@@ -15,27 +15,18 @@ namespace raftkv::server {
 
 void write_info_clients(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
-  size_t input_max = 0;
-  size_t output_max = 0;
-  size_t subscribers = 0;
-  size_t watchers = 0;
-  host.clients.for_each([&](const ClientState& client) {
-    subscribers += client.listener != nullptr && client.listener->subscribed_to_any();
-    watchers += client.watched != 0;
-    input_max = std::max(input_max, client.input_bytes);
-    output_max = std::max(output_max, client.output_bytes);
-  });
+  const ClientBuffers buffers = host.clients.buffers();
+  const ObservedKeys keys = host.services.observed_keys();
   text.field("connected_clients", host.clients.count());
   text.field("maxclients", number_setting(host, "maxclients"));
-  text.field("client_recent_max_input_buffer", input_max);
-  text.field("client_recent_max_output_buffer", output_max);
+  text.field("client_recent_max_input_buffer", buffers.input_max);
+  text.field("client_recent_max_output_buffer", buffers.output_max);
   text.field("blocked_clients", host.services.blocked_client_count());
   text.field("proxied_clients", host.clients.proxied_count());
   text.field("tracking_clients", host.services.tracking().stats().clients);
-  text.field("pubsub_clients", subscribers);
-  text.field("watching_clients", watchers);
+  text.field("pubsub_clients", host.services.subscriptions().listener_count());
+  text.field("watching_clients", keys.watching_clients);
   text.field("clients_in_timeout_table", 0);
-  const ObservedKeys keys = host.services.observed_keys();
   text.field("total_watched_keys", keys.watched);
   text.field("total_blocking_keys", keys.blocking);
   text.field("total_blocking_keys_on_nokey", keys.blocking_on_deletion);

@@ -63,7 +63,8 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("server_time_usec", host.node.wall_us());
   text.field("uptime_in_seconds", uptime_s);
   text.field("uptime_in_days", uptime_s / 86'400);
-  text.field("executable", executable_path());
+  static const std::string executable = executable_path();
+  text.field("executable", executable);
   text.field("config_file", "");
   text.field("io_threads_active", number_setting(host, "io-threads") > 1 ? 1 : 0);
 }
@@ -75,9 +76,6 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   const uint64_t used = std::max<uint64_t>(memory.allocated, dataset);
   const uint64_t resident = memory.resident;
   const uint64_t peak = std::max(used, memory.resident_peak);
-  uint64_t client_bytes = 0;
-  host.clients.for_each(
-      [&](const ClientState& client) { client_bytes += client.input_bytes + client.output_bytes; });
 
   text.bytes("used_memory", used);
   text.bytes("used_memory_rss", resident);
@@ -87,8 +85,9 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("used_memory_startup", memory.at_start);
   text.field("used_memory_dataset", dataset);
   text.field("used_memory_dataset_perc", fmt::format("{:.2f}%", percent(dataset, used)));
-  text.bytes("total_system_memory", static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
-                                        static_cast<uint64_t>(sysconf(_SC_PAGESIZE)));
+  static const auto system_bytes =
+      static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  text.bytes("total_system_memory", system_bytes);
   const ScriptStats scripts = host.dataset.script_stats();
   text.bytes("used_memory_lua", 0);
   text.bytes("used_memory_scripts", scripts.bytes);
@@ -109,7 +108,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
              static_cast<int64_t>(resident) - static_cast<int64_t>(used));
   text.field("mem_not_counted_for_evict", used - std::min(used, memory_stats.counted));
   text.field("mem_retained_values", memory_stats.retained);
-  text.field("mem_clients_normal", client_bytes);
+  text.field("mem_clients_normal", host.clients.buffers().total);
   text.field("mem_clients_slaves", 0);
   text.field("mem_allocator", allocator_name());
   text.field("active_defrag_running", memory_stats.defragmenting ? 1 : 0);

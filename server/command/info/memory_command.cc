@@ -37,14 +37,6 @@ int64_t signed_byte_difference(uint64_t more, uint64_t less) {
   return static_cast<int64_t>(more) - static_cast<int64_t>(less);
 }
 
-uint64_t client_bytes(const ClientRegistry& clients) {
-  uint64_t bytes = 0;
-  clients.for_each([&](const ClientState& client) {
-    bytes += client.input_bytes + client.output_bytes + client.multi_bytes;
-  });
-  return bytes;
-}
-
 // Writes Redis's fields, but not those about things that do not exist here: the replication
 // backlog, the buffers of the AOF, and replicas among the clients.
 class StatsReply {
@@ -78,7 +70,7 @@ void stats(LocalContext& context) {
   reply.bytes("peak.allocated", memory.resident_peak);
   reply.bytes("total.allocated", memory.allocated);
   reply.bytes("startup.allocated", memory.at_start);
-  reply.bytes("clients.normal", client_bytes(host.clients));
+  reply.bytes("clients.normal", host.clients.buffers().total);
   reply.bytes("overhead.total", signed_byte_difference(memory.allocated, dataset));
   reply.bytes("keys.count", keys);
   reply.bytes("keys.bytes-per-key", keys == 0 ? 0 : beyond_start / keys);
@@ -105,7 +97,7 @@ void memory_doctor(LocalContext& context) {
   constexpr double kMuch = 1.5;
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
-  const uint64_t clients = client_bytes(host.clients);
+  const uint64_t clients = host.clients.buffers().total;
   const MemoryStats sizes = host.dataset.memory();
   std::string report;
   if (sizes.smallest_maxmemory != 0 && sizes.counted > sizes.smallest_maxmemory / 10 * 9) {

@@ -4,9 +4,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
+#include <cstdlib>
 #include <fstream>
 
 #include "base/heap.h"
+#include "base/memory_ceiling.h"
 
 // Null unless the program is linked with jemalloc (the server is, tests are not).
 extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void*, const char*),
@@ -59,11 +62,24 @@ const uint64_t allocated_at_start = allocated_now();
 
 }  // namespace
 
+// A measurement takes several times as long as the rest of INFO. So one is used again for a moment,
+// unless this thread has allocated or freed much. (Redis samples these figures ten times a second.)
 ProcessMemory process_memory() {
-  ProcessMemory memory{.at_start = allocated_at_start};
-  read_allocator_stats(memory);
-  memory.resident = resident_bytes();
-  memory.resident_peak = std::max(memory.resident, resident_bytes_peak());
+  constexpr std::chrono::milliseconds kAgeMax(10);
+  constexpr int64_t kChangedBytesMax = 256 << 10;
+  thread_local ProcessMemory memory;
+  thread_local std::chrono::steady_clock::time_point measured_at;
+  thread_local int64_t heap_bytes_then = 0;
+  const auto now = std::chrono::steady_clock::now();
+  if (now - measured_at >= kAgeMax ||
+      std::abs(thread_heap_bytes() - heap_bytes_then) >= kChangedBytesMax) {
+    memory = {.at_start = allocated_at_start};
+    read_allocator_stats(memory);
+    memory.resident = resident_bytes();
+    memory.resident_peak = std::max(memory.resident, resident_bytes_peak());
+    measured_at = now;
+    heap_bytes_then = thread_heap_bytes();
+  }
   return memory;
 }
 

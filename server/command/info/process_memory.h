@@ -14,6 +14,7 @@ struct ProcessMemory {
   uint64_t resident = 0;   // of the whole process, code included
   uint64_t resident_peak = 0;
 };
+// The figures may be 10 ms old.
 ProcessMemory process_memory();
 
 // "jemalloc" or "libc".

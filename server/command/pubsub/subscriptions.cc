@@ -48,8 +48,10 @@ void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view n
   if (kind == ChannelKind::kPattern && !audience.pattern) {
     audience.pattern = compiled ? *std::move(compiled) : Glob::compile(name).value();
   }
+  const bool is_first = !listener.subscribed_to_any();
   listener.subscription_bytes_ += registered_bytes(name);
   names.emplace(name, audience.listeners.insert(audience.listeners.end(), &listener));
+  if (is_first) ++listener_count_;
 }
 
 void Subscriptions::remove(Listener& listener, ChannelKind kind, std::string_view name) {
@@ -61,6 +63,7 @@ void Subscriptions::remove(Listener& listener, ChannelKind kind, std::string_vie
   audience->second.listeners.erase(at->second);
   if (audience->second.listeners.empty()) table(kind).erase(audience);
   names.erase(at);
+  if (!listener.subscribed_to_any()) --listener_count_;
 }
 
 void Subscriptions::remove_all(Listener& listener) {

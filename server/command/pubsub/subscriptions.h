@@ -95,6 +95,7 @@ class Subscriptions {
   // Calls visit(name) for the names that have listeners.
   void for_each_name(ChannelKind kind, const std::function<void(std::string_view)>& visit) const;
   size_t names(ChannelKind kind) const { return table(kind).size(); }
+  size_t listener_count() const { return listener_count_; }  // of those with any subscription
   bool empty() const;
 
  private:
@@ -113,6 +114,7 @@ class Subscriptions {
   void disconnect_pattern_listeners() const;
 
   std::array<Table, kChannelKinds> tables_;
+  size_t listener_count_ = 0;
   mutable uint64_t matching_ns_left_ = UINT64_MAX;
 };
 

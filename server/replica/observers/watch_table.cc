@@ -49,10 +49,12 @@ void Watches::add(const DatabaseKeyView& key, bool exists) {
   if (std::ranges::find(watchers, this, &WatchTable::Watcher::watches) != watchers.end()) return;
   watchers.push_back({this, exists});
   keys_.push_back({&*at, exists});
+  if (keys_.size() == 1) ++table_.client_count_;
   bytes_ += registered_bytes(key.key);
 }
 
 void Watches::clear() {
+  if (!keys_.empty()) --table_.client_count_;
   for (const Key& key : std::exchange(keys_, {})) {
     std::erase_if(key.entry->second, [this](const auto& one) { return one.watches == this; });
     if (key.entry->second.empty()) table_.keys_.erase(table_.keys_.find(key.entry->first));

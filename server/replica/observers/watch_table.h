@@ -20,6 +20,7 @@ class WatchTable {
 
   bool empty() const { return keys_.empty(); }
   size_t key_count() const { return keys_.size(); }
+  size_t client_count() const { return client_count_; }  // of those that watch any key
   bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
 
   void changed(const DatabaseKeyView& key);
@@ -40,6 +41,7 @@ class WatchTable {
       std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
 
   Keys keys_;
+  size_t client_count_ = 0;
   bool all_broken_ = false;  // since the last Watches::add()
 };
 

@@ -52,6 +52,14 @@ class InfoAndConfig(ClusterTestCase):
         self.assertGreaterEqual(min(self.number("total_reads_processed"), self.number("total_writes_processed")), 7)
         self.assertLessEqual(self.number("used_memory_startup"), self.number("used_memory"))
 
+    def test_info_shows_the_buffers_of_clients(self):
+        client = self.connect()
+        client.send_raw(b"*2\r\n$4\r\nECHO\r\n$500000\r\n" + b"x" * 400_000)
+        until(lambda: self.number("client_recent_max_input_buffer") >= 400_000, 20, "the buffer is seen")
+        self.assertGreaterEqual(self.number("mem_clients_normal"), 400_000)
+        client.close()
+        until(lambda: self.number("client_recent_max_input_buffer") < 400_000, 20, "the buffer is forgotten")
+
     def test_a_request_above_the_query_limit_is_counted(self):
         self.set("client-query-buffer-limit", "1mb")
         client = self.connect()
