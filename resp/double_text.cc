@@ -19,9 +19,25 @@ DoubleText::DoubleText(double value) {
     const auto whole = static_cast<int64_t>(magnitude);
     size_ =
         static_cast<size_t>(std::to_chars(bytes_ + size_, std::end(bytes_), whole).ptr - bytes_);
-  } else {
+  } else if (!append_few_decimals(magnitude)) {
     append_shortest(magnitude);
   }
+}
+
+// No two numbers of up to 15 digits are the same double. So if such a number reads back as this
+// one, it has the fewest digits.
+bool DoubleText::append_few_decimals(double magnitude) {
+  constexpr int64_t kScale = 1'000'000;
+  if (magnitude >= 1e9) return false;
+  const auto scaled = static_cast<int64_t>(magnitude * kScale + 0.5);  // NOLINT: checked below
+  if (static_cast<double>(scaled) / kScale != magnitude) return false;
+  char* const point = std::to_chars(bytes_ + size_, std::end(bytes_), scaled / kScale).ptr;
+  // The leading 1 keeps the zeros, and the point takes its place.
+  char* end = std::to_chars(point, std::end(bytes_), kScale + scaled % kScale).ptr;
+  *point = '.';
+  while (end[-1] == '0') --end;
+  size_ = static_cast<size_t>(end - bytes_);
+  return true;
 }
 
 void DoubleText::append_shortest(double magnitude) {

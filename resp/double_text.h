@@ -19,6 +19,7 @@ class DoubleText {
 
  private:
   void append(std::string_view text) { size_ += text.copy(bytes_ + size_, sizeof(bytes_) - size_); }
+  bool append_few_decimals(double magnitude);  // false if it has more
   void append_shortest(double magnitude);
 
   char bytes_[32];  // the longest text has a sign, 17 digits and 7 zeros

@@ -6,6 +6,8 @@ set_source_files_properties(
   command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
+# GCC vectorizes these loops only at -O3.
+set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery sentinel settings

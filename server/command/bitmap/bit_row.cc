@@ -3,6 +3,8 @@
 #include <bit>
 #include <cstring>
 
+#include "server/command/bitmap/wide_vectors.h"
+
 namespace raftkv::server::bitmap {
 namespace {
 
@@ -49,7 +51,8 @@ uint64_t count_bits(std::string_view row, BitRange range) {
   const auto before =
       static_cast<uint8_t>(static_cast<uint8_t>(row[first]) >> (8 - range.first % 8));
   const auto behind = static_cast<uint8_t>(static_cast<uint8_t>(row[last]) << (range.last % 8 + 1));
-  return count_set_bits(row.substr(first, last - first + 1)) - std::popcount(before) -
+  const std::string_view bytes = row.substr(first, last - first + 1);
+  return with_wide_vectors([bytes] { return count_set_bits(bytes); }) - std::popcount(before) -
          std::popcount(behind);
 }
 

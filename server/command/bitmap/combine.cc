@@ -10,6 +10,7 @@
 #include "base/memory_ceiling.h"
 #include "server/command/args/args.h"
 #include "server/command/bitmap/handlers.h"
+#include "server/command/bitmap/wide_vectors.h"
 
 namespace raftkv::server::bitmap {
 namespace {
@@ -88,11 +89,13 @@ using Part = std::span<uint64_t>;
 template <typename Join>
 void apply_bit_operation(Part part, std::string_view bytes, Join joined) {
   const size_t whole = std::min(part.size(), bytes.size() / sizeof(uint64_t));
-  for (size_t i = 0; i < whole; ++i) {
-    uint64_t word = 0;
-    std::memcpy(&word, bytes.data() + i * sizeof(word), sizeof(word));
-    part[i] = joined(part[i], word);
-  }
+  with_wide_vectors([=] {
+    for (size_t i = 0; i < whole; ++i) {
+      uint64_t word = 0;
+      std::memcpy(&word, bytes.data() + i * sizeof(word), sizeof(word));
+      part[i] = joined(part[i], word);
+    }
+  });
   bytes.remove_prefix(whole * sizeof(uint64_t));
   for (size_t i = whole; i < part.size(); ++i) {
     uint64_t word = 0;
@@ -127,11 +130,18 @@ void apply_bit_operation(Operation operation, Part part, std::string_view bytes)
 void compute_result_part(Operation operation, const Sources& sources, size_t at, Part part) {
   const bool is_and = operation == Operation::kAnd;
   const bool apart = treats_first_source_separately(operation);
-  std::ranges::fill(part, is_and ? ~uint64_t{0} : 0);
+  // The longest source begins the result.
+  std::span<const data::ValueRef> others = sources.strings;
+  const std::string_view longest = others.empty() ? "" : others.front().string();
+  const std::string_view start = longest.substr(std::min(at, longest.size()), part.size_bytes());
+  if (operation == Operation::kNot) return apply_bit_operation(operation, part, start);
+  char* const bytes = reinterpret_cast<char*>(part.data());
+  std::fill(std::ranges::copy(start, bytes).out, bytes + part.size_bytes(), 0);
+  if (!others.empty()) others = others.subspan(1);
   // For ONE: the bits that are set in several sources.
   std::vector<uint64_t> several(operation == Operation::kOne ? part.size() : 0);
   std::vector<uint64_t> again;
-  for (const data::ValueRef& source : sources.strings) {
+  for (const data::ValueRef& source : others) {
     MemoryCeiling::time_check_point();
     // A source shorter than `at` counts as zeros, and so do all later sources, which are no longer.
     // So stop here: processing zeros for each of them could take hours.
@@ -159,10 +169,11 @@ void store_result(data::Keyspace& keyspace, std::string_view key, Operation oper
                   const Sources& sources) {
   const size_t size = sources.longest;
   keyspace.write_range(key, size - 1, std::string_view("", 1));  // allocates the whole string
-  std::array<uint64_t, kPartBytes / sizeof(uint64_t)> words;
+  std::array<uint64_t, kPartBytes / sizeof(uint64_t)> words{};
   for (size_t at = 0; at < size; at += kPartBytes) {
     const size_t bytes = std::min(kPartBytes, size - at);
     const Part part = Part(words).first((bytes + sizeof(uint64_t) - 1) / sizeof(uint64_t));
+    MemoryCeiling::time_check_point();
     compute_result_part(operation, sources, at, part);
     keyspace.write_range(key, at, {reinterpret_cast<const char*>(part.data()), bytes});
   }

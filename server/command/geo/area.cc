@@ -91,6 +91,10 @@ bool polygon_contains(const std::vector<Point>& vertices, Point point) {
   return inside;
 }
 
+bool is_within(double rough, double limit, Point a, Point b) {
+  return (too_close(rough, limit) ? distance(a, b) : rough) <= limit;
+}
+
 }  // namespace
 
 Area polygon_of(std::vector<Point> vertices) {
@@ -120,21 +124,39 @@ double distance(Point a, Point b) {
   return 2 * kEarthRadius * arcsine(std::min(std::sqrt(share), 1.0));
 }
 
-std::optional<double> distance_within(const Area& area, Point point) {
+// The formula of distance(), with the functions of the C library. They get the same arguments, and
+// no difference of their results is taken. So the results differ only in the last few bits.
+double rough_distance(Point a, Point b) {
+  const double from = a.latitude * kDegree;
+  const double to = b.latitude * kDegree;
+  const double along = std::sin((b.longitude * kDegree - a.longitude * kDegree) / 2);
+  if (along == 0) return kEarthRadius * std::abs(to - from);
+  const double up = std::sin((to - from) / 2);
+  const double share = up * up + std::cos(from) * std::cos(to) * along * along;
+  // Near 1 the arcsine magnifies errors.
+  return share > 0.99 ? distance(a, b) : 2 * kEarthRadius * std::asin(std::sqrt(share));
+}
+
+bool too_close(double rough, double other) {
+  constexpr double kErrorMax = 1e-11;
+  return std::abs(rough - other) <= kErrorMax * (1 + rough);
+}
+
+std::optional<double> rough_distance_within(const Area& area, Point point) {
   if (!area.vertices.empty()) {
     if (!polygon_contains(area.vertices, point)) return std::nullopt;
-    return distance(area.center, point);
+  } else if (area.is_box) {
+    const Point above = {point.longitude, area.center.latitude};
+    const Point beside = {area.center.longitude, point.latitude};
+    if (!is_within(rough_distance(point, above), area.height / 2, point, above) ||
+        !is_within(rough_distance(point, beside), area.width / 2, point, beside)) {
+      return std::nullopt;
+    }
+  } else {
+    const double found = rough_distance(area.center, point);
+    return is_within(found, area.radius, area.center, point) ? std::optional(found) : std::nullopt;
   }
-  if (!area.is_box) {
-    const double found = distance(area.center, point);
-    return found <= area.radius ? std::optional(found) : std::nullopt;
-  }
-  const Point beside = {area.center.longitude, point.latitude};
-  if (distance(point, beside) > area.width / 2) return std::nullopt;
-  if (distance(point, {point.longitude, area.center.latitude}) > area.height / 2) {
-    return std::nullopt;
-  }
-  return distance(area.center, point);
+  return rough_distance(area.center, point);
 }
 
 std::vector<Cell> covering_cells(const Area& area) {

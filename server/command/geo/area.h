@@ -25,8 +25,13 @@ struct Area {
 // The center of a polygon is the mean direction of its vertices, seen from the earth's center.
 Area polygon_of(std::vector<Point> vertices);
 
-// The distance from the center, if the point lies in the area.
-std::optional<double> distance_within(const Area& area, Point point);
+// distance() takes long, because it is the same on all machines to the last bit. A rough distance
+// may differ between machines. It may decide only comparisons whose sides are not too_close().
+double rough_distance(Point a, Point b);
+bool too_close(double rough, double other);
+
+// The rough distance from the center, if the point lies in the area. Whether it does is exact.
+std::optional<double> rough_distance_within(const Area& area, Point point);
 
 // Returns the geohash cells to search: the center's cell, and those of its eight neighbours that
 // the area overlaps. They are in Redis's order, which decides the order of unsorted results.

@@ -17,8 +17,19 @@ struct GeoMatch {
   std::string_view member;  // valid until the set changes
   double score = 0;
   Point point;
-  double distance = 0;  // in meters
+  double rough_distance = 0;  // in meters
 };
+
+double distance_in_unit(const GeoMatch& found, const Search& search) {
+  return distance(search.area.center, found.point) / search.unit;
+}
+
+// The same as a comparison of the exact distances.
+std::partial_ordering compare_distances(const GeoMatch& a, const GeoMatch& b, Point center) {
+  if (!too_close(a.rough_distance, b.rough_distance)) return a.rough_distance <=> b.rough_distance;
+  if (a.score == b.score) return std::partial_ordering::equivalent;
+  return distance(center, a.point) <=> distance(center, b.point);
+}
 
 std::vector<GeoMatch> find_members_in_area(const SortedSet& set, const Search& search) {
   const uint64_t limit = search.any ? search.count : set.size();
@@ -29,7 +40,7 @@ std::vector<GeoMatch> find_members_in_area(const SortedSet& set, const Search& s
     for (SortedSet::Iterator at = set.at(first); at && at.score() < end; at.next()) {
       if (found.size() >= limit) return found;
       const Point point = point_of(at.score());
-      const auto distance = distance_within(search.area, point);
+      const auto distance = rough_distance_within(search.area, point);
       if (distance) found.push_back({at.member(), at.score(), point, *distance});
     }
   }
@@ -40,8 +51,8 @@ void sort_and_limit_matches(std::vector<GeoMatch>& found, const Search& search) 
   const size_t count = search.count > 0 ? std::min(search.count, found.size()) : found.size();
   if (search.order != Order::kNone || (search.count > 0 && !search.any)) {
     const bool farthest = search.order == Order::kFarthest;
-    partial_sort(found, 0, count, [farthest](const GeoMatch& a, const GeoMatch& b) {
-      return farthest ? b.distance <=> a.distance : a.distance <=> b.distance;
+    partial_sort(found, 0, count, [&](const GeoMatch& a, const GeoMatch& b) {
+      return compare_distances(farthest ? b : a, farthest ? a : b, search.area.center);
     });
   }
   found.resize(count);
@@ -53,7 +64,7 @@ void reply_found(resp::ReplyWriter& reply, const std::vector<GeoMatch>& all, con
   for (const GeoMatch& found : all) {
     if (details > 0) reply.array(1 + static_cast<size_t>(details));
     reply.bulk(found.member);
-    if (search.with_distance) reply_distance(reply, found.distance / search.unit);
+    if (search.with_distance) reply_distance(reply, distance_in_unit(found, search));
     if (search.with_hash) reply.integer(static_cast<int64_t>(bits_of(found.score)));
     if (search.with_point) reply_point(reply, found.point);
   }
@@ -65,7 +76,7 @@ void store(DataContext& context, const std::vector<GeoMatch>& all, const Search&
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
   for (const GeoMatch& found : all) {
-    result.set(found.member, search.store_distance ? found.distance / search.unit : found.score);
+    result.set(found.member, search.store_distance ? distance_in_unit(found, search) : found.score);
   }
   store_result(context, EventClass::kSortedSet, event, *search.destination,
                data::ValueRef(SortedSet::kType, std::move(trees)), all.size());

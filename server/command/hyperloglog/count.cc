@@ -1,6 +1,10 @@
 // Commands that add elements, count them, and merge sketches.
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include <algorithm>
+#include <array>
 #include <vector>
 
 #include "server/command/hyperloglog/handlers.h"
@@ -32,6 +36,29 @@ std::optional<bool> merge_or_reply(DataContext& context, Args keys, Registers& r
   return any_dense;
 }
 
+std::optional<Sketch> read_or_create(std::string_view bytes) {
+  return bytes.empty() ? std::optional<Sketch>(std::in_place) : Sketch::read(bytes);
+}
+
+// The count of one sketch; nothing if it is damaged. Recent counts are kept by the hash of the
+// sketch's bytes, so they need no invalidation, and are no part of the replicated state.
+std::optional<uint64_t> count_of(std::string_view bytes, uint64_t hash_seed) {
+  if (const auto count = cached_count(bytes)) return count;
+  struct Recent {
+    XXH128_hash_t hash;
+    uint64_t count;
+  };
+  thread_local std::array<Recent, 1024> recent{};
+  const XXH128_hash_t hash = XXH3_128bits_withSeed(bytes.data(), bytes.size(), hash_seed);
+  Recent& slot = recent[hash.low64 % recent.size()];
+  if (!XXH128_isEqual(slot.hash, hash)) {
+    Registers registers{};
+    if (!merge(bytes, registers)) return std::nullopt;
+    slot = {hash, estimate(registers)};
+  }
+  return slot.count;
+}
+
 }  // namespace
 
 std::optional<std::string_view> sketch_or_reply(DataContext& context, const data::Entry* entry) {
@@ -57,10 +84,21 @@ void pfadd(DataContext& context) {
   const data::Entry* entry = lookup_write(context, key);
   const auto bytes = sketch_or_reply(context, entry);
   if (!bytes) return;
-  std::optional<Sketch> sketch = bytes->empty() ? Sketch() : Sketch::read(*bytes);
+  // Most calls change nothing, and then the sketch need not be decoded. With many elements that is
+  // faster than a search of the runs for each.
+  constexpr size_t kSearchesMax = 4;
+  const Args elements = context.args.subspan(2);
+  const auto is_known = [&](std::string_view one) {
+    return covers(*bytes, register_update_of(one));
+  };
+  if (entry != nullptr && !elements.empty() && elements.size() <= kSearchesMax &&
+      std::ranges::all_of(elements, is_known)) {
+    return context.reply.integer(0);
+  }
+  std::optional<Sketch> sketch = read_or_create(*bytes);
   if (!sketch) return context.reply.error(kDamaged);
   bool changed = entry == nullptr;
-  for (const std::string_view element : context.args.subspan(2)) {
+  for (const std::string_view element : elements) {
     changed = sketch->raise(register_update_of(element)) || changed;
   }
   if (changed) {
@@ -78,9 +116,9 @@ void pfcount(DataContext& context) {
     const auto bytes = sketch_or_reply(context, lookup_read(context, keys[0]));
     if (!bytes) return;
     if (bytes->empty()) return context.reply.integer(0);
-    if (const auto count = cached_count(*bytes)) {
-      return context.reply.integer(static_cast<int64_t>(*count));
-    }
+    const auto count = count_of(*bytes, context.keyspace.hash_seed());
+    return count ? context.reply.integer(static_cast<int64_t>(*count))
+                 : context.reply.error(kDamaged);
   }
   Registers registers{};
   if (!merge_or_reply(context, keys, registers)) return;
@@ -94,13 +132,13 @@ void pfmerge(DataContext& context) {
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   const auto bytes = sketch_or_reply(context, entry);
-  // read() succeeds: merge_or_reply() has checked this key's sketch, too.
-  Sketch sketch = bytes->empty() ? Sketch() : *Sketch::read(*bytes);
-  if (*any_dense) sketch.make_dense();
-  for (size_t index = 0; index < kRegisters; ++index) sketch.raise({index, registers[index]});
-  sketch.invalidate_count();
+  // The sketch is not damaged: merge_or_reply() has checked it, too.
+  std::optional<Sketch> sketch = read_or_create(*bytes);
+  if (*any_dense) sketch->make_dense();
+  sketch->raise_to(registers);
+  sketch->invalidate_count();
   notify_value_set(context, EventClass::kString, "pfadd", key, entry);
-  store(context, key, entry, sketch);
+  store(context, key, entry, *sketch);
   context.reply.ok();
 }
 

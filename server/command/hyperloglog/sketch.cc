@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cstring>
 #include <span>
 
 namespace raftkv::server::hyperloglog {
@@ -53,6 +54,47 @@ void set_dense_register(std::string& bytes, RegisterUpdate update) {
     put(at.byte + 1, 0x3Fu >> (8 - at.shift), update.value >> (8 - at.shift));
 }
 
+// Sixteen registers are converted at a time, eight in each word. They have 12 bytes when packed.
+using Words = uint64_t __attribute__((vector_size(16)));
+using Bytes = uint8_t __attribute__((vector_size(16)));
+constexpr size_t kPackedWordBytes = 6;
+static_assert(std::endian::native == std::endian::little);
+
+void merge_dense(std::string_view bytes, Registers& registers) {
+  // Each word is read with the two bytes before it, so that the last one ends with the string.
+  const char* from = bytes.data() + kHeaderBytes - 2;
+  for (size_t index = 0; index < kRegisters; index += sizeof(Bytes), from += 2 * kPackedWordBytes) {
+    uint64_t first = 0;
+    uint64_t second = 0;
+    std::memcpy(&first, from, sizeof first);
+    std::memcpy(&second, from + kPackedWordBytes, sizeof second);
+    Words words = {first, second};
+    words = (words >> 16 & 0x0000'0000'00FF'FFFF) | (words >> 8 & 0x00FF'FFFF'0000'0000);
+    words = (words & 0x0000'0FFF'0000'0FFF) | (words << 4 & 0x0FFF'0000'0FFF'0000);
+    words = (words & 0x003F'003F'003F'003F) | (words << 2 & 0x3F00'3F00'3F00'3F00);
+    const auto found = std::bit_cast<Bytes>(words);
+    Bytes highest;
+    std::memcpy(&highest, &registers[index], sizeof highest);
+    highest = highest > found ? highest : found;
+    std::memcpy(&registers[index], &highest, sizeof highest);
+  }
+}
+
+void set_dense_registers(std::string& bytes, const Registers& registers) {
+  char* to = bytes.data() + kHeaderBytes;
+  for (size_t index = 0; index < kRegisters; index += sizeof(Bytes), to += 2 * kPackedWordBytes) {
+    Words words;
+    std::memcpy(&words, &registers[index], sizeof words);
+    words = (words & 0x003F'003F'003F'003F) | (words >> 2 & 0x0FC0'0FC0'0FC0'0FC0);
+    words = (words & 0x0000'0FFF'0000'0FFF) | (words >> 4 & 0x00FF'F000'00FF'F000);
+    words = (words & 0x0000'0000'00FF'FFFF) | (words >> 8 & 0x0000'FFFF'FF00'0000);
+    const uint64_t head = words[0] | words[1] << 48;
+    const auto tail = static_cast<uint32_t>(words[1] >> 16);
+    std::memcpy(to, &head, sizeof head);
+    std::memcpy(to + sizeof head, &tail, sizeof tail);
+  }
+}
+
 // --- sparse runs -----------------------------------------------------------------------------
 
 struct Run {
@@ -61,12 +103,14 @@ struct Run {
   size_t bytes = 0;  // encoded size; 0: the string ends within the run
 };
 
-Run run_at(std::string_view bytes, size_t at) {
+inline Run run_at(std::string_view bytes, size_t at) {
   const uint8_t head = byte_at(bytes, at);
-  if (head & 0x80) {
-    return {static_cast<uint8_t>((head >> 2 & 0x1F) + 1), (head & 3u) + 1, 1};
+  if (head >> 6 != 1) [[likely]] {
+    // Values and zeros alternate too irregularly for a branch.
+    const unsigned is_value = head >> 7;
+    return {static_cast<uint8_t>(is_value * ((head >> 2 & 0x1Fu) + 1)),
+            (head & 0x3Fu >> 4 * is_value) + 1, 1};
   }
-  if ((head & 0x40) == 0) return {0, (head & 0x3Fu) + 1, 1};
   if (at + 1 == bytes.size()) return {};
   return {0, ((head & 0x3Fu) << 8 | byte_at(bytes, at + 1)) + 1, 2};
 }
@@ -129,16 +173,15 @@ std::optional<uint64_t> cached_count(std::string_view bytes) {
 
 bool merge(std::string_view bytes, Registers& registers) {
   if (is_dense(bytes)) {
-    for (size_t index = 0; index < kRegisters; ++index) {
-      registers[index] = std::max(registers[index], dense_register(bytes, index));
-    }
+    merge_dense(bytes, registers);
     return true;
   }
   size_t index = 0;
   for (size_t at = kHeaderBytes; at < bytes.size();) {
     const Run run = run_at(bytes, at);
     if (run.bytes == 0 || run.length > kRegisters - index) return false;
-    if (run.value > 0) {
+    registers[index] = std::max(registers[index], run.value);
+    if (run.value * (run.length - 1) != 0) [[unlikely]] {
       for (uint8_t& found : std::span(registers).subspan(index, run.length)) {
         found = std::max(found, run.value);
       }
@@ -147,6 +190,19 @@ bool merge(std::string_view bytes, Registers& registers) {
     at += run.bytes;
   }
   return index == kRegisters;
+}
+
+bool covers(std::string_view bytes, RegisterUpdate update) {
+  if (is_dense(bytes)) return dense_register(bytes, update.index) >= update.value;
+  size_t end = 0;
+  for (size_t at = kHeaderBytes; at < bytes.size();) {
+    const Run run = run_at(bytes, at);
+    if (run.bytes == 0) break;
+    end += run.length;
+    if (end > update.index) return run.value >= update.value;
+    at += run.bytes;
+  }
+  return false;
 }
 
 std::string runs_text(std::string_view bytes) {
@@ -180,10 +236,19 @@ Sketch::Sketch() : bytes_(kMagic) {
 }
 
 std::optional<Sketch> Sketch::read(std::string_view bytes) {
-  Sketch sketch;
-  if (!is_dense(bytes) && !merge(bytes, sketch.registers_)) return std::nullopt;
-  sketch.bytes_ = bytes;
+  std::optional<Sketch> sketch(std::in_place);
+  sketch->bytes_ = bytes;
+  if (!is_dense(bytes) && !merge(bytes, sketch->registers_)) sketch.reset();
   return sketch;
+}
+
+void Sketch::raise_to(const Registers& registers) {
+  constexpr size_t kBlock = 32;
+  for (size_t first = 0; first < kRegisters && !is_dense(bytes_); first += kBlock) {
+    if (std::memcmp(&registers[first], &registers_[first], kBlock) == 0) continue;
+    for (size_t index = first; index < first + kBlock; ++index) raise({index, registers[index]});
+  }
+  if (is_dense(bytes_)) set_dense_registers(bytes_, registers);
 }
 
 void Sketch::make_dense() {
@@ -191,9 +256,7 @@ void Sketch::make_dense() {
   bytes_.resize(kHeaderBytes);
   bytes_[kEncodingAt] = kDense;
   bytes_.resize(kDenseBytes);
-  for (size_t index = 0; index < kRegisters; ++index) {
-    if (registers_[index] > 0) set_dense_register(bytes_, {index, registers_[index]});
-  }
+  set_dense_registers(bytes_, registers_);
 }
 
 void Sketch::invalidate_count() {

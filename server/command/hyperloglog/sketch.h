@@ -51,6 +51,10 @@ struct RegisterUpdate {
 };
 RegisterUpdate register_update_of(std::string_view element);
 
+// True if the sketch has this value or a higher one. Reads no more of the runs than it must; false
+// if those are damaged.
+bool covers(std::string_view bytes, RegisterUpdate update);
+
 // A sketch that is being changed.
 class Sketch {
  public:
@@ -60,6 +64,8 @@ class Sketch {
 
   // Raises a register to `update.value`. True if the register was lower, and so has changed.
   bool raise(RegisterUpdate update);
+  // Raises each register to its value in `registers`, none of which may be lower than it is now.
+  void raise_to(const Registers& registers);
   void make_dense();
   // Invalidates the cached cardinality. Call it after a change.
   void invalidate_count();

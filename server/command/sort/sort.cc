@@ -44,21 +44,23 @@ constexpr char kNotNumbers[] = "ERR One or more scores can't be converted into d
 
 using Elements = std::vector<std::string_view>;
 
-Elements elements_of(const data::Entry* entry) {
+uint64_t size_of(const data::Entry* entry) {
+  return entry == nullptr ? 0 : data::trees_of(entry, data::type_of(*entry)).front().size();
+}
+
+// The `count` elements from the rank `first` on, which must exist.
+Elements elements_of(const data::Entry* entry, uint64_t first, uint64_t count) {
   Elements elements;
-  if (entry == nullptr) return elements;
-  if (data::type_of(*entry) == Type::kList) {
-    for (data::Cursor at = data::view_of<data::List>(entry).at(0); at; at.next()) {
-      elements.push_back(at.key());
-    }
-  } else if (data::type_of(*entry) == Type::kZset) {
-    for (auto at = data::view_of<data::SortedSet>(entry).at(0); at; at.next()) {
-      elements.push_back(at.member());
-    }
+  if (count == 0) return elements;
+  elements.reserve(count);
+  if (data::type_of(*entry) == Type::kZset) {
+    auto at = data::view_of<data::SortedSet>(entry).at(first);
+    for (; elements.size() < count; at.next()) elements.push_back(at.member());
   } else {
-    for (data::Cursor at = data::view_of<data::Set>(entry).first(); at; at.next()) {
-      elements.push_back(at.key());
-    }
+    data::Cursor at = data::type_of(*entry) == Type::kList
+                          ? data::view_of<data::List>(entry).at(first)
+                          : data::view_of<data::Set>(entry).at(first);
+    for (; elements.size() < count; at.next()) elements.push_back(at.key());
   }
   return elements;
 }
@@ -91,34 +93,34 @@ class Sorter {
 
   // The elements of the entry that the call selects, in order, or the error.
   std::expected<Elements, const char*> sorted(const data::Entry* entry) {
-    Elements elements = elements_of(entry);
+    const uint64_t size = size_of(entry);
+    const uint64_t start = std::min(options_.start, size);
+    const uint64_t count = std::min(options_.count, size - start);
     const bool is_set = entry != nullptr && data::type_of(*entry) == Type::kSet;
     // Pre-sort a set's members so that all replicas get the same order even with BY nosort, as
     // Redis does in scripts. An intset is in numeric order already.
-    if (is_set && data::view_of<data::Set>(entry).encoding() != data::Set::Encoding::kIntset) {
-      std::ranges::sort(elements);
-    }
-    const uint64_t start = std::min<uint64_t>(options_.start, elements.size());
-    const uint64_t count = std::min<uint64_t>(options_.count, elements.size() - start);
-    if (options_.ordered && options_.by &&
-        !pattern_names_within_limit({&*options_.by, 1}, elements)) {
-      return std::unexpected(kPatternNamesTooLong);
-    }
-    if (options_.ordered) {
-      const bool done = options_.alpha ? order_texts(elements, start, count)
-                                       : order_numbers(elements, start, count);
-      if (!done) return std::unexpected(kNotNumbers);
-    } else if (options_.descending && !is_set) {
-      std::ranges::reverse(elements);
+    const bool presorts =
+        is_set && data::view_of<data::Set>(entry).encoding() != data::Set::Encoding::kIntset;
+    Elements elements;
+    if (options_.ordered || presorts) {
+      elements = elements_of(entry, 0, size);
+      if (presorts) std::ranges::sort(elements);
+      if (const char* error = options_.ordered ? order(elements, start, count) : nullptr) {
+        return std::unexpected(error);
+      }
+      elements.erase(elements.begin(), elements.begin() + static_cast<ptrdiff_t>(start));
+      elements.resize(count);
+    } else {
+      const bool backwards = options_.descending && !is_set;
+      elements = elements_of(entry, backwards ? size - start - count : start, count);
+      if (backwards) std::ranges::reverse(elements);
     }
     if (options_.get.size() > 1 && count > kValuesMax / options_.get.size()) {
       return std::unexpected(kTooManyValues);
     }
-    const auto first = elements.begin() + static_cast<ptrdiff_t>(start);
-    Elements chosen(first, first + static_cast<ptrdiff_t>(count));
-    if (!pattern_names_within_limit(options_.get, chosen))
+    if (!pattern_names_within_limit(options_.get, elements))
       return std::unexpected(kPatternNamesTooLong);
-    return chosen;
+    return elements;
   }
 
   // Calls visit(value) for each value that the call returns or stores.
@@ -141,6 +143,16 @@ class Sorter {
       if (bytes > kNameBytesMax) return false;
     }
     return true;
+  }
+
+  // Puts the `count` elements from `start` on in their places. Returns null, or the error.
+  const char* order(Elements& elements, uint64_t start, uint64_t count) {
+    if (options_.by && !pattern_names_within_limit({&*options_.by, 1}, elements)) {
+      return kPatternNamesTooLong;
+    }
+    const bool done = options_.alpha ? order_texts(elements, start, count)
+                                     : order_numbers(elements, start, count);
+    return done ? nullptr : kNotNumbers;
   }
 
   bool order_numbers(Elements& elements, uint64_t start, uint64_t count) {

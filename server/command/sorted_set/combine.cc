@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "base/memory_ceiling.h"
 #include "server/command/args/container_args.h"
 #include "server/command/args/number_args.h"
 #include "server/command/sorted_set/handlers.h"
@@ -176,14 +177,47 @@ std::optional<CombineCall> call_or_reply(DataContext& context, Args words, Opera
   return call;
 }
 
+struct Scored {
+  std::string_view member;
+  double score = 0;
+};
+
+// Leaves one element for each member. Its scores are aggregated in the order in which they came.
+void aggregate_members(std::vector<Scored>& all, Aggregate aggregate) {
+  std::ranges::stable_sort(all, [](const Scored& a, const Scored& b) {
+    MemoryCeiling::time_check_point();
+    return a.member < b.member;
+  });
+  size_t kept = 0;
+  for (const Scored& next : all) {
+    if (kept > 0 && all[kept - 1].member == next.member) {
+      all[kept - 1].score = aggregate_scores(aggregate, all[kept - 1].score, next.score);
+    } else {
+      all[kept++] = next;
+    }
+  }
+  all.resize(kept);
+}
+
+// Sorts first, because to change a score in the result would take longer.
 void unite(const CombineCall& call, SortedSet::Editor& result) {
+  std::vector<Scored> all;
+  size_t distinct = call.sources.back().size();  // at least
   for (const Source& source : call.sources) {
+    // Bounds the memory if many sets have the same members.
+    if (all.size() > 2 * distinct) {
+      aggregate_members(all, call.aggregate);
+      distinct = std::max(distinct, all.size());
+    }
     source.for_each([&](std::string_view member, double score) {
-      const auto before = result.score(member);
-      result.set(member, before ? aggregate_scores(call.aggregate, *before, score) : score);
+      all.push_back({member, score});
       return true;
     });
   }
+  aggregate_members(all, call.aggregate);
+  std::ranges::stable_sort(all, {}, &Scored::score);
+  if (all.size() > SortedSet::kSmallMembersMax) result.make_large();
+  for (const auto& [member, score] : all) result.set(member, score);
 }
 
 // Calls visit(member, score) for the members that all sources have, until it returns false.

@@ -38,9 +38,11 @@ bool Set::Editor::add(std::string_view member) {
   if (encoding() == Encoding::kHashtable) return members_.put({member});
   const auto number = encoding() == Encoding::kIntset ? canonical_integer(member) : std::nullopt;
   if (!members_.exists()) members_ = BTree(number ? kIntsetForm : kListpackForm, {member});
-  if (has(member)) return false;
+  // Members often come in ascending order, as in a union, and then need no search.
+  const bool is_last = number && (size() == 0 || canonical_integer(members_.last().key()) < number);
+  if (!is_last && has(member)) return false;
   if (number && size() < kIntsetMembersMax) {
-    members_.insert(rank_of(*number), {member});
+    members_.insert(is_last ? size() : rank_of(*number), {member});
     return true;
   }
   const bool fits = size() < kListpackMembersMax && member.size() <= kListpackBytesMax;

@@ -59,7 +59,8 @@ uint64_t SortedSet::count_before(uint64_t wanted, std::string_view member) const
   uint64_t low = 0;
   uint64_t high = size();
   while (low < high) {
-    const uint64_t middle = low + (high - low) / 2;
+    // The last one is tried first, because members often come in ascending order.
+    const uint64_t middle = high == size() ? high - 1 : low + (high - low) / 2;
     const Iterator it = at(middle);
     const uint64_t key = rank_key(it.score());
     if (key < wanted || (key == wanted && it.member() < member)) {

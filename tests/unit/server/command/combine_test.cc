@@ -29,6 +29,22 @@ TEST(Scores, HaveTheFewestDigitsThatReadBackInEachReply) {
   EXPECT_EQ(world.run("ZSCAN z 0"), "['0', ['a', '1.1', 'b', '100000000000000000']]");
 }
 
+// A sum of doubles depends on the order of its terms, and replicas must agree.
+TEST(CombineSets, AUnionOfManySetsAddsTheScoresInTheirOrder) {
+  DataWorld world;
+  std::string keys;
+  double sum = 0;
+  for (int i = 1; i <= 40; ++i) {
+    const std::string key = "z" + std::to_string(i);
+    world.run("ZADD " + key + " 0." + std::to_string(i) + "1 all 1 " + key);
+    sum += std::stod("0." + std::to_string(i) + "1");
+    keys += " " + key;
+  }
+  EXPECT_EQ(world.run("ZUNIONSTORE d 40" + keys), "41");
+  EXPECT_EQ(std::stod(world.run("ZSCORE d all").substr(1)), sum);
+  EXPECT_EQ(world.run("ZRANGE d 0 2"), "['z1', 'z10', 'z11']");
+}
+
 TEST(CombineSets, SubtractsManySmallSets) {
   DataWorld world;
   for (int i = 0; i < 1000; ++i) world.run("SADD s " + std::to_string(i));

@@ -1,3 +1,4 @@
+#include "server/command/geo/area.h"
 #include "server/command/geo/portable_math.h"
 #include "tests/unit/server/command/data_world.h"
 
@@ -65,6 +66,23 @@ TEST(PortableMath, TheArctangentIsNearThatOfTheLibraryInEachQuadrant) {
     for (const double x : {-2.0, -1.0, 0.0, 1e-7, 0.5}) {
       EXPECT_NEAR(geo::arctangent(y, x), std::atan2(y, x), 1e-15) << y << " " << x;
     }
+  }
+}
+
+// Otherwise replicas with different C libraries could store different members.
+TEST(Geosearch, RoughDistancesDecideNothingThatExactOnesWouldDecideOtherwise) {
+  std::mt19937_64 random(1);
+  std::uniform_real_distribution<double> share(-1, 1);
+  for (int i = 0; i < 20'000; ++i) {
+    const geo::Point center = {180 * share(random), 85 * share(random)};
+    const double scale = std::pow(10, -(i % 8));
+    const geo::Point point = {center.longitude + scale * 180 * share(random),
+                              center.latitude + scale * (85 * share(random) - center.latitude)};
+    const double exact = geo::distance(center, point);
+    ASSERT_NEAR(geo::rough_distance(center, point), exact, 1e-13 * exact);
+    ASSERT_TRUE(geo::rough_distance_within({.center = center, .radius = exact}, point));
+    ASSERT_FALSE(
+        geo::rough_distance_within({.center = center, .radius = std::nextafter(exact, 0)}, point));
   }
 }
 

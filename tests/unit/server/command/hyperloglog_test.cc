@@ -15,6 +15,23 @@ TEST(Pfcount, LeavesTheValueAsItIs) {
   EXPECT_EQ(value_of(world, "k"), before);
 }
 
+TEST(Pfcount, FollowsEachChangeAndAgreesWithAMergeInBothEncodings) {
+  DataWorld world;
+  for (int i = 0; i <= 4000; ++i) {
+    const std::string element = std::to_string(i);
+    world.call({"PFADD", "all", element});
+    world.call({"PFADD", i % 2 == 0 ? "even" : "odd", element});
+    ASSERT_EQ(world.call({"PFADD", "all", element}), "0");
+    if (i % 100 != 0) continue;
+    ASSERT_EQ(world.run("PFCOUNT all"), world.run("PFCOUNT even odd"));
+    ASSERT_NEAR(std::stoi(world.run("PFCOUNT all")), i + 1, i / 30);
+    world.run("PFMERGE merged even odd");
+    ASSERT_EQ(world.run("PFCOUNT merged"), world.run("PFCOUNT all"));
+  }
+  EXPECT_EQ(world.run("PFDEBUG ENCODING merged"), "dense");
+  EXPECT_EQ(value_of(world, "merged"), value_of(world, "all"));
+}
+
 // SET can store any bytes at a key that these commands use.
 TEST(HyperLogLog, AnswersWhateverItsBytesAre) {
   DataWorld world;

@@ -36,6 +36,18 @@ TEST(Sort, StoresTheSameWhateverTheOrderInWhichASetIsKept) {
   EXPECT_EQ(one.run("LLEN unordered"), "1000");
 }
 
+TEST(Sort, WithoutAnOrderTakesARangeFromEitherEnd) {
+  DataWorld world;
+  world.run("RPUSH l a b c d e");
+  world.run("ZADD z 1 a 2 b 3 c 4 d 5 e");
+  for (const std::string sort : {"SORT l BY nosort ", "SORT z BY nosort "}) {
+    EXPECT_EQ(world.run(sort + "LIMIT 1 2"), "['b', 'c']");
+    EXPECT_EQ(world.run(sort + "DESC LIMIT 1 2"), "['d', 'c']");
+    EXPECT_EQ(world.run(sort + "DESC LIMIT 3 9"), "['b', 'a']");
+    EXPECT_EQ(world.run(sort + "LIMIT 5 1"), "[]");
+  }
+}
+
 // Comparing the texts again for each pair would keep all replicas busy for hours.
 TEST(Sort, ComparesLongTextsOnceHoweverManyElementsShareThem) {
   DataWorld world;
