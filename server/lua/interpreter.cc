@@ -437,8 +437,13 @@ class Interpreter::LuaVm {
       lua_setmetatable(lua_, LUA_GLOBALSINDEX);
       lua_getfield(lua_, LUA_REGISTRYINDEX, Registrations::kCallback);
       if (known == library.records.end() && library.bytes < idle_bytes_max()) {
-        record.bytes = push_reachable(lua_);
-        if (record.bytes != 0) record.reference = luaL_ref(lua_, LUA_REGISTRYINDEX);
+        const size_t bytes = push_reachable(lua_);
+        // What is counted here raises the memory that reclaim_memory() tolerates.
+        if (bytes > idle_bytes_max() - library.bytes) {
+          lua_pop(lua_, 1);
+        } else if (bytes != 0) {
+          record = {.reference = luaL_ref(lua_, LUA_REGISTRYINDEX), .bytes = bytes};
+        }
       }
       push_arguments(run);
     });

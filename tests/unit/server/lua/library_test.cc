@@ -125,6 +125,27 @@ TEST_F(Libraries, DoNotRunAgainForAFunctionThatChangesNothing) {
   EXPECT_LT(clockless.busy_ns() - first_ns, first_ns / 10);
 }
 
+// An emptied table keeps its slots, and a string counts once for each reference to it.
+TEST_F(Libraries, DoNotPileUpMemoryBetweenCalls) {
+  const std::string code = R"(
+      local text, same, tables = ('x'):rep(2^20), {}, {}
+      for i = 1, 1000 do same[i] = text end
+      for i = 1, 20 do tables[i] = {} end
+      redis.register_function('f', function()
+        local t = tables[tonumber(redis.call('PING').ok)]
+        for i = 1, 2^17 + 1 do t[i] = true end
+        for i = 1, 2^17 + 1 do t[i] = nil end
+        collectgarbage()
+        return #same and collectgarbage('count')
+      end))";
+  for (int i = 1; i <= 20; ++i) {
+    answers.status = std::to_string(i);
+    const std::string kib = call_by(clockless, code, "f");
+    ASSERT_THAT(kib, testing::StartsWith(":"));
+    ASSERT_LT(std::stoi(kib.substr(1)), 32 << 10) << i;
+  }
+}
+
 TEST_F(Libraries, GiveTheirFunctionsKeysAndArguments) {
   EXPECT_EQ(
       call("redis.register_function('f', function(keys, args) return {#keys, args[2]} end)", "f"),
