@@ -229,7 +229,7 @@ TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedWithAReason) {
   EXPECT_EQ(frames[0].first, FrameType::kRefusal);
   EXPECT_THAT(
       frames[0].second,
-      HasSubstr("node 2 speaks versions 9 to 9 of the peer protocol, node 1 speaks 7 to 7"));
+      HasSubstr("node 2 speaks versions 9 to 9 of the peer protocol, node 1 speaks 8 to 8"));
 }
 
 TEST_F(PeerTransportTest, StrangersAndGarbageCostOnlyTheirConnection) {
