@@ -39,8 +39,10 @@ uint64_t LeaderClocks::drift_us() const {
 
 std::string LeaderClocks::after_turn(SimNode& node) {
   const raft::Term term = node.replica().consensus().leading_term();
-  // A leader that does not know the time yet serves nobody.
-  if (term == 0 || term < term_ || !node.replica().consensus().clock().known()) return {};
+  // A leader that does not know the time yet serves nobody. Nor does a deposed one: it may start
+  // its clock after its successor's election, too late for the voters to pass that time on.
+  newest_term_ = std::max(newest_term_, term);
+  if (term == 0 || term < newest_term_ || !node.replica().consensus().clock().known()) return {};
   const uint64_t log_us = node.replica().consensus().log_now_us();
   std::string wrong;
   if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {

@@ -28,7 +28,8 @@ class LeaderClocks {
 
   const World& world_;
   const std::vector<std::unique_ptr<SimNode>>& nodes_;
-  // As the newest leader was last seen.
+  raft::Term newest_term_ = 0;  // in which a node has led
+  // As the newest leader that knew the time was last seen.
   raft::Term term_ = 0;
   uint64_t world_us_ = 0;
   uint64_t log_us_ = 0;

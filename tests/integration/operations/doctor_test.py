@@ -42,8 +42,11 @@ def restore_old_copy(cluster, follower):
     follower.terminate()
     shutil.copytree(follower.data_dir, old)
     follower.start()
-    assert cluster.call("SET", "after", "the copy") == "OK"
-    cluster.wait_caught_up(follower)
+    # A follower may apply an entry before it acknowledges it, and only the acknowledgement gives the old copy away.
+    with cluster.wait_leader().connect() as client:
+        followers = len(cluster.nodes) - 1
+        assert client.call("SET", "after", "the copy") == "OK"
+        until(lambda: client.call("WAIT", followers, 1000) == followers, 30, "all followers acknowledge the write")
     follower.terminate()
     os.rename(follower.data_dir, newest)
     os.rename(old, follower.data_dir)
