@@ -47,7 +47,7 @@ class Authentication {
   // For SIGHUP. After an error the previous passwords stay in effect.
   std::expected<void, std::string> reload_passwords(bool settings_accepted);
   // Call these in each turn: before Replica::end_turn(), and before replies are sent.
-  void confirm_logins() { user_watch_->request_round(); }
+  void prepare_turn() { user_watch_->prepare_turn(); }
   void apply_user_changes();
   // False if the message is not about users.
   bool on_side_message(raft::NodeId from, std::string_view message) {

@@ -74,7 +74,7 @@ void TurnRunner::poll_peers() {
 bool TurnRunner::end_replica_turns() {
   for (int i = 0; i < kConsecutiveTurnsMax; ++i) {
     client_ports_.listener().resume();
-    authentication_.confirm_logins();
+    authentication_.prepare_turn();
     const bool more = replica_->end_turn();
     authentication_.apply_user_changes();
     client_ports_.propagate_leader_change();

@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -9,7 +10,6 @@
 #include "server/auth/user_files.h"
 #include "server/net/on_pool.h"
 #include "server/node/system_clocks.h"
-#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
@@ -29,10 +29,21 @@ UserWatch::UserWatch(uv_loop_t* loop, Host& host, Replica& replica, std::string 
   if (!lacks_users_) written_changes_ = last_seen_accounts_->users().changes;
 }
 
+void UserWatch::prepare_turn() {
+  replica_.consensus().begin_turn();
+  if (replica_.executor().is_ready_leader()) {
+    announce();
+  } else {
+    unacknowledged_.clear();
+    next_announcement_us_ = 0;
+    replica_.access().set_announced(0);
+  }
+  request_round();
+}
+
 void UserWatch::request_round() {
   const uint64_t last_login = replica_.access().last_login();
   if (last_login == confirmed_login_) return;
-  replica_.consensus().begin_turn();
   const uint64_t now_us = replica_.monotonic_us();
   if (confirmation_ && now_us < confirmation_->deadline_us) return;
   // On a node that lags, a newer round would never be confirmed before its deadline either. So the
@@ -45,7 +56,6 @@ void UserWatch::request_round() {
 
 bool UserWatch::follow() {
   acl::Access& access = replica_.access();
-  if (replica_.executor().is_ready_leader()) announce();
   compare_with_leader();
   const bool changed = access.accounts() != last_seen_accounts_;
   if (changed) {
@@ -62,28 +72,42 @@ bool UserWatch::follow() {
   return changed;
 }
 
-// Changes in flight count, so that the followers hear of a change before its client gets the reply.
+// A change is proposed only when the followers have heard of it. So once its client has the reply,
+// none of them publishes a message as if the change had not happened. A follower that has been
+// silent for half an election timeout counts as cut off, and is not waited for.
 void UserWatch::announce() {
   const uint64_t changes = replica_.access().users().executed().changes;
   const uint64_t now_us = replica_.monotonic_us();
-  if (std::exchange(announced_changes_, changes) == changes && now_us < next_announcement_us_)
-    return;
-  next_announcement_us_ = now_us + kAnnounceIntervalUs;
-  const std::string message =
-      static_cast<char>(SideMessageType::kUserChanges) + std::to_string(changes);
-  for (const Member& member : replica_.members().all()) {
-    if (member.id != replica_.consensus().id())
-      replica_.consensus().send_side_message(member.id, message);
+  if (std::exchange(announced_changes_, changes) != changes || now_us >= next_announcement_us_) {
+    next_announcement_us_ = now_us + kAnnounceIntervalUs;
+    for (const Member& member : replica_.members().all()) {
+      if (member.id == replica_.consensus().id()) continue;
+      send(member.id, SideMessageType::kUserChanges, changes);
+      unacknowledged_.try_emplace(member.id, now_us);
+    }
   }
+  const uint64_t patience_us = replica_.options().raft.election_timeout_us / 2;
+  const auto is_cut_off = [&](const auto& owed) { return now_us >= owed.second + patience_us; };
+  if (std::ranges::all_of(unacknowledged_, is_cut_off)) replica_.access().set_announced(changes);
+}
+
+void UserWatch::send(raft::NodeId to, SideMessageType type, uint64_t changes) {
+  replica_.consensus().send_side_message(to, static_cast<char>(type) + std::to_string(changes));
 }
 
 bool UserWatch::on_side_message(raft::NodeId from, std::string_view message) {
-  if (!message.starts_with(static_cast<char>(SideMessageType::kUserChanges))) return false;
+  const bool is_ack = message.starts_with(static_cast<char>(SideMessageType::kUserChangesAck));
+  if (!is_ack && !message.starts_with(static_cast<char>(SideMessageType::kUserChanges)))
+    return false;
   uint64_t changes = 0;
+  if (!parse_number(message.substr(1), changes)) return true;
   const raft::NodeId leader = replica_.node().leader();
-  if ((leader == from || leader == 0) && parse_number(message.substr(1), changes)) {
+  if (is_ack) {
+    if (changes == announced_changes_) unacknowledged_.erase(from);
+  } else if (leader == from || leader == 0) {
     announced_changes_ = changes;
     compare_with_leader();
+    send(from, SideMessageType::kUserChangesAck, changes);
   }
   return true;
 }

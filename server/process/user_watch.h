@@ -6,6 +6,7 @@
 #include <uv.h>
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@
 #include "server/auth/user_files.h"
 #include "server/command/acl/accounts.h"
 #include "server/command/core/host.h"
+#include "server/replica/format/side_message.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -25,11 +27,13 @@ class UserWatch {
   UserWatch(uv_loop_t* loop, Host& host, Replica& replica, std::string data_dir, UsersFile file,
             bool may_join);
 
-  // Call this before Replica::end_turn(). Requests a ReadIndex round for new logins.
-  void request_round();
+  // Call this before Replica::end_turn(). Announces changes of users to the followers, and requests
+  // a ReadIndex round for new logins.
+  void prepare_turn();
   // Call this after each turn, before replies are sent. True if Access::accounts() has changed.
   bool follow();
-  // Takes the leader's number of changes of users. False if the message is of another type.
+  // Takes the leader's number of changes of users, or a follower's acknowledgement of it. False if
+  // the message is of another type.
   bool on_side_message(raft::NodeId from, std::string_view message);
 
  private:
@@ -43,7 +47,9 @@ class UserWatch {
     uint64_t deadline_us = 0;  // when it is requested again
   };
 
+  void request_round();
   void announce();
+  void send(raft::NodeId to, SideMessageType type, uint64_t changes);
   void compare_with_leader();
   void close_revoked(bool unlocked);
   void write();
@@ -59,6 +65,8 @@ class UserWatch {
 
   std::optional<uint64_t> announced_changes_;  // by the leader, which may be this node
   uint64_t next_announcement_us_ = 0;
+  // The followers that have not acknowledged the last announcement, and since when they owe one.
+  std::map<raft::NodeId, raft::MonotonicUs> unacknowledged_;
   // Until then a node that has heard no leader does not rely on the users in its file.
   const uint64_t awaits_leader_until_us_;
   // The node has joined or has lost its file, and has not had the cluster's users since.

@@ -100,6 +100,7 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
     case SideMessageType::kNodeReport:
     case SideMessageType::kSentinel:
     case SideMessageType::kUserChanges:
+    case SideMessageType::kUserChangesAck:
       consensus_.ports().on_process_message(from, message, monotonic_us() - arrived_us);
       return;
   }

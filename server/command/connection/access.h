@@ -85,6 +85,13 @@ class Access {
   // True while the node has reason to believe that its users are out of date.
   bool may_lack_changes() const { return may_lack_changes_; }
   void set_may_lack_changes(bool may_lack) { may_lack_changes_ = may_lack; }
+  // A leader proposes a change of users only when its followers have heard of it. `changes`: the
+  // UserSet::changes that they have heard of.
+  void set_announced(uint64_t changes) { announced_changes_ = changes; }
+  bool has_unannounced_change() const {
+    return users_.executed().changes > announced_changes_ &&
+           users_.executed().changes > users_.in_force().changes;
+  }
   // See Accounts::locked().
   void set_locked(bool locked);
 
@@ -102,6 +109,7 @@ class Access {
   mutable uint64_t accounts_revision_ = 0;  // Users::revision_in_force() of accounts_
   bool may_lack_changes_ = false;
   bool locked_ = false;
+  uint64_t announced_changes_ = UINT64_MAX;
   uint64_t last_login_ = 0;
   uint64_t confirmed_login_ = UINT64_MAX;
   GuessLimiter guesses_;

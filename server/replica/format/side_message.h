@@ -20,7 +20,8 @@ enum class SideMessageType : uint8_t {
   kReplayLag = 11,    // apply/replay_lag.h
   kWallClock = 20,    // clock/clock_sync.h
   kSentinel = 21,     // server/sentinel/sentinel_message.h
-  kUserChanges = 30,  // server/process/user_watch.h
+  kUserChanges = 30,  // these two: server/process/user_watch.h
+  kUserChangesAck = 31,
 };
 
 }  // namespace raftkv::server

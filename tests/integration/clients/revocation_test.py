@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import time
 import unittest
 
 from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
@@ -41,11 +42,20 @@ class HealthyFollower(ClusterTestCase):
                 for subscriber in (revoked, entitled):
                     subscriber.call("SUBSCRIBE", "news")
                 leader.call("ACL", "SETUSER", "reader", "resetchannels")
-                # A message counts as old as the users of the publisher's node: see security.md.
-                self.cluster.wait_caught_up(publisher)
                 self.assertIsInstance(publishing.call("PUBLISH", "news", "secret"), int)
                 self.assertEqual(entitled.read()[-1], b"secret")
                 self.assertRaises(CLOSED, revoked.read)
+
+    def test_a_change_of_users_waits_for_a_silent_follower_but_not_forever(self):
+        leader, (silent, _) = self.cluster.wait_leader(agreed=True), self.cluster.followers()
+        self.cluster.wait_caught_up(silent)
+        leader.call("ACL", "SETUSER", "heard")
+        election_timeout_s = int(leader.call("CONFIG", "GET", "election_timeout_ms")[1]) / 1000
+        began = time.monotonic()
+        silent.pause()
+        self.addCleanup(silent.resume)
+        self.assertEqual(leader.call("ACL", "SETUSER", "unheard", timeout=PATIENCE_S), "OK")
+        self.assertGreater(time.monotonic() - began, election_timeout_s / 4)
 
     def test_a_new_password_leaves_confirmed_logins_alone(self):
         leader = self.cluster.wait_leader(agreed=True)
