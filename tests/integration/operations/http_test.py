@@ -207,8 +207,8 @@ class Http(ClusterTestCase):
             self.assertLess(time.monotonic() - began, 8 * TIME_FACTOR)
 
     def test_watching_costs_little(self):
-        """One scrape and ten open pages may cost 10 ms of processor time a second, in addition to the node's usual
-        work."""
+        """With one scrape and ten open pages, a node takes less than three times the processor time of an idle one.
+        Both consist mostly of wake-ups, whose cost differs severalfold between machines."""
         pages = {node: [Page(node) for _ in range(10)] for node in self.cluster.nodes}
         for page in [page for ten in pages.values() for page in ten]:
             self.addCleanup(page.connection.close)
@@ -228,7 +228,7 @@ class Http(ClusterTestCase):
             without, cost = (statistics.median(second[i] for second in seconds) for seconds in (idle, watched))
             role = "leader" if node is self.leader else "follower"
             print(f"{role}: {without:.1f} ms of the processor a second, watched {cost:.1f} ms", file=sys.stderr)
-            self.assertLess(cost - without, 10 * TIME_FACTOR)
+            self.assertLess(cost, 3 * without * TIME_FACTOR)
 
     def cpu_ms_in_a_second(self, work):
         """The processor time that each node uses in a second that begins with `work`."""
