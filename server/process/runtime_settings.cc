@@ -182,7 +182,8 @@ void RuntimeSettings::apply_settings() {
   replica_->set_client_limits(
       {.busy_reply_ms = config_.replica.busy_reply_ms,
        .unread_push_bytes_max = config_.clients.output_limits.pubsub->hard_bytes,
-       .backlog_bytes_max = config_.clients.output_limits.replica->hard_bytes});
+       .backlog_bytes_max = config_.clients.output_limits.replica->hard_bytes,
+       .external_replica_modules = config_.replica.external_replica_modules});
   persistence_.flushes().set_keep_us(config_.flush_keep_us);
   replica_->access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();

@@ -138,6 +138,7 @@ void Replica::set_client_limits(const ClientLimits& limits) {
   options_.busy_reply_ms = limits.busy_reply_ms;
   options_.unread_push_bytes_max = limits.unread_push_bytes_max;
   options_.backlog_bytes_max = limits.backlog_bytes_max;
+  options_.external_replica_modules = limits.external_replica_modules;
 }
 
 raft::MonotonicUs Replica::next_deadline() const {

@@ -72,6 +72,7 @@ class Replica {
     uint64_t busy_reply_ms;
     uint64_t unread_push_bytes_max;
     uint64_t backlog_bytes_max;
+    bool external_replica_modules;
   };
   void set_client_limits(const ClientLimits& limits);
 

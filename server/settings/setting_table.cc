@@ -548,6 +548,13 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "one for longer than that. 0: no limit. `pubsub` also applies to `MONITOR` and to "
                 "invalidation messages. For `slave` only the hard limit applies: it is how far an "
                 "external replica may lag."},
+    {.name = "external_replica_modules",
+     .kind = Kind::kSwitch,
+     .default_value = "false",
+     .change = Change::kAtOnce,
+     .field = FIELD(replica.external_replica_modules),
+     .meaning = "Whether external replicas have the modules for JSON and Bloom filters, which they "
+                "do not tell. Otherwise a replica is dropped at the first such key."},
     {.name = "client_query_bytes",
      .kind = Kind::kBytes,
      .default_value = "1GiB",

@@ -112,6 +112,8 @@ void emit_container_slices(const data::ValueRef& value, std::string_view key, co
   using data::view_of;
   emit({{"DEL", key}});
   switch (value.type()) {
+    case data::Type::kBloom:
+      return emit({{"RESTORE", key, "0", storage::dump_value(value).str()}});
     case data::Type::kList:
       return emit_keys_of(view_of<data::List>(value).at(0), "RPUSH", key, emit);
     case data::Type::kSet:
@@ -120,8 +122,11 @@ void emit_container_slices(const data::ValueRef& value, std::string_view key, co
       return emit_hash(view_of<data::Hash>(value), key, emit);
     case data::Type::kZset:
       return emit_sorted_set(view_of<data::SortedSet>(value), key, emit);
-    default:
+    case data::Type::kStream:
       return emit_stream(value, key, emit);
+    case data::Type::kString:
+    case data::Type::kJson:
+      return emit({{"RESTORE", key, "0", storage::dump_value(value).str()}});
   }
 }
 

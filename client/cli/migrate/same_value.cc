@@ -7,7 +7,6 @@
 
 #include "storage/data/container.h"
 #include "storage/data/type/hash.h"
-#include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
 #include "storage/data/type/stream.h"
@@ -31,6 +30,13 @@ bool same_string(std::string_view a, std::string_view b) {
   if (!a.starts_with("HYLL") || std::min(a.size(), b.size()) < kRegistersAt) return a == b;
   return a.substr(0, kCountAt) == b.substr(0, kCountAt) &&
          a.substr(kRegistersAt) == b.substr(kRegistersAt);
+}
+
+// For a type with one tree, whose records depend only on the content.
+bool same_records(const data::ValueRef& a, const data::ValueRef& b) {
+  return same_sequence(
+      a.trees()[0].first(), b.trees()[0].first(),
+      [](const auto& x, const auto& y) { return x.key() == y.key() && x.value() == y.value(); });
 }
 
 bool same_set(const data::Set& a, const data::Set& b) {
@@ -102,8 +108,7 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
     case data::Type::kString:
       return same_string(a.string(), b.string());
     case data::Type::kList:
-      return same_sequence(view_of<data::List>(a).at(0), view_of<data::List>(b).at(0),
-                           [](const auto& x, const auto& y) { return x.key() == y.key(); });
+      return same_records(a, b);
     case data::Type::kSet:
       return same_set(view_of<data::Set>(a), view_of<data::Set>(b));
     case data::Type::kHash:
@@ -113,9 +118,13 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
                            [](const auto& x, const auto& y) {
                              return x.member() == y.member() && x.score() == y.score();
                            });
-    default:
+    case data::Type::kStream:
       return same_stream(view_of<data::Stream>(a), view_of<data::Stream>(b));
+    case data::Type::kJson:
+    case data::Type::kBloom:
+      return same_records(a, b);
   }
+  return false;
 }
 
 // Returns an empty ValueRef if the key is absent or has expired.

@@ -10,13 +10,13 @@ namespace raftkv::server::acl {
 namespace {
 
 constexpr std::string_view kCategories[] = {
-    "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
-    "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
-    "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
+    "keyspace", "read",        "write",      "set",         "sortedset", "list",  "hash", "string",
+    "bitmap",   "hyperloglog", "geo",        "stream",      "pubsub",    "admin", "fast", "slow",
+    "blocking", "dangerous",   "connection", "transaction", "scripting", "bloom", "json"};
 
 constexpr std::string_view kUnsupportedCategories[] = {
-    "array",      "bloom", "cms",       "cuckoo",        "json",      "search",  "tdigest",
-    "timeseries", "topk",  "vectorset", "cuckoo_filter", "ft_search", "throttle"};
+    "array", "cms",       "cuckoo",        "search",    "tdigest", "timeseries",
+    "topk",  "vectorset", "cuckoo_filter", "ft_search", "throttle"};
 
 }  // namespace
 

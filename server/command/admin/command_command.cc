@@ -9,6 +9,7 @@
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
+#include "server/command/core/modules.h"
 #include "server/command/core/secrets.h"
 
 namespace raftkv::server {
@@ -136,7 +137,7 @@ bool passes_list_filter(const NamedCommand& command, ListFilter filter, std::str
     case ListFilter::kNone:
       return true;
     case ListFilter::kModule:
-      return false;  // no command comes from a module
+      return module_of(*command.spec) && same_word(module_of(*command.spec)->name, value);
     case ListFilter::kCategory:
       return std::ranges::any_of(category_names(*command.spec), [&](std::string_view name) {
         return same_word(name.substr(1), value);

@@ -6,6 +6,7 @@
 #include "server/command/connection/connection_commands.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
+#include "server/command/core/modules.h"
 #include "server/command/core/secrets.h"
 #include "server/command/core/version.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -109,7 +110,8 @@ void hello_reply(LocalContext& context) {
     reply.bulk(leads && context.client.shown_master_host.empty() ? "master" : "replica");
   }
   reply.bulk("modules");
-  reply.array(0);
+  if (sentinel) return reply.array(0);
+  reply_modules(reply);
 }
 
 void hello(LocalContext& context) {

@@ -28,6 +28,7 @@ struct ReplicaHandshake {
   bool rdb_only = false;  // it wants no writes after the file
   bool keys = true;       // in the file
   bool functions = true;
+  bool has_modules = false;  // no replica announces that: the setting external_replica_modules
 };
 
 struct ClientState {

@@ -152,6 +152,9 @@ enum CommandFlag : CommandFlags {
   kTimesItself = CommandFlags{1} << 38,
   // In the ACL category @admin, but without the flag kAdmin (ROLE).
   kAdminCategory = CommandFlags{1} << 48,
+  // In @fast, for the command of a module (modules.h). Otherwise that is in neither @fast nor
+  // @slow.
+  kFastCategory = CommandFlags{1} << 49,
 };
 
 // How an argument is described by COMMAND DOCS (as redis-cli's hints use it).

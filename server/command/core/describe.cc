@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/command/core/local_text.h"
+#include "server/command/core/modules.h"
 
 namespace raftkv::server {
 namespace {
@@ -14,10 +15,14 @@ struct NamedBit {
   std::string_view name;
 };
 
+// Follows from the group, so no declaration has it.
+constexpr CommandFlags kOfModule = CommandFlags{1} << 63;
+
 constexpr NamedBit kFlagNames[] = {
     {kWrite, "write"},
     {kReadonly, "readonly"},
     {kDenyOom, "denyoom"},
+    {kOfModule, "module"},
     {kAdmin, "admin"},
     {kPubsub, "pubsub"},
     {kNoScript, "noscript"},
@@ -201,7 +206,7 @@ NamedCommand find_by_full_name(const CommandTable& table, std::string_view full_
 }
 
 std::vector<std::string_view> flag_names(const CommandSpec& spec) {
-  return set_bit_names(spec.flags, kFlagNames);
+  return set_bit_names(spec.flags | (module_of(spec) ? kOfModule : 0), kFlagNames);
 }
 
 std::vector<std::string_view> key_access_names(uint32_t access) {
@@ -252,13 +257,15 @@ std::vector<std::string_view> category_names(const CommandSpec& spec) {
   }
   add(has(kPubsub), "@pubsub");
   add(has(kAdmin | kAdminCategory), "@admin");
-  add(has(kFast), "@fast");
-  add(!has(kFast), "@slow");
+  const Module* const module = module_of(spec);
+  add(has(module ? kFastCategory : kFast), "@fast");
+  add(!module && !has(kFast), "@slow");
   add(has(kBlocking), "@blocking");
   add(has(kDangerousCategory) || has(kAdmin), "@dangerous");
   add(has(kConnectionCategory) || (by_group && group == "connection"), "@connection");
   add(by_group && group == "transactions", "@transaction");
   add(by_group && group == "scripting", "@scripting");
+  if (module) names.push_back(module->category);
   return names;
 }
 
@@ -286,8 +293,10 @@ void reply_docs(resp::ReplyWriter& reply, const NamedCommand& command) {
   PairList pairs(reply.protocol());
   pairs.text("summary", spec.summary);
   pairs.text("since", spec.since);
-  pairs.text("group", spec.group);
+  const Module* const module = module_of(spec);
+  pairs.text("group", module ? "module" : spec.group);
   pairs.text("complexity", spec.complexity);
+  if (module) pairs.text("module", module->name);
   if (!std::string_view(spec.deprecated_since).empty()) {
     reply_statuses(pairs.begin_pair("doc_flags"), {"deprecated"});
     pairs.text("deprecated_since", spec.deprecated_since);

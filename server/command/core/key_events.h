@@ -23,7 +23,7 @@ enum class EventClass : uint16_t {
   kEvicted = 1u << 9,     // e
   kStream = 1u << 10,     // t
   kMiss = 1u << 11,       // m: a read has not found the key
-  kModule = 1u << 12,     // d: there are no modules, so there is no such event
+  kModule = 1u << 12,     // d: the types that Redis has in modules
   kNew = 1u << 13,        // n: the key was not there before
 };
 

@@ -4,8 +4,19 @@
 #include <utility>
 
 #include "server/command/core/local_text.h"
+#include "server/command/core/modules.h"
 
 namespace raftkv::server {
+namespace {
+
+void write_info_modules(const InfoSource&, InfoText& text) {
+  for (const Module* module : listed_modules()) {
+    text.field("module", fmt::format("name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]",
+                                     module->name, module->version));
+  }
+}
+
+}  // namespace
 
 bool asks_for_section(Args sections, const InfoSection& section) {
   if (sections.empty()) return section.by_default;
@@ -25,6 +36,7 @@ std::span<const InfoSection> info_sections() {
       {"Stats", true, write_info_stats},
       {"Replication", true, write_info_replication},
       {"CPU", true, write_info_cpu},
+      {"Modules", true, write_info_modules},
       {"Commandstats", false, write_info_commandstats},
       {"Errorstats", true, write_info_errorstats},
       {"Latencystats", false, write_info_latencystats},

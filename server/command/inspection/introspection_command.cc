@@ -1,16 +1,18 @@
 #include "server/command/inspection/introspection_command.h"
 
 #include "server/command/core/local_text.h"
+#include "server/command/core/modules.h"
 
 namespace raftkv::server {
 namespace {
 
-void reply_no_modules(LocalContext& context) {
-  context.reply.array(0);
+void list_modules(LocalContext& context) {
+  reply_modules(context.reply);
 }
 
 void load_module(LocalContext& context) {
-  context.reply.error("ERR this server has no modules, and can't load any");
+  context.reply.error(
+      "ERR this server can load or unload no modules: those in MODULE LIST are built in");
 }
 
 constexpr ArgDoc kLoadArguments[] = {
@@ -45,7 +47,7 @@ CommandSpec unsupported_module_spec(const char* name, int arity, const char* sin
           .since = since,
           .complexity = "O(1)",
           .arguments = arguments,
-          .remark = "Always an error: there are none."};
+          .remark = "Always an error."};
 }
 
 }  // namespace
@@ -56,12 +58,12 @@ std::span<const CommandSpec> module_subcommands() {
        .arity = 2,
        .flags = kAdmin | kNoScript,
        .keys = {},
-       .local = reply_no_modules,
+       .local = list_modules,
        .group = "server",
        .summary = "Lists the modules that are loaded.",
        .since = "4.0.0",
        .complexity = "O(1)",
-       .remark = "There are none.",
+       .remark = "They are built in, and have no path.",
        .tips = "nondeterministic_output_order"},
       unsupported_module_spec("load", -3, "4.0.0", kLoadArguments),
       unsupported_module_spec("loadex", -3, "7.0.0", kLoadexArguments),

@@ -10,10 +10,10 @@ namespace raftkv::server {
 namespace {
 
 // The order of the chapters. Families that are not named here come last.
-constexpr std::string_view kFamilies[] = {"string",      "hash",    "list",         "set",
-                                          "sorted-set",  "stream",  "geo",          "bitmap",
-                                          "hyperloglog", "generic", "transactions", "connection",
-                                          "server",      "pubsub",  "cluster",      "raft"};
+constexpr std::string_view kFamilies[] = {
+    "string",       "hash",       "list",        "set",    "sorted-set", "stream",
+    "geo",          "bitmap",     "hyperloglog", "json",   "bloom",      "generic",
+    "transactions", "connection", "server",      "pubsub", "cluster",    "raft"};
 
 constexpr std::string_view kPreface =
     "# Commands\n"
@@ -34,6 +34,7 @@ std::string escape_table_cell(std::string_view text) {
 }
 
 std::string title_of(std::string_view family) {
+  if (family == "json") return "JSON";
   std::string title(family);
   if (!title.empty() && title[0] >= 'a' && title[0] <= 'z') title[0] += 'A' - 'a';
   return title;

@@ -104,6 +104,8 @@ struct ReplicaOptions {
   // An external replica that lags by more bytes than this is dropped. 0: only `maxmemory` limits
   // that.
   uint64_t backlog_bytes_max = 256 << 20;
+  // External replicas can hold the types for which Redis needs a module.
+  bool external_replica_modules = false;
   size_t script_memory_bytes = size_t{64} << 20;  // see lua::Limits
   uint64_t (*precise_clock_ns)() = nullptr;
   // Commands in the log of this node that must not be applied (poison_vote.h).

@@ -116,6 +116,8 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
   if (entry_ == nullptr) return send({"DEL", key_});
   const Words elements(edited.elements.begin(), edited.elements.end());
   switch (data::type_of(*entry_)) {
+    case data::Type::kBloom:
+      return send_value();
     case data::Type::kHash:
       return send_fields(elements);
     case data::Type::kSet:
@@ -125,7 +127,9 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
     case data::Type::kStream:
       send_entries(edited, trimmed);
       return send_groups(edited);
-    default:
+    case data::Type::kString:
+    case data::Type::kList:
+    case data::Type::kJson:
       return send_value();
   }
 }

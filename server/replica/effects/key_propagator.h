@@ -18,6 +18,7 @@ namespace raftkv::server {
 // The edits of one key, as reported to data::EditWatcher.
 struct EditedKey {
   std::string key;
+  bool created = false;  // by this write
   std::vector<std::string> elements{};
   std::vector<data::StreamId> added{};
   std::vector<data::StreamId> erased{};

@@ -44,8 +44,22 @@ std::optional<ReplicationObstacle> ReplicationObstacle::of_library(std::string_v
                                          lua::read_library_head(code)->name)};
 }
 
-ReplicationObstacle::Effect ReplicationObstacle::effect_on(ReplicaHandshake::Server server) const {
+std::optional<ReplicationObstacle> ReplicationObstacle::of_type(data::Type type,
+                                                                std::string_view key) {
+  if (!data::traits_of(type).of_module) return std::nullopt;
+  const bool bloom = type == data::Type::kBloom;
+  return ReplicationObstacle{
+      bloom ? Kind::kBloom : Kind::kJson,
+      fmt::format("{}; if all external replicas have it, set external_replica_modules",
+                  bloom ? "a Bloom filter needs Redis with the module bf as the replica"
+                        : "a JSON document needs a replica with a module for JSON"),
+      storage::printable_key(key)};
+}
+
+ReplicationObstacle::Effect ReplicationObstacle::effect_on(const ReplicaHandshake& replica) const {
   using enum ReplicaHandshake::Server;
+  const ReplicaHandshake::Server server = replica.server;
+  const bool valkey = server == kValkey8 || server == kValkey9;
   switch (kind) {
     case Kind::kForAll:
       break;
@@ -57,7 +71,11 @@ ReplicationObstacle::Effect ReplicationObstacle::effect_on(ReplicaHandshake::Ser
       if (server == kRedis8) return Effect::kMayLack;
       return kind == Kind::kIdempotency ? Effect::kLacks : Effect::kStops;
     case Kind::kValkeyLibrary:
-      return server == kValkey8 || server == kValkey9 ? Effect::kNone : Effect::kLacks;
+      return valkey ? Effect::kNone : Effect::kLacks;
+    case Kind::kJson:
+      return replica.has_modules ? Effect::kNone : Effect::kStops;
+    case Kind::kBloom:  // Valkey's module has other filters
+      return replica.has_modules && !valkey ? Effect::kNone : Effect::kStops;
   }
   return Effect::kStops;
 }

@@ -11,12 +11,21 @@
 
 #include "server/command/core/client_state.h"
 #include "server/command/core/key_spec.h"
+#include "storage/data/primitives/type.h"
 
 namespace raftkv::server {
 
 // Data that some or all external replicas can't hold, or another reason not to serve one.
 struct ReplicationObstacle {
-  enum class Kind : uint8_t { kForAll, kFieldTtls, kReleasedEntries, kIdempotency, kValkeyLibrary };
+  enum class Kind : uint8_t {
+    kForAll,
+    kFieldTtls,
+    kReleasedEntries,
+    kIdempotency,
+    kValkeyLibrary,
+    kJson,
+    kBloom
+  };
   // What it means for a replica.
   enum class Effect : uint8_t {
     kNone,
@@ -38,9 +47,11 @@ struct ReplicationObstacle {
   static ReplicationObstacle idempotency();
   // Nothing if Redis can run the library.
   static std::optional<ReplicationObstacle> of_library(std::string_view code);
+  // Nothing if a replica needs no module for a key of this type.
+  static std::optional<ReplicationObstacle> of_type(data::Type type, std::string_view key);
 
-  Effect effect_on(ReplicaHandshake::Server server) const;
-  bool stops(ReplicaHandshake::Server server) const { return effect_on(server) == Effect::kStops; }
+  Effect effect_on(const ReplicaHandshake& replica) const;
+  bool stops(const ReplicaHandshake& replica) const { return effect_on(replica) == Effect::kStops; }
   std::string text_with_key() const;
 };
 

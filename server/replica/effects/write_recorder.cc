@@ -30,6 +30,7 @@ void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std:
   if (events_.empty() || events_.back().database != database || events_.back().key != key) {
     events_.push_back({database, std::string(key)});
   }
+  events_.back().created |= event_class == EventClass::kNew;
   events_.back().deleted |= event == "del";
   events_.back().trimmed |= event == "xtrim";
 }
@@ -43,7 +44,9 @@ void WriteRecorder::all_changed(const AffectedDatabases& databases) {
 }
 
 void WriteRecorder::on_edit_begin(std::string_view key) {
-  if (edits_.empty() || edits_.back().key != key) edits_.push_back({std::string(key)});
+  if (!edits_.empty() && edits_.back().key == key) return;
+  const bool created = !events_.empty() && events_.back().key == key && events_.back().created;
+  edits_.push_back({std::string(key), created});
 }
 
 void WriteRecorder::on_element_change(std::string_view name) {
@@ -69,6 +72,7 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
   if (context != nullptr && (!failed || propagation_ == Propagation::kElements)) {
     // Pauses the write's memory limit: the recording has its own, and must not make the write fail.
     if (ceiling != nullptr) ceiling->pause();
+    report_module_types(*context);
     send(*context);
     if (ceiling != nullptr) ceiling->resume();
   }
@@ -76,6 +80,16 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
   // and must see them freed.
   events_ = std::vector<Event>();
   edits_ = std::vector<EditedKey>();
+}
+
+void WriteRecorder::report_module_types(const DataContext& context) {
+  for (const Event& event : events_) {
+    data::Clock clock = context.clock;
+    const data::Entry* entry = context.databases.at(event.database).find(event.key, clock);
+    if (entry == nullptr) continue;
+    if (auto obstacle = ReplicationObstacle::of_type(data::type_of(*entry), event.key))
+      out_.add_obstacle(*std::move(obstacle));
+  }
 }
 
 void WriteRecorder::send(const DataContext& context) {

@@ -37,6 +37,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   struct Event {
     uint32_t database = 0;
     std::string key;
+    bool created = false;
     bool deleted = false;
     bool trimmed = false;
   };
@@ -63,6 +64,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void on_messages_cleared() override { edits_.back().messages_cleared = true; }
 
   void send_expired_fields(uint32_t database, std::string_view key);
+  void report_module_types(const DataContext& context);
   void send(const DataContext& context);
   void send_values(const DataContext& context);
   void send_unblocked(const DataContext& context);

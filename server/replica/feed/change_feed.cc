@@ -27,11 +27,11 @@ constexpr uint64_t kReplicaBackoffMaxUs = 3'600'000'000;
 constexpr size_t kKnownReplicasMax = 256;
 
 // A replica is known by its address and by the kind of server that it announces, so an upgrade ends
-// the backoff.
+// the backoff. So does a change of the setting external_replica_modules.
 std::string known_replica_key(const ReplicaLink& link) {
   using enum ReplicaHandshake::Server;
   const ReplicaHandshake::Server server = link.handshake().server;
-  return fmt::format("{} {}", link.name(),
+  return fmt::format("{} {} {}", link.name(), link.handshake().has_modules,
                      static_cast<int>(server == kRedis80 || server == kRedis88 ? kRedis8 : server));
 }
 
@@ -64,6 +64,7 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
   if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
   const bool has_offsets = args.size() > 1;
   ReplicaHandshake& handshake = connection.client.replica;
+  handshake.has_modules = consensus_.options().external_replica_modules;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us());
   if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {
@@ -73,7 +74,7 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
   const ReplicaHandshake::Server announced = handshake.server;
   KnownReplica& replica = known(link);
   handshake.server = replica.server.value_or(announced);
-  const auto offset = resumable_offset(args, handshake.server);
+  const auto offset = resumable_offset(args, handshake);
   // Each file of Redis 8.8 tests the version anew: another server may have this address by now.
   if (!offset) {
     handshake.server =
@@ -108,8 +109,7 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
   }
   // Refuses a replica that lacks hash field TTLs now. RdbTransfer would, too, but after a snapshot.
   ReplicationObstacle obstacle = ReplicationObstacle::field_ttls("");
-  if (state_.databases().fields_with_expiry() == 0 || !obstacle.stops(link.handshake().server))
-    return "";
+  if (state_.databases().fields_with_expiry() == 0 || !obstacle.stops(link.handshake())) return "";
   obstacle.key.clear();
   if (!std::exchange(replica.dropped_for, obstacle)) {
     consensus_.ports().log_external_replica(
@@ -120,7 +120,7 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
 
 // PSYNC counts offsets from 1.
 std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
-                                                     ReplicaHandshake::Server server) const {
+                                                     const ReplicaHandshake& replica) const {
   uint64_t next = 0;
   if (args.size() < 3 || args[1] != replication_id_ || !parse_number(args[2], next) ||
       next <= backlog_.begin() || next > backlog_.end() + 1) {
@@ -129,7 +129,7 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
   for (uint64_t offset = next - 1; offset < backlog_.end();) {
     const Backlog::Slice slice = backlog_.at(offset);
     for (const auto& [kind, obstacle] : slice.obstacles) {
-      if (obstacle.stops(server)) return std::nullopt;
+      if (obstacle.stops(replica)) return std::nullopt;
     }
     offset += slice.bytes.size();
   }
@@ -181,7 +181,7 @@ void ChangeFeed::back_off(const ReplicaLink& link, ReplicationObstacle obstacle)
 void ChangeFeed::report_missing_data(ReplicaLink& link) {
   using Effect = ReplicationObstacle::Effect;
   for (const auto& [kind, obstacle] : link.take_obstacles_met()) {
-    const Effect effect = obstacle.effect_on(link.handshake().server);
+    const Effect effect = obstacle.effect_on(link.handshake());
     if (effect == Effect::kNone) continue;
     KnownReplica& replica = known(link);
     const bool certain = effect == Effect::kLacks;

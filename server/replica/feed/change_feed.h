@@ -89,7 +89,7 @@ class ChangeFeed {
 
   size_t bytes_max() const;
   std::string validate_full_sync(const ReplicaLink& link);
-  std::optional<uint64_t> resumable_offset(Args args, ReplicaHandshake::Server server) const;
+  std::optional<uint64_t> resumable_offset(Args args, const ReplicaHandshake& replica) const;
   void start(const NodeControl& node);
   void record_item(BatchNumber batch);
   void advance(bool current);

@@ -38,9 +38,9 @@ std::unexpected<ReplicationObstacle> unreadable_snapshot_error(std::string_view 
 
 }  // namespace
 
-bool needs_redis_88(const ReplicationObstacles& met, ReplicaHandshake::Server server) {
-  return std::ranges::any_of(met, [server](const auto& one) {
-    return one.second.effect_on(server) == ReplicationObstacle::Effect::kMayLack;
+bool needs_redis_88(const ReplicationObstacles& met, const ReplicaHandshake& replica) {
+  return std::ranges::any_of(met, [&replica](const auto& one) {
+    return one.second.effect_on(replica) == ReplicationObstacle::Effect::kMayLack;
   });
 }
 
@@ -115,12 +115,11 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   void write_header() {
     unsigned version = reader_.version();
-    if (!replica_.keys ||
-        (converts() && ReplicationObstacle::field_ttls("").stops(replica_.server))) {
+    if (!replica_.keys || (converts() && ReplicationObstacle::field_ttls("").stops(replica_))) {
       version = storage::rdb::kVersionWritten;
     } else if (replica_.server == Server::kValkey9) {
       version = storage::rdb::kVersionOfValkey;
-    } else if (needs_redis_88(met_, replica_.server)) {
+    } else if (needs_redis_88(met_, replica_)) {
       // An older Redis refuses this version, whereas it would exit at a type that it does not know.
       version = storage::rdb::kVersionWithNewerStreams;
     }
@@ -144,12 +143,16 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   Effect meet(const ReplicationObstacle& obstacle) {
     met_.try_emplace(obstacle.kind, obstacle);
-    return obstacle.effect_on(replica_.server);
+    return obstacle.effect_on(replica_);
   }
 
   Replacement converted_key() {
     const data::ValueRef& value = reader_.container();
     const std::string_view key = reader_.key();
+    if (auto obstacle = ReplicationObstacle::of_type(value.type(), key);
+        obstacle && !replica_.rdb_only && obstacle->stops(replica_)) {
+      return std::unexpected(*std::move(obstacle));
+    }
     storage::RdbBlock block;
     storage::RdbEncoder out(block);
     if (value.type() == data::Type::kStream) {
@@ -168,7 +171,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
       return std::move(block.bytes);
     }
     if (!storage::has_field_ttls(value)) return std::nullopt;
-    if (auto obstacle = ReplicationObstacle::field_ttls(key); obstacle.stops(replica_.server))
+    if (auto obstacle = ReplicationObstacle::field_ttls(key); obstacle.stops(replica_))
       return std::unexpected(std::move(obstacle));
     if (replica_.server != Server::kValkey9) return std::nullopt;
     out.database(reader_.database());

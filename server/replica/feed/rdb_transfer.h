@@ -26,7 +26,7 @@ namespace raftkv::server {
 
 // True if a replica gets a file with these contents in the format of Redis 8.8, although it may be
 // older. Whether it loads the file then tells its version.
-bool needs_redis_88(const ReplicationObstacles& met, ReplicaHandshake::Server server);
+bool needs_redis_88(const ReplicationObstacles& met, const ReplicaHandshake& replica);
 
 class RdbTransfer {
  public:

@@ -90,8 +90,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
     const auto piece = transfer_->take();
     if (!piece) return std::unexpected(piece.error());
     if (piece->empty()) break;
-    if (phase_ == Phase::kChecking)
-      tests_version_ = needs_redis_88(transfer_->met(), handshake().server);
+    if (phase_ == Phase::kChecking) tests_version_ = needs_redis_88(transfer_->met(), handshake());
     // Sends +FULLRESYNC only with the file's first bytes, because the replica forgets its old
     // offset at this reply.
     if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty()) {
@@ -113,7 +112,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_backlog(const Backlog
   while (offset_ < backlog.end() && output_room() != 0) {
     const Backlog::Slice slice = backlog.at(offset_);
     for (const auto& [kind, obstacle] : slice.obstacles) {
-      if (obstacle.stops(handshake().server)) return std::unexpected(obstacle);
+      if (obstacle.stops(handshake())) return std::unexpected(obstacle);
     }
     met_.insert(slice.obstacles.begin(), slice.obstacles.end());
     const std::string_view bytes = slice.bytes.substr(0, output_room());

@@ -6,8 +6,18 @@
 
 namespace raftkv::data {
 
-// The numbers are in digests, so they must not change.
-enum class Type : uint8_t { kString = 1, kList = 2, kSet = 3, kZset = 4, kHash = 5, kStream = 6 };
+// The numbers are in digests, so they must not change. A switch over them has no `default`, so that
+// the compiler names each place that a new type has to fill.
+enum class Type : uint8_t {
+  kString = 1,
+  kList = 2,
+  kSet = 3,
+  kZset = 4,
+  kHash = 5,
+  kStream = 6,
+  kJson = 7,
+  kBloom = 8,
+};
 
 struct TypeTraits {
   const char* name = nullptr;  // the reply of TYPE
@@ -20,6 +30,8 @@ struct TypeTraits {
   uint8_t small_trees = trees;
   // Whether an empty container keeps its key.
   bool may_be_empty = false;
+  // Whether Redis needs a module for it. Then `name` also identifies the type in RDB files.
+  bool of_module = false;
 };
 
 inline constexpr size_t kTreesMax = 2;
@@ -43,6 +55,8 @@ inline constexpr TypeTraits kTypeTraits[] = {
      .small_trees = 1},
     // One tree for the entries, one for everything else.
     {.name = "stream", .encoding = "stream", .trees = 2, .may_be_empty = true},
+    {.name = "ReJSON-RL", .encoding = "raw", .trees = 1, .of_module = true},
+    {.name = "MBbloom--", .encoding = "raw", .trees = 1, .of_module = true},
 };
 
 constexpr const TypeTraits& traits_of(Type type) {

@@ -1,31 +1,77 @@
 #include "storage/snapshot/rdb/codec.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "base/check.h"
 #include "base/parse_number.h"
+#include "storage/snapshot/rdb/module.h"
 #include "storage/snapshot/rdb/unsupported.h"
 
 namespace raftkv::storage {
 namespace {
 
-constexpr const TypeCodec* kCodecs[] = {&kHashCodec, &kListCodec, &kSetCodec, &kSortedSetCodec,
-                                        &kStreamCodec};
+const TypeCodec* codec_if_any(data::Type type) {
+  switch (type) {
+    case data::Type::kBloom:
+      return nullptr;
+    case data::Type::kHash:
+      return &kHashCodec;
+    case data::Type::kJson:
+      return nullptr;
+    case data::Type::kList:
+      return &kListCodec;
+    case data::Type::kSet:
+      return &kSetCodec;
+    case data::Type::kStream:
+      return &kStreamCodec;
+    case data::Type::kString:
+      return nullptr;
+    case data::Type::kZset:
+      return &kSortedSetCodec;
+  }
+  return nullptr;
+}
+
+// Null if no codec matches.
+template <typename Matches>
+const TypeCodec* find_codec(Matches matches) {
+  for (size_t type = 1; type < std::size(data::kTypeTraits); ++type) {
+    const TypeCodec* codec = codec_if_any(static_cast<data::Type>(type));
+    if (codec != nullptr && matches(*codec)) return codec;
+  }
+  return nullptr;
+}
+
+const TypeCodec* codec_for(uint8_t code) {
+  return find_codec(
+      [code](const TypeCodec& codec) { return std::ranges::count(codec.codes, code); });
+}
+
+bool decode_module_value(ValueInput& input, data::ValueRef& value) {
+  ModuleReader fields(input.bytes);
+  ModuleId id;
+  if (!fields.id(id)) return false;
+  const TypeCodec* codec =
+      find_codec([&](const TypeCodec& one) { return id.name == data::type_name(one.type); });
+  input.module_version = id.version;
+  if (codec == nullptr) {
+    input.unsupported = "of the module " + id.name;
+  } else if (std::ranges::count(codec->module_versions, id.version) == 0) {
+    input.unsupported = fmt::format("of the module {} in its format {}", id.name, id.version);
+  } else if (!codec->decode(input, value)) {
+    return false;
+  }
+  return input.unsupported.empty() ? fields.end() : fields.skip_rest();
+}
 
 }  // namespace
 
 const TypeCodec& codec_of(data::Type type) {
-  const auto* const found =
-      std::ranges::find_if(kCodecs, [&](const TypeCodec* codec) { return codec->type == type; });
-  RAFTKV_CHECK(found != std::end(kCodecs), "every type can be written");
-  return **found;
-}
-
-const TypeCodec* codec_for(uint8_t code) {
-  for (const TypeCodec* codec : kCodecs) {
-    if (std::ranges::find(codec->codes, code) != codec->codes.end()) return codec;
-  }
-  return nullptr;
+  const TypeCodec* codec = codec_if_any(type);
+  RAFTKV_CHECK(codec != nullptr, "every container can be written");
+  return *codec;
 }
 
 std::optional<uint8_t> known_type(uint8_t type, unsigned version) {
@@ -43,11 +89,13 @@ std::optional<uint8_t> known_type(uint8_t type, unsigned version) {
     case rdb::Dialect::kValkey:
       if (type > kSharedMax && type != kTypeHashOfValkey) return std::nullopt;
   }
-  const bool known = code == rdb::kTypeString || is_unsupported_type(code) || codec_for(code);
+  const bool known = code == rdb::kTypeString || code == kTypeModule || is_unsupported_type(code) ||
+                     codec_for(code);
   return known ? std::optional(code) : std::nullopt;
 }
 
 bool decode_value(ValueInput& input, data::ValueRef& value) {
+  if (input.code == kTypeModule) return decode_module_value(input, value);
   if (is_unsupported_type(input.code)) {
     return skip_unsupported_value(input.code, input.bytes, input.unsupported);
   }

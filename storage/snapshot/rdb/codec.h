@@ -38,6 +38,7 @@ struct ValueInput {
   const HashTemplates* templates = nullptr;  // null in a DUMP payload
   // The TTLs of KeyDB's EXPIREMEMBER may follow the value: see next_member_ttl().
   bool member_ttls_follow = false;
+  uint16_t module_version = 0;  // of the fields, if the type is a module's
   // Set by the decoder if the value is sound, but RaftKV can't hold all of it. The decoder still
   // reads to the value's end. The text completes "keys ...": "of the type array".
   std::string unsupported = {};
@@ -54,7 +55,11 @@ struct ValueInput {
 
 struct TypeCodec {
   data::Type type;
-  std::span<const uint8_t> codes;  // the RDB type bytes that decode() accepts
+  std::span<const uint8_t> codes = {};  // the RDB type bytes that decode() accepts
+  // For the type of a module, in place of `codes`: the versions that decode() accepts. It gets the
+  // input after the id, and stops before the end mark (module.h), or anywhere between two fields if
+  // it sets ValueInput::unsupported.
+  std::span<const uint16_t> module_versions = {};
   // Returns the RDB type byte of the encoding that encode() writes for `value`.
   uint8_t (*code)(const data::ValueRef& value);
   // Calls RdbEncoder::pause() periodically.
@@ -66,8 +71,6 @@ struct TypeCodec {
 
 // The codec of a container's type.
 const TypeCodec& codec_of(data::Type type);
-// The codec that can decode `code`, null if there is none.
-const TypeCodec* codec_for(uint8_t code);
 
 // The code for decode_value() of a type byte in a file or payload of this version; nothing if the
 // type is not known.

@@ -5,50 +5,10 @@
 #include <algorithm>
 
 #include "storage/snapshot/rdb/codec.h"
+#include "storage/snapshot/rdb/module.h"
 
 namespace raftkv::storage {
 namespace {
-
-// A module's name is packed into the 54 highest bits of its id, six for each character.
-std::string name_of_module(uint64_t id) {
-  constexpr std::string_view kCharacters =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  std::string name;
-  for (int shift = 58; shift >= 10; shift -= 6) name += kCharacters[id >> shift & 63];
-  return name;
-}
-
-// The fields of a module say how long they are, so that other readers can skip them.
-bool skip_module_fields(RdbInput& in) {
-  constexpr const char* kWhat = "the data of a module";
-  while (true) {
-    const uint64_t at = in.offset();
-    uint64_t kind = 0;
-    uint64_t ignored = 0;
-    if (!in.length(kind, kWhat)) return false;
-    bool read = false;
-    switch (kind) {
-      case 0:
-        return true;
-      case 1:  // signed
-      case 2:  // unsigned
-        read = in.length(ignored, kWhat);
-        break;
-      case 3:  // float
-        read = in.integer(ignored, 4, kWhat);
-        break;
-      case 4:  // double
-        read = in.integer(ignored, 8, kWhat);
-        break;
-      case 5:
-        read = in.skip_string(kWhat);
-        break;
-      default:
-        return in.fail(at, fmt::format("the data of a module has no field of kind {}", kind));
-    }
-    if (!read) return false;
-  }
-}
 
 bool skip_array_element(RdbInput& in) {
   constexpr const char* kWhat = "an element of an array";
@@ -114,7 +74,6 @@ struct UnsupportedType {
   bool (*skip)(RdbInput& in);
 };
 
-constexpr uint8_t kTypeModule = 7;
 constexpr UnsupportedType kUnsupportedTypes[] = {
     {28, "array", skip_array},
     // Dragonfly's
@@ -145,10 +104,11 @@ const UnsupportedType* find_unsupported_type(uint8_t code) {
 }  // namespace
 
 bool skip_module_data(RdbInput& in, std::string& module_name) {
-  uint64_t id = 0;
-  if (!in.length(id, "the id of a module")) return false;
-  module_name = name_of_module(id);
-  return skip_module_fields(in);
+  ModuleReader fields(in);
+  ModuleId id;
+  if (!fields.id(id)) return false;
+  module_name = id.name;
+  return fields.skip_rest();
 }
 
 bool skip_key_metadata(RdbInput& in) {
@@ -156,24 +116,19 @@ bool skip_key_metadata(RdbInput& in) {
   uint64_t left = 0;
   if (!in.length(left, kWhat)) return false;
   for (uint64_t name = 0; left != 0; --left) {
-    if (!in.integer(name, 4, kWhat) || !skip_module_fields(in)) return false;
+    if (!in.integer(name, 4, kWhat) || !ModuleReader(in).skip_rest()) return false;
   }
   return true;
 }
 
 bool is_unsupported_type(uint8_t code) {
-  return code == kTypeModule || find_unsupported_type(code) != nullptr;
+  return find_unsupported_type(code) != nullptr;
 }
 
 bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what) {
-  if (const UnsupportedType* type = find_unsupported_type(code)) {
-    what = fmt::format("of the type {}", type->name);
-    return type->skip(in);
-  }
-  std::string name;
-  if (!skip_module_data(in, name)) return false;
-  what = "of the module " + name;
-  return true;
+  const UnsupportedType& type = *find_unsupported_type(code);
+  what = fmt::format("of the type {}", type.name);
+  return type.skip(in);
 }
 
 }  // namespace raftkv::storage

@@ -14,7 +14,7 @@ bool is_unsupported_type(uint8_t code);
 // Skips a value of such a type, and sets `what` (see ValueInput::unsupported).
 [[nodiscard]] bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what);
 
-// Skips a module's value, or its auxiliary data, and sets `module_name`.
+// Skips the data of a module that belongs to no key, and sets `module_name`.
 [[nodiscard]] bool skip_module_data(RdbInput& in, std::string& module_name);
 // Skips the metadata that modules have attached to the next key.
 [[nodiscard]] bool skip_key_metadata(RdbInput& in);

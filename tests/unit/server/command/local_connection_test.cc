@@ -70,10 +70,12 @@ TEST(Auth, WantsThePasswordIfThereIsOne) {
 
 TEST(Hello, SwitchesTheProtocolAndAnswersInTheNewOne) {
   LocalWorld world;
-  EXPECT_EQ(world.run({"HELLO", "3"}),
+  const std::string hello = world.run({"HELLO", "3"});
+  EXPECT_EQ(hello,
             "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n"
             "$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:7\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
-            "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n");
+            "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n" +
+                world.run({"MODULE", "LIST"}));
   EXPECT_EQ(world.client.protocol, resp::Protocol::kResp3);
   EXPECT_TRUE(world.run({"HELLO"}).starts_with("%7\r\n"));  // keeps the protocol
   EXPECT_TRUE(world.run({"HELLO", "2"}).starts_with("*14\r\n"));

@@ -39,7 +39,7 @@ ParsedInfo parse(const std::string& text) {
     const size_t colon = line.find(':');
     EXPECT_NE(colon, std::string::npos) << line;
     const bool fresh = info.fields.emplace(line.substr(0, colon), line.substr(colon + 1)).second;
-    EXPECT_TRUE(fresh) << "twice: " << line;
+    EXPECT_TRUE(fresh || line.starts_with("module:")) << "twice: " << line;
   }
   return info;
 }
@@ -53,12 +53,12 @@ TEST(Info, HasTheSectionsThatToolsLookFor) {
   LocalWorld world;
   EXPECT_THAT(info_of(world).titles,
               ElementsAre("Server", "Clients", "Memory", "Persistence", "Stats", "Replication",
-                          "CPU", "Errorstats", "Cluster", "Keyspace", "Raft"));
+                          "CPU", "Modules", "Errorstats", "Cluster", "Keyspace", "Raft"));
   for (const char* all : {"all", "everything", "ALL"}) {
-    EXPECT_THAT(
-        info_of(world, {all}).titles,
-        ElementsAre("Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU",
-                    "Commandstats", "Errorstats", "Latencystats", "Cluster", "Keyspace", "Raft"));
+    EXPECT_THAT(info_of(world, {all}).titles,
+                ElementsAre("Server", "Clients", "Memory", "Persistence", "Stats", "Replication",
+                            "CPU", "Modules", "Commandstats", "Errorstats", "Latencystats",
+                            "Cluster", "Keyspace", "Raft"));
   }
 }
 

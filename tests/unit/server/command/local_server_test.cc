@@ -128,7 +128,6 @@ TEST(Introspection, SaysThatWhatIsNotKeptIsEmpty) {
       world.run({"SLOWLOG", "get", "1", "2"}),
       "-ERR unknown subcommand or wrong number of arguments for 'get'. Try SLOWLOG HELP.\r\n");
   EXPECT_EQ(world.run({"SLOWLOG", "RESET"}), "+OK\r\n");
-  EXPECT_EQ(world.run({"MODULE", "LIST"}), "*0\r\n");
 }
 
 TEST(MemoryUsage, IsWhatTheKeyspaceSays) {
@@ -153,7 +152,7 @@ TEST(Acl, BeginsWithOneUser) {
 
 TEST(AclCat, ListsCategoriesAndTheirCommands) {
   LocalWorld world;
-  EXPECT_TRUE(world.run({"ACL", "CAT"}).starts_with("*21\r\n"));
+  EXPECT_TRUE(world.run({"ACL", "CAT"}).starts_with("*23\r\n"));
   const std::string connection = world.run({"ACL", "CAT", "CONNECTION"});
   EXPECT_NE(connection.find("$4\r\nping\r\n"), std::string::npos);
   EXPECT_NE(connection.find("$11\r\nclient|list\r\n"), std::string::npos);
