@@ -3,7 +3,7 @@ raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp 
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
 # operation, which rounds once where two would round twice.
 set_source_files_properties(
-  command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
+  command/geo/area.cc command/geo/cell.cc command/args/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
 # GCC vectorizes these loops only at -O3.

@@ -24,6 +24,7 @@ FAR_S = 4102444800
 LIBRARY = "#!lua name=library\nredis.register_function('f', function() return 1 end)"
 # Values for arguments whose names match. With other values few commands would be accepted.
 BY_NAME = {
+    "error(_rate)?": [0.01, 0.3, 1e-9],
     "seconds": [100_000, 200_000, 300_000, 0],
     "milliseconds|ttl": [10**8, 2 * 10**8, 3 * 10**8, 1, 20],
     "unix-time-seconds": [FAR_S, FAR_S + 1, FAR_S + 2, 1],
@@ -76,7 +77,7 @@ class Writes:
         for name, _, flags, *_ in rows + [subcommand for row in rows for subcommand in row[9]]:
             if "write" in flags or name == b"pfcount":
                 docs = as_dict(server.call("COMMAND", "DOCS", name)[1])
-                self.commands[name.decode()] = (docs["group"].decode(), read_arguments(docs), "blocking" in flags)
+                self.commands[name.decode()] = (docs.get("module", docs["group"]).decode(), read_arguments(docs), "blocking" in flags)
         self.names = sorted(self.commands)
         self.by_name = {}
         self.prefix = ""

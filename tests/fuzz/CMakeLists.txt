@@ -57,10 +57,15 @@ raftkv_fuzz_sources(fuzzed_values base/*.cc storage/data/*.cc storage/data/*/*.c
   storage/snapshot/format/*.cc storage/snapshot/rdb/*.cc)
 target_link_libraries(fuzzed_values PUBLIC PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree)
 
+raftkv_fuzz_target(fuzz_bloom resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
+  server/command/bloom/*.cc server/command/core/keys.cc server/command/core/local_text.cc)
+target_link_libraries(fuzz_bloom PRIVATE fuzzed_values)
+
 raftkv_fuzz_target(fuzz_rdb)
 target_link_libraries(fuzz_rdb PRIVATE fuzzed_values)
 
 raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
+  server/command/bloom/*.cc
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
   server/command/core/keys.cc server/command/core/local_text.cc)

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/memory_ceiling.h"
 #include "server/command/core/families.h"
 #include "server/command/core/local_text.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
@@ -39,6 +40,11 @@ struct Family {
 const std::string kLong(70, 'm');
 
 const std::map<Type, Family> kFamilies = {
+    {Type::kBloom,
+     {server::bloom::commands(),
+      {"BF.INSERT k CAPACITY 1 ITEMS a b"},
+      {"BF.ADD k c", "BF.MEXISTS k a z", "BF.INFO k", "BF.CARD k", "BF.SCANDUMP k 0",
+       "BF.SCANDUMP k 2", "BF.LOADCHUNK k 4 abc"}}},
     {Type::kString,
      {server::hyperloglog::commands(),
       {"PFADD k a b c"},
@@ -252,9 +258,13 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Dataset dataset;
   dataset.set(std::move(*value));
   check_copies(dataset);
-  for (const uint8_t choice : std::span(data, kSteps)) {
-    dataset.run(family.uses[choice % family.uses.size()]);
-  }
-  check_copies(dataset);
+  // One more item may let a Bloom filter grow by hundreds of megabytes, which would only take time.
+  MemoryCeiling ceiling(size_t{4} << 20);
+  (void)ceiling.guard([&] {
+    for (const uint8_t choice : std::span(data, kSteps)) {
+      dataset.run(family.uses[choice % family.uses.size()]);
+    }
+    check_copies(dataset);
+  });
   return 0;
 }

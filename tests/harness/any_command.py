@@ -41,6 +41,8 @@ SCRIPTS = [
 ]
 # Values for arguments with these names. Other words would only reach the check of the syntax.
 BY_NAME = {
+    "error_rate": ["0.01", "0.5", "1e-300"],
+    "error": ["0.01", "0.5", "1e-300"],
     "operation": ["AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"],
     "numids": ["1", "1", "2"],
     "encoding": ["u1", "i5", "u8", "i64", "u63"],
@@ -119,7 +121,7 @@ def _commands_of(name, document, flags):
             yield from _commands_of(inner, _pairs(inner_document), flags)
         return
     arguments = [_pairs(argument) for argument in document.get("arguments", [])]
-    yield Command(name.split("|"), document["group"], arguments, flags[name])
+    yield Command(name.split("|"), document.get("module", document["group"]), arguments, flags[name])
 
 
 class Calls:
@@ -144,7 +146,7 @@ class Calls:
         return self.of(command)
 
     def of(self, command):
-        self.group = command.group if command.group in GROUPS_OF_KEYS else "string"
+        self.group = command.group if command.group in GROUPS_OF_KEYS or "module" in command.flags else "string"
         words = list(command.words)
         if command.words == ["raft.once"]:
             self.sequence += self.random.choice((0, 1, 1, 1, 2))

@@ -17,6 +17,7 @@ std::vector<std::unique_ptr<Workload>> Applications::workloads_of(uint64_t clien
     workloads.push_back(std::make_unique<Consumer>(queue_));
     return workloads;
   }
+  if (client == 0) workloads.push_back(std::make_unique<BloomFilter>(bloom_));
   workloads.push_back(std::make_unique<Containers>(containers_));
   workloads.push_back(std::make_unique<Producer>(queue_));
   workloads.push_back(std::make_unique<Publisher>(messages_));
@@ -41,6 +42,7 @@ std::string Applications::after_turn(SimNode& node) {
 
 std::string Applications::check_final(SimNode& node) {
   const FinalRead read = [&node](const Words& args) { return node.read(args); };
+  if (std::string wrong = bloom_.check_final(read); !wrong.empty()) return wrong;
   for (ContainerHistory& container : containers_) {
     const Step step = container.read();
     if (std::string wrong = step.replied(read(step.args)); !wrong.empty()) return wrong;

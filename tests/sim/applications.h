@@ -1,5 +1,5 @@
-// The load of a world of applications: containers, a queue, published messages and extreme
-// arguments.
+// The load of a world of applications: a Bloom filter, containers, a queue, published messages and
+// extreme arguments.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/sim/bloom_filter.h"
 #include "tests/sim/containers.h"
 #include "tests/sim/messages.h"
 #include "tests/sim/profile.h"
@@ -32,6 +33,7 @@ class Applications {
 
  private:
   const size_t writers_;
+  BloomHistory bloom_;
   std::vector<ContainerHistory> containers_;
   QueueHistory queue_;
   MessageHistory messages_;

@@ -10,6 +10,9 @@ namespace {
 
 // Each # stands for an extreme number.
 constexpr const char* kExtremeCommands[] = {
+    "BF.RESERVE x:bloom 0.1 # EXPANSION #",
+    "BF.ADD x:bloom #",
+    "BF.LOADCHUNK x:bloom # v",
     "SET x:mortal v PX #",
     "SET x:mortal v EX #",
     "SET x:mortal v PXAT #",

@@ -82,6 +82,11 @@ inline constexpr std::string_view kCallsOfAllCommands =
     "GEOSEARCH geo FROMMEMBER 1 BYBOX 900 900 km, GEOSEARCHSTORE zset geo FROMMEMBER 1 BYRADIUS "
     "900 km, "
 
+    "BF.ADD bloom a, BF.ADD new a, BF.CARD bloom, BF.EXISTS bloom 1, BF.INFO bloom, "
+    "BF.INSERT new CAPACITY 1 ITEMS a b LONG, BF.LOADCHUNK bloom 4 abc, BF.MADD bloom 1 a b c, "
+    "BF.MEXISTS bloom 1 z, BF.RESERVE new 0.001 2000, BF.SCANDUMP bloom 0, BF.SCANDUMP bloom 1, "
+    "BF.DEBUG bloom, COPY bloom new, DUMP bloom, RESTORE new 0 DUMP:bloom, "
+
     "BITCOUNT str, BITFIELD str SET u8 0 7 INCRBY u8 4 9 SET u8 800000 1, BITFIELD_RO str GET u8 "
     "0, "
     "BITOP XOR str str int, BITOP NOT str new, BITPOS str 1, GETBIT str 1, SETBIT str 0 1, "
@@ -101,6 +106,7 @@ inline constexpr std::string_view kCallsOfAllCommands =
     "SET due x NX, SADD due a, APPEND due x, LPOP due";
 
 inline constexpr std::string_view kCallsWithoutEffect =
+    "BF.ADD bloom 1, BF.MADD bloom 1 2, BF.INSERT new NOCREATE ITEMS a, BF.RESERVE bloom 0.1 9, "
     "SADD set 1, SREM set absent, SREM new a, SMOVE set set2 absent, ZADD zset 1 1, "
     "ZADD new XX 1 a, ZADD zset GT 0 1, ZREM zset absent, ZREMRANGEBYSCORE zset -9 -8, "
     "HDEL hash absent, HSETNX hash 1 x, HINCRBY hash 1 x, SET str x NX, SETNX str x, MSETNX str x, "
@@ -134,6 +140,7 @@ inline std::vector<std::string> calls_that_create_keys(int size, std::string_vie
                                            {"PFADD", "hll", numbers}}) {
     if (calls.contains(key)) all.push_back(fmt::format("{} {}", command, key) + rest);
   }
+  if (calls.contains("bloom")) all.push_back("BF.INSERT bloom CAPACITY 4 ITEMS" + numbers);
   if (calls.contains("stream")) {
     for (int i = 1; i <= size; ++i) all.push_back(fmt::format("XADD stream {}-1 a b", i));
     all.emplace_back("XGROUP CREATE stream g 0");

@@ -55,6 +55,7 @@ std::span<const BenchType> bench_types() {
        {"GEOSEARCH", "$key", "FROMLONLAT", "$position", "0", "BYRADIUS", "50", "km", "COUNT",
         "10"}},
       {"bitmap", "bench:bitmap:", {"SETBIT", "$key", "$bit", "1"}, {"GETBIT", "$key", "$bit"}},
+      {"bloom", "bench:bloom:", {"BF.ADD", "$key", "$member"}, {"BF.EXISTS", "$key", "$member"}},
       {"hyperloglog", "bench:hyperloglog:", {"PFADD", "$key", "$member"}, {"PFCOUNT", "$key"}},
   };
   return kTypes;

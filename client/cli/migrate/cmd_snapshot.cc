@@ -145,6 +145,12 @@ class ExportCommand : public SnapshotCommandBase {
   }
 
   void name_needed_server(const ExportOutcome& outcome, const Console& console) const {
+    for (const KeyList* keys : {&outcome.documents, &outcome.bloom_filters}) {
+      if (keys->count == 0) continue;
+      console.err(fmt::format(
+          "The file has {}. Besides RaftKV only a server with the module for that type loads it.\n",
+          keys->text()));
+    }
     const bool valkey = format_ == "valkey";
     if (outcome.newer_streams.count != 0) {
       const std::string streams = outcome.newer_streams.text();

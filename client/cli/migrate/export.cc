@@ -116,6 +116,8 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
     if (*item != storage::RdbReader::Item::kKey) continue;
     ++outcome.keys;
     if (reader.type() == data::Type::kStream) record_stream(reader, outcome);
+    if (reader.type() == data::Type::kJson) outcome.documents.add(reader.key());
+    if (reader.type() == data::Type::kBloom) outcome.bloom_filters.add(reader.key());
   }
   outcome.bytes = reader.offset();
   outcome.needs_newer_server = reader.version() > storage::rdb::kVersionWritten;
@@ -240,12 +242,12 @@ class Download {
 
 }  // namespace
 
-void StreamKeyList::add(std::string_view key) {
+void KeyList::add(std::string_view key) {
   if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + storage::printable_key(key);
 }
 
-std::string StreamKeyList::text() const {
-  return fmt::format("{} stream{} ({}{})", count, count == 1 ? "" : "s", names,
+std::string KeyList::text() const {
+  return fmt::format("{} {}{} ({}{})", count, noun, count == 1 ? "" : "s", names,
                      count > kNamesMax ? ", ..." : "");
 }
 
@@ -275,6 +277,12 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
   }
   if (auto verified = verify(file.temp_path(), outcome); !verified)
     return Failure(verified.error());
+  if (plan.for_valkey && outcome.bloom_filters.count != 0) {
+    return Failure(fmt::format(
+        "Valkey can't load {}: its module has other filters. Delete them and export again, or "
+        "export for Redis",
+        outcome.bloom_filters.text()));
+  }
   if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
     if (auto converted = convert_for_valkey(file, outcome); !converted)
       return Failure(converted.error());

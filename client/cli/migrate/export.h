@@ -22,23 +22,26 @@ struct ExportPlan {
   std::chrono::milliseconds stall_timeout{10'000};
 };
 
-struct StreamKeyList {
+struct KeyList {
   static constexpr uint64_t kNamesMax = 10;
   void add(std::string_view key);
   std::string text() const;  // "2 streams ('a', 'b')"
 
+  std::string_view noun;
   uint64_t count = 0;
-  std::string names;
+  std::string names{};
 };
 
 struct ExportOutcome {
   TakenSnapshot snapshot;
   uint64_t keys = 0;
-  uint64_t bytes = 0;                // of the file
-  bool needs_newer_server = false;   // Redis 7.0 can't load it
-  StreamKeyList newer_streams;       // with state that only Redis 8 has
-  StreamKeyList released_streams;    // see storage::has_released_entries()
-  StreamKeyList unportable_streams;  // see storage::has_unportable_text()
+  uint64_t bytes = 0;                    // of the file
+  bool needs_newer_server = false;       // Redis 7.0 can't load it
+  KeyList newer_streams{"stream"};       // with state that only Redis 8 has
+  KeyList released_streams{"stream"};    // see storage::has_released_entries()
+  KeyList unportable_streams{"stream"};  // see storage::has_unportable_text()
+  KeyList documents{"JSON document"};
+  KeyList bloom_filters{"Bloom filter"};
 };
 
 struct ExportProgress {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "storage/data/container.h"
+#include "storage/data/type/bloom.h"
 #include "storage/data/type/hash.h"
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
@@ -56,6 +57,17 @@ void emit_keys_of(data::Cursor at, std::string_view command, std::string_view ke
   ElementBatcher elements(command, key, emit);
   for (; at; at.next()) elements.add({at.key()});
   elements.finish();
+}
+
+void emit_bloom(const data::Bloom& bloom, std::string_view key, const Emit& emit) {
+  const data::Bloom::Header header = bloom.header();
+  emit({{"BF.LOADCHUNK", key, "1", header.serialize()}});
+  for (uint64_t offset = 0; offset < header.bytes();) {
+    const std::string chunk = bloom.read(offset, std::min(header.bytes_from(offset), kSliceBytes));
+    offset += chunk.size();
+    if (chunk.find_first_not_of('\0') == std::string::npos) continue;
+    emit({{"BF.LOADCHUNK", key, std::to_string(offset + 1), chunk}});
+  }
 }
 
 void emit_hash(const data::Hash& hash, std::string_view key, const Emit& emit) {
@@ -113,7 +125,7 @@ void emit_container_slices(const data::ValueRef& value, std::string_view key, co
   emit({{"DEL", key}});
   switch (value.type()) {
     case data::Type::kBloom:
-      return emit({{"RESTORE", key, "0", storage::dump_value(value).str()}});
+      return emit_bloom(view_of<data::Bloom>(value), key, emit);
     case data::Type::kList:
       return emit_keys_of(view_of<data::List>(value).at(0), "RPUSH", key, emit);
     case data::Type::kSet:

@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "storage/data/container.h"
+#include "storage/data/type/bloom.h"
 #include "storage/data/type/hash.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
@@ -37,6 +38,17 @@ bool same_records(const data::ValueRef& a, const data::ValueRef& b) {
   return same_sequence(
       a.trees()[0].first(), b.trees()[0].first(),
       [](const auto& x, const auto& y) { return x.key() == y.key() && x.value() == y.value(); });
+}
+
+// Leaves out the bits per item. They decide no answer, and their last bit depends on the C library.
+bool same_bloom(const data::ValueRef& a, const data::ValueRef& b) {
+  const auto content = [](const data::ValueRef& value) {
+    const auto bloom = data::view_of<data::Bloom>(value);
+    data::Bloom::Header header = bloom.header();
+    for (data::Bloom::Filter& filter : header.filters) filter.bits_per_item = 0;
+    return header.serialize() + bloom.read(0, header.bytes());
+  };
+  return content(a) == content(b);
 }
 
 bool same_set(const data::Set& a, const data::Set& b) {
@@ -121,8 +133,9 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
     case data::Type::kStream:
       return same_stream(view_of<data::Stream>(a), view_of<data::Stream>(b));
     case data::Type::kJson:
-    case data::Type::kBloom:
       return same_records(a, b);
+    case data::Type::kBloom:
+      return same_bloom(a, b);
   }
   return false;
 }

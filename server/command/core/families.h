@@ -9,6 +9,9 @@ namespace raftkv::server {
 namespace bitmap {
 std::span<const CommandSpec> commands();
 }
+namespace bloom {
+std::span<const CommandSpec> commands();
+}
 namespace geo {
 std::span<const CommandSpec> commands();
 }

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <utility>
 
-#include "server/command/geo/portable_math.h"
+#include "server/command/args/portable_math.h"
 
 // Compiled with -ffp-contract=off: the results decide what is stored, so they must be the same on
 // all machines.

@@ -7,6 +7,8 @@
 #include <cstring>
 #include <span>
 
+#include "base/murmur_hash.h"
+
 namespace raftkv::server::hyperloglog {
 namespace {
 
@@ -129,31 +131,6 @@ void append_run(std::string& runs, uint8_t value, size_t length) {
   }
 }
 
-uint64_t word_at(std::string_view bytes) {
-  uint64_t word = 0;
-  for (size_t i = 0; i < std::min<size_t>(bytes.size(), 8); ++i) {
-    word |= uint64_t{byte_at(bytes, i)} << 8 * i;
-  }
-  return word;
-}
-
-// MurmurHash64A, with the seed that Redis gives it.
-uint64_t hash_of(std::string_view element) {
-  constexpr uint64_t kFactor = 0xC6A4A7935BD1E995;
-  constexpr uint64_t kSeed = 0xADC83B19;
-  constexpr int kShift = 47;
-  uint64_t hash = kSeed ^ element.size() * kFactor;
-  for (; element.size() >= 8; element.remove_prefix(8)) {
-    uint64_t word = word_at(element) * kFactor;
-    word ^= word >> kShift;
-    hash = (hash ^ word * kFactor) * kFactor;
-  }
-  if (!element.empty()) hash = (hash ^ word_at(element)) * kFactor;
-  hash ^= hash >> kShift;
-  hash *= kFactor;
-  return hash ^ hash >> kShift;
-}
-
 }  // namespace
 
 bool is_sketch(std::string_view bytes) {
@@ -167,7 +144,7 @@ bool is_dense(std::string_view bytes) {
 }
 
 std::optional<uint64_t> cached_count(std::string_view bytes) {
-  const uint64_t count = word_at(bytes.substr(kCachedCountOffset));
+  const uint64_t count = load_fixed<uint64_t>(bytes.data() + kCachedCountOffset);
   return count >> 63 ? std::nullopt : std::optional(count);
 }
 
@@ -223,7 +200,8 @@ std::string runs_text(std::string_view bytes) {
 
 RegisterUpdate register_update_of(std::string_view element) {
   constexpr int kIndexBits = std::countr_zero(kRegisters);
-  const uint64_t hash = hash_of(element);
+  constexpr uint64_t kSeedOfRedis = 0xADC83B19;
+  const uint64_t hash = murmur_hash(element, kSeedOfRedis);
   // Counts the trailing zeros of the hash without its index bits. A sentinel bit bounds the count.
   const uint64_t rest = hash >> kIndexBits | uint64_t{1} << (64 - kIndexBits);
   return {hash % kRegisters, static_cast<uint8_t>(std::countr_zero(rest) + 1)};

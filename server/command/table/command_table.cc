@@ -191,6 +191,7 @@ CommandTable::CommandTable() {
   impl->add(sorted_set::commands());
   impl->add(stream::commands());
   impl->add(bitmap::commands());
+  impl->add(bloom::commands());
   impl->add(hyperloglog::commands());
   impl->add(geo::commands());
   impl->add(sort::commands());

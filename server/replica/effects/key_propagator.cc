@@ -4,6 +4,7 @@
 #include <map>
 
 #include "server/command/stream/ids.h"
+#include "storage/data/type/bloom.h"
 #include "storage/data/type/hash.h"
 #include "storage/data/type/score.h"
 #include "storage/data/type/set.h"
@@ -26,6 +27,17 @@ std::string redis70_dump_payload(const data::ValueRef& value, data::TimeMs unix_
   block.bytes.erase(1, 1);  // the empty key after the type
   storage::append_footer(block.bytes);
   return std::move(block.bytes);
+}
+
+// The header of a Bloom filter as it was before its first item. Unlike BF.RESERVE, it leaves
+// nothing to the replica's settings.
+std::string empty_bloom_header(const data::Entry* entry) {
+  data::Bloom::Header header = data::view_of<data::Bloom>(entry).header();
+  header.filters.resize(1);
+  header.filters[0].items = 0;
+  header.chain.filters = 1;
+  header.chain.items = 0;
+  return header.serialize();
 }
 
 }  // namespace
@@ -117,7 +129,8 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
   const Words elements(edited.elements.begin(), edited.elements.end());
   switch (data::type_of(*entry_)) {
     case data::Type::kBloom:
-      return send_value();
+      if (edited.created) send({"BF.LOADCHUNK", key_, "1", empty_bloom_header(entry_)});
+      return send_each("BF.MADD", elements);
     case data::Type::kHash:
       return send_fields(elements);
     case data::Type::kSet:

@@ -15,7 +15,7 @@ namespace {
 const TypeCodec* codec_if_any(data::Type type) {
   switch (type) {
     case data::Type::kBloom:
-      return nullptr;
+      return &kBloomCodec;
     case data::Type::kHash:
       return &kHashCodec;
     case data::Type::kJson:

@@ -101,6 +101,7 @@ bool has_field_ttls(const data::ValueRef& value);
 void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out);
 
+extern const TypeCodec kBloomCodec;
 extern const TypeCodec kHashCodec;
 extern const TypeCodec kListCodec;
 extern const TypeCodec kSetCodec;

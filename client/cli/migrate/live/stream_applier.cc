@@ -72,6 +72,22 @@ bool has_other_hll_limit(RedisSource& server) {
   return setting && setting->elements.size() == 2 && setting->elements[1].text != "3000";
 }
 
+// True if the server may give a new Bloom filter another size than RaftKV. Before Redis 8, these
+// settings are arguments of the module.
+bool has_other_bloom_defaults(RedisSource& server) {
+  for (const auto& [name, usual] : {std::pair("bf-error-rate", "0.01"),
+                                    {"bf-initial-size", "100"},
+                                    {"bf-expansion-factor", "2"}}) {
+    const auto setting = server.call({"CONFIG", "GET", name});
+    if (setting && setting->elements.size() == 2 && setting->elements[1].text != usual) return true;
+  }
+  const auto modules = server.call({"MODULE", "LIST"});
+  return modules && std::ranges::any_of(modules->elements, [](const Reply& module) {
+           const std::vector<Reply>& fields = module.elements;  // name, ver, path, args
+           return fields.size() >= 8 && fields[1].text == "bf" && !fields[7].elements.empty();
+         });
+}
+
 // The database that MOVE or COPY writes to, if it names one.
 std::optional<uint32_t> destination_database(std::string_view name, const Arguments& words) {
   if (is_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
@@ -109,6 +125,7 @@ StreamApplier::StreamApplier(Migration& migration, Shard& shard, bool of_several
       shard_name_(shard.name()),
       is_one_of_several_shards_(of_several),
       has_other_hll_limit_(has_other_hll_limit(shard.server)),
+      has_other_bloom_defaults_(has_other_bloom_defaults(shard.server)),
       source_(shard.server.options()),
       last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
   // The source has accepted these writes, under limits of its own.
@@ -151,6 +168,8 @@ void StreamApplier::add_write(Arguments words) {
   write.by_value = result_may_differ(words) || write.database >= limits.databases ||
                    write.end_offset - begin > std::min(kAtomicBytesMax, limits.entry_bytes / 4);
   write.by_value |= has_other_hll_limit_ && is_any_of(name, {"PFADD", "PFMERGE"});
+  write.by_value |= has_other_bloom_defaults_ &&
+                    is_any_of(name, {"BF.ADD", "BF.MADD", "BF.INSERT", "BF.RESERVE"});
   if (has_unreplicated_effects(words)) {
     migration_.reporter().warn(
         "the source gets BITFIELD with OVERFLOW FAIL. If all operations of a call fail, the source "

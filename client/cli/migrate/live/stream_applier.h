@@ -64,6 +64,7 @@ class StreamApplier {
   const std::string shard_name_;
   const bool is_one_of_several_shards_;
   const bool has_other_hll_limit_;
+  const bool has_other_bloom_defaults_;
   KeyReader source_;
   std::string unsupported_command_;
 

@@ -30,6 +30,8 @@ inline std::string read_reply(std::string_view& bytes) {
     case ':':
     case ',':
       return text;
+    case '#':
+      return text == "t" ? "true" : "false";
     case '-':
       return "-" + text;
     case '_':

@@ -1,5 +1,5 @@
+#include "server/command/args/portable_math.h"
 #include "server/command/geo/area.h"
-#include "server/command/geo/portable_math.h"
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {
@@ -20,8 +20,8 @@ TEST(PortableMath, HasTheseBitsOnEveryMachine) {
                  {2.5, 0x1.326af0dcfcab1p-1, -0x1.9a2f7ef858b7dp-1},
                  {-3.1, -0x1.54a0f8298102ep-5, -0x1.ff8ea4756a624p-1}};
   for (const auto& [angle, sine, cosine] : kAngles) {
-    EXPECT_EQ(geo::sine(angle), sine) << angle;
-    EXPECT_EQ(geo::cosine(angle), cosine) << angle;
+    EXPECT_EQ(server::sine(angle), sine) << angle;
+    EXPECT_EQ(server::cosine(angle), cosine) << angle;
   }
   constexpr struct {
     double sine;
@@ -34,7 +34,7 @@ TEST(PortableMath, HasTheseBitsOnEveryMachine) {
                 {0.9, 0x1.1ea93705fa172p+0},
                 {0.999999, 0x1.91c306b2c13adp+0},
                 {1, 0x1.921fb54442d18p+0}};
-  for (const auto& [sine, angle] : kSines) EXPECT_EQ(geo::arcsine(sine), angle) << sine;
+  for (const auto& [sine, angle] : kSines) EXPECT_EQ(server::arcsine(sine), angle) << sine;
 }
 
 TEST(PortableMath, AgreesWithTheLibraryToTheLastBitButOne) {
@@ -46,10 +46,10 @@ TEST(PortableMath, AgreesWithTheLibraryToTheLastBitButOne) {
   };
   for (int i = 0; i < 100'000; ++i) {
     const double angle = angles(random);
-    expect_near(geo::sine(angle), std::sin(angle));
-    expect_near(geo::cosine(angle), std::cos(angle));
+    expect_near(server::sine(angle), std::sin(angle));
+    expect_near(server::cosine(angle), std::cos(angle));
     const double sine = sines(random);
-    expect_near(geo::arcsine(sine), std::asin(sine));
+    expect_near(server::arcsine(sine), std::asin(sine));
   }
 }
 
@@ -64,7 +64,7 @@ TEST(Geosearchstore, StoresTheseDistancesOnEveryMachine) {
 TEST(PortableMath, TheArctangentIsNearThatOfTheLibraryInEachQuadrant) {
   for (const double y : {-3.0, -1e-9, 0.0, 0.4, 1.0}) {
     for (const double x : {-2.0, -1.0, 0.0, 1e-7, 0.5}) {
-      EXPECT_NEAR(geo::arctangent(y, x), std::atan2(y, x), 1e-15) << y << " " << x;
+      EXPECT_NEAR(server::arctangent(y, x), std::atan2(y, x), 1e-15) << y << " " << x;
     }
   }
 }

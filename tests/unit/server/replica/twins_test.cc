@@ -120,6 +120,10 @@ class CallWriter {
   // The possible words for an argument that accepts only a few, by the argument's name.
   std::string_view known_word(std::string_view name) {
     static const std::map<std::string_view, std::vector<std::string_view>> kWords = {
+        {"error_rate", {"0.01", "0.3", "1e-300", "5e-324"}},
+        {"error", {"0.01", "0.3", "1e-300"}},
+        {"iterator", {"1", "2", "3", "9", "600"}},
+        {"data", {"a", "bc", "\xff\xff\xff\xff\xff\xff\xff\xff"}},
         {"operation", {"AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"}},
         {"pid", {"p", "q"}},
         {"iid", {"1", "2", "3"}},

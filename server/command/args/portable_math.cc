@@ -1,11 +1,11 @@
-#include "server/command/geo/portable_math.h"
+#include "server/command/args/portable_math.h"
 
 #include <algorithm>
 #include <cmath>
 
 // Compiled with -ffp-contract=off: fused multiply-add would change the rounding on some machines.
 
-namespace raftkv::server::geo {
+namespace raftkv::server {
 namespace {
 
 // A double-double number: the value is high + low, where `low` is below the last bit of `high`.
@@ -41,6 +41,11 @@ DoubleDouble operator+(DoubleDouble a, DoubleDouble b) {
 DoubleDouble operator*(DoubleDouble a, DoubleDouble b) {
   const DoubleDouble high = exact_product(a.high, b.high);
   return exact_sum(high.high, high.low + (a.high * b.low + a.low * b.high));
+}
+
+DoubleDouble operator/(DoubleDouble a, DoubleDouble b) {
+  const double high = a.high / b.high;
+  return exact_sum(high, (a + b * DoubleDouble{-high, 0}).high / b.high);
 }
 
 // --- the series, for angles up to an eighth of the circle ---------------------------------------
@@ -147,4 +152,22 @@ double arctangent(double y, double x) {
   return std::copysign(x < 0 ? 2 * kHalfPi.high - in_quadrant : in_quadrant, y);
 }
 
-}  // namespace raftkv::server::geo
+// With x = m * 2^e and s = (m - 1) / (m + 1), it is e * ln 2 + 2 * (s + s^3 / 3 + s^5 / 5 + ...).
+double logarithm(double x) {
+  constexpr DoubleDouble kLn2 = {0x1.62e42fefa39efp-1, 0x1.abc9e3b39803fp-56};
+  int exponent = 0;
+  double mantissa = std::frexp(x, &exponent);
+  if (mantissa < 0.7) {  // the series is shortest near 1
+    mantissa *= 2;
+    --exponent;
+  }
+  const DoubleDouble s = DoubleDouble{mantissa - 1, 0} / exact_sum(mantissa, 1);
+  const DoubleDouble square = s * s;
+  DoubleDouble sum;
+  for (int power = 33; power >= 1; power -= 2) {
+    sum = sum * square + DoubleDouble{2, 0} / DoubleDouble{static_cast<double>(power), 0};
+  }
+  return (kLn2 * DoubleDouble{static_cast<double>(exponent), 0} + s * sum).high;
+}
+
+}  // namespace raftkv::server

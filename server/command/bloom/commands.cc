@@ -1,0 +1,171 @@
+// The declarations of the commands for Bloom filters. `since` is the release of RedisBloom.
+
+#include "server/command/bloom/handlers.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
+
+namespace raftkv::server::bloom {
+namespace {
+
+constexpr ArgDoc kKey = {.name = "key", .type = "key"};
+constexpr ArgDoc kItems = {.name = "item", .type = "string", .flags = ArgDoc::kMultiple};
+constexpr ArgDoc kIterator = {.name = "iterator", .type = "integer"};
+constexpr ArgDoc kExpansion = {
+    .name = "expansion", .type = "integer", .token = "EXPANSION", .flags = ArgDoc::kOptional};
+constexpr ArgDoc kNonScaling = {
+    .name = "nonscaling", .type = "pure-token", .token = "NONSCALING", .flags = ArgDoc::kOptional};
+
+constexpr ArgDoc kReserveArguments[] = {kKey,
+                                        {.name = "error_rate", .type = "double"},
+                                        {.name = "capacity", .type = "integer"},
+                                        kExpansion,
+                                        kNonScaling};
+constexpr ArgDoc kItemArguments[] = {kKey, {.name = "item", .type = "string"}};
+constexpr ArgDoc kItemsArguments[] = {kKey, kItems};
+constexpr ArgDoc kInsertArguments[] = {
+    kKey,
+    {.name = "capacity", .type = "integer", .token = "CAPACITY", .flags = ArgDoc::kOptional},
+    {.name = "error", .type = "double", .token = "ERROR", .flags = ArgDoc::kOptional},
+    kExpansion,
+    {.name = "nocreate", .type = "pure-token", .token = "NOCREATE", .flags = ArgDoc::kOptional},
+    kNonScaling,
+    {.name = "items", .type = "pure-token", .token = "ITEMS"},
+    kItems};
+constexpr ArgDoc kInfoFields[] = {
+    {.name = "capacity", .type = "pure-token", .token = "CAPACITY"},
+    {.name = "size", .type = "pure-token", .token = "SIZE"},
+    {.name = "filters", .type = "pure-token", .token = "FILTERS"},
+    {.name = "items", .type = "pure-token", .token = "ITEMS"},
+    {.name = "expansion", .type = "pure-token", .token = "EXPANSION"}};
+constexpr ArgDoc kInfoArguments[] = {
+    kKey,
+    {.name = "single_value", .type = "oneof", .flags = ArgDoc::kOptional, .children = kInfoFields}};
+constexpr ArgDoc kScandumpArguments[] = {kKey, kIterator};
+constexpr ArgDoc kLoadchunkArguments[] = {kKey, kIterator, {.name = "data", .type = "string"}};
+
+}  // namespace
+
+std::span<const CommandSpec> commands() {
+  static constexpr CommandSpec kCommands[] = {
+      {.name = "bf.reserve",
+       .arity = -4,
+       .flags = kWrite | kDenyOom | kFastCategory,
+       .keys = one_key(kKeyRw | kKeyInsert),
+       .data = bloom::reserve,
+       .propagation = Propagation::kElements,
+       .group = "bloom",
+       .summary =
+           "Creates an empty Bloom filter for a number of items and a rate of false positives.",
+       .since = "1.0.0",
+       .complexity = "O(N) with a capacity of N",
+       .arguments = kReserveArguments,
+       .remark = "A key may have at most 512 MiB."},
+      {.name = "bf.add",
+       .arity = 3,
+       .flags = kWrite | kDenyOom,
+       .keys = one_key(kKeyRw | kKeyInsert),
+       .data = bloom::add,
+       .propagation = Propagation::kElements,
+       .group = "bloom",
+       .summary = "Adds an item to a Bloom filter, which it creates if necessary.",
+       .since = "1.0.0",
+       .complexity = "O(K) with K hash functions in all filters",
+       .arguments = kItemArguments},
+      {.name = "bf.madd",
+       .arity = -3,
+       .flags = kWrite | kDenyOom,
+       .keys = one_key(kKeyRw | kKeyInsert),
+       .data = bloom::madd,
+       .propagation = Propagation::kElements,
+       .group = "bloom",
+       .summary = "Adds items to a Bloom filter, which it creates if necessary.",
+       .since = "1.0.0",
+       .complexity = "O(K * N) with N items",
+       .arguments = kItemsArguments},
+      {.name = "bf.insert",
+       .arity = -4,
+       .flags = kWrite | kDenyOom,
+       .keys = one_key(kKeyRw | kKeyInsert),
+       .data = bloom::insert,
+       .propagation = Propagation::kElements,
+       .group = "bloom",
+       .summary = "Adds items to a Bloom filter, with options for its creation.",
+       .since = "1.0.0",
+       .complexity = "O(K * N) with N items",
+       .arguments = kInsertArguments},
+      {.name = "bf.exists",
+       .arity = 3,
+       .flags = kReadonly | kFast,
+       .keys = kReadKey,
+       .data = bloom::exists,
+       .group = "bloom",
+       .summary = "Returns whether an item may have been added to a Bloom filter.",
+       .since = "1.0.0",
+       .complexity = "O(K) with K hash functions in all filters",
+       .arguments = kItemArguments},
+      {.name = "bf.mexists",
+       .arity = -3,
+       .flags = kReadonly | kFast,
+       .keys = kReadKey,
+       .data = bloom::mexists,
+       .group = "bloom",
+       .summary = "Returns for each item whether it may have been added to a Bloom filter.",
+       .since = "1.0.0",
+       .complexity = "O(K * N) with N items",
+       .arguments = kItemsArguments},
+      {.name = "bf.card",
+       .arity = 2,
+       .flags = kReadonly | kFast | kFastCategory,
+       .keys = kReadKey,
+       .data = bloom::card,
+       .group = "bloom",
+       .summary = "Returns how many items a Bloom filter has taken as new.",
+       .since = "2.4.4",
+       .complexity = "O(1)",
+       .arguments = kKeyArgument},
+      {.name = "bf.info",
+       .arity = -2,
+       .flags = kReadonly | kFast | kFastCategory,
+       .keys = kReadKey,
+       .data = bloom::info,
+       .group = "bloom",
+       .summary = "Returns the capacity, size and counts of a Bloom filter.",
+       .since = "1.0.0",
+       .complexity = "O(1)",
+       .arguments = kInfoArguments},
+      {.name = "bf.debug",
+       .arity = 2,
+       .flags = kReadonly | kFast,
+       .keys = kReadKey,
+       .data = bloom::debug,
+       .group = "bloom",
+       .summary = "Describes each filter in the chain of a Bloom filter.",
+       .since = "1.0.0",
+       .complexity = "O(N) with N filters",
+       .arguments = kKeyArgument},
+      {.name = "bf.scandump",
+       .arity = 3,
+       .flags = kReadonly | kFast,
+       .keys = kReadKey,
+       .data = bloom::scandump,
+       .group = "bloom",
+       .summary = "Returns the next chunk of a Bloom filter, for `BF.LOADCHUNK`.",
+       .since = "1.0.0",
+       .complexity = "O(N) with N bytes in the chunk",
+       .arguments = kScandumpArguments},
+      {.name = "bf.loadchunk",
+       .arity = 4,
+       .flags = kWrite | kDenyOom,
+       .keys = one_key(kKeyRw | kKeyUpdate),
+       .data = bloom::loadchunk,
+       .propagation = Propagation::kVerbatim,
+       .group = "bloom",
+       .summary = "Restores a chunk of a Bloom filter that `BF.SCANDUMP` has returned.",
+       .since = "1.0.0",
+       .complexity = "O(N) with N bytes in the chunk, or for the header in the filter",
+       .arguments = kLoadchunkArguments},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server::bloom

@@ -1,0 +1,37 @@
+// The options of a new Bloom filter, and the sizes that follow from them. The errors of the
+// options, also those without a code, are RedisBloom's.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+
+#include "server/command/core/key_spec.h"
+#include "storage/data/type/bloom.h"
+
+namespace raftkv::server::bloom {
+
+inline constexpr char kTooLarge[] =
+    "ERR a Bloom filter may have at most 512 MiB; spread the items over several keys";
+
+// The defaults are not settings, because replicas with different settings would build different
+// filters.
+struct Options {
+  double error = 0.01;
+  int64_t capacity = 100;
+  int64_t expansion = 2;
+  bool scales = true;
+  bool creates = true;  // false: the key must exist
+};
+
+std::expected<Options, std::string> parse_reserve(Args args);
+// Sets `items` to the arguments after ITEMS.
+std::expected<Options, std::string> parse_insert(Args args, Args& items);
+
+// A chain with one empty filter.
+std::expected<data::Bloom::Header, std::string> first_header(const Options& options);
+// The filter that follows when the last one is full; nothing if the chain can't grow any more.
+std::optional<data::Bloom::Filter> next_filter(const data::Bloom::Header& header);
+
+}  // namespace raftkv::server::bloom
