@@ -1,5 +1,6 @@
 # The process. `session`, `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
 raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp PkgConfig::crypto fmt::fmt UNIT 20)
+target_link_libraries(raftkv_command PRIVATE ${re2_LINK_LIBRARIES})
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
 # operation, which rounds once where two would round twice.
 set_source_files_properties(

@@ -4,17 +4,35 @@
 
 #include <cstdint>
 #include <string_view>
+#include <utility>
 
 #include "storage/data/primitives/stream_id.h"
 
 namespace raftkv::data {
 
-// Is notified of all changes of hashes, sets and sorted sets, and of the changes of streams below.
-// Each call comes before its change. A call may allocate.
+class Json;
+namespace json {
+class Patch;
+}
+
+// Is notified of all changes of hashes, sets, sorted sets and JSON documents, and of the changes of
+// streams below. Each call comes before its change. A call may allocate.
 class EditWatcher {
  public:
   // The watcher of this thread. Usually there is none.
   static constinit inline thread_local EditWatcher* current = nullptr;
+
+  // While it exists, changes are not reported: for those of a scratch copy.
+  class Pause {
+   public:
+    Pause() : paused_(std::exchange(current, nullptr)) {}
+    ~Pause() { current = paused_; }
+    Pause(const Pause&) = delete;
+    Pause& operator=(const Pause&) = delete;
+
+   private:
+    EditWatcher* const paused_;
+  };
 
   // An edit of `key` begins. The calls up to the next on_edit_begin() concern that key.
   virtual void on_edit_begin(std::string_view key) = 0;
@@ -33,6 +51,9 @@ class EditWatcher {
   virtual void message_added(std::string_view producer, std::string_view name, StreamId id) = 0;
   // The remembered messages are about to be dropped, because their settings change.
   virtual void on_messages_cleared() = 0;
+  // Unlike the others, this call comes after its change. `patch`: null if the whole document is
+  // new.
+  virtual void json_changed(const Json* document, const json::Patch* patch) = 0;
 
  protected:
   ~EditWatcher() = default;

@@ -64,12 +64,19 @@ target_link_libraries(fuzz_bloom PRIVATE fuzzed_values)
 raftkv_fuzz_target(fuzz_rdb)
 target_link_libraries(fuzz_rdb PRIVATE fuzzed_values)
 
+raftkv_fuzz_target(fuzz_json)
+raftkv_fuzz_target(fuzz_cbor)
+raftkv_fuzz_target(fuzz_json_path server/command/json/path.cc server/command/json/regex.cc server/command/json/select.cc)
+foreach(name fuzz_json fuzz_cbor fuzz_json_path)
+  target_link_libraries(${name} PRIVATE fuzzed_values ${re2_LINK_LIBRARIES})
+endforeach()
+
 raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
   server/command/bloom/*.cc
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
-  server/command/core/keys.cc server/command/core/local_text.cc)
-target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
+  server/command/json/*.cc server/command/core/keys.cc server/command/core/local_text.cc)
+target_link_libraries(fuzz_restore PRIVATE fuzzed_values ${re2_LINK_LIBRARIES})
 
 add_library(fuzzed_lua STATIC)
 raftkv_fuzz_sources(fuzzed_lua base/*.cc server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)

@@ -60,6 +60,7 @@ BY_NAME = {
     "by-pattern": ["string*", "nosort", "hash*->word1", "*"],
     "get-pattern": ["#", "string*", "hash*->word1", "*"],
     "type": ["string", "list", "set", "zset", "hash", "stream", "none"],
+    "path": ["$", "$", ".", "$..*", "$.a", "$[0]", "$[?@>1]"],
     "cursor": ["0", "0", "1", "18446744073709551615"],
     "unit": ["m", "km", "ft", "mi", "ly"],
     "longitude": ["13.36", "-180", "180", "0", "181"],

@@ -22,6 +22,7 @@ const ContainerWords& words_of(ContainerType type) {
       {"set", "SADD", "SREM", {"SMEMBERS", "set"}},
       {"zset", "ZADD", "ZREM", {"ZRANGE", "zset", "0", "-1", "WITHSCORES"}},
       {"stream", "XADD", "XDEL", {"XRANGE", "stream", "-", "+"}},
+      {"json", "JSON.MERGE", "JSON.DEL", {"JSON.RESP", "json"}},
   };
   return kAll[static_cast<size_t>(type)];
 }
@@ -59,6 +60,15 @@ Step remove_from(ContainerHistory& history, Random& random) {
               }};
 }
 
+// Turns the names and values after the key into the path and the patch of JSON.MERGE.
+void make_merge_patch(Words& args) {
+  std::string patch;
+  for (size_t i = 2; i < args.size(); i += 2)
+    patch += fmt::format("{}\"{}\":{}", i == 2 ? '{' : ',', args[i], args[i + 1]);
+  args.resize(2);
+  args.insert(args.end(), {"$", patch + '}'});
+}
+
 }  // namespace
 
 std::string ContainerHistory::key() const {
@@ -84,9 +94,12 @@ std::pair<Words, size_t> ContainerHistory::begin_add(size_t count) {
     const std::string value = std::to_string(value_of_element(number));
     if (type_ == ContainerType::kSortedSet) args.push_back(value);
     args.push_back(name);
-    if (type_ == ContainerType::kHash || type_ == ContainerType::kStream) args.push_back(value);
+    if (type_ == ContainerType::kHash || type_ == ContainerType::kStream ||
+        type_ == ContainerType::kJson)
+      args.push_back(value);
     elements_.push_back({.name = std::move(name), .sent = ++clock_});
   }
+  if (type_ == ContainerType::kJson) make_merge_patch(args);
   return {std::move(args), first};
 }
 
@@ -99,6 +112,7 @@ void ContainerHistory::note_there(size_t number) {
 std::string ContainerHistory::added(size_t first, size_t count, const Reply& reply) {
   for (size_t number = first; number < first + count; ++number) note_there(number);
   if (type_ == ContainerType::kStream) return note_stream_id(first, reply.text);
+  if (type_ == ContainerType::kJson) return reply.text == "OK" ? "" : "JSON.MERGE has failed";
   // RPUSH replies with the length of the list.
   const auto told = static_cast<size_t>(reply.integer);
   if (type_ == ContainerType::kList ? told >= count : told == count) return {};
@@ -137,11 +151,12 @@ Step ContainerHistory::read() {
 }
 
 std::string ContainerHistory::check(const Reply& reply, uint64_t began) {
-  const bool pairs = type_ == ContainerType::kHash || type_ == ContainerType::kSortedSet;
+  const bool json = type_ == ContainerType::kJson;  // its first item is "{"
+  const bool pairs = json || type_ == ContainerType::kHash || type_ == ContainerType::kSortedSet;
   const bool stream = type_ == ContainerType::kStream;
   std::vector<size_t> numbers;
   std::vector<bool> shown(elements_.size());
-  for (size_t i = 0; i < reply.items.size(); i += pairs ? 2 : 1) {
+  for (size_t i = json ? 1 : 0; i < reply.items.size(); i += pairs ? 2 : 1) {
     const Reply& item = reply.items[i];
     const Reply& name = stream ? item.items.at(1).items.at(0) : item;
     const Reply* value = pairs ? &reply.items.at(i + 1) : nullptr;
@@ -176,8 +191,8 @@ std::string ContainerHistory::check_element(const Reply& name, const Reply* valu
   return fmt::format("the {} has element {}, which was refused or removed", key(), number);
 }
 
-// An element of a list or stream comes after all that were there when it was sent, and two
-// neighbours never change places.
+// An element of a list, stream or JSON object comes after all that were there when it was sent, and
+// two neighbours never change places.
 std::string ContainerHistory::check_order(const std::vector<size_t>& numbers) {
   if (type_ == ContainerType::kHash || type_ == ContainerType::kSet) return {};
   if (type_ == ContainerType::kSortedSet) {

@@ -1,6 +1,6 @@
-// A hash, a list, a set, a sorted set and a stream that all clients share. Each element has a
-// number of its own, is added once and is removed at most once. So the history knows for each read
-// which elements must be there, which must not, and in which order.
+// A hash, a list, a set, a sorted set, a stream and a JSON object that all clients share. Each
+// element has a number of its own, is added once and is removed at most once. So the history knows
+// for each read which elements must be there, which must not, and in which order.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +14,8 @@
 
 namespace raftkv::sim {
 
-enum class ContainerType : uint8_t { kHash, kList, kSet, kSortedSet, kStream };
-inline constexpr size_t kContainerTypes = 5;
+enum class ContainerType : uint8_t { kHash, kList, kSet, kSortedSet, kStream, kJson };
+inline constexpr size_t kContainerTypes = 6;
 
 struct ContainerProfile {
   std::optional<ContainerType> large{};  // this container grows to many pages

@@ -112,7 +112,7 @@ WALK = "_ZN6raftkv4data12SnapshotScan7advanceEm"  # SnapshotScan::advance(size_t
 GTEST = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)\s*,\s*(\w+)", re.MULTILINE)
 PYTEST = re.compile(r"^ +def (test_\w+)\(", re.MULTILINE)
 # A test that a document names: `Suite.Case` of GoogleTest (with capital letters), or `test_case` of unittest.
-NAMED_TEST = re.compile(r"`((?!RAFT\.)[A-Z]\w+\.[A-Z]\w+|test_\w+)`")
+NAMED_TEST = re.compile(r"`((?!(?:RAFT|JSON|BF)\.)[A-Z]\w+\.[A-Z]\w+|test_\w+)`")
 
 
 def files_under(root, folders, endings):

@@ -87,6 +87,16 @@ inline constexpr std::string_view kCallsOfAllCommands =
     "BF.MEXISTS bloom 1 z, BF.RESERVE new 0.001 2000, BF.SCANDUMP bloom 0, BF.SCANDUMP bloom 1, "
     "BF.DEBUG bloom, COPY bloom new, DUMP bloom, RESTORE new 0 DUMP:bloom, "
 
+    "JSON.SET json $ [1], JSON.SET json $.new 1, JSON.SET new $ {}, JSON.SET json $.list[1] {}, "
+    "JSON.MSET json $.n 2 new $ {} json $.list 3, JSON.MERGE json $ {\"list\":null}, "
+    "JSON.GET json $.n $.list[?@>1], JSON.MGET json new $.n, JSON.DEL json, "
+    "JSON.FORGET json $.list[:2], JSON.CLEAR json $.*, JSON.TYPE json, JSON.TOGGLE json $.flag, "
+    "JSON.NUMINCRBY json $.list[-2:] 1000, JSON.NUMMULTBY json .n 1.5, JSON.STRLEN json .text, "
+    "JSON.STRAPPEND json .text \"x\", JSON.ARRAPPEND json .list 1 2, JSON.ARRINDEX json .list 2, "
+    "JSON.ARRINSERT json .list 1 [], JSON.ARRLEN json .list, JSON.ARRPOP json .list 1, "
+    "JSON.ARRTRIM json .list 1 99, JSON.OBJKEYS json, JSON.OBJLEN json, JSON.RESP json .n, "
+    "JSON.DEBUG MEMORY json, COPY json new, RESTORE new 0 DUMP:json, "
+
     "BITCOUNT str, BITFIELD str SET u8 0 7 INCRBY u8 4 9 SET u8 800000 1, BITFIELD_RO str GET u8 "
     "0, "
     "BITOP XOR str str int, BITOP NOT str new, BITPOS str 1, GETBIT str 1, SETBIT str 0 1, "
@@ -114,6 +124,7 @@ inline constexpr std::string_view kCallsWithoutEffect =
     "LINSERT list BEFORE absent a, DEL new, EXPIRE new 5, PERSIST str, GETEX str PERSIST, "
     "RENAMENX str int, COPY str int, PFADD hll 1, XACK stream g 9999-1, XDEL stream 9999-1, "
     "INCREX new UBOUND 0, XDELEX stream IDS 1 9999-1, XNACK stream g FAIL IDS 1 9999-1, "
+    "JSON.SET json $.n 2 NX, JSON.DEL json $.absent, JSON.TOGGLE json $.n, JSON.MERGE json $ {}, "
     "XTRIM stream MAXLEN 9999, XADD stream 1-1 a b, SUNIONSTORE new new2";
 
 inline std::vector<std::string_view> calls_in(std::string_view list) {
@@ -141,6 +152,10 @@ inline std::vector<std::string> calls_that_create_keys(int size, std::string_vie
     if (calls.contains(key)) all.push_back(fmt::format("{} {}", command, key) + rest);
   }
   if (calls.contains("bloom")) all.push_back("BF.INSERT bloom CAPACITY 4 ITEMS" + numbers);
+  if (calls.contains("json")) {
+    all.emplace_back(R"(JSON.SET json $ {"n":1,"flag":true,"text":"a","list":[]})");
+    all.push_back("JSON.ARRAPPEND json .list" + numbers);
+  }
   if (calls.contains("stream")) {
     for (int i = 1; i <= size; ++i) all.push_back(fmt::format("XADD stream {}-1 a b", i));
     all.emplace_back("XGROUP CREATE stream g 0");

@@ -18,6 +18,10 @@ void expand_pattern_word(std::string_view word, const BenchOperands& operands, s
     arg = operands.value;
   } else if (word == "$member") {
     arg = bench_member(operands);
+  } else if (word == "$object") {
+    arg = fmt::format(R"({{"{}":"{}"}})", bench_member(operands), operands.value);
+  } else if (word == "$path") {
+    arg = "$." + bench_member(operands);
   } else if (word == "$bit") {
     arg = std::to_string(operands.element);
   } else if (word == "$elements") {
@@ -57,6 +61,10 @@ std::span<const BenchType> bench_types() {
       {"bitmap", "bench:bitmap:", {"SETBIT", "$key", "$bit", "1"}, {"GETBIT", "$key", "$bit"}},
       {"bloom", "bench:bloom:", {"BF.ADD", "$key", "$member"}, {"BF.EXISTS", "$key", "$member"}},
       {"hyperloglog", "bench:hyperloglog:", {"PFADD", "$key", "$member"}, {"PFCOUNT", "$key"}},
+      {"json",
+       "bench:json:",
+       {"JSON.MERGE", "$key", "$", "$object"},
+       {"JSON.GET", "$key", "$path"}},
   };
   return kTypes;
 }
@@ -77,7 +85,8 @@ bool reply_shows_write(const Reply& reply, const BenchOperands& written) {
     case Reply::Type::kInteger:
       return reply.integer == 1;
     case Reply::Type::kString:
-      return reply.text == written.value || reply.text == bench_member(written);
+      return reply.text == written.value || reply.text == bench_member(written) ||
+             reply.text == fmt::format(R"(["{}"])", written.value);
     default:
       // A second element would mean that the write was done twice.
       return std::ranges::count_if(reply.elements, [&](const Reply& element) {

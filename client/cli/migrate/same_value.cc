@@ -8,6 +8,7 @@
 #include "storage/data/container.h"
 #include "storage/data/type/bloom.h"
 #include "storage/data/type/hash.h"
+#include "storage/data/type/json.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
 #include "storage/data/type/stream.h"
@@ -132,8 +133,9 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
                            });
     case data::Type::kStream:
       return same_stream(view_of<data::Stream>(a), view_of<data::Stream>(b));
-    case data::Type::kJson:
-      return same_records(a, b);
+    case data::Type::kJson:  // Redis reorders the members of an object when it deletes one
+      return equal(view_of<data::Json>(a).root(), view_of<data::Json>(b).root(),
+                   data::json::Numbers::kByValue);
     case data::Type::kBloom:
       return same_bloom(a, b);
   }

@@ -21,6 +21,9 @@ std::span<const CommandSpec> commands();
 namespace hyperloglog {
 std::span<const CommandSpec> commands();
 }
+namespace json {
+std::span<const CommandSpec> commands();
+}
 namespace list {
 std::span<const CommandSpec> commands();
 }

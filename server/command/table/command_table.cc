@@ -194,6 +194,7 @@ CommandTable::CommandTable() {
   impl->add(bloom::commands());
   impl->add(hyperloglog::commands());
   impl->add(geo::commands());
+  impl->add(json::commands());
   impl->add(sort::commands());
   impl->add(pubsub::commands());
   impl->add(scripting_commands());

@@ -140,9 +140,10 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
     case data::Type::kStream:
       send_entries(edited, trimmed);
       return send_groups(edited);
+    case data::Type::kJson:
+      return send_json(edited);
     case data::Type::kString:
     case data::Type::kList:
-    case data::Type::kJson:
       return send_value();
   }
 }
@@ -275,6 +276,11 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
     send({"XGROUP", "SETID", key_, name, stream::id_text(group.last_id), "ENTRIESREAD",
           std::to_string(std::max<int64_t>(group.entries_read, -1))});
   }
+}
+
+void KeyPropagator::send_json(const EditedKey& edited) {
+  for (const auto& [name, arguments] : edited.json_commands)
+    send_each(name, Words(arguments.begin(), arguments.end()));
 }
 
 }  // namespace raftkv::server

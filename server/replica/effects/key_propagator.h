@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/command/core/command.h"
+#include "server/replica/effects/json_commands.h"
 #include "server/replica/effects/recording.h"
 #include "storage/data/primitives/stream_id.h"
 
@@ -35,6 +36,7 @@ struct EditedKey {
   };
   std::vector<Message> messages{};
   bool messages_cleared = false;
+  std::vector<JsonCommand> json_commands{};
 };
 
 // Writes the commands that bring one key up to date on an external replica; DEL if it is absent.
@@ -66,6 +68,7 @@ class KeyPropagator {
   void send_entries(const EditedKey& edited, bool trimmed);
   void send_messages(const EditedKey& edited);
   void send_groups(const EditedKey& edited);
+  void send_json(const EditedKey& edited);
 
   const DataContext& context_;
   const uint32_t database_;

@@ -62,6 +62,9 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
     edits_.back().messages.push_back({std::string(producer), std::string(name), id});
   }
   void on_messages_cleared() override { edits_.back().messages_cleared = true; }
+  void json_changed(const data::Json* document, const data::json::Patch* patch) override {
+    append_json_commands(edits_.back().json_commands, *document, patch);
+  }
 
   void send_expired_fields(uint32_t database, std::string_view key);
   void report_module_types(const DataContext& context);

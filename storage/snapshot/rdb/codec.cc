@@ -19,7 +19,7 @@ const TypeCodec* codec_if_any(data::Type type) {
     case data::Type::kHash:
       return &kHashCodec;
     case data::Type::kJson:
-      return nullptr;
+      return &kJsonCodec;
     case data::Type::kList:
       return &kListCodec;
     case data::Type::kSet:

@@ -103,6 +103,7 @@ void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
 
 extern const TypeCodec kBloomCodec;
 extern const TypeCodec kHashCodec;
+extern const TypeCodec kJsonCodec;
 extern const TypeCodec kListCodec;
 extern const TypeCodec kSetCodec;
 extern const TypeCodec kSortedSetCodec;

@@ -73,7 +73,7 @@ class Tools(ClusterTestCase):
 
     def test_bench_writes_reads_and_verifies_each_type(self):
         sizes = {"hash": "HLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN", "geo": "ZCARD"}
-        sizes |= {"bitmap": "BITCOUNT", "bloom": "BF.CARD", "hyperloglog": "PFCOUNT"}
+        sizes |= {"bitmap": "BITCOUNT", "bloom": "BF.CARD", "hyperloglog": "PFCOUNT", "json": "JSON.OBJLEN"}
         for name in ("string", "list", *sizes):
             with self.subTest(name):
                 self.assertEqual(self.bench("--type", name, "--verify", "--once")["verified"], 200)

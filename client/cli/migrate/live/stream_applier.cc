@@ -6,6 +6,7 @@
 #include <initializer_list>
 #include <limits>
 #include <map>
+#include <set>
 #include <utility>
 
 namespace raftkv::client {
@@ -46,9 +47,33 @@ bool concerns_other_shards(std::string_view name) {
   return is_any_of(name, {"FLUSHALL", "FLUSHDB", "RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
 }
 
+// True for a JSON path of single names and indexes from the front. Servers differ in all the rest.
+bool is_plain_path(std::string_view path) {
+  return path.find_first_of("*?,\\") == path.npos && !path.contains("..") && !path.contains("[-") &&
+         path.find(':', path.find('[')) == path.npos;
+}
+
+bool json_result_may_differ(const Arguments& words) {
+  // Valkey also clears strings, trims otherwise, and keeps a key whose root has become empty.
+  if (is_any_of(words[0], {"JSON.CLEAR", "JSON.ARRTRIM"})) return true;
+  if (words.size() < 3) return false;
+  if (is_any_of(words[0], {"JSON.DEL", "JSON.FORGET"})) return words[2] != "$" && words[2] != ".";
+  if (is_word(words[0], "JSON.MSET")) {
+    // Servers differ in whether a triplet sees the earlier ones of its key.
+    std::set<std::string_view> keys;
+    for (size_t i = 1; i + 1 < words.size(); i += 3) {
+      if (!keys.insert(words[i]).second || !is_plain_path(words[i + 1])) return true;
+    }
+    return false;
+  }
+  return !is_plain_path(words[2]);
+}
+
 // True for writes whose result depends on more than the values of their keys: on the order in which
 // a server happens to keep equal elements, on its locale, or on its floating-point arithmetic.
 bool result_may_differ(const Arguments& words) {
+  if (is_word(std::string_view(words[0]).substr(0, 5), "JSON."))
+    return json_result_may_differ(words);
   if (is_any_of(words[0], {"ZUNIONSTORE", "ZINTERSTORE"})) {
     // A sum of three scores depends on their order. Servers also differ in how they treat inf * 0.
     return (words.size() > 2 && info_number(words[2]) > 2) || has_word(words, "WEIGHTS");

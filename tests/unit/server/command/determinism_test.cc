@@ -103,6 +103,9 @@ class Generator {
                                                     "km",
                                                     "FROMLONLAT",
                                                     "BYRADIUS",
+                                                    "$",
+                                                    "$..*",
+                                                    R"({"a":[1,true,"b"]})",
                                                     std::string("\0\xff\r\n", 4),
                                                     std::string(100, 'x')};
     return kWords[below(kWords.size())];

@@ -13,6 +13,7 @@
 #include "storage/data/type/stream.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/support/heap_check.h"
+#include "tests/support/json_calls.h"
 #include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv::server {
@@ -45,7 +46,7 @@ std::vector<Callable> writes() {
 // Makes the words of a call from the documentation of its arguments.
 class CallWriter {
  public:
-  explicit CallWriter(uint32_t seed) : random_(seed) {}
+  explicit CallWriter(uint32_t seed) : random_(seed), json_(seed, std::string(300, 'j')) {}
 
   uint64_t below(uint64_t bound) { return random_() % bound; }
 
@@ -161,6 +162,8 @@ class CallWriter {
       words.emplace_back(below(2) == 0 ? "0" : ">");
     } else if (std::string_view(argument.name) == "serialized-value") {
       words.push_back(below(4) == 0 ? "damaged" : dump());
+    } else if (family == "json" && type == "string") {
+      words.push_back(std::string_view(argument.name) == "path" ? json_.path() : json_.value(3));
     } else if (type == "key") {
       words.push_back(key());
     } else if (std::string_view(argument.name) == "numkeys") {
@@ -223,6 +226,7 @@ class CallWriter {
   }
 
   std::mt19937_64 random_;
+  test::JsonCalls json_;
 };
 
 // A long run sets the environment variable (docs/internals/testing.md).
@@ -375,6 +379,8 @@ TEST_F(Twins, AFollowerReplaysWhatTheLeaderHasExecutedAndNotUndone) {
       ASSERT_NO_FATAL_FAILURE(depose_with_writes_in_flight());
     }
     if (round % 5 == 0) make_pending_entries();
+    if (round % 5 == 1)
+      test::Client(leader).call(R"(JSON.SET json $ {"a":[1,true,"",[2]],"b":{}})");
     if (round % 100 == 0) {
       ASSERT_NO_FATAL_FAILURE(restart_follower_from_a_snapshot());
       open_session();

@@ -24,11 +24,12 @@ constexpr std::string_view kUncommittedChanges[] = {
     "BF.ADD bloom z, BF.ADD bloom a, "
     "APPEND str x, INCR int, HDEL hash 1, HPERSIST timed FIELDS 1 2, LPOP list, SREM set 1, "
     "ZINCRBY zset 9 1, PFADD hll z, XDEL stream 1-1, GEOADD geo 3 3 1, SET new x",
+    "JSON.NUMINCRBY json $..* 1, JSON.ARRPOP json .list, JSON.STRAPPEND json .text \"x\"",
     "SCRIPT LOAD return(7), RAFT.SESSION OPEN",
 };
-constexpr std::string_view kKeysOfCalls[] = {"bloom", "str",   "int",   "ttl",    "hash",
-                                             "timed", "list",  "list2", "set",    "set2",
-                                             "zset",  "zset2", "hll",   "stream", "geo"};
+constexpr std::string_view kKeysOfCalls[] = {"bloom", "str",    "int", "ttl",  "hash", "timed",
+                                             "list",  "list2",  "set", "set2", "zset", "zset2",
+                                             "hll",   "stream", "geo", "json"};
 constexpr std::string_view kCallsOfScripts =
     "EVAL_RO return(redis.call('GET','str')) 0, EVAL return(redis.call('TYPE','hash')) 0, "
     "SCRIPT EXISTS bc70ae583496ef68242126e5f723b4224435af02, RAFT.SESSION LIST";

@@ -1,0 +1,65 @@
+#include "server/command/json/regex.h"
+
+#include <re2/re2.h>
+
+#include <string>
+
+#include "base/memory_ceiling.h"
+
+namespace raftkv::server::json {
+namespace {
+
+constexpr int64_t kRegexMemoryMax = int64_t{1} << 20;
+// RE2 limits the memory of the program, but not that of the syntax tree.
+constexpr size_t kPatternBytesMax = 8192;
+
+// In RFC 9485 a dot does not match a carriage return either.
+std::string in_syntax_of_re2(std::string_view pattern) {
+  std::string translated;
+  bool in_class = false;
+  for (size_t at = 0; at < pattern.size(); ++at) {
+    const char c = pattern[at];
+    if (c == '[' || c == ']') in_class = c == '[';
+    if (c == '.' && !in_class) {
+      translated += "[^\\n\\r]";
+    } else {
+      translated += c;
+      if (c == '\\' && at + 1 < pattern.size()) translated += pattern[++at];
+    }
+  }
+  return translated;
+}
+
+}  // namespace
+
+// RE2 is not exception safe, so the ceiling must not stop it.
+Regex::Regex(std::string_view pattern, Syntax syntax) {
+  if (pattern.size() > kPatternBytesMax) return;
+  const MemoryCeiling::UninterruptibleScope whole(kRegexMemoryMax);
+  RE2::Options options(RE2::Quiet);
+  options.set_max_mem(kRegexMemoryMax);
+  options.set_never_capture(true);
+  compiled_ = std::make_unique<RE2>(
+      syntax == Syntax::kRedis ? std::string(pattern) : in_syntax_of_re2(pattern), options);
+}
+
+Regex::~Regex() {
+  const MemoryCeiling::UninterruptibleScope whole;
+  compiled_.reset();
+}
+
+uint64_t Regex::size() const {
+  return compiled_ && compiled_->ok() ? static_cast<uint64_t>(compiled_->ProgramSize()) : 0;
+}
+
+bool Regex::matches_all_of(std::string_view subject) const {
+  const MemoryCeiling::UninterruptibleScope whole;
+  return compiled_ && RE2::FullMatch({subject.data(), subject.size()}, *compiled_);
+}
+
+bool Regex::matches_part_of(std::string_view subject) const {
+  const MemoryCeiling::UninterruptibleScope whole;
+  return compiled_ && RE2::PartialMatch({subject.data(), subject.size()}, *compiled_);
+}
+
+}  // namespace raftkv::server::json

@@ -1,0 +1,64 @@
+"""JSON documents in a cluster: other clients, a restart, the tools, and external replicas."""
+
+import json
+import os
+import tempfile
+
+from tests.harness.cluster import Cluster, main
+from tests.harness.external_replica import Followed
+from tests.integration.storage.external_replica_test import Reader
+
+LARGE = json.dumps({"items": [{"id": i, "text": f"{i * i:x}" * 9} for i in range(30_000)]}, separators=(",", ":")).encode()
+
+
+class JsonDocuments(Followed):
+    def test_only_a_change_concerns_other_clients(self):
+        self.addCleanup(self.ours.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        self.ours.call("CONFIG", "SET", "notify-keyspace-events", "Kdn")
+        events, watcher, cache = (self.enterContext(self.leader.connect()) for _ in range(3))
+        events.call("SUBSCRIBE", "__keyspace@0__:d")
+        self.ours.call("JSON.SET", "d", "$", '{"n":1}')
+        cache.pipeline([("HELLO", 3), ("CLIENT", "TRACKING", "ON"), ("JSON.GET", "d")])
+        for path, result in (("$.absent", []), ("$.n", None)):
+            watcher.call("WATCH", "d")
+            self.ours.call("EVAL", "return redis.call('JSON.NUMINCRBY', KEYS[1], ARGV[1], 1)", 1, "d", path)
+            self.assertEqual(watcher.pipeline([("MULTI",), ("EXEC",)])[1], result)
+        self.assertEqual(cache.read(), [b"invalidate", [b"d"]])
+        self.ours.call("JSON.FORGET", "d")
+        self.assertEqual([events.read()[2] for _ in range(4)], [b"new", b"json.set", b"json.numincrby", b"json.del"])
+
+    def test_the_category_and_the_key_patterns_of_a_user_apply(self):
+        self.addCleanup(self.ours.call, "ACL", "DELUSER", "app")
+        self.ours.call("ACL", "SETUSER", "app", "on", "nopass", "+@json", "~mine", "%R~theirs")
+        with self.leader.connect() as app:
+            calls = [("AUTH", "app", "x"), ("JSON.SET", "mine", "$", 1), ("JSON.MGET", "mine", "theirs", ".")]
+            self.assertEqual(app.pipeline(calls), ["OK", "OK", [b"1", None]])
+            for refused in (("JSON.MSET", "mine", "$", 2, "theirs", "$", 2), ("JSON.DEBUG", "MEMORY", "other"), ("GET", "mine")):
+                self.assertEqual(app.call(*refused).code, "NOPERM")
+
+    def test_documents_survive_an_export_an_import_and_a_snapshot(self):
+        self.ours.pipeline([("JSON.SET", "small", "$", "[1.0]"), ("JSON.SET", "large", "$", LARGE), ("EXPIRE", "large", 10**6)])
+        path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
+        self.assertIn("2 JSON documents", self.cluster.run_cli("export", "--out", path).stderr)
+        with Cluster(1) as other:
+            self.assertIn("imported=2", other.run_cli("import", path).stdout)
+            self.assertEqual(other.call("SAVE"), "OK")
+            other.kill_all()
+            other.start()
+            self.assertTrue(other.call("JSON.MGET", "small", "large", ".") == [b"[1.0]", LARGE])
+            self.assertEqual(other.call("PEXPIRETIME", "large"), self.ours.call("PEXPIRETIME", "large"))
+
+    def test_a_replica_with_the_module_gets_only_what_has_changed(self):
+        self.ours.call("JSON.SET", "d", "$", LARGE)
+        refused = self.enterContext(Reader(self.leader))
+        self.assertRegex(refused.psync(), "^-ERR a JSON document needs .* external_replica_modules")
+        self.addCleanup(self.ours.call, "CONFIG", "SET", "external_replica_modules", "no")
+        self.ours.call("CONFIG", "SET", "external_replica_modules", "yes")
+        reader = self.enterContext(Reader(self.leader, port=refused.port))
+        self.assertIn("+FULLRESYNC", reader.psync())
+        self.ours.pipeline([("JSON.NUMINCRBY", "d", "$.items[?@.id==7].id", 2), ("JSON.DEL", "d")])
+        self.assertEqual([reader.next_write() for _ in range(3)], ["SELECT 0", 'JSON.SET d $["items"][7]["id"] 9', "DEL d"])
+
+
+if __name__ == "__main__":
+    main()
