@@ -15,11 +15,12 @@ namespace raftkv::data {
 
 namespace {
 
-// Mean number of entries a bucket (in quarters) above which the table grows and below which it
+// Mean number of entries a bucket above which the table grows and below which it
 // shrinks. The limits differ by a factor of two, so that small changes of the size do not split and
-// merge buckets all the time.
-constexpr size_t kGrowAboveQuarters = 18;
-constexpr size_t kShrinkBelowQuarters = 9;
+// merge buckets all the time. More than six entries would save little, because most of what the
+// buckets save goes into overflow buckets.
+constexpr size_t kGrowAbove = 6;
+constexpr size_t kShrinkBelow = 3;
 
 }  // namespace
 
@@ -92,7 +93,7 @@ Table::~Table() {
 void Table::insert(Entry* entry, uint64_t hash) {
   add(bucket(index_of(hash)), entry, Bucket::tag_of(hash));
   ++size_;
-  if (4 * size_ > kGrowAboveQuarters * bucket_count()) split_one();
+  if (size_ > kGrowAbove * bucket_count()) split_one();
 }
 
 Entry* Table::take(std::string_view key, uint64_t hash) {
@@ -105,7 +106,7 @@ Entry* Table::take(std::string_view key, uint64_t hash) {
       if (b->slots[slot]->key() != key) continue;
       Entry* taken = remove(head, *b, slot);
       --size_;
-      if (4 * size_ < kShrinkBelowQuarters * bucket_count()) merge_one();
+      if (size_ < kShrinkBelow * bucket_count()) merge_one();
       return taken;
     }
     if (!b->chained()) return nullptr;
@@ -133,7 +134,7 @@ void Table::prefetch_entry(uint64_t hash) const {
 
 void Table::reserve(size_t entries) {
   RAFTKV_CHECK(size_ == 0, "room is made in an empty table");
-  while (4 * entries > kGrowAboveQuarters * bucket_count()) split_one();
+  while (entries > kGrowAbove * bucket_count()) split_one();
 }
 
 void Table::split_one() {
@@ -288,7 +289,7 @@ void Table::for_each(const std::function<void(const Entry&)>& visit) const {
 // Chooses a bucket and a slot in it at random, and retries if the slot is empty. So every
 // entry has the same chance, as long as no chain is longer than kPositions.
 const Entry* Table::random(uint64_t draw) const {
-  constexpr size_t kPositions = 16;
+  constexpr size_t kPositions = 24;
   if (size_ == 0) return nullptr;
   while (true) {
     const uint64_t random = next_random(draw);

@@ -56,11 +56,9 @@ TEST(Table, GrowsAndShrinksByAtMostOneBucketACall) {
     ASSERT_LE(table.bucket_count(), buckets + 1);
     buckets = table.bucket_count();
   }
-  // Four to five entries in a bucket, which is about 15 bytes for each entry, with overflow
-  // buckets.
-  EXPECT_GT(buckets, kKeys / 5);
-  EXPECT_LT(buckets, kKeys / 4);
-  EXPECT_LT(table.memory(), kKeys * 17);
+  // Six entries in a bucket, which is about 14 bytes for each entry, with overflow buckets.
+  EXPECT_NEAR(static_cast<double>(kKeys) / static_cast<double>(buckets), 6, 0.01);
+  EXPECT_LT(table.memory(), kKeys * 15);
   for (size_t i = 0; i < kKeys; ++i) {
     drop(table, key_of(i));
     ASSERT_GE(table.bucket_count() + 1, buckets);
