@@ -65,6 +65,7 @@ void put_body(const HeartbeatReply& body, std::string& out) {
   put_byte(out, static_cast<uint8_t>(Kind::kHeartbeatReply));
   put_varint(out, body.round);
   put_varint(out, body.last_index);
+  put_varint(out, body.shorter_lease_us);
 }
 
 void put_body(const TimeoutNow& /*body*/, std::string& out) {
@@ -156,6 +157,7 @@ HeartbeatReply parse_heartbeat_reply(WireReader& in) {
   HeartbeatReply body;
   body.round = in.varint("the round");
   body.last_index = in.varint("the last index");
+  body.shorter_lease_us = in.varint("the shorter lease");
   return body;
 }
 

@@ -10,7 +10,7 @@
 //   3 Append          prev_index, prev_term, commit, number of entries, entries
 //   4 AppendReply     flags (1 accepted), match, rejected_prev, hint_index, hint_term
 //   5 Heartbeat       commit, round, lease_us
-//   6 HeartbeatReply  round, last_index
+//   6 HeartbeatReply  round, last_index, shorter_lease_us
 //   7 TimeoutNow      -
 //   8 ReadRequest     number
 //   9 ReadReply       flags (1 refused), number, index

@@ -121,8 +121,13 @@ void on_heartbeat(Core& core, const Message& message, const Heartbeat& heartbeat
   if (core.rolled_back) return;
   // A node that repairs its log gets it from this leader, so the part that it has is committed.
   core.commit_to(std::min(heartbeat.commit, core.log.last_index()));
+  // After a restart, this node keeps a promise only for its own election timeout.
+  const uint64_t longest_lease_us = core.options.election_timeout_us;
   core.reply(message.from,
-             HeartbeatReply{.round = heartbeat.round, .last_index = core.log.last_index()});
+             HeartbeatReply{
+                 .round = heartbeat.round,
+                 .last_index = core.log.last_index(),
+                 .shorter_lease_us = heartbeat.lease_us > longest_lease_us ? longest_lease_us : 0});
 }
 
 }  // namespace raftkv::raft

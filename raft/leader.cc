@@ -25,6 +25,7 @@ Leader::Leader(Core& core)
     : core_(core),
       noop_index_(core.log.last_index() + 1),
       reads_(noop_index_),
+      lease_us_(core.options.lease_us),
       next_heartbeat_(core.now + core.options.heartbeat_us),
       transfer_(core) {
   append(EntryKind::kNoop, core_.options.opening, core_.log.last_time_us());
@@ -247,7 +248,7 @@ void Leader::start_round() {
     core_.send(peer.id(), core_.term(),
                Heartbeat{.commit = std::min(core_.commit(), peer.match()),
                          .round = round,
-                         .lease_us = core_.options.lease_us});
+                         .lease_us = lease_us_});
   }
   update_rounds();
 }
@@ -260,6 +261,7 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
   Progress* const peer = find(message.from);
   if (peer == nullptr) return;
   peer->heard(core_.now);
+  if (reply.shorter_lease_us != 0) lease_us_ = std::min(lease_us_, reply.shorter_lease_us);
   const bool same_disk = peer->heartbeat_answered(reply.round, reply.last_index);
   // A removed member that reports a shorter log than it had acknowledged is a new node that reuses
   // the id, and may be waiting to be added. Stops replicating to it.
@@ -280,13 +282,13 @@ void Leader::add_remote_read(NodeId from, uint64_t number) {
 
 bool Leader::lease_valid() const {
   if (transfer_.lease_revoked() || core_.commit() < noop_index_) return false;
-  const uint64_t length = core_.options.lease_us * (100 - core_.options.clock_drift_percent) / 100;
+  const uint64_t length = lease_us_ * (100 - core_.options.clock_drift_percent) / 100;
   return reads_.confirmed_at() != 0 && core_.now < reads_.confirmed_at() + length;
 }
 
 // Reads renew the lease at half time, and do not wait for that round. Without reads it runs out.
 bool Leader::lease_needs_renewal() const {
-  return core_.now >= round_started_at_ + core_.options.lease_us / 2;
+  return core_.now >= round_started_at_ + lease_us_ / 2;
 }
 
 void Leader::take_grants(std::vector<ReadGrant>& grants) {

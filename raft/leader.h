@@ -99,6 +99,7 @@ class Leader {
   Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs round_started_at_ = 0;
+  uint64_t lease_us_;  // Options::lease_us, or the least that a follower has promised in this term
   MonotonicUs next_heartbeat_;
   LeadershipTransfer transfer_;
 };

@@ -46,8 +46,9 @@ struct Options {
   // Another node's clock may be faster by this percentage. Leases are shortened by as much.
   uint32_t clock_drift_percent = 10;
   // As the leader, this node grants reads without a round for this time after a quorum has answered
-  // a heartbeat (thesis 6.4.1). 0: never. At most the election timeout of any voter, because that
-  // is how long a node waits which has forgotten its promise in a restart.
+  // a heartbeat (thesis 6.4.1). 0: never. At most the election timeout, because that is how long a
+  // node waits which has forgotten its promise in a restart. A follower with a shorter timeout
+  // shortens the lease.
   uint64_t lease_us = 0;
 
   // Flow control, for each follower: limits for the Appends in flight.

@@ -146,6 +146,8 @@ struct HeartbeatReply {
   // The end of the receiver's log, durable or not. It shows the leader which entries were lost on
   // the way.
   Index last_index = 0;
+  // If not 0, the receiver promises only this time, which is less than the heartbeat has asked for.
+  uint64_t shorter_lease_us = 0;
 };
 
 // Tells a follower to campaign at once, without pre-vote (thesis 3.10).

@@ -28,7 +28,7 @@ std::vector<Message> one_of_each() {
       AppendReply{.accepted = true, .match = 1ULL << 63},
       AppendReply{.accepted = false, .rejected_prev = 9, .hint_index = 8, .hint_term = 7},
       Heartbeat{.commit = 1, .round = 2, .lease_us = 10'000},
-      HeartbeatReply{.round = 3, .last_index = 4},
+      HeartbeatReply{.round = 3, .last_index = 4, .shorter_lease_us = 5},
       TimeoutNow{},
       ReadRequest{.number = 1ULL << 50},
       ReadReply{.number = 77, .index = 88, .refused = false},
@@ -91,6 +91,8 @@ TEST(Codec, EveryFieldSurvivesARoundTrip) {
   EXPECT_EQ(heartbeat.commit, 1U);
   EXPECT_EQ(heartbeat.round, 2U);
   EXPECT_EQ(heartbeat.lease_us, 10'000U);
+  const auto answer = std::get<HeartbeatReply>(decode_message(encoded(messages[9]))->body);
+  EXPECT_EQ(answer.shorter_lease_us, 5U);
   const auto read = std::get<ReadReply>(decode_message(encoded(messages[12]))->body);
   EXPECT_EQ(read.number, 77U);
   EXPECT_EQ(read.index, 88U);

@@ -94,6 +94,16 @@ TEST_F(Follower, HeartbeatsAreAnsweredWhileTheDiskIsBusy) {
   EXPECT_EQ(replies[0].last_index, 2U) << "received, durable or not";
 }
 
+TEST_F(Follower, PromisesNoLeaseBeyondItsElectionTimeout) {
+  Host host = with({}, 1);
+  host.hears(2, 1, Heartbeat{.round = 1, .lease_us = kTimeout});
+  host.hears(2, 1, Heartbeat{.round = 2, .lease_us = kTimeout + 1});
+  const auto replies = host.take<HeartbeatReply>();
+  ASSERT_THAT(replies, SizeIs(2));
+  EXPECT_EQ(replies[0].shorter_lease_us, 0U);
+  EXPECT_EQ(replies[1].shorter_lease_us, kTimeout);
+}
+
 TEST_F(Follower, RefusesWhatLeavesAGap) {
   Host host = with({1, 1}, 1);
   append(host, 1, 4, 1, {1});

@@ -252,6 +252,20 @@ TEST_F(Read, ALeaseCountsFromWhenTheRoundLeftAndAllowsForDrift) {
   EXPECT_FALSE(host->lease_valid());
 }
 
+TEST_F(Read, ALeaseIsNoLongerThanAFollowerHasPromised) {
+  Host host = leader(true);
+  host.advance(kHeartbeat);
+  const MonotonicUs sent = host.now();
+  host.hears(2, host->term(),
+             HeartbeatReply{.round = last_round(host),
+                            .last_index = host->last_index(),
+                            .shorter_lease_us = kLease / 2});
+  host->tick(sent + kLease / 2 * 9 / 10 - 1);
+  EXPECT_TRUE(host->lease_valid());
+  host->tick(sent + kLease / 2 * 9 / 10);
+  EXPECT_FALSE(host->lease_valid());
+}
+
 TEST_F(Read, ASteadyReaderRenewsTheLeaseAtHalfTimeAndNeverWaits) {
   Host host = leader(true);
   host.take_sent();
