@@ -59,6 +59,7 @@ constexpr ArgDoc kArrpopArguments[] = {
     {.name = "path-index", .type = "block", .flags = ArgDoc::kOptional, .children = kPathIndex}};
 constexpr ArgDoc kArrtrimArguments[] = {kKey, kPath, kStart, {.name = "stop", .type = "integer"}};
 
+// Each write counts as a read, too: whether a filter matches gives the content away.
 constexpr KeySpec kUpdatedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
 constexpr KeySpec kKeysBeforePath = {.access = kKeyRo | kKeyAccess, .first = 1, .last = -2};
 
@@ -92,7 +93,7 @@ std::span<const CommandSpec> commands() {
       {.name = "json.set",
        .arity = -4,
        .flags = kWrite | kDenyOom,
-       .keys = one_key(kKeyRw | kKeyUpdate),
+       .keys = kUpdatedKey,
        .data = json::set,
        .propagation = Propagation::kElements,
        .group = "json",
@@ -104,19 +105,20 @@ std::span<const CommandSpec> commands() {
       {.name = "json.mset",
        .arity = -4,
        .flags = kWrite | kDenyOom,
-       .keys = keys_from(1, kKeyRw | kKeyUpdate, 3),
+       .keys = keys_from(1, kKeyRw | kKeyAccess | kKeyUpdate, 3),
        .data = json::mset,
        .propagation = Propagation::kElements,
        .group = "json",
-       .summary = "Sets values in several documents, all or none.",
+       .summary = "Sets values in several documents. After an error, none is set.",
        .since = "2.6.0",
        .complexity = "That of JSON.SET for each triplet",
        .arguments = kMsetArguments,
-       .remark = "Each triplet sees the earlier ones of its key."},
+       .remark = "Each triplet sees the earlier ones of its key. One whose parent is missing is "
+                 "skipped, and the reply is then null."},
       {.name = "json.merge",
        .arity = -4,
        .flags = kWrite | kDenyOom,
-       .keys = one_key(kKeyRw | kKeyUpdate),
+       .keys = kUpdatedKey,
        .data = json::merge,
        .propagation = Propagation::kElements,
        .group = "json",
@@ -147,7 +149,7 @@ std::span<const CommandSpec> commands() {
       {.name = "json.del",
        .arity = -2,
        .flags = kWrite,
-       .keys = one_key(kKeyRw | kKeyDelete),
+       .keys = one_key(kKeyRw | kKeyAccess | kKeyDelete),
        .data = json::del,
        .propagation = Propagation::kElements,
        .group = "json",
@@ -159,7 +161,7 @@ std::span<const CommandSpec> commands() {
       {.name = "json.forget",
        .arity = -2,
        .flags = kWrite,
-       .keys = one_key(kKeyRw | kKeyDelete),
+       .keys = one_key(kKeyRw | kKeyAccess | kKeyDelete),
        .data = json::del,
        .propagation = Propagation::kElements,
        .group = "json",
@@ -170,7 +172,7 @@ std::span<const CommandSpec> commands() {
       {.name = "json.clear",
        .arity = -2,
        .flags = kWrite,
-       .keys = one_key(kKeyRw | kKeyUpdate | kKeyDelete),
+       .keys = one_key(kKeyRw | kKeyAccess | kKeyUpdate | kKeyDelete),
        .data = json::clear,
        .propagation = Propagation::kElements,
        .group = "json",

@@ -204,15 +204,18 @@ void mset(DataContext& context) {
     return context.reply.error(wrong_number_of_arguments("json.mset"));
   std::deque<Assignment> assignments;
   if (!plan_assignments(context, assignments)) return;
+  bool skipped = false;
   for (const auto& [key, path, value, patch] : assignments) {
     if (path.is_root()) {
       assign(context, key, value, lookup_write(context, key) == nullptr, "json.mset");
     } else if (!patch.empty()) {
       context.keyspace.edit<Json>(key)->apply(patch);
       context.notify(EventClass::kModule, "json.mset", key);
+    } else {
+      skipped = true;
     }
   }
-  context.reply.ok();
+  skipped ? context.reply.null() : context.reply.ok();
 }
 
 void merge(DataContext& context) {

@@ -29,12 +29,15 @@ class JsonDocuments(Followed):
 
     def test_the_category_and_the_key_patterns_of_a_user_apply(self):
         self.addCleanup(self.ours.call, "ACL", "DELUSER", "app")
-        self.ours.call("ACL", "SETUSER", "app", "on", "nopass", "+@json", "~mine", "%R~theirs")
+        self.ours.call("ACL", "SETUSER", "app", "on", "nopass", "+@json", "~mine", "%R~theirs", "%W~inbox")
         with self.leader.connect() as app:
             calls = [("AUTH", "app", "x"), ("JSON.SET", "mine", "$", 1), ("JSON.MGET", "mine", "theirs", ".")]
             self.assertEqual(app.pipeline(calls), ["OK", "OK", [b"1", None]])
             for refused in (("JSON.MSET", "mine", "$", 2, "theirs", "$", 2), ("JSON.DEBUG", "MEMORY", "other"), ("GET", "mine")):
                 self.assertEqual(app.call(*refused).code, "NOPERM")
+            probe = "$[?@.password=~'^a'].x"
+            for name, *value in (("SET", 1), ("MSET", 1), ("MERGE", 1), ("DEL",), ("FORGET",), ("CLEAR",)):
+                self.assertEqual(app.call(f"JSON.{name}", "inbox", probe, *value).code, "NOPERM", "a filter reads")
 
     def test_documents_survive_an_export_an_import_and_a_snapshot(self):
         self.ours.pipeline([("JSON.SET", "small", "$", "[1.0]"), ("JSON.SET", "large", "$", LARGE), ("EXPIRE", "large", 10**6)])

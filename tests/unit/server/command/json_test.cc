@@ -219,6 +219,11 @@ TEST_F(JsonCommands, EachTripletOfMsetSeesTheEarlierOnes) {
                   {"JSON.MGET k other .", R"(['{"a":[2]}', '1'])"}});
 }
 
+TEST_F(JsonCommands, MsetSaysIfItHasSkippedATriplet) {
+  expect_replies(
+      {{"JSON.MSET k $ {} k $.x.y 1 k $.a 2", "nil"}, {"JSON.MGET k .", R"(['{"a":2}'])"}});
+}
+
 TEST_F(JsonCommands, NoWriteMakesADocumentTooDeep) {
   store(json_nested(128));
   EXPECT_THAT(error_of({"JSON.SET", "k", "$", json_nested(129)}), HasSubstr("128 levels"));
