@@ -208,7 +208,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(clients.io_threads),
      .meaning =
          "How many threads read, write and encrypt for clients. The main thread counts, so 1 "
-         "turns the others off. 0: half of the cores that the process may use, 8 at most."},
+         "turns the others off. 0: half of the cores that the process may use, 8 at most. `CONFIG "
+         "GET` shows the chosen number."},
     {.name = "tcp_keepalive",
      .default_value = "300",
      .unit = "s",
