@@ -37,7 +37,9 @@ bool Replica::end_turn() {
   clock_sync_.advance();
   const bool more_in_background = work_in_background();
   replay_lag_.advance();
-  executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes());
+  // A series of changes of users must not keep ahead of the followers' acknowledgements.
+  executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes() ||
+                        access_.has_unannounced_change());
   executor_.end_turn();
   feed_.end_turn(executor_.is_ready_leader());
   observers_.end_turn({.batch = batches_.newest()});

@@ -57,6 +57,25 @@ class HealthyFollower(ClusterTestCase):
         self.assertEqual(leader.call("ACL", "SETUSER", "unheard", timeout=PATIENCE_S), "OK")
         self.assertGreater(time.monotonic() - began, election_timeout_s / 4)
 
+    def test_further_changes_wait_so_that_the_followers_can_acknowledge_the_latest(self):
+        leader, (silent, _) = self.cluster.wait_leader(agreed=True), self.cluster.followers()
+        self.cluster.wait_caught_up(silent)
+        leader.call("ACL", "SETUSER", "acknowledged")
+
+        def executed():
+            return int(leader.info("commandstats")["cmdstat_acl|setuser"].split(",")[0].removeprefix("calls="))
+
+        election_timeout_s = int(leader.call("CONFIG", "GET", "election_timeout_ms")[1]) / 1000
+        before, began = executed(), time.monotonic()
+        silent.pause()
+        self.addCleanup(silent.resume)
+        admins = [self.enterContext(connect(leader)) for _ in range(2)]
+        for number, admin in enumerate(admins, 1):
+            admin.send("ACL", "SETUSER", f"user{number}")
+            until(lambda n=number: executed() == before + n, PATIENCE_S, "the leader has executed the change")
+        self.assertGreater(time.monotonic() - began, election_timeout_s / 4)
+        self.assertEqual([admin.read() for admin in admins], ["OK", "OK"])
+
     def test_a_new_password_leaves_confirmed_logins_alone(self):
         leader = self.cluster.wait_leader(agreed=True)
         for node in (leader, self.cluster.followers()[0]):
