@@ -180,17 +180,33 @@ void Bloom::Editor::create(const Chain& like) {
   tree_.insert(0, {packed_bytes(empty)});
 }
 
-void Bloom::Editor::append_filter(const Filter& filter, std::string_view bitmap) {
+void Bloom::Editor::append_filter(const Filter& filter) {
+  static constexpr BitmapRecord kZeros{};
+  append_header(filter);
+  for (uint64_t done = 0; done < filter.bytes; done += kZeros.size()) {
+    append_bits(done, {kZeros.data(), std::min(kZeros.size(), filter.bytes - done)});
+  }
+}
+
+void Bloom::Editor::append_header(const Filter& filter) {
   Chain longer = chain();
   ++longer.filters;
   longer.items += filter.items;
   tree_.replace(tree_.first(), {packed_bytes(longer)});
   tree_.insert(longer.filters, {packed_bytes(filter)});
-  static constexpr BitmapRecord kZeros{};
-  for (uint64_t done = 0; done < filter.bytes; done += kBitmapRecordBytes) {
-    const size_t size = std::min(kBitmapRecordBytes, filter.bytes - done);
-    const char* bytes = bitmap.empty() ? kZeros.data() : bitmap.data() + done;
-    tree_.insert(tree_.size(), {{bytes, size}});
+}
+
+void Bloom::Editor::append_bits(uint64_t done, std::string_view bytes) {
+  if (const size_t used = done % kBitmapRecordBytes; used != 0) {
+    const Cursor last = tree_.at(tree_.size() - 1);
+    BitmapRecord longer;
+    last.key().copy(longer.data(), used);
+    const size_t added = bytes.copy(longer.data() + used, longer.size() - used);
+    tree_.replace(last, {{longer.data(), used + added}});
+    bytes.remove_prefix(added);
+  }
+  for (size_t at = 0; at < bytes.size(); at += kBitmapRecordBytes) {
+    tree_.insert(tree_.size(), {bytes.substr(at, kBitmapRecordBytes)});
   }
 }
 

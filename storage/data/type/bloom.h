@@ -112,8 +112,12 @@ class Bloom::Editor : public Bloom {
 
   // Begins a chain with the options and expansion of `like`. It needs a filter next.
   void create(const Chain& like);
-  // `bitmap`: all of its bytes, or none for zeros.
-  void append_filter(const Filter& filter, std::string_view bitmap = {});
+  // Appends a filter with a bitmap of zeros.
+  void append_filter(const Filter& filter);
+  // These two append a filter in steps: its header, and then all bytes of its bitmap, in any parts.
+  // `done`: how many of them it has already.
+  void append_header(const Filter& filter);
+  void append_bits(uint64_t done, std::string_view bytes);
   // Adds to the count of the last filter.
   void count_items(uint64_t items);
   // Adds an item that the chain does not contain to the last filter, which must have room.

@@ -203,6 +203,26 @@ bool RdbInput::string(std::string_view& value, std::string& memory, const char* 
   }
 }
 
+bool RdbInput::string_in_parts(const std::function<void(std::string_view)>& on_part,
+                               const char* what) {
+  constexpr auto kLong = static_cast<char>(rdb::kLength32);
+  const uint64_t at = offset();
+  std::string_view part;
+  if (!skip_if({&kLong, 1})) {
+    std::string memory;
+    if (string(part, memory, what)) on_part(part);
+    return !failed();
+  }
+  uint64_t left = 0;
+  if (!length_from_first_byte(rdb::kLength32, left, what) || !fits(left, at, what)) return false;
+  for (; left != 0 && ensure(1, what); left -= part.size()) {
+    part = {buffer_.data() + begin_, std::min<size_t>(left, end_ - begin_)};
+    begin_ += part.size();
+    on_part(part);
+  }
+  return !failed();
+}
+
 bool RdbInput::raw(uint64_t length, std::string_view& value, std::string& memory,
                    const char* what) {
   if (length <= capacity_) {

@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +32,9 @@ class RdbInput {
   // A string of any form; integers are returned as text. `value` is in the buffer or in `memory`,
   // and valid until the next call that uses either of them.
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
+  // Hands over a string of any form in parts. A long one needs no memory, unless it is compressed.
+  [[nodiscard]] bool string_in_parts(const std::function<void(std::string_view)>& on_part,
+                                     const char* what);
   // Skips a string of any form, without decompressing it.
   [[nodiscard]] bool skip_string(const char* what);
   [[nodiscard]] bool skip(uint64_t bytes, const char* what);

@@ -28,7 +28,9 @@ void encode_bloom(const data::ValueRef& value, RdbEncoder& out) {
     fields.real(filter.bits_per_item);
     fields.number(filter.bits);
     fields.number(filter.power_of_two);
-    fields.string(bloom.read(offset, filter.bytes));
+    fields.string_in_parts(filter.bytes, [&](uint64_t from, uint64_t size) {
+      return bloom.read(offset + from, size);
+    });
     fields.number(filter.items);
     offset += filter.bytes;
   }
@@ -79,18 +81,22 @@ class BloomDecoder {
     filter.bits = number<uint64_t>();
     filter.power_of_two = number<uint8_t>();
     filter.bytes = filter.bits / 8;
-    if (!check_header()) return;
-    std::string memory;
-    std::string_view bitmap;
-    if (!fields_.string(bitmap, memory)) return;
-    if (bitmap.size() != filter.bytes) {
-      input_.refuse("the bitmap of a Bloom filter has the wrong size");
-      return;
-    }
-    bloom_.append_filter(filter, bitmap);
+    if (!check_header() || !decode_bitmap(filter)) return;
     filter.items = number<uint64_t>();
     header_.chain.items += filter.items;
     if (check_header()) bloom_.count_items(filter.items);
+  }
+
+  // The bitmap grows only as its bytes arrive, so that a forged size can't cause a huge allocation.
+  bool decode_bitmap(const Bloom::Filter& filter) {
+    bloom_.append_header(filter);
+    uint64_t bytes = 0;
+    const bool read = fields_.string_in_parts([&](std::string_view part) {
+      if (bytes + part.size() <= filter.bytes) bloom_.append_bits(bytes, part);
+      bytes += part.size();
+    });
+    return read && (bytes == filter.bytes ||
+                    input_.refuse("the bitmap of a Bloom filter has the wrong size"));
   }
 
   // Checks what was read so far.

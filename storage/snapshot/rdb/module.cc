@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <bit>
+
+#include "base/wire.h"
 
 namespace raftkv::storage {
 namespace {
@@ -47,6 +50,22 @@ void ModuleWriter::string(std::string_view value) {
   out_.pause();
 }
 
+void ModuleWriter::string_in_parts(uint64_t bytes,
+                                   const std::function<std::string(uint64_t, uint64_t)>& read) {
+  constexpr uint64_t kPartBytes = uint64_t{1} << 20;
+  if (bytes <= kPartBytes) return string(read(0, bytes));
+  out_.length(kStringField);
+  out_.length(bytes);
+  for (uint64_t offset = 0; offset < bytes; offset += kPartBytes) {
+    const std::string part = read(offset, std::min(kPartBytes, bytes - offset));
+    for (size_t at = 0; at < part.size(); at += sizeof(uint64_t)) {
+      const std::string_view word = std::string_view(part).substr(at, sizeof(uint64_t));
+      out_.little_endian(load_little_endian(word), word.size());
+    }
+    out_.pause();
+  }
+}
+
 void ModuleWriter::end() {
   out_.length(kEndMark);
 }
@@ -82,6 +101,10 @@ bool ModuleReader::real(double& value) {
 
 bool ModuleReader::string(std::string_view& value, std::string& memory) {
   return expect(kStringField) && in_.string(value, memory, kModuleData);
+}
+
+bool ModuleReader::string_in_parts(const std::function<void(std::string_view)>& on_part) {
+  return expect(kStringField) && in_.string_in_parts(on_part, kModuleData);
 }
 
 bool ModuleReader::end() {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -32,6 +33,10 @@ class ModuleWriter {
   void number(uint64_t value);
   void real(double value);
   void string(std::string_view value);
+  // A string that is not in memory as a whole. `read` returns `size` of its bytes from `offset` on.
+  // A long one is not compressed, because that would take several times its size in memory.
+  void string_in_parts(uint64_t bytes,
+                       const std::function<std::string(uint64_t offset, uint64_t size)>& read);
   void end();
 
  private:
@@ -49,6 +54,7 @@ class ModuleReader {
   [[nodiscard]] bool real(double& value);
   // `value` and `memory`: see RdbInput::string().
   [[nodiscard]] bool string(std::string_view& value, std::string& memory);
+  [[nodiscard]] bool string_in_parts(const std::function<void(std::string_view)>& on_part);
   [[nodiscard]] bool end();
   // Skips the remaining fields and the end mark.
   [[nodiscard]] bool skip_rest();

@@ -98,6 +98,16 @@ class PeakMemory(unittest.TestCase):
                 cluster.call("SADD", key, *(f"{key}{i:0200}" for i in range(5000)))
             self.assertLess(self.growth_mb(cluster, cluster.nodes, "EVAL", script, 0), 100)
 
+    def test_a_snapshot_does_not_copy_a_bloom_filter(self):
+        with Cluster(1) as cluster:
+            cluster.call("BF.INSERT", "f", "CAPACITY", 60_000_000, "ITEMS", *range(1000))  # 80 MiB
+            self.assertLess(self.growth_mb(cluster, cluster.nodes, "SAVE"), 40)
+            before_kb = peak_kb(cluster.nodes[0])
+            cluster.kill_all()
+            cluster.start()
+            self.assertEqual(cluster.call("BF.MEXISTS", "f", *range(1001)), [1] * 1000 + [0])
+            self.assertLess((peak_kb(cluster.nodes[0]) - before_kb) // 1024, 40)
+
     def test_an_import_does_not_hold_the_data_twice(self):
         dump = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
         fill = "for i = 1, 20000 do redis.call('SET', ARGV[1] .. i, string.rep('x', 1000)) end"
