@@ -101,7 +101,7 @@ void Replica::promote_learner() {
 }
 
 void Replica::propose() {
-  if (!dataset_.diverged() && !access_.has_unannounced_change()) batches_.propose();
+  if (!dataset_.diverged()) batches_.propose();
   leadership_.advance_transfer(is_drained());
 }
 

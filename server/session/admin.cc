@@ -136,7 +136,7 @@ BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
 BegunAdmin propose_barrier(Replica& replica, const InternalEntry& entry) {
   if (replica.leadership().transferring()) return admin_error(std::string(kTransferring));
   const raft::Index index = replica.executor().propose_barrier(entry);
-  if (index == 0) return admin_error("TRYAGAIN the log has no room for another entry now");
+  if (index == 0) return admin_error("TRYAGAIN the log can't take another entry now");
   return std::make_unique<AdminWait>(replica, AdminWait::Barrier{index});
 }
 

@@ -23,11 +23,12 @@ constexpr size_t kSlowBytesPerUs = 16;
 }  // namespace
 
 WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates,
-                           ReadBarrier& barrier)
+                           ReadBarrier& barrier, std::function<bool()> is_held)
     : consensus_(consensus),
       undo_(undo),
       gates_(gates),
       barrier_(barrier),
+      is_held_(std::move(is_held)),
       delay_(consensus.options().commit_delay_us_max),
       returning_(consensus.options().commit_delay_us_max) {}
 
@@ -105,6 +106,7 @@ BatchNumber WriteBatches::batch_of(data::UndoLog::Position position) const {
 
 void WriteBatches::propose() {
   delay_until_.reset();
+  if (is_held_()) return;
   if (in_flight_ != 0 && batches_.front().synced_us == 0 &&
       consensus_.node().durable_index() >= batches_.front().index) {
     batches_.front().synced_us = consensus_.monotonic_us();
@@ -126,6 +128,7 @@ void WriteBatches::propose() {
 
 bool WriteBatches::propose_all() {
   delay_until_.reset();
+  if (is_held_()) return false;
   while (in_flight_ < batches_.size()) {
     if (!propose_next()) return false;
   }

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -33,7 +34,9 @@ class WriteBatches {
   // While commits are slow, up to this multiple of entries_inflight_max may be in flight.
   static constexpr size_t kSlowCommitInflightFactor = 16;
 
-  WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates, ReadBarrier& barrier);
+  // No batch is proposed while `is_held` returns true.
+  WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates, ReadBarrier& barrier,
+               std::function<bool()> is_held);
 
   // Adds the log records of a command, transaction or script that has just run at `replay_inputs`,
   // and whose undo records start at `begin`. `writer` is null for expiry and eviction. Returns the
@@ -58,7 +61,7 @@ class WriteBatches {
 
   // Proposes the batches for which there is room, unless the open one should wait for more writes.
   void propose();
-  // Proposes all batches. False if the log has no room for some.
+  // Proposes all batches. False if they are held, or the log has no room for some.
   bool propose_all();
   // When propose() must be called even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const { return delay_until_.value_or(UINT64_MAX); }
@@ -103,6 +106,7 @@ class WriteBatches {
   data::UndoLog& undo_;
   Gates& gates_;
   ReadBarrier& barrier_;
+  const std::function<bool()> is_held_;
   GroupCommitDelay delay_;
   ReturningClients returning_;
   std::deque<Batch> batches_;  // the first `in_flight_` are in the log
