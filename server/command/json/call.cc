@@ -55,7 +55,8 @@ std::optional<Matches> select_or_reply(DataContext& context, std::span<const Seg
   auto matches = select(segments, document.root(), limit);
   if (!matches) {
     context.reply.error(
-        "ERR the path takes too many steps in this document; use fewer '..', '*' and filters");
+        "ERR the path takes too many steps in this document; use fewer '..', '*' and filters, or "
+        "simpler patterns");
   }
   return matches;
 }

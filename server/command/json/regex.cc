@@ -12,6 +12,8 @@ namespace {
 constexpr int64_t kRegexMemoryMax = int64_t{1} << 20;
 // RE2 limits the memory of the program, but not that of the syntax tree.
 constexpr size_t kPatternBytesMax = 8192;
+// In that tree, a Unicode class or a counted repetition of a few bytes takes up to this much.
+constexpr size_t kExpansionBytesMax = size_t{128} << 10;
 
 // In RFC 9485 a dot does not match a carriage return either.
 std::string in_syntax_of_re2(std::string_view pattern) {
@@ -30,12 +32,22 @@ std::string in_syntax_of_re2(std::string_view pattern) {
   return translated;
 }
 
+// The memory that compiling may need, even if it then fails.
+size_t bytes_to_compile(std::string_view pattern) {
+  size_t bytes = kRegexMemoryMax;
+  for (std::string_view rest = pattern; !rest.empty(); rest.remove_prefix(1)) {
+    if (rest.starts_with('{') || rest.starts_with("\\p") || rest.starts_with("\\P"))
+      bytes += kExpansionBytesMax;
+  }
+  return bytes;
+}
+
 }  // namespace
 
 // RE2 is not exception safe, so the ceiling must not stop it.
 Regex::Regex(std::string_view pattern, Syntax syntax) {
   if (pattern.size() > kPatternBytesMax) return;
-  const MemoryCeiling::UninterruptibleScope whole(kRegexMemoryMax);
+  const MemoryCeiling::UninterruptibleScope whole(bytes_to_compile(pattern));
   RE2::Options options(RE2::Quiet);
   options.set_max_mem(kRegexMemoryMax);
   options.set_never_capture(true);

@@ -21,6 +21,9 @@ constexpr uint64_t kStepsPerDocumentByte = 8;
 constexpr uint64_t kBytesPerStep = 32;  // of text that is scanned
 constexpr uint64_t kStepsPerMatch = 8;  // for its memory
 constexpr uint64_t kStepsPerRegex = 1000;
+// Of a subject's bytes times a pattern's instructions. The time limit can't stop a match, and at
+// worst one of this size takes most of a second.
+constexpr uint64_t kMatchWorkMax = 100'000'000;
 // Limits the stack: a query in a filter may begin at the root again.
 constexpr uint32_t kLevelsMax = 4 * data::json::kDepthMax;
 constexpr size_t kCompiledRegexesMax = 16;
@@ -287,6 +290,7 @@ class Selection {
     const Regex& regex =
         compiled(pattern, kind == Expression::Kind::kRedisSearch ? Regex::Syntax::kRedis
                                                                  : Regex::Syntax::kInteroperable);
+    if ((*subject).text_bytes() * regex.size() > kMatchWorkMax) steps_left_ = 0;
     // Most patterns take a few nanoseconds for a byte, whatever their size is.
     if (!spend(steps_to_scan(*subject) * (1 + regex.size() / 4))) return false;
     return kind == Expression::Kind::kMatch ? regex.matches_all_of(subject.string())

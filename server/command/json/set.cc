@@ -85,6 +85,7 @@ bool plan_set(DataContext& context, Patch& patch, const Json& document, const Pa
 // Appends what merging `source` into nothing gives: objects lose their null members.
 void append_without_nulls(std::string& out, const Value& source) {
   if (!source.is_object()) return source.append_text(out);
+  MemoryCeiling::time_check_point();
   out += '{';
   for (Children at(source); at; at.next()) {
     if (at->kind() == Kind::kNull) continue;

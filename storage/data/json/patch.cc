@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "base/memory_ceiling.h"
 #include "storage/data/json/text.h"
 
 namespace raftkv::data::json {
@@ -27,6 +28,7 @@ int64_t growth_of(const Patch::Change& change) {
 }  // namespace
 
 Patch::Change& Patch::change_of(const Node& node) {
+  MemoryCeiling::time_check_point();  // a repeated change allocates nothing
   Change& change = node.parent == nullptr ? root_ : change_of(*node.parent).children[node.index];
   if (change.old_bytes == 0) {
     change.name = node.value.name();

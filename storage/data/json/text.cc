@@ -155,6 +155,7 @@ bool append_with_layout(std::string& out, std::string_view text, const Layout& l
   size_t depth = 0;
   const auto new_line = [&] {
     out += layout.newline;
+    if (layout.indent.empty()) return;
     for (size_t i = 0; i < depth && out.size() <= bytes_max; ++i) out += layout.indent;
   };
   for (size_t at = 0; at < text.size() && out.size() <= bytes_max; ++at) {

@@ -67,6 +67,7 @@ void Value::append_text(std::string& out) const {
     out += text_;
     return;
   }
+  MemoryCeiling::time_check_point();  // `out` may be reserved
   out += text_[0];
   for (Children at(*this); at; at.next()) at->append_as_child(out);
   out += is_array() ? ']' : '}';

@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "base/memory_ceiling.h"
+#include "storage/data/json/patch.h"
 #include "storage/data/json/text.h"
 #include "tests/support/json_calls.h"
 #include "tests/unit/server/command/data_world.h"
@@ -256,6 +257,26 @@ TEST_F(JsonCommands, PathsThatMultiplyAreRefused) {
   EXPECT_THAT(get("$" + json_repeated("[0,0]", 90) + ".x"), HasSubstr("too many steps"));
   EXPECT_THAT(get("$[?" + json_repeated("(", 1000)), HasSubstr("more than 32 levels"));
   EXPECT_THAT(get("$" + json_repeated(".a", 70'000)), HasSubstr("longer than"));
+}
+
+// Neither limit can stop RE2, so its work is judged before.
+TEST_F(JsonCommands, APatternThatWouldTakeTooMuchIsNotRun) {
+  store("[\"" + std::string(100'000, 'a') + "\"]");
+  EXPECT_THAT(get("$[?@=~'a[ab]{999}[ab]{999}c']"), HasSubstr("too many steps"));
+  EXPECT_EQ(get("$[?@=~'a[ab]{99}c']"), "[]");
+  store(R"(["a"])");
+  for (const auto& [times, fits] : {std::pair(2U, true), {800U, false}}) {
+    MemoryCeiling ceiling(10'000'000);
+    const std::string path = "$[?@=~'" + json_repeated("a{0,1000}b", times) + "']";
+    EXPECT_EQ(ceiling.guard([&] { get(path); }), fits);
+  }
+}
+
+TEST(JsonPatch, TheTimeLimitStopsChangesThatAllocateNothing) {
+  const std::atomic<uint64_t> clock = 1;
+  data::json::Patch patch;
+  MemoryCeiling ceiling(SIZE_MAX, {.clock = &clock, .at = 1});
+  EXPECT_FALSE(ceiling.guard([&] { patch.trim({data::json::Value("[1,2]")}, 0, 1); }));
 }
 
 // The same writes go to a document that is one record, and to one with many.
