@@ -10,14 +10,22 @@ namespace {
 
 using JsonChange = data::json::Patch::Change;
 
+// With these, the deepest path stays below Valkey's limit of 128 KiB.
+constexpr size_t kPortableNameBytesMax = 1000;
+
 // The modules do not agree on escapes in a path, nor on the empty name.
 bool is_portable_name(std::string_view quoted) {
-  return quoted != "\"\"" && !quoted.contains('\\');
+  return quoted != "\"\"" && quoted.size() <= kPortableNameBytesMax && !quoted.contains('\\');
+}
+
+// Valkey reads the name of a new member as a JSON Pointer: "a/b" becomes two levels.
+bool is_portable_new_name(std::string_view quoted) {
+  return is_portable_name(quoted) && quoted.find_first_of("/~") == quoted.npos;
 }
 
 bool has_portable_names(const JsonChange& change) {
   return is_portable_name(change.name) &&
-         std::ranges::all_of(change.inserted, is_portable_name, &data::json::Value::name) &&
+         std::ranges::all_of(change.inserted, is_portable_new_name, &data::json::Value::name) &&
          std::ranges::all_of(change.children | std::views::values, has_portable_names);
 }
 

@@ -279,8 +279,13 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
 }
 
 void KeyPropagator::send_json(const EditedKey& edited) {
-  for (const auto& [name, arguments] : edited.json_commands)
+  bool replaced = false;
+  for (const auto& [name, arguments] : edited.json_commands) {
     send_each(name, Words(arguments.begin(), arguments.end()));
+    replaced |= name == std::string_view("JSON.SET") && arguments.front() == "$";
+  }
+  // Valkey drops the TTL of a document whose root is set.
+  if (replaced && data::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
 }
 
 }  // namespace raftkv::server

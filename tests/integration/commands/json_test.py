@@ -4,8 +4,9 @@ import json
 import os
 import tempfile
 
+from tests.chaos.migration import Migrate, cli
 from tests.harness.cluster import Cluster, main
-from tests.harness.external_replica import Followed
+from tests.harness.external_replica import FAR, Followed
 from tests.integration.storage.external_replica_test import Reader
 
 LARGE = json.dumps({"items": [{"id": i, "text": f"{i * i:x}" * 9} for i in range(30_000)]}, separators=(",", ":")).encode()
@@ -61,6 +62,30 @@ class JsonDocuments(Followed):
         self.assertIn("+FULLRESYNC", reader.psync())
         self.ours.pipeline([("JSON.NUMINCRBY", "d", "$.items[?@.id==7].id", 2), ("JSON.DEL", "d")])
         self.assertEqual([reader.next_write() for _ in range(3)], ["SELECT 0", 'JSON.SET d $["items"][7]["id"] 9', "DEL d"])
+
+        # Valkey would make two levels of this name.
+        self.ours.pipeline([("JSON.SET", "e", "$", "{}"), ("JSON.SET", "e", "$['a/b']", 1)])
+        self.assertEqual([reader.next_write() for _ in range(2)], ["JSON.SET e $ {}", 'JSON.SET e $ {"a/b":1}'])
+        # It would drop the TTL with the root, and refuse a very long path.
+        document = '{"%s":%%d}' % ("n" * 2000)
+        self.ours.pipeline([("JSON.SET", "d", "$", document % 1), ("PEXPIREAT", "d", FAR), ("JSON.NUMINCRBY", "d", "$.*", 1), ("DEL", "d")])
+        writes = [write for write in iter(reader.next_write, "DEL d") if write not in ("MULTI", "EXEC")]
+        self.assertEqual(writes, [write for n in (1, 2) for write in (f"JSON.SET d $ {document % n}", f"PEXPIREAT d {FAR}")])
+
+    def test_a_migration_copies_a_document_and_replays_plain_writes(self):
+        """This cluster is the source, because no package has a server with JSON."""
+        self.addCleanup(self.ours.call, "CONFIG", "SET", "external_replica_modules", "no")
+        self.ours.call("CONFIG", "SET", "external_replica_modules", "yes")
+        self.ours.call("JSON.SET", "d", "$", '{"n":1,"a":[1]}')
+        source = "%s:%d" % self.leader.address
+        with Cluster(1) as target:
+            migrate = Migrate(self, target, "--from", source).wait_following()
+            writes = ["JSON.NUMINCRBY d $.n 1.5", "JSON.ARRAPPEND d a 4", "JSON.ARRINSERT d a 0 0", "JSON.SET d $.new {}"]
+            self.ours.pipeline([("CONFIG", "RESETSTAT"), *(write.split() for write in writes)])
+            migrate.wait(lambda: target.call("JSON.GET", "d") == b'{"n":2.5,"a":[0,1,4],"new":{}}', "the writes have arrived")
+            self.assertNotIn(b"cmdstat_dump", self.ours.call("INFO", "commandstats"))
+            cli(target, "compare", "--from", source)
+            migrate.kill()
 
 
 if __name__ == "__main__":

@@ -55,6 +55,17 @@ class ByValue(migration_test.MigrationTestCase):
         self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
         self.assertNotIn("Compared all", self.cut_over())
 
+    def test_json_writes_whose_result_may_differ_are_not_replayed(self):
+        """No package has a server with JSON, so other commands get these names. A replay of one would fail."""
+        names = {"RPUSH": "SET", "LPUSH": "ARRPOP", "SADD": "DEL", "PFADD": "NUMMULTBY", "APPEND": "CLEAR", "HSET": "ARRTRIM"}
+        theirs = self.start(config="".join(f"rename-command {old} JSON.{new}\n" for old, new in names.items()))
+        writes = [f"SET {path} 1" for path in ("$.*", "$..a", "$[?@]", "$[0,1]", "$[-1]", "$[:1]", "$['a/b']")]
+        writes += ["ARRPOP FORMAT EXPAND $.*", "DEL $.a", "NUMMULTBY $.a 2", "CLEAR $", "ARRTRIM $.a 0 1 2"]
+        theirs.pipeline([(f"JSON.{name}", key, *rest) for key, (name, *rest) in enumerate(map(str.split, writes))])
+        self.assertNotIn("Compared all", self.cut_over())
+        self.assertEqual(self.ours.call("DBSIZE"), len(writes))
+        self.assertNotIn("fail here", self.running.output())
+
     def test_a_result_arrives_although_the_source_names_another_key_for_it(self):
         theirs = self.start()
         self.send(theirs, "GEOADD g 1 1 a, GEORADIUS g 1 1 5 km STORE a STORE b, GEORADIUSBYMEMBER g a 5 km STOREDIST c STOREDIST d")

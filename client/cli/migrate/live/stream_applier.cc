@@ -47,17 +47,23 @@ bool concerns_other_shards(std::string_view name) {
   return is_any_of(name, {"FLUSHALL", "FLUSHDB", "RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
 }
 
+bool is_root_path(std::string_view path) {
+  return path == "$" || path == ".";
+}
+
 // True for a JSON path of single names and indexes from the front. Servers differ in all the rest.
 bool is_plain_path(std::string_view path) {
-  return path.find_first_of("*?,\\") == path.npos && !path.contains("..") && !path.contains("[-") &&
-         path.find(':', path.find('[')) == path.npos;
+  return path.find_first_of("*?,\\/~") == path.npos && !path.contains("..") &&
+         !path.contains("[-") && path.find(':', path.find('[')) == path.npos;
 }
 
 bool json_result_may_differ(const Arguments& words) {
-  // Valkey also clears strings, trims otherwise, and keeps a key whose root has become empty.
-  if (is_any_of(words[0], {"JSON.CLEAR", "JSON.ARRTRIM"})) return true;
+  // Valkey also clears strings, trims otherwise, multiplies integers as doubles, and keeps a key
+  // whose root has become empty.
+  if (is_any_of(words[0], {"JSON.CLEAR", "JSON.ARRTRIM", "JSON.NUMMULTBY"})) return true;
   if (words.size() < 3) return false;
-  if (is_any_of(words[0], {"JSON.DEL", "JSON.FORGET"})) return words[2] != "$" && words[2] != ".";
+  if (is_any_of(words[0], {"JSON.DEL", "JSON.FORGET"})) return !is_root_path(words[2]);
+  if (is_word(words[0], "JSON.ARRPOP") && words.size() > 4) return !is_plain_path(words[4]);
   if (is_word(words[0], "JSON.MSET")) {
     // Servers differ in whether a triplet sees the earlier ones of its key.
     std::set<std::string_view> keys;
@@ -113,6 +119,13 @@ bool has_other_bloom_defaults(RedisSource& server) {
          });
 }
 
+// True if the server has Valkey's module for JSON. Unlike Redis's, it drops the TTL of a document
+// whose root is set.
+bool has_valkey_json(RedisSource& server) {
+  const auto info = server.call({"INFO", "modules"});
+  return info && info->text.contains("module:name=json,");
+}
+
 // The database that MOVE or COPY writes to, if it names one.
 std::optional<uint32_t> destination_database(std::string_view name, const Arguments& words) {
   if (is_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
@@ -151,6 +164,7 @@ StreamApplier::StreamApplier(Migration& migration, Shard& shard, bool of_several
       is_one_of_several_shards_(of_several),
       has_other_hll_limit_(has_other_hll_limit(shard.server)),
       has_other_bloom_defaults_(has_other_bloom_defaults(shard.server)),
+      has_valkey_json_(has_valkey_json(shard.server)),
       source_(shard.server.options()),
       last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
   // The source has accepted these writes, under limits of its own.
@@ -320,6 +334,12 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
       (progress.group_changes != 0 &&
        is_any_of(words[0], {"RENAME", "RENAMENX", "COPY", "MOVE", "SWAPDB"}))) {
     ++progress.group_changes;
+  }
+  if (has_valkey_json_ && is_any_of(words[0], {"JSON.SET", "JSON.MSET"})) {
+    for (size_t i = 1; i + 2 < words.size(); i += 3) {
+      if (is_root_path(words[i + 1]))
+        migration_.add(write.database, std::vector<std::string_view>{"PERSIST", words[i]});
+    }
   }
   return migration_.add(write.database, std::vector<std::string_view>(words.begin(), words.end()));
 }

@@ -65,6 +65,7 @@ class StreamApplier {
   const bool is_one_of_several_shards_;
   const bool has_other_hll_limit_;
   const bool has_other_bloom_defaults_;
+  const bool has_valkey_json_;
   KeyReader source_;
   std::string unsupported_command_;
 
