@@ -74,6 +74,8 @@ class NewerReplies(BesideRedis):
             theirs = [table[name] for table in stock if name in table]
             if theirs:
                 self.assertIn(own, theirs, name)
+            elif name.startswith((b"bf.", b"json.")):  # the packages of both servers lack these modules
+                self.assertIn("@bloom" if name.startswith(b"bf.") else "@json", own, name)
             elif not name.startswith(b"raft."):  # users_test has those
                 self.assertEqual((name, own), (b"cluster|leader", {"@slow"}))
 
