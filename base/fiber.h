@@ -54,6 +54,8 @@ class Fiber {
   }
 
  private:
+  using Context = void* [5];  // of __builtin_setjmp()
+
   // Only the pages that are used take memory.
 #ifdef __SANITIZE_ADDRESS__
   static constexpr size_t kStackBytes = size_t{64} << 20;  // its frames are much larger
@@ -67,10 +69,6 @@ class Fiber {
                   MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     RAFTKV_CHECK(stack_ != MAP_FAILED && mprotect(stack_, kGuardBytes, PROT_NONE) == 0,
                  "there is no memory for the stack of a fiber");
-    getcontext(&fiber_context_);
-    fiber_context_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
-    makecontext(&fiber_context_, run, 0);
-    starting_fiber_ = this;
 #ifdef __SANITIZE_ADDRESS__
     other_stack_ = stack_;
     other_stack_bytes_ = kStackBytes;
@@ -90,7 +88,10 @@ class Fiber {
     }
   }
 
-  void switch_context(ucontext_t& from, ucontext_t& to) {
+  // swapcontext() would make a system call for the signal mask, which takes a tenth of the time of
+  // a short script. longjmp() refuses another stack under _FORTIFY_SOURCE. The compiler's own pair
+  // does neither.
+  void switch_context(Context& from, Context& to) {
     void* fake_stack = nullptr;
 #ifdef __SANITIZE_ADDRESS__
     __sanitizer_start_switch_fiber(&fake_stack, other_stack_, other_stack_bytes_);
@@ -98,8 +99,26 @@ class Fiber {
 #ifdef __SANITIZE_THREAD__
     __tsan_switch_to_fiber(std::exchange(other_fiber_, __tsan_get_current_fiber()), 0);
 #endif
-    swapcontext(&from, &to);
+    save_and_jump(from, to);
     finish_stack_switch(fake_stack);
+  }
+
+  [[gnu::noipa, gnu::no_sanitize("address", "thread")]] void save_and_jump(Context& from,
+                                                                           Context& to) {
+    if (__builtin_setjmp(from) == 0) jump(to);
+  }
+
+  // This can't be in the function that has the __builtin_setjmp().
+  [[gnu::noipa, gnu::no_sanitize("address", "thread")]] void jump(Context& to) {
+    if (entered_) __builtin_longjmp(to, 1);
+    entered_ = true;
+    starting_fiber_ = this;
+    ucontext_t first;
+    getcontext(&first);
+    first.uc_link = nullptr;
+    first.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
+    makecontext(&first, run, 0);
+    setcontext(&first);
   }
 
   void finish_stack_switch([[maybe_unused]] void* fake_stack) {
@@ -113,8 +132,9 @@ class Fiber {
 
   std::function<void()> work_;
   void* stack_ = nullptr;
-  ucontext_t caller_context_{};
-  ucontext_t fiber_context_{};
+  bool entered_ = false;  // run() has begun
+  Context caller_context_{};
+  Context fiber_context_{};
   // For ASan and TSan: the stack (the fiber's or its caller's) that is not running now.
   [[maybe_unused]] const void* other_stack_ = nullptr;
   [[maybe_unused]] size_t other_stack_bytes_ = 0;

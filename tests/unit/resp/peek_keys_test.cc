@@ -24,6 +24,12 @@ TEST(PeekKeys, FindsTheFirstArgumentOfAsManyRequestsAsThereIsRoomFor) {
   EXPECT_EQ(peeked("*1\r\n$4\r\nPING\r\n" + kSetB), Keys{"b"});
 }
 
+TEST(PeekKeys, FindsTheFirstKeyOfAScript) {
+  const std::string rest = "\r\n$1\r\nf\r\n$1\r\n1\r\n$1\r\nk\r\n";
+  EXPECT_EQ(peeked("*4\r\n$7\r\nevalsha" + rest + "*4\r\n$5\r\nFCALL" + rest + kGetA),
+            (Keys{"k", "k", "a"}));
+}
+
 TEST(PeekKeys, EndsAtAnythingElse) {
   for (const char* other :
        {"GET x\r\n", "*-1\r\n", "*2\r\n$99999999999999999999\r\n", "*999\r\n"}) {
