@@ -64,7 +64,9 @@ TEST_F(Defragmentation, MovesValuesThatKeysShareIfItMayCopyThem) {
   EXPECT_EQ(test::state_of(databases_), before);
   const size_t others = databases_.live_memory() - entry("hash").memory();
   keys_.erase("hash");
-  EXPECT_EQ(databases_.live_memory(), others) << "the count of bytes follows the copied pages";
+  constexpr size_t kBucketBytes = 64;  // the table may free an overflow bucket, too
+  EXPECT_LE(others - databases_.live_memory(), kBucketBytes)
+      << "the count of bytes follows the copied pages";
 }
 
 TEST_F(Defragmentation, TakesALargeContainerInSmallSteps) {

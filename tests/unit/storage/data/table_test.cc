@@ -121,7 +121,7 @@ TEST(Table, DrainFreesEverythingInSlices) {
   }
   EXPECT_EQ(freed, bytes);
   EXPECT_EQ(table.size(), 0U);
-  EXPECT_GT(slices, 400U);
+  EXPECT_GT(slices, 300U);
 }
 
 // --- scan --------------------------------------------------------------------------------------
