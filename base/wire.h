@@ -85,6 +85,12 @@ inline void put_varint(std::string& out, uint64_t value) {
   out.append(bytes, std::min(write_varint(bytes, value), sizeof bytes));  // or GCC 12 warns
 }
 
+// A string of any length, for WireReader::text().
+inline void put_text(std::string& out, std::string_view text) {
+  put_varint(out, text.size());
+  out += text;
+}
+
 inline void put_flags(std::string& out, bool first, bool second) {
   put_byte(out, static_cast<uint8_t>((first ? 1 : 0) | (second ? 2 : 0)));
 }
@@ -137,6 +143,8 @@ class WireReader {
     bytes_.remove_prefix(size);
     return taken;
   }
+
+  std::string_view text(const char* what) { return take(varint(what), what); }
 
   uint8_t fail(const char* how, const char* what) {
     if (error_.empty()) error_ = std::string(how) + what;

@@ -1,7 +1,7 @@
 # raftkv-cli talks to the server through hiredis. Of the server's code it uses only that for RDB files, DUMP
 # payloads, archives and the requests of a replication stream.
 raftkv_module(client DIRS . EXCLUDE "/cli_main\\.cc$"
-  LINK raftkv_archive raftkv_resp raftkv_tls PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
+  LINK raftkv_base raftkv_archive raftkv_resp raftkv_tls PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
   Threads::Threads PROFILE json UNIT 22)
 
 target_compile_definitions(raftkv_client PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")

@@ -18,6 +18,8 @@ inline constexpr std::array<std::string_view, 5> kFunctionFlags = {
     "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"};
 inline constexpr uint32_t kNoWrites = 1;
 inline constexpr uint32_t kAllowOom = 2;
+inline constexpr uint32_t kNoCluster = 8;
+inline constexpr uint32_t kAllowCrossSlotKeys = 16;
 
 // A function, as its library has registered it.
 struct Function {

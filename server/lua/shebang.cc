@@ -1,7 +1,6 @@
 #include "server/lua/shebang.h"
 
 #include <algorithm>
-#include <array>
 
 namespace raftkv::lua {
 
@@ -38,14 +37,15 @@ std::expected<Shebang, std::string> read_shebang(std::string_view source) {
     option.remove_prefix(kFlags.size());
     while (!option.empty()) {
       const std::string_view flag = take_word(option, ',');
-      constexpr std::array kWithoutMeaning = {std::string_view("allow-stale"),
-                                              std::string_view("no-cluster"),
-                                              std::string_view("allow-cross-slot-keys")};
       if (flag == "no-writes") {
         shebang.no_writes = true;
       } else if (flag == "allow-oom") {
         shebang.allow_oom = true;
-      } else if (std::ranges::find(kWithoutMeaning, flag) == kWithoutMeaning.end()) {
+      } else if (flag == "no-cluster") {
+        shebang.no_cluster = true;
+      } else if (flag == "allow-cross-slot-keys") {
+        shebang.allow_cross_slot_keys = true;
+      } else if (flag != "allow-stale") {
         return std::unexpected("ERR Unexpected flag in script shebang: " + std::string(flag));
       }
     }

@@ -13,6 +13,8 @@ struct Shebang {
   size_t bytes = 0;
   bool no_writes = false;
   bool allow_oom = true;  // without a first line, each write of the script is checked instead
+  bool no_cluster = false;
+  bool allow_cross_slot_keys = false;
 };
 
 // Parses the script's "#!lua" line, if it has one. The error is the reply for the client.

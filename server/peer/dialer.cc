@@ -55,6 +55,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
  private:
   bool is_inquiry() const { return request_.purpose == Purpose::kInquiry; }
+  // True if the other side need not be a member, so that only the secret counts.
+  bool is_to_stranger() const { return is_inquiry() || request_.purpose == Purpose::kShard; }
 
   // Connects to one of the host's cached addresses. False if the resolver has none.
   bool connect_by_name() {
@@ -84,8 +86,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
     const auto lock = lock_if_any(dialer_.registry_lock_);
-    Hello hello = is_inquiry() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
-                               : dialer_.registry_.hello(request_.peer_id, request_.purpose);
+    Hello hello = is_to_stranger() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
+                                   : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.cluster_name = dialer_.options_.cluster_name;
     handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
     stream_->send(FrameType::kHello, handshake_->hello());
@@ -104,7 +106,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
   PeerVerdict validate(const Hello& welcome) {
-    if (is_inquiry()) return {};
+    if (is_to_stranger()) return {};
     const auto lock = lock_if_any(dialer_.registry_lock_);
     return dialer_.registry_.validate_welcome(welcome, request_.peer_id);
   }

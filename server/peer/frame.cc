@@ -30,7 +30,7 @@ uint64_t checksum(const char* header, std::string_view payload) {
 
 bool is_known_frame_type(uint8_t type) {
   return type >= static_cast<uint8_t>(FrameType::kHello) &&
-         type <= static_cast<uint8_t>(FrameType::kClients);
+         type <= static_cast<uint8_t>(FrameType::kShard);
 }
 
 }  // namespace

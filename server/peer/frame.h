@@ -42,6 +42,7 @@ enum class FrameType : uint8_t {
   kProof = 13,      // the dialler's proof that it knows the secret
   // A connection for proxied clients, in both directions:
   kClients = 14,  // one batch (server/net/multiplexer.h)
+  kShard = 15,    // one message to a node of another shard (server/peer/shard_network.h)
 };
 
 inline constexpr uint8_t kFrameVersion = 1;

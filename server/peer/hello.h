@@ -41,6 +41,7 @@ enum class Purpose : uint8_t {
   kSnapshot = 2,  // one snapshot (server/peer/snapshot/snapshot_frames.h)
   kClient = 3,    // the clients that the dialler proxies (server/proxy/proxy_link.h)
   kInquiry = 4,   // the hello asks, and the welcome answers (server/cluster/inquiry.h)
+  kShard = 5,     // messages from a node of another shard (server/peer/shard_network.h)
 };
 
 // The sender's membership, according to its own log.

@@ -111,6 +111,9 @@ struct PeerOptions {
   std::function<std::expected<void, std::string>()> serves_clients;
   std::function<void(OpenSocket socket, PeerProcess from)> on_proxy;
 
+  // Takes a connection of Purpose::kShard. If the function is empty, these are refused.
+  std::function<void(OpenSocket socket)> on_shard_link;
+
   // Answers a connection of Purpose::kInquiry (server/cluster/inquiry.h) with at most
   // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.
   std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;

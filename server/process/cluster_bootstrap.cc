@@ -110,7 +110,7 @@ void ClusterBootstrap::store_founding(const Founders& founders, const std::strin
   founded_us_ = monotonic_clock_us();
   peer_loop_.post([this, id] {
     directory_.set_cluster_id(id);
-    replica_->dataset().snapshots().set_cluster_id(id);
+    replica_->set_cluster_id(id);
     process_.awaited_founders.clear();
     events_.report(Severity::kNote, "members", fmt::format("Cluster {} is founded.", id));
   });

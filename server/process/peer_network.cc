@@ -9,10 +9,12 @@
 
 namespace raftkv::server {
 
-PeerNetwork::PeerNetwork(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
-                         const DataDirectory& directory, EventWatch& watch)
+PeerNetwork::PeerNetwork(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                         const ReplicaSlot& replica, const DataDirectory& directory,
+                         EventWatch& watch)
     : ReplicaClusterState(replica),
       config_(config),
+      loop_(loop),
       peer_loop_(peer_loop),
       directory_(directory),
       watch_(watch) {}
@@ -39,8 +41,15 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
     replica_->consensus().shared().receiving_from(id);
   };
   options.on_peer_down = [this](uint64_t id) { replica_->consensus().shared().peer_down(id); };
+  options.on_shard_link = [this](OpenSocket socket) {
+    if (peer_loop_.queue_full()) return;
+    peer_loop_.post(
+        [this, socket = std::move(socket)]() mutable { shards_->serve(std::move(socket)); });
+  };
   transport_ = std::make_unique<PeerTransport>(peer_loop_.get(), std::move(options),
                                                std::bind_front(&PeerNetwork::receive, this));
+  shards_.emplace(loop_, transport_->make_dialer(loop_),
+                  [this](std::string_view message) { replica_->on_shard_message(message); });
   return transport_->start();
 }
 

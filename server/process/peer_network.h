@@ -14,6 +14,7 @@
 #include "server/health/event_watch.h"
 #include "server/node/peer_loop.h"
 #include "server/peer/known_peers.h"
+#include "server/peer/shard_network.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
 #include "server/replica/replica_views.h"
@@ -24,8 +25,8 @@ namespace raftkv::server {
 class PeerNetwork final : public ReplicaClusterState {
  public:
   // The references must outlive this object.
-  PeerNetwork(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
-              const DataDirectory& directory, EventWatch& watch);
+  PeerNetwork(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+              const ReplicaSlot& replica, const DataDirectory& directory, EventWatch& watch);
 
   // --- before the loops run; the errors are one line for the operator ------------------------
 
@@ -41,6 +42,7 @@ class PeerNetwork final : public ReplicaClusterState {
 
   // --- main thread, without the lock ---------------------------------------------------------
 
+  ShardNetwork& shards() { return *shards_; }
   std::vector<PeerLinkStatus> link_status() const;
   // Returns `logged` with the addresses at which it is currently reachable.
   Member reached(const Member& logged) const;
@@ -60,6 +62,7 @@ class PeerNetwork final : public ReplicaClusterState {
   void write_known_peers();
 
   const Config& config_;
+  uv_loop_t* const loop_;
   PeerLoop& peer_loop_;
   const DataDirectory& directory_;
   EventWatch& watch_;
@@ -77,6 +80,8 @@ class PeerNetwork final : public ReplicaClusterState {
   bool addresses_changed_ = false;  // refresh_member_addresses() is posted
   PeerTraffic traffic_;
   std::unique_ptr<PeerTransport> transport_;
+
+  std::optional<ShardNetwork> shards_;  // set by start(); main thread only
 };
 
 }  // namespace raftkv::server

@@ -85,10 +85,10 @@ void ReplicaEnvironment::log_external_replica(bool warning, const std::string& w
   events_.report(warning ? Severity::kWarning : Severity::kNote, "replicas", what);
 }
 
-void ReplicaEnvironment::messages_lost(raft::NodeId from, size_t subscribers) {
+void ReplicaEnvironment::messages_lost(const std::string& from, size_t subscribers) {
   events_.report(
       Severity::kWarning, "members",
-      fmt::format("messages that were published on node {} did not arrive, so this node has "
+      fmt::format("messages that were published on {} did not arrive, so this node has "
                   "disconnected its subscribers ({}); check that node and the network to it",
                   from, subscribers));
 }

@@ -47,6 +47,9 @@ class ReplicaEnvironment final : public ReplicaPorts {
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
     storage_.snapshots().send(to, meta);
   }
+  void send_to_shard(const ShardNode& to, std::string envelope) override {
+    peers_.shards().send(to.peer_host, to.peer_port, std::move(envelope));
+  }
   bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) override;
   std::string why_rejected_by_members() const override {
     return bootstrap_.why_rejected_by_members();
@@ -75,7 +78,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
   void flush_applied(const Flush& flush) override;
   void log_poison_recovery(const std::string& what) override;
   void log_external_replica(bool warning, const std::string& what) override;
-  void messages_lost(raft::NodeId from, size_t subscribers) override;
+  void messages_lost(const std::string& from, size_t subscribers) override;
   void command_timed_out(const ClientState& client) override;
   void log_script_message(int level, std::string_view text) override;
 

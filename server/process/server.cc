@@ -38,7 +38,7 @@ Server::Server(Config config)
       turns_(&loop_, monotonic_clock_us, [this] { return turn_runner_.run(); }),
       storage_(config_, &loop_, peer_loop_, replica_, directory_, events_),
       persistence_(config_, &loop_, turns_, replica_, storage_, events_, process_),
-      peers_(config_, peer_loop_, replica_, directory_, watch_),
+      peers_(config_, &loop_, peer_loop_, replica_, directory_, watch_),
       client_ports_(config_, &loop_, peer_loop_, replica_, peers_),
       authentication_(config_, &loop_, peer_loop_, turns_, replica_, events_),
       status_(config_, peer_loop_, replica_, peers_, authentication_, process_),
@@ -48,7 +48,7 @@ Server::Server(Config config)
       bootstrap_(config_, peer_loop_, replica_, directory_, peers_, status_, events_, process_),
       enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, process_),
       shutdown_(config_, turns_, replica_, client_ports_, service_manager_, stats_, process_,
-                [this] { close_peer_ports(); }),
+                [this] { peers_.shards().stop([this] { close_peer_ports(); }); }),
       membership_(config_, replica_, peers_, enrollment_, shutdown_, watch_, events_),
       sampler_(config_, &loop_, replica_, storage_, peers_, client_ports_, authentication_, events_,
                process_),
@@ -69,6 +69,7 @@ Server::Server(Config config)
 
 // The replica uses the other components, so it is destroyed first.
 Server::~Server() {
+  turn_runner_.stop_forwarded_changes();
   replica_.reset();
 }
 
@@ -168,6 +169,7 @@ void Server::run() {
   log_start();
   settings_.apply_log_level();  // only now, so that the error of a failed start always shows
   turns_.request_turn();
+  turn_runner_.start_forwarded_changes(host_);
   turn_runner_.start_standby();
   service_manager_.ready();
   uv_run(&loop_, UV_RUN_DEFAULT);
@@ -217,6 +219,7 @@ void Server::tick() {
   bootstrap_.restart_for_import();
   enrollment_.leave_if_rolled_back();
   enrollment_.ask_peers();
+  peers_.shards().check();
   watch_.tick(persistence_, now_us);
   status_.monitor().tick(now_us);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);

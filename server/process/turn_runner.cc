@@ -75,8 +75,9 @@ bool TurnRunner::end_replica_turns() {
   for (int i = 0; i < kConsecutiveTurnsMax; ++i) {
     client_ports_.listener().resume();
     authentication_.prepare_turn();
-    const bool more = replica_->end_turn();
+    bool more = replica_->end_turn();
     authentication_.apply_user_changes();
+    more |= forwarded_->advance();
     client_ports_.propagate_leader_change();
     flush_peers();
     client_ports_.listener().flush();

@@ -18,6 +18,7 @@
 #include "server/process/node_storage.h"
 #include "server/process/peer_network.h"
 #include "server/process/status_service.h"
+#include "server/session/shared_change.h"
 
 namespace raftkv::server {
 
@@ -34,6 +35,9 @@ class TurnRunner {
   void start_standby();
   // Joins the thread.
   void stop_standby() { standby_.reset(); }
+  // In between, turns execute the changes that other shards forward. That needs the replica.
+  void start_forwarded_changes(Host& host) { forwarded_.emplace(*replica_, host); }
+  void stop_forwarded_changes() { forwarded_.reset(); }
 
  private:
   // Main thread, without the lock.
@@ -60,6 +64,7 @@ class TurnRunner {
   EventWatch& watch_;
   ProcessStatus& process_;
 
+  std::optional<ForwardedChanges> forwarded_;
   bool always_standby_ = false;
   std::optional<Standby> standby_;
 };

@@ -24,7 +24,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       read_barrier_(consensus_, gates_),
       batches_(consensus_, state_.databases().undo(), gates_, read_barrier_,
                [this] { return access_.has_unannounced_change(); }),
-      pub_sub_(consensus_, members_, gates_, state_.users()),
+      pub_sub_(consensus_, members_, shard_peers_, gates_, state_),
       observers_(consensus_, state_, gates_, pub_sub_.subscriptions()),
       feed_(consensus_, state_, memory_, dataset_, snapshots, gates_, batches_),
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
@@ -37,6 +37,12 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
+  state_.shard().set_identity(options_.shard, options_.snapshots.cluster_id);
+}
+
+void Replica::set_cluster_id(const std::string& id) {
+  dataset_.snapshots().set_cluster_id(id);
+  state_.shard().set_identity(options_.shard, id);
 }
 
 // Ends any paused script, which would otherwise keep its session alive.
@@ -87,9 +93,8 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       if (const auto vote = PoisonVote::decode(message)) poison_recovery_.on_message(from, *vote);
       return;
     case SideMessageType::kBusFragment:
-      return pub_sub_.on_fragment(from, message);
     case SideMessageType::kBusAck:
-      return pub_sub_.on_ack(from, message);
+      return pub_sub_.on_message(from, message);
     case SideMessageType::kVersion:
       if (const auto version = VersionMessage::decode(message))
         versions_.on_message(from, *version);
@@ -103,6 +108,34 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
     case SideMessageType::kUserChanges:
     case SideMessageType::kUserChangesAck:
       consensus_.ports().on_process_message(from, message, monotonic_us() - arrived_us);
+      return;
+    default:
+      return;
+  }
+}
+
+void Replica::on_shard_message(std::string_view envelope) {
+  consensus_.begin_turn();
+  const std::optional<ShardPeers::Received> received = shard_peers_.open(envelope);
+  if (!received) return;
+  const auto type = static_cast<SideMessageType>(received->message.front());
+  const std::string_view body = received->message.substr(1);
+  // A topology may be what lists its sender.
+  if (type == SideMessageType::kTopology) return gossip_.on_topology(*received, body);
+  if (!received->listed) return;
+  switch (type) {
+    case SideMessageType::kBusFragment:
+    case SideMessageType::kBusAck:
+      return pub_sub_.on_message(received->from, received->message);
+    case SideMessageType::kSharedStateRequest:
+      return gossip_.on_shared_state_request(received->from);
+    case SideMessageType::kSharedState:
+      return gossip_.on_shared_state(body);
+    case SideMessageType::kSharedChange:
+      return shared_changes_.on_request(received->from, body);
+    case SideMessageType::kSharedChangeReply:
+      return shared_changes_.on_reply(body);
+    default:
       return;
   }
 }
@@ -147,7 +180,7 @@ raft::MonotonicUs Replica::next_deadline() const {
                    read_barrier_.next_deadline(), dataset_.next_deadline(),
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),
-                   turn_waits_.next_deadline(), feed_.next_deadline(),
+                   turn_waits_.next_deadline(), feed_.next_deadline(), gossip_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }
 

@@ -23,6 +23,8 @@
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
+#include "server/replica/shard/gossip.h"
+#include "server/replica/shard/shared_changes.h"
 
 namespace raftkv::server {
 
@@ -43,6 +45,10 @@ class Replica {
   // Pass a peer's message, or a completed disk write, to the Raft core, and then call visit_core().
   void step(raft::Message message);
   void persisted(raft::DiskWrite write);
+  // Takes what a node of another shard has passed to ReplicaPorts::send_to_shard().
+  void on_shard_message(std::string_view envelope);
+  // The cluster is founded, and has this id.
+  void set_cluster_id(const std::string& id);
   // The host has loaded the snapshot that `recovered` or ReplicaPorts::load_snapshot() named. Does
   // nothing if a newer one was installed in the meantime.
   void loaded(LoadedState state);
@@ -103,6 +109,8 @@ class Replica {
   const Executor& executor() const { return executor_; }
   DigestChecks& digests() { return digests_; }
   const DigestChecks& digests() const { return digests_; }
+  const Gossip& gossip() const { return gossip_; }
+  SharedChanges& shared_changes() { return shared_changes_; }
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }
   TurnWaits& turn_waits() { return turn_waits_; }
@@ -128,6 +136,7 @@ class Replica {
   void begin_leading(raft::Term term);
   void stop_leading();
   void resume_script();
+  void release_lost_slots();
   void lead();
   void promote_learner();
   void propose();
@@ -151,6 +160,7 @@ class Replica {
   Members members_;
   MemberVersions versions_;
   Leadership leadership_;
+  ShardPeers shard_peers_{consensus_, state_.shard()};
   Gates gates_;
   ReadBarrier read_barrier_;
   WriteBatches batches_;
@@ -162,9 +172,13 @@ class Replica {
   PoisonRecovery poison_recovery_;
   Applier applier_;
   ReplayLag replay_lag_;
+  Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_};
+  SharedChanges shared_changes_{shard_peers_, state_.shard(), options_.raft.id,
+                                options_.raft.random_seed};
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;
-  bool installing_ = false;  // the awaited snapshot is another member's
+  bool installing_ = false;   // the awaited snapshot is another member's
+  uint64_t slot_losses_ = 0;  // ShardState::losses() at the last release_lost_slots()
 };
 
 }  // namespace raftkv::server

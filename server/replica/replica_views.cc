@@ -13,6 +13,16 @@ MemoryStats ReplicaDatasetView::memory() const {
           .defragmented_bytes = replica_->defragmenter().moved_bytes()};
 }
 
+ShardStatus ReplicaDatasetView::shard() const {
+  const StateMachine& state = replica_->state();
+  const data::TimeMs idle_ms = state.import().idle_ms(replica_->consensus().log_now_ms());
+  return {.phase = state.shard().phase(),
+          .number = state.shard().number(),
+          .record = state.shard().record(),
+          .import_idle_ms = static_cast<uint64_t>(idle_ms),
+          .contacts = replica_->gossip().contacts()};
+}
+
 SessionStats ReplicaDatasetView::sessions() const {
   return {replica_->state().once().count(), replica_->state().once().bytes()};
 }

@@ -50,7 +50,10 @@ class ReplicaDatasetView final : public DatasetView {
   MemoryStats memory() const override;
   SessionStats sessions() const override;
   ScriptStats script_stats() const override { return replica_->state().script_stats(); }
-  std::string import_source() const override { return replica_->state().import().source(); }
+  std::string import_source() const override {
+    return replica_->state().in_import_mode() ? replica_->state().import().source() : "";
+  }
+  ShardStatus shard() const override;
   EventClasses notified_events() const override { return replica_->state().settings().events; }
 
  private:

@@ -20,6 +20,7 @@ bool Replica::end_turn() {
   sync_role_with_core();
   members_.broadcast_memory_limit();
   resume_script();
+  release_lost_slots();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
@@ -30,6 +31,8 @@ bool Replica::end_turn() {
     read_barrier_.start_round();
     if (consensus_.leading()) propose();
   } while (process_ready());
+  release_lost_slots();
+  gossip_.send();
   // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
   // index from before the restart, which a log that an operator has truncated does not reach.
   if (state_.users().remembers() && executor_.is_ready_leader()) state_.users().applied(UINT64_MAX);
@@ -73,6 +76,7 @@ void Replica::begin_leading(raft::Term term) {
 void Replica::stop_leading() {
   leadership_.end();
   executor_.roll_back();
+  pause_.hold_for_handoff(0);
 }
 
 // A script on a follower holds up the replay. If that takes too long, its client goes to the
@@ -84,11 +88,25 @@ void Replica::resume_script() {
   executor_.resume_script();
 }
 
+// Ends what clients and external replicas have begun with slots that this shard no longer serves.
+void Replica::release_lost_slots() {
+  const ShardState& shard = state_.shard();
+  if (std::exchange(slot_losses_, shard.losses()) == shard.losses()) [[likely]]
+    return;
+  // The deletions of the trim must not reach the new owner through the mover.
+  feed_.stop();
+  pause_.hold_for_handoff(0);
+  observers_.slots_lost();
+  pub_sub_.subscriptions().end_shard_channels(
+      [&shard](std::string_view channel) { return !shard.serves(key_slot(channel)); });
+}
+
 // Runs the leader's periodic work.
 void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
   executor_.advance();
+  gossip_.write();
 }
 
 // Promotes a learner that has caught up, if it supports the cluster version. Otherwise it would

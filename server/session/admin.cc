@@ -411,4 +411,47 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   return fmt::format("ERR node {} leads now, not node {}", leader, target_);
 }
 
+// --- RAFT.SHARD PAUSE ---------------------------------------------------------------------------
+
+namespace {
+
+// Waits until the writes in flight are committed, and so have their offsets in the change feed.
+class HandoffPause final : public PendingOperation {
+ public:
+  explicit HandoffPause(uint64_t until_us) : until_us_(until_us) {}
+
+  bool over(Replica& replica) override {
+    if (!reply_.empty() || !error_.empty()) return true;
+    const std::optional<uint64_t> offset = replica.feed().last_write_offset();
+    if (offset && replica.executor().idle()) {
+      reply_ = fmt::format(":{}\r\n", *offset);
+    } else if (!replica.feed().runs()) {
+      error_ = "TRYAGAIN the change feed has ended";
+    } else if (replica.monotonic_us() >= until_us_) {
+      error_ = "TRYAGAIN the writes in flight were not committed within the pause";
+    }
+    return !reply_.empty() || !error_.empty();
+  }
+  const std::string& outcome() const override { return error_; }
+  std::string_view reply() const override { return reply_; }
+  uint64_t deadline_us() const override { return until_us_; }
+
+ private:
+  const uint64_t until_us_;
+  std::string reply_;
+  std::string error_;
+};
+
+}  // namespace
+
+BegunAdmin begin_handoff_pause(Replica& replica, Args args) {
+  // Two shards that import from each other would each wait for the other's pause to end.
+  if (replica.state().import().active())
+    return std::unexpected("ERR a shard can't hand slots off while it imports");
+  if (!replica.feed().runs()) return std::unexpected("TRYAGAIN the change feed has ended");
+  const uint64_t until_us = replica.monotonic_us() + handoff_pause_us(args);
+  replica.pause().hold_for_handoff(until_us);
+  return std::make_unique<HandoffPause>(until_us);
+}
+
 }  // namespace raftkv::server

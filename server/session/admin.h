@@ -1,6 +1,6 @@
-// RAFT.MEMBERS ADD, REMOVE, PROMOTE, UPDATE, RAFT.TRANSFER, RAFT.RESETCLOCK and RAFT.UPGRADE
-// FINISH. They begin on the leader, and are answered when the change is committed. Their connection
-// waits meanwhile, as in WAIT.
+// RAFT.MEMBERS ADD, REMOVE, PROMOTE, UPDATE, RAFT.TRANSFER, RAFT.RESETCLOCK, RAFT.UPGRADE FINISH
+// and RAFT.SHARD PAUSE. They begin on the leader, and are answered when the change is committed.
+// Their connection waits meanwhile, as in WAIT.
 #pragma once
 
 #include <cstdint>
@@ -55,7 +55,7 @@ class AdminWait final : public PendingOperation {
 
 // Begins the operation in `args`, on the leader. Null if there is nothing to change. The error has
 // neither '-' nor CRLF.
-using BegunAdmin = std::expected<std::unique_ptr<AdminWait>, std::string>;
+using BegunAdmin = std::expected<std::unique_ptr<PendingOperation>, std::string>;
 using BeginAdmin = BegunAdmin (*)(Replica& replica, Args args);
 BegunAdmin begin_add(Replica& replica, Args args);
 BegunAdmin begin_remove(Replica& replica, Args args);
@@ -64,5 +64,6 @@ BegunAdmin begin_update(Replica& replica, Args args);
 BegunAdmin begin_transfer(Replica& replica, Args args);
 BegunAdmin begin_clock_reset(Replica& replica, Args args);
 BegunAdmin begin_upgrade(Replica& replica, Args args);
+BegunAdmin begin_handoff_pause(Replica& replica, Args args);
 
 }  // namespace raftkv::server

@@ -94,6 +94,10 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = transient_error(spec, busy_error(*replica_.executor().scripts().running()));
     return verdict;
   }
+  if (spec.may_cross_slots || replica_.state().shard().checks_slots()) {
+    check_slots(spec, args, verdict);
+    if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
+  }
   if (uses_pubsub_bus(spec) && !replica_.members().belongs()) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
     return verdict;
@@ -123,18 +127,59 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
   return verdict;
 }
 
-Verdict Admission::admit_queued(const ClientState& client, Needs needs, uint16_t slot) const {
+Verdict Admission::admit_queued(const ClientState& client, Needs needs,
+                                std::optional<uint16_t> slot) const {
   Verdict verdict;
+  if (slot) check_slot(*slot, /*may_be_retry=*/false, verdict);
+  if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
   verdict.needs = needs;
   verdict.route = route(client, needs);
   if (redirects(verdict.route)) {
-    verdict.error = replica_.leadership().redirect(slot);
+    verdict.error = replica_.leadership().redirect(slot.value_or(0));
   } else if ((needs & kNeedsMemory) != 0 && lacks_memory()) {
     verdict.error = exec_abort(kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, needs); !lack.empty()) {
     verdict.error = exec_abort(lack);
   }
   return verdict;
+}
+
+// Redirects early, and on followers, too. The check that counts is that of the item, because a slot
+// may leave while the command waits.
+void Admission::check_slots(const CommandSpec& spec, Args args, Verdict& verdict) const {
+  const bool crosses = spec.may_cross_slots && args.size() > 2 && crosses_slots(spec, args);
+  if (!replica_.state().shard().checks_slots()) {
+    // raftkv-cli warns of these calls before it adds a shard.
+    if (crosses || error_with_shards(spec, args) != nullptr) ++replica_.stats().cross_slot_calls;
+  } else if (crosses) {
+    verdict.error = transient_error(spec, kCrossSlotError);
+  } else if (const std::optional<uint16_t> slot = first_key_slot(spec, args)) {
+    check_slot(*slot, spec.wrapped_at != nullptr, verdict);
+  }
+}
+
+// `may_be_retry`: this shard may have executed the command before the slot left, and has its reply.
+void Admission::check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const {
+  const ShardState& shard = replica_.state().shard();
+  if (shard.serves(slot)) return;
+  // A node that is behind may not know yet that its shard has joined, or has gained the slot.
+  const bool importing = shard.record().importing.contains(slot);
+  if (!replica_.is_leader() && (importing || !shard.down_error().empty())) {
+    verdict.error = replica_.leadership().redirect(slot);
+  } else if (importing && expects_handoff()) {
+    verdict.awaits_handoff = true;
+  } else if (!may_be_retry) {
+    verdict.error = shard.redirect(slot);
+    if (shard.down_error().empty()) ++replica_.stats().moved_replies;
+  }
+}
+
+bool Admission::expects_handoff() const {
+  constexpr uint64_t kElectionTimeouts = 5;
+  const ImportState& import = replica_.state().import();
+  const auto idle_ms = static_cast<uint64_t>(import.idle_ms(replica_.consensus().log_now_ms()));
+  return replica_.is_leader() && import.progress() == kFinalBatch &&
+         idle_ms < kElectionTimeouts * replica_.options().raft.election_timeout_us / 1000;
 }
 
 Route Admission::route(const ClientState& client, Needs needs) const {

@@ -1,6 +1,6 @@
 // Admission control: decides whether a command may run now. The checks have nearly Redis's order:
-// name and arity, authentication, MULTI, ACL, arguments, BUSY (here before MOVED), leadership,
-// memory, disk space, LOADING, and size. Loop thread only.
+// name and arity, authentication, MULTI, ACL, arguments, BUSY (here before MOVED), slot,
+// leadership, memory, disk space, LOADING, and size. Loop thread only.
 //
 // The session itself checks what only delays a command: a full queue, or replies that the client
 // has not read.
@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -49,7 +50,8 @@ struct Verdict {
   const CommandSpec* spec = nullptr;  // null: there is no such command
   Needs needs = 0;
   Route route = Route::kLeader;
-  acl::Denial denial{};  // set if the error is an ACL denial
+  acl::Denial denial{};         // set if the error is an ACL denial
+  bool awaits_handoff = false;  // the command must wait, because its slot is about to arrive
 };
 
 // The reply to an EXEC that is refused for this reason.
@@ -65,13 +67,19 @@ class Admission {
   // Checks a command that is to run now, or to be queued after the client's MULTI.
   Verdict admit(const ClientState& client, Args args) const;
   // Checks an EXEC whose commands were admitted when they were queued. `needs`: of all commands
-  // together. `slot`: of their first key.
-  Verdict admit_queued(const ClientState& client, Needs needs, uint16_t slot) const;
+  // together. `slot`: of their first key, if they have any.
+  Verdict admit_queued(const ClientState& client, Needs needs, std::optional<uint16_t> slot) const;
+  // True if this leader has imported all keys of some slots a moment ago. The source may redirect
+  // their clients here before this shard knows of the handoff. Not all clients would follow a
+  // redirect back, or retry after TRYAGAIN, so their commands wait.
+  bool expects_handoff() const;
   // True if a script has run for longer than busy-reply-threshold.
   bool busy() const;
 
  private:
   Route route(const ClientState& client, Needs needs) const;
+  void check_slots(const CommandSpec& spec, Args args, Verdict& verdict) const;
+  void check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const;
   bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
   std::string_view node_error(Route route, Needs needs) const;

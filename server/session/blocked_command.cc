@@ -174,7 +174,12 @@ void BlockedCommand::unblock(bool with_error) {
 
 void BlockedCommand::redirect() {
   ++replica_.counter().of(spec_).rejected;
-  replies_.add_error(replica_.leadership().redirect(slot_));
+  const ShardState& shard = replica_.state().shard();
+  std::string error;
+  for_each_key(spec_, args_, [&](std::string_view key) {
+    if (error.empty() && !shard.serves(key_slot(key))) error = shard.redirect(key_slot(key));
+  });
+  replies_.add_error(error.empty() ? replica_.leadership().redirect(slot_) : error);
   finish();
 }
 

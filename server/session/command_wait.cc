@@ -63,6 +63,8 @@ bool CommandWait::can_resume() {
       return !replica_.access().is_changing(client_.login);
     case WaitReason::kBus:
       return !replica_.pub_sub().full();
+    case WaitReason::kHandoff:
+      return !admission.expects_handoff();
     case WaitReason::kPause:
       return !replica_.pause().holds_all(now_us);
     case WaitReason::kWritePause:

@@ -41,6 +41,8 @@ Execution Dispatcher::execute(Args args) {
   const Verdict verdict = Admission(replica).admit(context_.client, args);
   if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
   const CommandSpec& spec = *verdict.spec;
+  if (verdict.awaits_handoff) [[unlikely]]
+    return context_.wait.begin(WaitReason::kHandoff);
   if (replica.pause().holds_writes(replica.monotonic_us())) [[unlikely]] {
     const WaitReason pause = pause_for(spec, args);
     if (pause != WaitReason::kNone) return context_.wait.begin(pause);
@@ -56,6 +58,9 @@ Execution Dispatcher::execute(Args args) {
     if (const auto words = acl::setuser_for_requirepass(args, replica.state().users())) {
       return execute(std::vector<std::string_view>(words->begin(), words->end()));
     }
+  }
+  if (replica.state().shard().checks_slots() && changes_shared_state(spec)) [[unlikely]] {
+    if (const std::optional<Execution> shared = share_change(spec, args)) return *shared;
   }
   if (context_.multi.active() && !(spec.flags & kNotQueuedInMulti)) {
     return transaction_.queue(verdict, args);
@@ -84,6 +89,7 @@ WaitReason Dispatcher::pause_for(const CommandSpec& spec, Args args) const {
   if (context_.replica.pause().holds_all(context_.replica.monotonic_us())) {
     return WaitReason::kPause;
   }
+  if (spec.concerns_shards()) return WaitReason::kNone;  // a handoff ends its own pause
   const auto writes = [this](const CommandSpec& command, Args words) {
     if (command.runs_script()) return !script_only_reads(command, words, context_.replica.state());
     return command.is_write() || is_publish(command);
@@ -118,6 +124,23 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
   if (!error.empty()) return context_.refuse(error, &spec);
   context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
   return execute(setting);
+}
+
+// Handles a change of the state that all shards share. Returns nothing if this shard executes it.
+std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  if (!replica.state().shard().shares_state()) return std::nullopt;
+  if (context_.multi.active()) return context_.refuse(kSharedChangeInMultiError, &spec);
+  if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
+  if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
+  // So programs that load their functions at each start can start while shard 1 is down.
+  if (const auto reply = reply_if_unchanged(replica.state(), spec, args)) {
+    context_.begin_session_command(spec);
+    context_.replies.add_text(*reply, {replica.executor().linearizable_read_gate()});
+    return Execution::kDone;
+  }
+  if (context_.client.forwarded) return std::nullopt;
+  return handlers_.run(spec, args);
 }
 
 // --- commands that run ---------------------------------------------------------------------------

@@ -29,6 +29,7 @@ class Dispatcher {
   bool must_disconnect() const;
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
+  std::optional<Execution> share_change(const CommandSpec& spec, Args args);
 
   Execution run(const Verdict& verdict, Args args);
   Execution run_monitored(const Verdict& verdict, Args args);

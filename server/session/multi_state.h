@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,7 +21,10 @@ class MultiState {
   bool active() const { return client_.multi_queued >= 0; }
   void begin() { client_.multi_queued = 0; }
   void add(const CommandSpec& spec, Args args, Needs needs) {
-    if ((needs & ~needs_ & kNeedsData) != 0) slot_ = command_slot(spec, args);
+    if (const auto slot = crosses_slots_ ? std::nullopt : first_key_slot(spec, args)) {
+      if (!slot_) slot_ = slot;
+      crosses_slots_ = slot != slot_;
+    }
     needs_ |= needs;
     specs_.push_back(&spec);
     append_command(commands_, args, 0);
@@ -33,8 +37,9 @@ class MultiState {
   void set_exec_name(std::string_view name) { exec_name_ = name; }
   std::string_view exec_name() const { return exec_name_; }
   void end() {
-    failed_ = false;
-    needs_ = slot_ = 0;
+    failed_ = crosses_slots_ = false;
+    needs_ = 0;
+    slot_.reset();
     specs_ = std::vector<const CommandSpec*>();
     std::string().swap(commands_);
     client_.multi_queued = -1;
@@ -45,8 +50,11 @@ class MultiState {
   bool failed() const { return failed_; }
   size_t size() const { return specs_.size(); }
   size_t memory() const { return commands_.capacity() + specs_.capacity() * sizeof(void*); }
-  Needs needs() const { return needs_; }   // of all commands together
-  uint16_t slot() const { return slot_; }  // of the first command that needs data
+  Needs needs() const { return needs_; }  // of all commands together
+  std::optional<uint16_t> first_slot() const { return slot_; }
+  uint16_t slot() const { return slot_.value_or(0); }  // for a redirect
+  // True if the first keys of two commands have different slots.
+  bool crosses_slots() const { return crosses_slots_; }
   bool any(bool (*holds)(const CommandSpec&)) const {
     return std::ranges::any_of(specs_, [holds](const CommandSpec* spec) { return holds(*spec); });
   }
@@ -63,7 +71,8 @@ class MultiState {
   ClientState& client_;
   bool failed_ = false;
   Needs needs_ = 0;
-  uint16_t slot_ = 0;
+  std::optional<uint16_t> slot_;
+  bool crosses_slots_ = false;
   std::vector<const CommandSpec*> specs_;
   std::string exec_name_;
   std::string commands_;  // encoded as in the log

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace raftkv::server {
 
@@ -16,6 +17,8 @@ class PendingOperation {
   virtual bool over(Replica& replica) = 0;
   // The result once over() is true: empty for success, else the error, without '-' and CRLF.
   virtual const std::string& outcome() const = 0;
+  // The reply after a success, in RESP.
+  virtual std::string_view reply() const { return "+OK\r\n"; }
   // When over() may become true without any input, on the monotonic clock; UINT64_MAX: never.
   virtual uint64_t deadline_us() const { return UINT64_MAX; }
 };

@@ -20,6 +20,8 @@ Session::Session(Replica& replica, Host& host, SessionOwner& owner, ClientState 
 Session* Session::open(Replica& replica, Host& host, SessionOwner& owner, ClientState state) {
   replica.consensus().begin_turn();
   state.created_us = state.last_command_us = replica.monotonic_us();
+  // With several shards no node can pass for one Redis, so that port serves cluster clients, too.
+  if (replica.state().shard().checks_slots()) state.standalone = false;
   auto* session = new Session(replica, host, owner, std::move(state));
   session->self_.reset(session, [](Session* unused) { delete unused; });
   return session;

@@ -11,6 +11,7 @@
 #include "server/command/inspection/debug_command.h"
 #include "server/replica/replica.h"
 #include "server/session/save_wait.h"
+#include "server/session/shared_change.h"
 
 namespace raftkv::server {
 
@@ -62,6 +63,7 @@ SessionHandlers::SessionHandlers(SessionContext& context, Transaction& transacti
 }
 
 Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
+  if (spec.session == nullptr) return forward_shared_change(spec, args);
   SessionCommands& own = *this;
   const auto clock_ns = context_.replica.options().precise_clock_ns;
   const bool timed = clock_ns != nullptr && !(spec.flags & kTimesItself);
@@ -75,6 +77,7 @@ Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
 
 void SessionHandlers::close() {
   migration_.reset();
+  operation_.reset();
   if (link_ != nullptr) context_.replica.feed().detach(*std::exchange(link_, nullptr));
 }
 
@@ -124,6 +127,16 @@ Execution SessionHandlers::reset_clock(const CommandSpec& spec, Args args) {
 Execution SessionHandlers::finish_upgrade(const CommandSpec& spec, Args args) {
   return run_admin_command(spec, args, begin_upgrade);
 }
+Execution SessionHandlers::pause_for_handoff(const CommandSpec& spec, Args args) {
+  return run_admin_command(spec, args, begin_handoff_pause);
+}
+
+Execution SessionHandlers::forward_shared_change(const CommandSpec& spec, Args args) {
+  if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
+  if (operation_ == nullptr)
+    operation_ = std::make_unique<SharedChange>(context_.replica, context_.client, args);
+  return await_operation(spec, WaitReason::kAdmin);
+}
 
 Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
@@ -159,7 +172,8 @@ Execution SessionHandlers::await_operation(const CommandSpec& spec, WaitReason r
   const std::unique_ptr<PendingOperation> over = std::move(operation_);
   if (!over->outcome().empty()) return context_.refuse(over->outcome(), &spec);
   context_.begin_session_command(spec);
-  return context_.answer_ok();
+  context_.replies.add_text(over->reply());
+  return Execution::kDone;
 }
 
 // --- SYNC, PSYNC ---------------------------------------------------------------------------------

@@ -22,7 +22,8 @@ class SessionHandlers final : private SessionCommands {
   SessionHandlers(const SessionHandlers&) = delete;
   SessionHandlers& operator=(const SessionHandlers&) = delete;
 
-  // Runs the handler of an admitted command that has CommandSpec::session.
+  // Runs the handler of an admitted command that has CommandSpec::session. Any other must be a
+  // change of the state that all shards share: shard 1 executes it, and it waits until all have it.
   Execution run(const CommandSpec& spec, Args args);
   // The command that waits for something that it has begun itself, or null. It must be run again
   // without admission.
@@ -61,11 +62,13 @@ class SessionHandlers final : private SessionCommands {
   Execution transfer_leadership(const CommandSpec& spec, Args args) override;
   Execution reset_clock(const CommandSpec& spec, Args args) override;
   Execution finish_upgrade(const CommandSpec& spec, Args args) override;
+  Execution pause_for_handoff(const CommandSpec& spec, Args args) override;
   void unwatch_in_exec(Args args, resp::ReplyWriter& reply) override;
   void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
   void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
 
   Execution run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin);
+  Execution forward_shared_change(const CommandSpec& spec, Args args);
   Execution await_operation(const CommandSpec& spec, WaitReason reason);
 
   SessionContext& context_;

@@ -109,7 +109,13 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   }
   // Only the leader knows whether watched keys have changed, even if no command needs the leader.
   const Needs needs = queued.needs() | (watches_.empty() ? 0 : kNeedsLeader);
-  Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.slot());
+  Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.first_slot());
+  if (verdict.awaits_handoff) return context_.wait.begin(WaitReason::kHandoff);
+  if (queued.crosses_slots() && replica.state().shard().checks_slots()) {
+    verdict.error = kCrossSlotError;
+  } else if (queued.crosses_slots()) {
+    ++replica.stats().cross_slot_calls;
+  }
   if (queued.failed()) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
   }

@@ -86,6 +86,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "A name that all nodes of this cluster have, and no other cluster, such as "
                 "`shop/production`. A node neither joins nor talks to nodes with another name, "
                 "even if they have the same secret."},
+    {.name = "shard",
+     .default_value = "1",
+     .min = 1,
+     .max = kShardsMax,
+     .field = FIELD(replica.shard),
+     .meaning = "The number of this cluster among several shards. From 2 on it serves no keys "
+                "until `raftkv-cli shards create` or `shards add` has joined it to the others."},
     {.name = "node_name",
      .kind = Kind::kText,
      .default_value = "",

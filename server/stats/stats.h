@@ -51,6 +51,7 @@ struct Stats {
   uint64_t commands_timed_out = 0;  // stopped at the time ceiling
   uint64_t standby_turns = 0;       // in which the standby thread ran consensus
   uint64_t moved_replies = 0;
+  uint64_t cross_slot_calls = 0;  // that would fail if there were several shards
   uint64_t unknown_outcomes = 0;  // -UNKNOWN replies
   uint64_t full_syncs = 0;        // of external replicas
   uint64_t partial_syncs = 0;

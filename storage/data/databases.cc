@@ -106,22 +106,33 @@ TimeMs Databases::earliest_expiry() const {
   return earliest;
 }
 
-size_t Databases::expire_due(TimeMs now, size_t limit, const OnExpired& on_expired) {
+size_t Databases::expire_due(TimeMs now, size_t limit, const OnExpired& on_expired,
+                             const Keyspace::Spared& spared) {
   size_t expired = 0;
   for (uint32_t number = 0; number < all_.size() && expired < limit; ++number) {
     if (all_[number] == nullptr || !is_due(all_[number]->earliest_expiry(), now)) continue;
-    expired += all_[number]->expire_due(now, limit - expired, [&](std::string_view key) {
-      if (on_expired) on_expired(number, key);
-    });
+    expired += all_[number]->expire_due(
+        now, limit - expired,
+        [&](std::string_view key) {
+          if (on_expired) on_expired(number, key);
+        },
+        spared);
   }
   return expired;
 }
 
-void Databases::expire_due_fields(TimeMs now, size_t limit, const OnExpiredFields& on_expired) {
+void Databases::expire_due_fields(TimeMs now, size_t limit, const OnExpiredFields& on_expired,
+                                  const Keyspace::Spared& spared) {
   for (uint32_t number = 0; number < all_.size(); ++number) {
     if (all_[number] == nullptr) continue;
     limit -= all_[number]->expire_due_fields(
-        now, limit, [&](const auto& fields) { on_expired(number, fields); });
+        now, limit, [&](const auto& fields) { on_expired(number, fields); }, spared);
+  }
+}
+
+void Databases::resume_expiry() {
+  for (const auto& keyspace : all_) {
+    if (keyspace != nullptr) keyspace->resume_expiry();
   }
 }
 

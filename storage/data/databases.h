@@ -75,9 +75,12 @@ class Databases {
 
   // Deletes up to `limit` expired keys, database by database and earliest first. Returns how many.
   using OnExpired = std::function<void(uint32_t database, std::string_view key)>;
-  size_t expire_due(TimeMs now, size_t limit, const OnExpired& on_expired = {});
+  size_t expire_due(TimeMs now, size_t limit, const OnExpired& on_expired = {},
+                    const Keyspace::Spared& spared = {});
   using OnExpiredFields = std::function<void(uint32_t database, const Keyspace::ExpiredFields&)>;
-  void expire_due_fields(TimeMs now, size_t limit, const OnExpiredFields& on_expired);
+  void expire_due_fields(TimeMs now, size_t limit, const OnExpiredFields& on_expired,
+                         const Keyspace::Spared& spared = {});
+  void resume_expiry();
 
   // --- snapshot scans and background work; see Keyspace ----------------------------------------
   // `on_entry` gets the number that the entry's database had when the scan began.

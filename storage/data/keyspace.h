@@ -168,10 +168,16 @@ class Keyspace {
 
   // --- expiry ----------------------------------------------------------------------------------
 
+  // True for the keys that must not expire yet. Such keys are set aside when they are due, so that
+  // earliest_expiry() and later calls ignore them, until resume_expiry(). May be empty.
+  using Spared = std::function<bool(std::string_view key)>;
+  void resume_expiry();
+
   // Deletes up to `limit` entries whose expiry is <= now, earliest first, and returns how many.
   // `on_expired`, which may be empty, sees each key before its deletion.
   size_t expire_due(TimeMs now, size_t limit,
-                    const std::function<void(std::string_view key)>& on_expired = {});
+                    const std::function<void(std::string_view key)>& on_expired = {},
+                    const Spared& spared = {});
   // The earliest expiry, kNoExpiry if no key has one. O(1).
   TimeMs earliest_expiry() const;
   // An entry with the earliest expiry that comes after `time`, null if there is none.
@@ -186,7 +192,8 @@ class Keyspace {
     bool key_gone = false;
   };
   size_t expire_due_fields(TimeMs now, size_t limit,
-                           const std::function<void(const ExpiredFields&)>& on_expired);
+                           const std::function<void(const ExpiredFields&)>& on_expired,
+                           const Spared& spared = {});
   // Statistics of hash fields with a TTL, including expired ones not yet deleted. O(1).
   TimeMs earliest_field_expiry() const;
   size_t fields_with_expiry() const;

@@ -45,6 +45,7 @@ class UndoLog {
   // Drops the records before the savepoint. Large values are freed later, in slices.
   void commit(Position savepoint);
 
+  bool is_committed(Position position) const { return position <= committed_; }
   bool empty() const { return position_ == committed_; }
   // About how much memory the records keep alive.
   size_t bytes() const { return bytes_; }

@@ -259,6 +259,7 @@ class Cluster:
         self.password = password  # the password of the nodes, which the tests also use
         self.user = None  # if a test sets it, `password` is that of this user
         self.known_cluster_id = None
+        self.probe = ("GET", "leader-probe")  # a read that a leader answers once it serves
         if home is None:
             root = os.environ.get("RAFTKV_TEST_DIR", os.path.join(BUILD_DIR, "integration"))
             os.makedirs(root, exist_ok=True)
@@ -408,7 +409,7 @@ class Cluster:
                 if agreed and any(seen[other] != node.address for other in running):
                     continue
                 try:
-                    if not isinstance(node.call("GET", "leader-probe", timeout=1.0), ErrorReply):
+                    if not isinstance(node.call(*self.probe, timeout=1.0), ErrorReply):
                         return node
                 except (OSError, ConnectionLost):
                     pass

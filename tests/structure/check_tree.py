@@ -70,7 +70,7 @@ SERVER_LAYERS = (
 # The same holds for the folders of server/replica/. The files in server/replica/ itself are above all of them.
 REPLICA_LAYERS = (
     *("format", "effects", "state", "core", "clock", "memory", "gate", "group", "dataset", "write", "observers"),
-    *("feed", "execute", "digest", "apply"),
+    *("feed", "execute", "shard", "digest", "apply"),
 )
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {

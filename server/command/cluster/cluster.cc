@@ -31,7 +31,10 @@ void cluster_leader(LocalContext& context) {
 }
 
 void cluster_info(LocalContext& context) {
-  std::string text = cluster_info_text(view_cluster(context.host, context.client));
+  const ShardPhase phase = context.host.dataset.shard().phase;
+  std::string text = cluster_info_text(
+      view_cluster(context.host, context.client), view_shards(context.host, context.client),
+      phase == ShardPhase::kSingle || phase == ShardPhase::kServing);
   if (const std::optional<PeerTraffic> traffic = context.host.cluster.peer_traffic()) {
     text += fmt::format("cluster_stats_messages_sent:{}\r\ncluster_stats_messages_received:{}\r\n",
                         traffic->messages_sent, traffic->messages_received);
@@ -60,15 +63,19 @@ void cluster_links(LocalContext& context) {
 }
 
 void cluster_slots(LocalContext& context) {
-  reply_slots(view_cluster(context.host, context.client), context.reply);
+  const std::vector<ClusterView> shards = view_shards(context.host, context.client);
+  // Clients try their next address after an error, but some never recover from an empty table.
+  if (shards.size() == 1 && shards.front().slots.empty())
+    return context.reply.error("CLUSTERDOWN this shard has not joined; see raftkv-cli shards");
+  reply_slots(shards, context.reply);
 }
 
 void cluster_shards(LocalContext& context) {
-  reply_shards(view_cluster(context.host, context.client), context.reply);
+  reply_shards(view_shards(context.host, context.client), context.reply);
 }
 
 void cluster_nodes(LocalContext& context) {
-  context.reply.verbatim("txt", nodes_text(view_cluster(context.host, context.client)));
+  context.reply.verbatim("txt", nodes_text(view_shards(context.host, context.client)));
 }
 
 void cluster_myid(LocalContext& context) {
@@ -76,7 +83,7 @@ void cluster_myid(LocalContext& context) {
       cluster_node_name(context.host.cluster.cluster_id(), context.host.cluster.self_id()));
 }
 
-// All nodes belong to one shard. Its name is made with the id 0, which no member has.
+// The name of a shard is made with the id 0, which no member has.
 void cluster_myshardid(LocalContext& context) {
   context.reply.bulk(cluster_node_name(context.host.cluster.cluster_id(), 0));
 }
@@ -88,15 +95,16 @@ void cluster_keyslot(LocalContext& context) {
 // --- commands that need the data ----------------------------------------------------------------
 
 bool is_slot(int64_t number) {
-  return number >= 0 && number < kClusterSlots;
+  return number >= 0 && number < kSlotCount;
 }
 
-// Walks the whole keyspace: there is no index of keys by slot, since one shard has all slots.
+// Walks the whole keyspace: an index by slot would cost each key memory.
 void for_each_key_in_slot(DataContext& context, uint16_t slot,
                           const std::function<void(std::string_view)>& visit) {
   context.keyspace.for_each([&](const data::Entry& entry) {
     const std::string_view key = data::key_of(entry);
-    if (key_slot(key) == slot && is_live(entry, context.clock)) visit(key);
+    if (key_slot(key) == slot && context.is_visible(key) && is_live(entry, context.clock))
+      visit(key);
   });
 }
 
@@ -141,7 +149,7 @@ void readwrite(LocalContext& context) {
   context.reply.ok();
 }
 
-// Slots never move here, so no client gets an ASK redirection. ASKING is accepted and does nothing.
+// A slot moves in one step, so no client gets an ASK redirection. ASKING does nothing.
 void asking(LocalContext& context) {
   context.reply.ok();
 }
@@ -180,32 +188,33 @@ void cluster_failover(LocalContext& context) {
 
 // --- the members, one by one --------------------------------------------------------------------
 
-// Returns the node that args[2] names. If there is none, replies with an error and returns null.
-const ClusterViewNode* node_or_reply(LocalContext& context, const ClusterView& view) {
+// Calls answer(shard, node) for the node that args[2] names, or replies with an error.
+template <typename Answer>
+void with_named_node(LocalContext& context, Answer answer) {
   const std::string_view name = context.args[2];
-  const auto found = std::ranges::find(view.nodes, name, &ClusterViewNode::name);
-  if (found != view.nodes.end()) return &*found;
+  for (const ClusterView& view : view_shards(context.host, context.client)) {
+    const auto found = std::ranges::find(view.nodes, name, &ClusterViewNode::name);
+    if (found != view.nodes.end()) return answer(view, *found);
+  }
   context.reply.error(fmt::format("ERR Unknown node {}", name));
-  return nullptr;
 }
 
 void cluster_replicas(LocalContext& context) {
-  const ClusterView view = view_cluster(context.host, context.client);
-  const ClusterViewNode* node = node_or_reply(context, view);
-  if (node == nullptr) return;
-  if (!node->master) return context.reply.error("ERR The specified node is not a master");
-  context.reply.array(view.nodes.size() - 1);
-  for (const ClusterViewNode& other : view.nodes) {
-    if (!other.master) context.reply.bulk(node_text(view, other));
-  }
+  with_named_node(context, [&](const ClusterView& view, const ClusterViewNode& node) {
+    if (!node.master) return context.reply.error("ERR The specified node is not a master");
+    context.reply.array(view.nodes.size() - 1);
+    for (const ClusterViewNode& other : view.nodes) {
+      if (!other.master) context.reply.bulk(node_text(view, other));
+    }
+  });
 }
 
 // Replies 1 if this node leads and has not heard from the named member lately; else 0. Unlike in
 // Redis, members do not report failures to each other.
 void cluster_count_failure_reports(LocalContext& context) {
-  const ClusterView view = view_cluster(context.host, context.client);
-  const ClusterViewNode* node = node_or_reply(context, view);
-  if (node != nullptr) context.reply.integer(node->reachable ? 0 : 1);
+  with_named_node(context, [&](const ClusterView&, const ClusterViewNode& node) {
+    context.reply.integer(node.reachable ? 0 : 1);
+  });
 }
 
 // CLUSTER SAVECONFIG has nothing to do: the membership is in the Raft log, which is on disk.
@@ -221,8 +230,7 @@ void cluster_reset(LocalContext& context) {
 
 void cluster_slot_change(LocalContext& context) {
   context.reply.error(
-      "ERR this cluster has one shard, which always has all slots: they can't be added, deleted or "
-      "moved");
+      "ERR each slot always has an owner; raftkv-cli shards moves slots together with their keys");
 }
 
 void cluster_epoch_change(LocalContext& context) {
@@ -317,7 +325,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .summary = "Returns which nodes serve which slots.",
        .since = "3.0.0",
        .complexity = "O(N) where N is the number of members",
-       .remark = "One range of all slots, the leader first, or this node if it knows none.",
+       .remark = "The leader comes first, or this node if it knows none.",
        .tips = "nondeterministic_output"},
       {.name = "shards",
        .arity = 2,
@@ -328,7 +336,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .summary = "Returns the shards with their slots and nodes.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
-       .remark = "One shard with all slots, also while no leader is known.",
+       .remark = "Lists all slots, also while no leader is known.",
        .tips = "nondeterministic_output"},
       {.name = "nodes",
        .arity = 2,
@@ -575,7 +583,7 @@ std::span<const CommandSpec> cluster_commands() {
        .summary = "Announces a command that follows an ASK redirection.",
        .since = "3.0.0",
        .complexity = "O(1)",
-       .remark = "Slots never move between shards, so it has no effect."},
+       .remark = "No client is sent `ASK`, so it has no effect."},
   };
   return kCommands;
 }

@@ -55,6 +55,24 @@ void put_master_first(std::vector<ClusterViewNode>& nodes) {
   nodes.front().master = true;
 }
 
+ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots) {
+  ClusterView view;
+  view.slots = slots;
+  view.term = shard.term;
+  view.has_leader = true;
+  for (const ShardNode& listed : shard.nodes) {
+    ClusterViewNode& node = view.nodes.emplace_back();
+    node.id = listed.id;
+    node.name = cluster_node_name(shard.cluster_id, listed.id);
+    node.host = listed.client_host;
+    node.port = listed.client_port;
+    node.peer_port = listed.peer_port;
+    node.leader = listed.id == shard.leader;
+  }
+  put_master_first(view.nodes);
+  return view;
+}
+
 void reply_slot_owner(const ClusterViewNode& node, resp::ReplyWriter& reply) {
   reply.array(4);
   reply.bulk(node.host);
@@ -121,28 +139,58 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
   return view;
 }
 
+std::vector<ClusterView> view_shards(const Host& host, const ClientState& client) {
+  const ShardStatus status = host.dataset.shard();
+  ClusterView own = view_cluster(host, client);
+  if (status.phase == ShardPhase::kWaiting || status.phase == ShardPhase::kDetached) return {own};
+  own.slots = status.record.owned();
+  if (status.phase == ShardPhase::kSingle) return {own};
+  std::vector<ClusterView> shards;
+  const Topology& topology = status.record.topology;
+  for (const auto& [number, shard] : topology.shards) {
+    if (number == status.number) {
+      shards.push_back(own);
+    } else if (!shard.left) {
+      shards.push_back(view_other_shard(shard, topology.slots.slots_of(number)));
+    }
+  }
+  return shards;
+}
+
 std::string client_address(const ClusterViewNode& node) {
   return fmt::format("{}:{}", node.host, node.port);
 }
 
-void reply_slots(const ClusterView& view, resp::ReplyWriter& reply) {
-  reply.array(1);
-  reply.array(2 + view.nodes.size());
-  reply.integer(0);
-  reply.integer(kClusterSlots - 1);
-  for (const ClusterViewNode& node : view.nodes) reply_slot_owner(node, reply);
+void reply_slots(std::span<const ClusterView> shards, resp::ReplyWriter& reply) {
+  std::vector<std::pair<SlotRange, const ClusterView*>> ranges;
+  for (const ClusterView& view : shards) {
+    for (const SlotRange& range : view.slots.ranges()) ranges.emplace_back(range, &view);
+  }
+  std::ranges::sort(ranges, {}, [](const auto& one) { return one.first.first; });
+  reply.array(ranges.size());
+  for (const auto& [range, view] : ranges) {
+    reply.array(2 + view->nodes.size());
+    reply.integer(range.first);
+    reply.integer(range.last);
+    for (const ClusterViewNode& node : view->nodes) reply_slot_owner(node, reply);
+  }
 }
 
-void reply_shards(const ClusterView& view, resp::ReplyWriter& reply) {
-  reply.array(1);
-  reply.map(2);
-  reply.bulk("slots");
-  reply.array(2);
-  reply.integer(0);
-  reply.integer(kClusterSlots - 1);
-  reply.bulk("nodes");
-  reply.array(view.nodes.size());
-  for (const ClusterViewNode& node : view.nodes) reply_shard_node(node, reply);
+void reply_shards(std::span<const ClusterView> shards, resp::ReplyWriter& reply) {
+  reply.array(shards.size());
+  for (const ClusterView& view : shards) {
+    const std::vector<SlotRange> ranges = view.slots.ranges();
+    reply.map(2);
+    reply.bulk("slots");
+    reply.array(2 * ranges.size());
+    for (const SlotRange& range : ranges) {
+      reply.integer(range.first);
+      reply.integer(range.last);
+    }
+    reply.bulk("nodes");
+    reply.array(view.nodes.size());
+    for (const ClusterViewNode& node : view.nodes) reply_shard_node(node, reply);
+  }
 }
 
 std::string node_text(const ClusterView& view, const ClusterViewNode& node) {
@@ -151,17 +199,30 @@ std::string node_text(const ClusterView& view, const ClusterViewNode& node) {
                                  node.peer_port, node_flags(node), node.master ? "-" : master,
                                  node.self ? 0 : node.last_reply_wall_ms, view.term,
                                  node.reachable ? "connected" : "disconnected");
-  if (node.master) text += fmt::format(" 0-{}", kClusterSlots - 1);
+  if (node.master && !view.slots.empty()) text += ' ' + view.slots.text(' ');
   return text;
 }
 
-std::string nodes_text(const ClusterView& view) {
+std::string nodes_text(std::span<const ClusterView> shards) {
   std::string text;
-  for (const ClusterViewNode& node : view.nodes) text += node_text(view, node) + '\n';
+  for (const ClusterView& view : shards) {
+    for (const ClusterViewNode& node : view.nodes) text += node_text(view, node) + '\n';
+  }
   return text;
 }
 
-std::string cluster_info_text(const ClusterView& view) {
+std::string cluster_info_text(const ClusterView& own, std::span<const ClusterView> shards,
+                              bool serves) {
+  size_t slots = 0;
+  size_t failed = 0;
+  size_t nodes = 0;
+  size_t size = 0;
+  for (const ClusterView& view : shards) {
+    slots += view.slots.size();
+    if (!view.has_leader) failed += view.slots.size();
+    nodes += view.nodes.size();
+    if (!view.slots.empty()) ++size;
+  }
   return fmt::format(
       "cluster_state:{}\r\n"
       "cluster_slots_assigned:{}\r\n"
@@ -169,11 +230,11 @@ std::string cluster_info_text(const ClusterView& view) {
       "cluster_slots_pfail:0\r\n"
       "cluster_slots_fail:{}\r\n"
       "cluster_known_nodes:{}\r\n"
-      "cluster_size:1\r\n"
+      "cluster_size:{}\r\n"
       "cluster_current_epoch:{}\r\n"
       "cluster_my_epoch:{}\r\n",
-      view.has_leader ? "ok" : "fail", kClusterSlots, view.has_leader ? kClusterSlots : 0,
-      view.has_leader ? 0 : kClusterSlots, view.nodes.size(), view.term, view.term);
+      own.has_leader && serves ? "ok" : "fail", slots, slots - failed, failed, nodes, size,
+      std::ranges::max(shards, {}, &ClusterView::term).term, own.term);
 }
 
 }  // namespace raftkv::server

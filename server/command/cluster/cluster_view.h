@@ -1,5 +1,5 @@
-// The cluster as Redis's cluster clients see it: one shard that owns all slots, with the leader as
-// the master and all other members as its replicas.
+// The cluster as Redis's cluster clients see it: in each shard the leader is the master, and all
+// other members are its replicas. Other shards are shown as they have last reported themselves.
 //
 // There is a master also while no leader is known. Some client libraries never recover from a table
 // without slots, while all of them handle CLUSTERDOWN and then MOVED.
@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,8 +16,6 @@
 #include "server/command/core/host.h"
 
 namespace raftkv::server {
-
-inline constexpr int kClusterSlots = 16384;
 
 struct ClusterViewNode {
   uint64_t id = 0;
@@ -33,7 +32,9 @@ struct ClusterViewNode {
       0;  // wall clock of its last answer to the leader, 0 if that is not known
 };
 
+// One shard.
 struct ClusterView {
+  SlotSet slots;
   uint64_t term = 0;
   uint64_t commit = 0;
   bool has_leader = false;
@@ -42,9 +43,12 @@ struct ClusterView {
   const ClusterViewNode* leader() const { return has_leader ? &nodes.front() : nullptr; }
 };
 
-// `client`: the client that asks. If this node listens on all addresses, it is shown under the one
-// that this client has connected to.
+// This node's shard, without its slots. `client`: the client that asks. If this node listens on all
+// addresses, it is shown under the one that this client has connected to.
 ClusterView view_cluster(const Host& host, const ClientState& client);
+
+// All shards that have not left, by number, and this node's in any case.
+std::vector<ClusterView> view_shards(const Host& host, const ClientState& client);
 
 // The master of which ROLE and INFO call this node a replica, with an empty host if no
 // leader is known. Nothing if they call it a master.
@@ -57,10 +61,11 @@ bool is_wildcard_host(std::string_view host);
 std::string client_address(const ClusterViewNode& node);
 
 // Bodies of CLUSTER SLOTS, SHARDS, NODES and INFO.
-void reply_slots(const ClusterView& view, resp::ReplyWriter& reply);
-void reply_shards(const ClusterView& view, resp::ReplyWriter& reply);
-std::string nodes_text(const ClusterView& view);
+void reply_slots(std::span<const ClusterView> shards, resp::ReplyWriter& reply);
+void reply_shards(std::span<const ClusterView> shards, resp::ReplyWriter& reply);
+std::string nodes_text(std::span<const ClusterView> shards);
 std::string node_text(const ClusterView& view, const ClusterViewNode& node);  // one line of NODES
-std::string cluster_info_text(const ClusterView& view);
+std::string cluster_info_text(const ClusterView& own, std::span<const ClusterView> shards,
+                              bool serves);
 
 }  // namespace raftkv::server

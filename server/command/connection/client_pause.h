@@ -16,18 +16,22 @@ class ClientPause {
   void hold_all(uint64_t until_us) { all_until_us_ = std::max(all_until_us_, until_us); }
   void hold_writes(uint64_t until_us) { writes_until_us_ = std::max(writes_until_us_, until_us); }
   void end() { all_until_us_ = writes_until_us_ = 0; }
+  // RAFT.SHARD PAUSE holds writes, and expiry, too. 0 ends it; CLIENT UNPAUSE does not.
+  void hold_for_handoff(uint64_t until_us) { handoff_until_us_ = until_us; }
+  uint64_t handoff_until_us() const { return handoff_until_us_; }
 
-  bool holds_writes(uint64_t now_us) const {
-    return now_us < std::max(all_until_us_, writes_until_us_);
-  }
+  bool holds_writes(uint64_t now_us) const { return now_us < end_us(); }
   bool holds_all(uint64_t now_us) const { return now_us < all_until_us_; }
   // Returns when the pause next ends, or relaxes from ALL to WRITE; UINT64_MAX if there is none.
   uint64_t next_change(uint64_t now_us) const {
     if (holds_all(now_us)) return all_until_us_;
-    return holds_writes(now_us) ? writes_until_us_ : UINT64_MAX;
+    return holds_writes(now_us) ? end_us() : UINT64_MAX;
   }
 
  private:
+  uint64_t end_us() const { return std::max({all_until_us_, writes_until_us_, handoff_until_us_}); }
+
+  uint64_t handoff_until_us_ = 0;
   uint64_t all_until_us_ = 0;
   uint64_t writes_until_us_ = 0;
 };

@@ -54,6 +54,8 @@ struct ClientState {
   // the client has to connect again.
   bool standalone = false;
   bool proxied = false;  // by another node, whose standalone port the client uses
+  // It stands for a client of any shard, whose change of the shared state shard 1 executes.
+  bool forwarded = false;
   // Not empty: the client came from Sentinel to read from a replica. It is told that this port is
   // a replica of the one at this address (Sentinel::expect_replica_client()).
   std::string shown_master_host;

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/slots.h"
 #include "resp/reply_writer.h"
 #include "server/command/core/key_events.h"
 #include "server/command/core/key_spec.h"
@@ -42,6 +43,12 @@ struct DataContext {
   data::Keyspace& keyspace = databases.at(database);  // the keys of `database`
   KeyListener* listener = nullptr;                    // null: nobody wants keyspace events
   bool needs_upgrade = false;                         // see require_version()
+  // If set, there may be keys of other slots, which a command that lists keys must leave out.
+  const SlotSet* visible_slots = nullptr;
+
+  bool is_visible(std::string_view key) const {
+    return visible_slots == nullptr || visible_slots->contains(key_slot(key));
+  }
 
   // Checks that the cluster version allows an option or value that was introduced with `version`.
   // If false, the handler must return without a reply: its changes are rolled back, and the client
@@ -204,6 +211,16 @@ enum class StateOperation : uint8_t {
   kApplyImport,
   kEndImport,
   kShowImport,
+  // All from here on are subcommands of RAFT.SHARD.
+  kShowShard,
+  kJoinShard,
+  kLearnTopology,
+  kMigrateSlots,
+  kImportSlots,
+  kHandOffSlots,
+  kLeaveDeployment,
+  kEndTrim,
+  kSetSharedVersion,
 };
 
 // What external replicas get for a write (docs/internals/external-replicas.md). The first form is
@@ -276,6 +293,9 @@ struct CommandSpec {
   // For a command that may read keys which it does not name, so that its user must be allowed to
   // read all keys: the option that makes this call do so ("" if it needs none), or null.
   const char* (*reads_any_key)(Args) = nullptr;
+  // For a command that may use keys which it does not name: the error of this call if there are
+  // several shards, or null.
+  const char* (*error_with_shards)(Args) = nullptr;
   // True if each call is recorded in the audit trail, because it controls the cluster or the node,
   // or copies data out. A node that may lack changes of users does not run such a command.
   bool audited = false;
@@ -283,10 +303,12 @@ struct CommandSpec {
   // Not declared: the CommandTable sets these in its copy of the declaration.
   CommandId id = kNoCommandId;
   const CommandSpec* container = nullptr;  // of a subcommand
+  bool may_cross_slots = false;            // a call may have several keys, or error_with_shards
 
   bool is_write() const { return flags & (kWrite | kHiddenWrite); }
   bool runs_script() const { return flags & kRunsScript; }
   bool concerns_libraries() const { return scripting >= Scripting::kLoadLibrary; }
+  bool concerns_shards() const { return operation >= StateOperation::kShowShard; }
   bool is_data() const { return data != nullptr || (flags & kStateMachine); }
 };
 
@@ -365,11 +387,20 @@ uint32_t key_access_for_call(const CommandSpec& spec, uint32_t access, Args from
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit);
 
-// CRC16 (XMODEM) of the key, modulo 16384. If the key has a '{' and a later '}' with at least one
-// byte in between, only the bytes in between count (the hash tag).
-uint16_t key_slot(std::string_view key);
-// The slot of the first key, also of a wrapped command; 0 if there is none.
-uint16_t command_slot(const CommandSpec& spec, Args args);
+// These look at the wrapped command, if there is one.
+// The slot of the first key; nothing if there is none.
+std::optional<uint16_t> first_key_slot(const CommandSpec& spec, Args args);
+inline uint16_t command_slot(const CommandSpec& spec, Args args) {
+  return first_key_slot(spec, args).value_or(0);
+}
+// True if the keys have different slots.
+bool crosses_slots(const CommandSpec& spec, Args args);
+// See CommandSpec::error_with_shards.
+inline const char* error_with_shards(const CommandSpec& spec, Args args) {
+  const WrappedCommand call = unwrap(spec, args);
+  return call.spec->error_with_shards != nullptr ? call.spec->error_with_shards(call.args)
+                                                 : nullptr;
+}
 
 // docs/reference/commands.md, generated (raftkv-server --print_commands_md).
 std::string commands_markdown(const CommandTable& table);

@@ -1,7 +1,6 @@
-// Which arguments of a command are keys, and which slot a key belongs to.
+// Which arguments of a command are keys, and which slots they belong to.
 
 #include <algorithm>
-#include <array>
 #include <system_error>
 
 #include "base/parse_number.h"
@@ -9,52 +8,6 @@
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {
-namespace {
-
-constexpr uint16_t kSlots = 16384;
-constexpr uint16_t kPolynomial = 0x1021;  // CRC-16/XMODEM: no reflection, initial value 0
-
-// [n][byte]: the CRC of `byte`, followed by n zero bytes.
-constexpr auto kCrcTables = [] {
-  std::array<std::array<uint16_t, 256>, 4> tables{};
-  for (unsigned byte = 0; byte < 256; ++byte) {
-    auto crc = static_cast<uint16_t>(byte << 8);
-    for (auto& table : tables) {
-      for (int bit = 0; bit < 8; ++bit) {
-        crc = static_cast<uint16_t>(crc & 0x8000 ? (crc << 1) ^ kPolynomial : crc << 1);
-      }
-      table[byte] = crc;
-    }
-  }
-  return tables;
-}();
-
-// CRC-16, four bytes per step (slicing-by-4). Speed matters: the hash slot is computed for each
-// reply that waits for a commit, in case that reply becomes a MOVED redirect.
-uint16_t crc16(std::string_view bytes) {
-  const auto& t = kCrcTables;
-  const auto at = [&bytes](size_t i) { return static_cast<uint8_t>(bytes[i]); };
-  uint16_t crc = 0;
-  for (; bytes.size() >= 4; bytes.remove_prefix(4)) {
-    crc = t[3][(crc >> 8) ^ at(0)] ^ t[2][(crc & 0xff) ^ at(1)] ^ t[1][at(2)] ^ t[0][at(3)];
-  }
-  for (; !bytes.empty(); bytes.remove_prefix(1)) {
-    crc = static_cast<uint16_t>((crc << 8) ^ t[0][(crc >> 8) ^ at(0)]);
-  }
-  return crc;
-}
-
-// The part of the key that decides its slot. Keys with the same part in braces share a slot. Only
-// the first '{' counts, and an empty part does not: "{}x" and "{}y" are hashed as a whole.
-std::string_view hash_tag_or_key(std::string_view key) {
-  const size_t open = key.find('{');
-  if (open == std::string_view::npos) return key;
-  const size_t close = key.find('}', open + 1);
-  if (close == std::string_view::npos || close == open + 1) return key;
-  return key.substr(open + 1, close - open - 1);
-}
-
-}  // namespace
 
 bool arity_fits(const CommandSpec& spec, size_t args) {
   return spec.arity >= 0 ? args == static_cast<size_t>(spec.arity)
@@ -160,18 +113,30 @@ void for_each_key(const CommandSpec& spec, Args args,
                      [&](size_t index, uint32_t) { visit(call.args[index]); });
 }
 
-uint16_t key_slot(std::string_view key) {
-  return crc16(hash_tag_or_key(key)) % kSlots;
-}
-
-uint16_t command_slot(const CommandSpec& spec, Args args) {
+std::optional<uint16_t> first_key_slot(const CommandSpec& spec, Args args) {
   const WrappedCommand call = unwrap(spec, args);
-  if (call.spec == nullptr) return 0;
+  if (call.spec == nullptr) return std::nullopt;
   for (const KeySpec& key_spec : call.spec->keys.specs()) {
     const KeyIndexRange range = find_key_range(key_spec, call.args);
     if (range.count > 0) return key_slot(call.args[range.first]);
   }
-  return 0;
+  return std::nullopt;
+}
+
+bool crosses_slots(const CommandSpec& spec, Args args) {
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec == nullptr) return false;
+  const std::string_view* first = nullptr;
+  for (const KeySpec& key_spec : call.spec->keys.specs()) {
+    const KeyIndexRange range = find_key_range(key_spec, call.args);
+    for (size_t i = 0; i < range.count; ++i) {
+      const std::string_view& key = call.args[range.first + i * range.step];
+      if (first == nullptr) first = &key;
+      if (hash_tag_or_key(key) == hash_tag_or_key(*first)) continue;
+      if (key_slot(key) != key_slot(*first)) return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace raftkv::server

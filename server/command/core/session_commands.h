@@ -38,6 +38,7 @@ class SessionCommands {
   virtual Execution transfer_leadership(const CommandSpec& spec, Args args) = 0;
   virtual Execution reset_clock(const CommandSpec& spec, Args args) = 0;
   virtual Execution finish_upgrade(const CommandSpec& spec, Args args) = 0;
+  virtual Execution pause_for_handoff(const CommandSpec& spec, Args args) = 0;
 
   // UNWATCH, WAIT and DEBUG inside of a transaction or a script, where they must not wait.
   virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;

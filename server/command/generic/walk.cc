@@ -11,11 +11,13 @@
 namespace raftkv::server::generic {
 namespace {
 
-bool passes_scan_filters(const ScanOptions& options, const data::Entry& entry, data::Clock& clock) {
-  if (!options.matches(data::key_of(entry))) return false;
+bool passes_scan_filters(const ScanOptions& options, const data::Entry& entry,
+                         DataContext& context) {
+  const std::string_view key = data::key_of(entry);
+  if (!options.matches(key) || !context.is_visible(key)) return false;
   const char* const type = data::type_name(data::type_of(entry));
   if (options.type && !same_word(*options.type, type)) return false;
-  return is_live(entry, clock);
+  return is_live(entry, context.clock);
 }
 
 // Returns a random key's entry that has not expired, nearly uniformly; null if there is none.
@@ -44,6 +46,22 @@ const data::Entry* random_unexpired_entry(DataContext& context) {
   return found ? found : entry;
 }
 
+// While slots move, nearly all keys may be hidden. So this walks from a random place to the next
+// visible key, and then from the beginning.
+const data::Entry* random_visible_entry(DataContext& context) {
+  const data::Entry* found = nullptr;
+  const auto visit = [&](const data::Entry& entry) {
+    if (!found && context.is_visible(data::key_of(entry)) && is_live(entry, context.clock))
+      found = &entry;
+  };
+  for (uint64_t cursor : {context.random(), uint64_t{0}}) {
+    do {
+      cursor = context.keyspace.scan(cursor, 1, visit);
+    } while (!found && cursor != 0);
+  }
+  return found;
+}
+
 }  // namespace
 
 void keys(DataContext& context) {
@@ -51,7 +69,7 @@ void keys(DataContext& context) {
   if (!set_pattern_or_reply(context, options, context.args[1])) return;
   std::vector<std::string_view> found;
   context.keyspace.for_each([&](const data::Entry& entry) {
-    if (passes_scan_filters(options, entry, context.clock)) found.push_back(data::key_of(entry));
+    if (passes_scan_filters(options, entry, context)) found.push_back(data::key_of(entry));
   });
   context.reply.array(found.size());
   for (const std::string_view key : found) context.reply.bulk(key);
@@ -65,13 +83,14 @@ void scan(DataContext& context) {
   const size_t count = std::min<uint64_t>(options->count, context.keyspace.size() + 1);
   std::vector<std::string_view> found;
   const uint64_t next = context.keyspace.scan(*cursor, count, [&](const data::Entry& entry) {
-    if (passes_scan_filters(*options, entry, context.clock)) found.push_back(data::key_of(entry));
+    if (passes_scan_filters(*options, entry, context)) found.push_back(data::key_of(entry));
   });
   reply_scanned(context, next, found);
 }
 
 void randomkey(DataContext& context) {
-  const data::Entry* entry = random_unexpired_entry(context);
+  const data::Entry* entry = context.visible_slots != nullptr ? random_visible_entry(context)
+                                                              : random_unexpired_entry(context);
   if (!entry) return context.reply.null();
   context.reply.bulk(data::key_of(*entry));
 }

@@ -104,6 +104,32 @@ const char* membership_state_text(MembershipState self) {
   return "unknown";
 }
 
+// Writes nothing if there is only one shard.
+void write_shard(const ShardStatus& shard, InfoText& text) {
+  if (shard.phase == ShardPhase::kSingle) return;
+  const ShardRecord& record = shard.record;
+  text.field("raft_shard", shard.number);
+  text.field("raft_shard_phase", name_of(shard.phase));
+  text.field("raft_shard_deployment", record.topology.deployment);
+  text.field("raft_shard_slots", record.topology.slots.slots_of(shard.number).size());
+  text.field("raft_shard_importing_slots", record.importing.size());
+  text.field("raft_shard_trimming", record.trimming ? 1 : 0);
+  text.field("raft_shard_shared_version", record.shared_version);
+  if (shard.phase == ShardPhase::kWaiting || shard.phase == ShardPhase::kDetached) return;
+  for (const uint32_t number : record.topology.live_shards()) {
+    const ShardInfo& info = *record.topology.find(number);
+    const auto address = [](const ShardNode& node) {
+      return fmt::format("{}:{}", node.client_host, node.client_port);
+    };
+    std::string nodes;
+    for (const ShardNode& node : info.nodes) nodes += (nodes.empty() ? "" : ";") + address(node);
+    text.field(fmt::format("raft_shard{}", number),
+               fmt::format("cluster_id={},slots={},leader={},nodes={}", info.cluster_id,
+                           record.topology.slots.slots_of(number).text(';'),
+                           address(info.leader_node()), nodes));
+  }
+}
+
 void write_raft_members(const ClusterState& cluster, InfoText& text) {
   const MembershipStatus membership = cluster.membership();
   const std::vector<Member>& members = cluster.members();
@@ -236,6 +262,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   text.field("raft_cluster_version", versions.cluster);
   text.field("raft_cluster_version_supported", versions.own);
   text.field("raft_import_source", host.dataset.import_source());
+  write_shard(host.dataset.shard(), text);
   write_raft_members(host.cluster, text);
   text.field("raft_role", role_text(status.role));
   text.field("raft_term", status.term);

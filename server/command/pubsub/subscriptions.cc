@@ -94,6 +94,24 @@ void Subscriptions::for_each_match(const Publication& publication, Visit visit) 
   }
 }
 
+void Subscriptions::end_shard_channels(const std::function<bool(std::string_view)>& ends) {
+  std::vector<std::pair<Listener*, std::string>> ended;
+  for (const auto& [channel, audience] : table(ChannelKind::kShard)) {
+    if (!ends(channel)) continue;
+    for (Listener* listener : audience.listeners) ended.emplace_back(listener, channel);
+  }
+  for (const auto& [listener, channel] : ended) {
+    remove(*listener, ChannelKind::kShard, channel);
+    resp::ReplyBuffer out;
+    resp::ReplyWriter push(out, listener->push_protocol());
+    push.push(3);
+    push.bulk("sunsubscribe");
+    push.bulk(channel);
+    push.integer(static_cast<int64_t>(listener->subscribed(ChannelKind::kShard)));
+    listener->push(out.str());
+  }
+}
+
 void Subscriptions::disconnect_pattern_listeners() const {
   for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
     for (Listener* listener : audience.listeners) listener->disconnect();

@@ -80,6 +80,9 @@ class Subscriptions {
   // Call it before the listener is destroyed.
   void remove_all(Listener& listener);
 
+  // Unsubscribes all listeners from the shard channels for which `ends` is true, and tells them.
+  void end_shard_channels(const std::function<bool(std::string_view)>& ends);
+
   // Sends the message to all listeners on this node, and returns how many times it was sent.
   size_t deliver(const Publication& publication) const;
   // Each message is matched against all patterns, and its delivery can't be stopped or refused. So

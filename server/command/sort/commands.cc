@@ -63,7 +63,8 @@ std::span<const CommandSpec> commands() {
        .arguments = kSortArguments,
        .remark = "`ALPHA` compares bytes. Several `GET`s may return 16 million values together, "
                  "copies of 128 MiB, and store 512 MiB.",
-       .reads_any_key = sort::option_with_pattern},
+       .reads_any_key = sort::option_with_pattern,
+       .error_with_shards = sort::error_with_shards},
       {.name = "sort_ro",
        .arity = -2,
        .flags = kReadonly | kMovableKeys | kSortCategories | kDangerousCategory,
@@ -74,7 +75,8 @@ std::span<const CommandSpec> commands() {
        .since = "7.0.0",
        .complexity = kComplexity,
        .arguments = kSortRoArguments,
-       .reads_any_key = sort::option_with_pattern},
+       .reads_any_key = sort::option_with_pattern,
+       .error_with_shards = sort::error_with_shards},
   };
   return kCommands;
 }

@@ -15,5 +15,7 @@ size_t stored_key_index(Args args);
 size_t unknown_key_index(Args args);
 // Returns "BY" or "GET" if that option of SORT may read keys named by a pattern; else null.
 const char* option_with_pattern(Args args);
+// See CommandSpec::error_with_shards.
+const char* error_with_shards(Args args);
 
 }  // namespace raftkv::server::sort

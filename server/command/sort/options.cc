@@ -67,6 +67,24 @@ const char* option_with_pattern(Args args) {
   return options->get.empty() ? nullptr : "GET";
 }
 
+const char* error_with_shards(Args args) {
+  const auto options = parse_options(args.subspan(2), /*may_store=*/true);
+  if (!options) return nullptr;
+  // The names that a pattern makes are in the key's slot only if a hash tag precedes the star.
+  const auto may_leave_slot = [&](std::string_view pattern) {
+    if (!pattern.contains('*')) return false;
+    const std::string_view prefix = pattern.substr(0, pattern.find('*'));
+    return hash_tag_or_key(prefix).size() == prefix.size() || key_slot(prefix) != key_slot(args[1]);
+  };
+  if (options->by && may_leave_slot(*options->by)) {
+    return "ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in "
+           "different slots.";
+  }
+  if (std::ranges::none_of(options->get, may_leave_slot)) return nullptr;
+  return "ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may be in "
+         "different slots.";
+}
+
 size_t unknown_key_index(Args) {
   return 0;
 }

@@ -10,6 +10,7 @@
 #include <cstring>
 
 #include "server/command/admin/import_command.h"
+#include "server/command/cluster/shard_command.h"
 #include "server/command/core/command.h"
 #include "server/command/core/families.h"
 #include "server/command/core/local_text.h"
@@ -141,6 +142,10 @@ struct CommandTable::Impl {
     for (size_t id = 0; id < specs.size(); ++id) {
       CommandSpec& spec = specs[id];
       spec.id = static_cast<CommandId>(id);
+      const auto is_range = [](const KeySpec& keys) { return keys.last != 0 || keys.counted; };
+      spec.may_cross_slots = spec.keys.specs().size() > 1 ||
+                             std::ranges::any_of(spec.keys.specs(), is_range) ||
+                             spec.wrapped_at != nullptr || spec.error_with_shards != nullptr;
       if (spec.container != nullptr) {
         full_names.push_back(fmt::format("{}|{}", spec.container->name, spec.name));
         continue;
@@ -211,6 +216,7 @@ CommandTable::CommandTable() {
   impl->add(snapshot_commands());
   impl->add(once_commands());
   impl->add(import_commands());
+  impl->add(shard_commands());
   impl->add(test_commands());
   impl->finish();
   impl_ = impl;

@@ -64,6 +64,8 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
                         fmt::format("give node {} --peer_tls=require or prefer", hello.node_id)));
     return {};
   }
+  // Its messages name their deployment, which the replica checks.
+  if (hello.purpose == Purpose::kShard && options_.on_shard_link) return hand_over_to_shard();
   if (const PeerError other =
           cluster_name_mismatch(hello, options_.cluster_name, registry_.cluster_id())) {
     refuse(other);
@@ -111,6 +113,16 @@ std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
   if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
   served_ = true;
   owner_.proxy(stream_.hand_over("it carries clients now"), {hello.node_id, hello.run});
+  return {};
+}
+
+std::expected<void, std::string> Inbound::hand_over_to_shard() {
+  stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kShard}));
+  stream_.flush();
+  if (stream_.is_closing()) return {};
+  if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
+  served_ = true;
+  options_.on_shard_link(stream_.hand_over("it carries messages of another shard now"));
   return {};
 }
 

@@ -60,8 +60,8 @@ class Inbound final : public FrameStream::Owner {
   uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
   const Hello& hello() const { return hello_; }
   bool is_for_snapshot() const { return snapshot_ != nullptr; }
-  // True if the connection was handed over for proxied clients or has answered an inquiry. It then
-  // closes without is_established(), but was not refused.
+  // True if the connection was handed over for proxied clients or another shard, or has answered an
+  // inquiry. It then closes without is_established(), but was not refused.
   bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }
   uint64_t received_bytes() const { return stream_.received_total(); }
@@ -77,6 +77,7 @@ class Inbound final : public FrameStream::Owner {
   std::expected<void, std::string> admit(const Hello& hello);
   void welcome(const Hello& hello);
   std::expected<void, std::string> hand_over(const Hello& hello);
+  std::expected<void, std::string> hand_over_to_shard();
   void answer(std::string_view inquiry);
   void refuse(const PeerError& reason);
   void refuse_without_reason(const std::string& reason);

@@ -69,6 +69,10 @@ struct ReplicaOptions {
   // first leader.
   uint32_t cluster_version_max = data::newest_cluster_version();
   SnapshotManagerOptions snapshots;
+  // The setting `shard`. From 2 on, the cluster serves no keys until it has joined a deployment.
+  uint32_t shard = 1;
+  // An import of slots is ended if it gets no batch for this long.
+  uint64_t abandoned_import_us = 300'000'000;
   // Time between two checks that the replicas have equal data. The leader's value counts. 0: no
   // checks.
   uint64_t digest_interval_us = 0;

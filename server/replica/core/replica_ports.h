@@ -50,6 +50,9 @@ class ReplicaPorts {
   virtual std::string why_peers_impossible() const { return ""; }
   // Returns the member `logged`, as the log has it, with its current addresses, for redirects.
   virtual Member reached(const Member& logged) const { return logged; }
+  // Sends bytes for Replica::on_shard_message() of a node in another shard. They may be lost or
+  // late, but must not arrive twice.
+  virtual void send_to_shard(const ShardNode& /*to*/, std::string /*envelope*/) {}
   // For MIGRATE. Null if the host can't have another such connection.
   virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address&) { return nullptr; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;
@@ -77,9 +80,9 @@ class ReplicaPorts {
   }
   // For the event log: progress of --skip_command.
   virtual void log_poison_recovery(const std::string& what) { (void)what; }
-  // For the event log: messages that were published on `from` did not arrive, and `subscribers`
-  // clients were disconnected.
-  virtual void messages_lost(raft::NodeId from, size_t subscribers) {
+  // For the event log: messages that were published on `from` ("node 2") did not arrive, and
+  // `subscribers` clients were disconnected.
+  virtual void messages_lost(const std::string& from, size_t subscribers) {
     (void)from, (void)subscribers;
   }
   // For the event log: what has happened to an external replica.

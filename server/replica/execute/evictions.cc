@@ -47,6 +47,15 @@ void Evictions::make_room(Item& item, size_t used_before) {
   for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
 }
 
+void Evictions::limit_import(Item& item, size_t used_before) {
+  const size_t limit = memory_.limits().smallest();
+  if (limit == 0 || memory_.used() <= std::max(limit / 10 * 9, used_before)) return;
+  if (evictor_.has_candidates() && evictor_.choose(item.clock().now)) return;
+  item.stop(
+      "OOM the imported slots would fill more than 90 % of this shard's maxmemory; raise it, or "
+      "move fewer slots");
+}
+
 void Evictions::evict_excess(Item& item) {
   evict(item, memory_.limits().smallest(), kExcessKeysAtOnce, {});
 }

@@ -26,6 +26,8 @@ class Evictions {
   // Evicts keys within `item` to offset the memory it has added since `used_before`. Aborts the
   // item with OOM if the data stay too large, which also rolls back these evictions.
   void make_room(Item& item, size_t used_before);
+  // Aborts a batch of imported slots with OOM if it leaves the shard's own clients too little room.
+  void limit_import(Item& item, size_t used_before);
   // Evicts keys for about a millisecond, towards bringing the data back under `maxmemory`.
   void evict_excess(Item& item);
 

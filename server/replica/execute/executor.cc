@@ -42,7 +42,7 @@ Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memo
       observers_(observers),
       feed_(feed),
       pause_(pause),
-      item_(consensus, state, memory, observers, pub_sub, gates, feed.recorder()),
+      item_(consensus, state, memory, observers, pub_sub, gates, feed),
       evictions_(consensus.options(), state, memory),
       scripts_(consensus, state, evictions_, monitors, item_) {}
 
@@ -100,11 +100,15 @@ void Executor::begin(Requester* requester, const View& view) {
 Outcome Executor::end() {
   item_.check_ceiling();
   item_.remove_ceiling();
-  if (item_.wrote() && memory_.table_bytes() > table_bytes_before_ &&
+  const bool limited = !item_.is_mandatory();
+  if (limited && item_.wrote() && memory_.table_bytes() > table_bytes_before_ &&
       memory_.table_bytes() > memory_.table_bytes_max()) {
     item_.stop(kTablesFullError);
   }
-  if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, memory_used_before_);
+  if (item_.is_import_batch() && state_.shard().imports_slots()) [[unlikely]]
+    evictions_.limit_import(item_, memory_used_before_);
+  if (limited && item_.wrote() && !item_.stopped())
+    evictions_.make_room(item_, memory_used_before_);
   item_.end();
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};
@@ -150,16 +154,6 @@ Gate Executor::linearizable_read_gate() {
 void Executor::deliver(Gate gate, uint64_t author) {
   observers_.deliver(gate, author);
   observers_.key_waits().serve_ready();
-}
-
-// Executes an item that has no client, such as an eviction. True if it has changed something.
-template <typename Run>
-bool Executor::execute_without_client(Run run) {
-  begin(nullptr, {.kind = View::Kind::kExecuted});
-  run(item_);
-  const Outcome outcome = end();
-  deliver(outcome.gate, 0);
-  return outcome.logged;
 }
 
 bool Executor::execute_scripts(Requester& requester, const View& view,
@@ -216,6 +210,9 @@ void Executor::advance() {
   if (evictions_.has_excess() && may_write_unasked()) {
     evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
   }
+  trimming_ = trimmer_.has_work() && may_write_unasked();
+  if (trimming_) execute_without_client([this](Item& item) { trimmer_.trim_slice(item); });
+  if (consensus_.monotonic_us() < pause_.handoff_until_us()) return;
   // Back-pressure does not hold up expiry, or writers that fill the queue would starve it.
   const bool wrote = bytes_since_expiry_ != 0 || batches_.has_open();
   if (wrote ? may_write_ignoring_back_pressure() : expiry_deadline() <= consensus_.monotonic_us())
@@ -259,8 +256,8 @@ raft::MonotonicUs Executor::expiry_deadline() const {
   if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kDiskFullRecheckUs;
   const data::TimeMs now = consensus_.log_now_ms();
   const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kExpiryTimerMaxMs) : 0;
-  return std::max(consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,
-                  next_expiry_us_);
+  return std::max({consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,
+                   next_expiry_us_, pause_.handoff_until_us()});
 }
 
 // --- leadership ---------------------------------------------------------------------------------
@@ -296,7 +293,8 @@ void Executor::roll_back() {
   if (gates_.roll_back(batches_.newest()) || undone) observers_.tracking().all_changed();
   observers_.watches().break_all();
   observers_.key_waits().redirect_all();
-  snapshot_due_ = evicting_ = false;
+  trimmer_.restart();
+  snapshot_due_ = evicting_ = trimming_ = false;
 }
 
 }  // namespace raftkv::server

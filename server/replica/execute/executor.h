@@ -15,6 +15,7 @@
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/execute/script_runner.h"
+#include "server/replica/execute/trimmer.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/gate/read_barrier.h"
@@ -70,6 +71,16 @@ class Executor {
     answer(item_, outcome);
     deliver(outcome.gate, requester.client.id);
   }
+  // Executes an item of the node itself, such as an eviction. Requires may_write(), apart from
+  // back-pressure. True if it has changed something.
+  template <typename Run>
+  bool execute_without_client(Run run) {
+    begin(nullptr, {.kind = View::Kind::kExecuted});
+    run(item_);
+    const Outcome outcome = end();
+    deliver(outcome.gate, 0);
+    return outcome.logged;
+  }
   // Executes an item that may call scripts().run(). False if a script has paused: then a later
   // turn calls `answer`, and the caller must call after_scripts().
   using Answer = std::function<void(Item&, const Outcome&)>;
@@ -106,14 +117,14 @@ class Executor {
   void resume_script();
   // Writes wait while this is set, for a reason that the executor does not know.
   void hold_writes(bool hold) { writes_held_ = hold; }
-  // For a leader: evicts keys, and deletes expired keys.
+  // For a leader: evicts keys, and deletes expired keys and those of other shards.
   void advance();
   // Call this when the turn has learned all commits, and has begun a snapshot if it could.
   void end_turn();
   // Rolls back all uncommitted writes, and answers the clients that wait for them.
   void roll_back();
   // True if advance() has more to do at once.
-  bool more() const { return scripts_.paused() || evicting_; }
+  bool more() const { return scripts_.paused() || evicting_ || trimming_; }
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
@@ -128,8 +139,6 @@ class Executor {
   void deliver(Gate gate, uint64_t author);
   void finish_scripts();
   void cache_scripts_of_read();
-  template <typename Run>
-  bool execute_without_client(Run run);
   void expire_keys();
   raft::MonotonicUs expiry_deadline() const;
 
@@ -147,6 +156,7 @@ class Executor {
   Item item_;
   Evictions evictions_;
   ScriptRunner scripts_;
+  Trimmer trimmer_{state_};
 
   Requester* requester_ = nullptr;  // the client whose command is running
   size_t memory_used_before_ = 0;   // MemoryBudget::used() before that command
@@ -163,6 +173,7 @@ class Executor {
 
   bool writes_held_ = false;
   bool evicting_ = false;
+  bool trimming_ = false;
   bool active_expiry_ = true;
   bool expiry_lags_ = false;              // the last pass of expiry has left due keys
   raft::MonotonicUs next_expiry_us_ = 0;  // no batch that only expires keys begins before this

@@ -19,6 +19,8 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   run_write(spec, logged, 0, reply, caller);
   if (!wrote()) return;  // refused, or a retry
   is_import_batch_ = true;
+  // run_imported() checks the slots instead.
+  if (state_.shard().imports_slots()) checks_slots_ = false;
   resp::RequestParser parser;
   uint32_t database = 0;
   std::vector<size_t> refused;
@@ -56,6 +58,12 @@ std::string Item::run_imported(Args args, uint32_t& database) {
     return "";
   }
   if (spec->data == nullptr) return "an import takes only commands on keys";
+  if (const ShardState& shard = state_.shard(); shard.imports_slots()) {
+    const std::optional<uint16_t> slot = first_key_slot(*spec, args);
+    bool imported = slot.has_value() && error_with_shards(*spec, args) == nullptr;
+    for_each_key(*spec, args, [&](std::string_view key) { imported &= shard.imports(key); });
+    if (!imported) return "it uses keys outside of the slots that are being imported";
+  }
   if (const acl::Denial denial = check_permission(*spec, args, "multi")) {
     stop(acl::denial_error(denial, requester_->client.login.user));
     return "";

@@ -50,6 +50,7 @@ void Item::begin(Requester* requester, const View& view) {
   requester_ = requester;
   view_ = view.kind;
   may_write_ = view_ == View::Kind::kExecuted && !view.only_reads;
+  checks_slots_ = requester != nullptr && state_.shard().checks_slots();
   clock_ = view.clock;
   if (view_ == View::Kind::kExecuted) {
     replay_inputs_ = state_.replay_inputs();
@@ -59,7 +60,7 @@ void Item::begin(Requester* requester, const View& view) {
     undo.take_dependency();
   }
   memory_class_ = MemoryClass::kSlack;
-  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = false;
+  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = mandatory_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
   error_.clear();
@@ -115,20 +116,31 @@ void Item::on_result(RunResult result, const CommandSpec& spec, Args args) {
 void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
                const ClientState* client) {
   if (used_data_) check_ceiling();
-  if (stopped()) return;
+  if (stopped() || !admits(spec, args, reply)) return;
   used_data_ = true;
   Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
   if (!spec.is_write() || only_reads(spec, args)) {
+    if (spec.concerns_shards()) [[unlikely]]
+      return show_shard(spec, reply);
     return on_result(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(may_write_, "a write runs only in an item that was admitted as one");
-  if (state_.import().active() && !is_import_batch_ && unwrap(spec, args).spec->data != nullptr) {
+  if (state_.in_import_mode() && !is_import_batch_ && unwrap(spec, args).spec->data != nullptr) {
     depend_on_all();
     return stop(read_only_error(state_.import().source()));
   }
   caller.recorder = recorder_.this_if_recording();
   if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
   run_own_write(spec, args, database, reply, caller);
+}
+
+void Item::run_as_logged(Args args, uint32_t database) {
+  RAFTKV_CHECK(requester_ == nullptr && may_write_, "only the node itself skips the checks");
+  used_data_ = mandatory_ = true;
+  auto unread = resp::ReplyBuffer::unread();
+  resp::ReplyWriter reply(unread);
+  run_write(*CommandTable::instance().resolve(args), args, database, reply,
+            {.listener = observers_.listener(), .recorder = recorder_.this_if_recording()});
 }
 
 // Runs a write to state other than keys: users, import mode, settings, scripts or RAFT.ONCE
@@ -138,6 +150,7 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   const StateOperation operation = spec.operation;
   if (operation == StateOperation::kChangeUsers) return change_users(spec, args, reply, caller);
   if (operation == StateOperation::kApplyImport) return apply_import(spec, args, reply, caller);
+  if (spec.concerns_shards()) return run_shard_command(spec, args, reply, caller);
   if (rejects_foreign_session(spec, args, reply)) return;
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (operation != StateOperation::kOpenSession)

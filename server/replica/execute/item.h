@@ -16,7 +16,7 @@
 #include "server/command/core/client_state.h"
 #include "server/command/core/host.h"
 #include "server/replica/core/consensus.h"
-#include "server/replica/effects/write_recorder.h"
+#include "server/replica/feed/change_feed.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/memory/memory_budget.h"
@@ -55,14 +55,15 @@ struct View {
 class Item {
  public:
   Item(const Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-       KeyObservers& observers, PubSub& pub_sub, const Gates& gates, WriteRecorder& recorder)
+       KeyObservers& observers, PubSub& pub_sub, const Gates& gates, ChangeFeed& feed)
       : consensus_(consensus),
         state_(state),
         memory_(memory),
         observers_(observers),
         pub_sub_(pub_sub),
         gates_(gates),
-        recorder_(recorder) {}
+        feed_(feed),
+        recorder_(feed.recorder()) {}
 
   // --- for the code that runs in the item
 
@@ -71,6 +72,17 @@ class Item {
   // nothing once the item is stopped.
   void run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
            const ClientState* client);
+  // For an item of the node itself: runs a write in the form that the log has, without checks.
+  void run_as_logged(Args args, uint32_t database);
+  // True if the rules about slots apply to this item.
+  bool checks_slots() const { return checks_slots_; }
+  // True if the call may run by these rules; run() checks that, too. Else it has replied with an
+  // error, or has stopped the item.
+  bool admits(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+    return !checks_slots_ || admits_by_slot(spec, args, reply);
+  }
+  // The slot of a key of the call that this shard does not serve.
+  std::optional<uint16_t> foreign_slot(const CommandSpec& spec, Args args) const;
   // Checks the ACL for a call that has not just passed admission. A denial is recorded with
   // `context` (acl::DenialLog).
   acl::Denial check_permission(const CommandSpec& spec, Args args, std::string_view context);
@@ -125,11 +137,17 @@ class Item {
   void pause() { ceiling_->pause(); }
   void resume() { ceiling_->resume(); }
   // Removes the item's limits, for the evictions that follow its commands.
-  void remove_ceiling() { ceiling_.reset(); }
+  void remove_ceiling() {
+    ceiling_.reset();
+    checks_slots_ = false;
+  }
   // Rolls back a stopped item. No command may run in it afterwards.
   void end();
 
   View::Kind view() const { return view_; }
+  // True after run_as_logged(): no limit may stop what other shards have decided.
+  bool is_mandatory() const { return mandatory_; }
+  bool is_import_batch() const { return is_import_batch_; }
   bool used_data() const { return used_data_; }
   data::UndoLog::Position dependency() const { return dependency_; }
   // True if the item saw a key as expired that has not yet expired at the log's committed time.
@@ -150,6 +168,12 @@ class Item {
   void apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
                     const Caller& caller);
   std::string run_imported(Args args, uint32_t& database);
+  // shard_calls.cc
+  bool admits_by_slot(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
+  void run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                         const Caller& caller);
+  std::string validate_shard_call(StateOperation operation, const ShardCall& call) const;
+  void show_shard(const CommandSpec& spec, resp::ReplyWriter& reply);
   uint64_t session_owner() const;
   bool user_is_unrestricted() const;
   bool rejects_excess_session(resp::ReplyWriter& reply);
@@ -164,11 +188,14 @@ class Item {
   KeyObservers& observers_;
   PubSub& pub_sub_;
   const Gates& gates_;
+  const ChangeFeed& feed_;
   WriteRecorder& recorder_;
 
   Requester* requester_ = nullptr;
   View::Kind view_ = View::Kind::kNone;
   bool may_write_ = false;
+  bool checks_slots_ = false;
+  bool mandatory_ = false;
   data::Clock clock_;
   ReplayInputs replay_inputs_;
   data::UndoLog::Position savepoint_ = 0;

@@ -1,5 +1,7 @@
 // The commands that a script calls by redis.call(). They don't pass the session's admission: Redis
 // has other rules for them, and other error texts.
+#include <fmt/format.h>
+
 #include "server/command/connection/access.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/session_commands.h"
@@ -73,7 +75,26 @@ std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
   if ((spec->flags & kDenyOom) != 0 && oom_at_start_ && !script_.may_exceed_memory) {
     return std::string(kOutOfMemoryError);
   }
-  return "";
+  return item_.checks_slots() ? validate_slots(*spec, args) : "";
+}
+
+std::string ScriptRunner::validate_slots(const CommandSpec& spec, Args args) {
+  if (crosses_slots(spec, args)) {
+    return fmt::format(
+        "ERR Command '{}' in script attempted to access keys that don't hash to the same slot",
+        CommandTable::instance().full_name(spec));
+  }
+  const std::optional<uint16_t> slot = first_key_slot(spec, args);
+  if (!slot) return "";
+  // The script's declared keys are here, so a redirect would not help. Unlike in Redis it is
+  // undone: a migration must not leave its work half done.
+  if (item_.foreign_slot(spec, args)) {
+    item_.stop("ERR Script attempted to access a non local key in a cluster node");
+    return "";
+  }
+  if (!script_.slot) script_.slot = slot;
+  if (!script_.one_slot || script_.slot == slot) return "";
+  return "ERR Script attempted to access keys that do not hash to the same slot";
 }
 
 // Shows a command to clients in MONITOR. SELECT is shown with the database that it selects.

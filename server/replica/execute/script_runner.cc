@@ -77,7 +77,7 @@ void ScriptRunner::kill() {
 
 void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::ReplyWriter& reply) {
   item_.check_ceiling();
-  if (item_.stopped()) return;
+  if (item_.stopped() || !item_.admits(spec, args, reply)) return;
   item_.depend_on(state_.scripts_changed_at());
   if (spec.wrapped_at == nullptr) {
     return run_script({.spec = &spec, .args = args, .tracked = tracked}, reply);
@@ -88,7 +88,9 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
   resp::ReplyBuffer outcome;
   resp::ReplyWriter writer(outcome, resp::Protocol::kResp3);
   const uint64_t writes = state_.replay_inputs().writes;
-  if (state_.would_execute_once(once)) {
+  if (const std::string error = state_.wrong_shard_error(once.command); !error.empty()) {
+    writer.error(error);
+  } else if (state_.would_execute_once(once)) {
     run_script({.spec = once.command.spec, .args = once.command.args, .inside_raft_once = true},
                writer);
   }
@@ -195,7 +197,9 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
       uncached_.emplace_back(source);
     }
   }
-  if (shebang->bytes != 0 && !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply)) {
+  if (shebang->bytes != 0 &&
+      (!apply_cluster_flags(shebang->no_cluster, shebang->allow_cross_slot_keys, reply) ||
+       !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply))) {
     return;
   }
   interpret({.sha = sha,
@@ -221,6 +225,15 @@ bool ScriptRunner::apply_flags(const EvalCall& call, bool no_writes, bool allow_
     return true;
   }
   return false;
+}
+
+// These flags count only if there are several shards. False after an error reply.
+bool ScriptRunner::apply_cluster_flags(bool no_cluster, bool cross_slot, resp::ReplyWriter& reply) {
+  if (!item_.checks_slots()) return true;
+  if (no_cluster) reply.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+  script_.one_slot = !cross_slot;
+  script_.slot = first_key_slot(*script_.spec, script_.args);
+  return !no_cluster;
 }
 
 void ScriptRunner::interpret(const lua::Run& run, resp::ReplyWriter& reply) {
@@ -250,7 +263,9 @@ void ScriptRunner::call_function(resp::ReplyWriter& reply) {
   const auto call = parse_eval_call(*script_.spec, script_.args);
   if (!call) return reply.error(call.error());
   const uint32_t flags = callee.function->flags;
-  if (!apply_flags(*call, (flags & lua::kNoWrites) != 0, (flags & lua::kAllowOom) != 0, reply)) {
+  if (!apply_cluster_flags((flags & lua::kNoCluster) != 0, (flags & lua::kAllowCrossSlotKeys) != 0,
+                           reply) ||
+      !apply_flags(*call, (flags & lua::kNoWrites) != 0, (flags & lua::kAllowOom) != 0, reply)) {
     return;
   }
   interpret({.sha = callee.library->sha,

@@ -61,6 +61,9 @@ class ScriptRunner final : private lua::Caller {
     // True if the script's commands get no OOM error: it has declared flags, which were checked
     // before it ran, or it has written, and an error would leave its work half done.
     bool may_exceed_memory = false;
+    // With several shards: true if all its keys must have one slot, and the slot of the first.
+    bool one_slot = false;
+    std::optional<uint16_t> slot{};
     bool tracked = false;      // its client may cache the keys that it reads
     std::string last_error{};  // of the commands that it has called, without the line end
   };
@@ -73,6 +76,7 @@ class ScriptRunner final : private lua::Caller {
   void load_script(std::string_view source, resp::ReplyWriter& reply);
   void load_libraries(resp::ReplyWriter& reply);
   bool apply_flags(const EvalCall& call, bool no_writes, bool allow_oom, resp::ReplyWriter& reply);
+  bool apply_cluster_flags(bool no_cluster, bool cross_slot, resp::ReplyWriter& reply);
   void interpret(const lua::Run& run, resp::ReplyWriter& reply);
   void run_write_without_reply(Args args);
   const std::string& sha_of(std::string_view source);
@@ -86,6 +90,7 @@ class ScriptRunner final : private lua::Caller {
     consensus_.ports().log_script_message(level, text);
   }
   std::string validate_call(const CommandSpec* spec, Args args);
+  std::string validate_slots(const CommandSpec& spec, Args args);
   void show(const CommandSpec& spec, Args args);
   void call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   void call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);

@@ -242,6 +242,8 @@ void ChangeFeed::stop() {
   uncommitted_.clear();
   uncommitted_bytes_ = 0;
   backlog_ = {};
+  replication_id_.clear();
+  last_write_offset_ = 0;
   deadline_us_ = UINT64_MAX;
   dataset_.hurry_snapshot(false);
 }
@@ -260,8 +262,12 @@ void ChangeFeed::record_item(BatchNumber batch) {
 
 void ChangeFeed::move_committed_to_backlog() {
   while (!uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch})) {
-    uncommitted_bytes_ -= uncommitted_.front().recording.bytes.size();
-    backlog_.append(std::move(uncommitted_.front().recording));
+    Recording& recording = uncommitted_.front().recording;
+    uncommitted_bytes_ -= recording.bytes.size();
+    // A write that could not be recorded has no bytes. No replica gets past its obstacle.
+    if (!recording.bytes.empty() || !recording.obstacles.empty())
+      last_write_offset_ = backlog_.end() + std::max<size_t>(recording.bytes.size(), 1);
+    backlog_.append(std::move(recording));
     uncommitted_.pop_front();
     last_write_index_ = gates_.committed_index();
   }

@@ -44,7 +44,20 @@ class ChangeFeed {
   // the one that was seen last. A replica counts for a minute after it has left.
   std::string problem() const;
 
+  // The offset after the last write. Nothing if the feed does not run, or a write is in flight.
+  std::optional<uint64_t> last_write_offset() const {
+    if (!runs() || !uncommitted_.empty()) return std::nullopt;
+    return last_write_offset_;
+  }
+  bool runs() const { return !replication_id_.empty(); }
+
   // --- for the executor
+
+  // True if a replica at this offset of this feed has every write, committed or not.
+  bool has_no_write_after(std::string_view replication_id, uint64_t offset) const {
+    const std::optional<uint64_t> last = last_write_offset();
+    return last && replication_id == replication_id_ && *last <= offset && offset <= backlog_.end();
+  }
 
   WriteRecorder& recorder() { return recorder_; }
   // Queues what was recorded for a command, transaction or script until `batch` commits. If `batch`
@@ -123,6 +136,7 @@ class ChangeFeed {
   size_t uncommitted_bytes_ = 0;
   Backlog backlog_;
   raft::Index last_write_index_ = 0;  // no later entry that is applied has a write
+  uint64_t last_write_offset_ = 0;    // only PINGs follow it in the backlog
   uint64_t snapshot_failures_ = 0;    // at the end of the last turn
   raft::MonotonicUs ping_us_ = 0;
   raft::MonotonicUs keep_backlog_until_us_ =

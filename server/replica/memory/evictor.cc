@@ -26,7 +26,7 @@ size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& polic
 
 bool Evictor::has_candidates() const {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
-  if (policy.keys == Keys::kNone || state_.import().active()) return false;
+  if (policy.keys == Keys::kNone || state_.in_import_mode()) return false;
   bool any = false;
   state_.databases().for_each([&](uint32_t, const Keyspace& keyspace) {
     any = any || evictable_key_count(keyspace, policy) != 0;
@@ -43,11 +43,13 @@ uint64_t Evictor::random() {
 }
 
 bool Evictor::is_evictable(const data::Entry& entry) const {
+  if (state_.shard().imports(data::key_of(entry))) return false;
   return state_.settings().eviction.policy.keys == Keys::kAll ||
          data::expiry_of(entry) != data::kNoExpiry;
 }
 
 Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
+  if (state_.shard().hides(data::key_of(entry))) return INT64_MAX;  // the trim would delete it
   const data::AccessMeter& meter = state_.access_meter();
   switch (state_.settings().eviction.policy.order) {
     case Order::kLru:

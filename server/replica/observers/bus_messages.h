@@ -1,4 +1,4 @@
-// The bus carries published messages to the other members, in side messages (side_message.h).
+// The bus carries published messages to other nodes, in side messages (side_message.h).
 //
 // All messages that one process publishes form a stream of fragments, which are numbered by their
 // offsets. A receiver acknowledges them, so the sender can limit what is in flight. Nothing is sent
@@ -15,13 +15,29 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/command/pubsub/subscriptions.h"
+#include "server/membership/member.h"
 
 namespace raftkv::server {
 
 // After this time without an answer, each side of the bus stops waiting for the other.
 inline constexpr uint64_t kBusTimeoutUs = 5'000'000;
+
+// The nodes that a bus connects: the members of this shard, or the nodes of all other shards.
+class BusRoute {
+ public:
+  // Sorted by id. May include this node.
+  virtual const std::vector<Member>& nodes() const = 0;
+  virtual void send(uint64_t to, std::string message) = 0;
+  // Grows with each change of users that is in force here, in the same way on all of these nodes.
+  virtual uint64_t user_changes() const = 0;
+  virtual std::string name(uint64_t id) const = 0;  // for events
+
+ protected:
+  ~BusRoute() = default;
+};
 
 // A fragment without bytes is a probe: it only tells the sender's offset.
 struct BusFragment {
@@ -52,7 +68,7 @@ std::optional<BusAck> decode_bus_ack(std::string_view message);
 
 struct BusPublication {
   Publication publication;
-  uint64_t user_changes = 0;  // acl::UserSet::changes of the users in force at the sender
+  uint64_t user_changes = 0;  // BusRoute::user_changes() at the sender
 };
 
 // Encodes what precedes the channel's name.

@@ -34,7 +34,7 @@ void BusReceiver::assemble(raft::NodeId from, Sender& sender, const BusFragment&
   const size_t bytes = sizeof(Held) + sender.partial.size();
   auto message = decode_publication(std::exchange(sender.partial, {}));
   if (!message || subscriptions_.empty()) return;
-  if (held_.empty() && message->user_changes <= users_.in_force().changes) {
+  if (held_.empty() && message->user_changes <= route_.user_changes()) {
     subscriptions_.deliver(message->publication);
     return;
   }
@@ -45,7 +45,7 @@ void BusReceiver::assemble(raft::NodeId from, Sender& sender, const BusFragment&
 
 // A subscriber that the changes revoke is closed later in this turn, without its unsent output.
 void BusReceiver::release_held() {
-  while (!held_.empty() && held_.front().message.user_changes <= users_.in_force().changes) {
+  while (!held_.empty() && held_.front().message.user_changes <= route_.user_changes()) {
     subscriptions_.deliver(held_.front().message.publication);
     held_bytes_ -= held_.front().bytes;
     held_.pop_front();
@@ -67,13 +67,13 @@ void BusReceiver::give_up(raft::NodeId id, Sender& sender) {
 
 void BusReceiver::report_loss(raft::NodeId from) {
   const size_t subscribers = subscriptions_.disconnect_all();
-  if (subscribers != 0) consensus_.ports().messages_lost(from, subscribers);
+  if (subscribers != 0) consensus_.ports().messages_lost(route_.name(from), subscribers);
 }
 
 void BusReceiver::acknowledge() {
   for (auto& [id, sender] : senders_) {
     if (std::exchange(sender.ack_due, false)) {
-      consensus_.send_side_message(id, encode_bus_message(BusAck{sender.stream, sender.offset}));
+      route_.send(id, encode_bus_message(BusAck{sender.stream, sender.offset}));
     }
     if (sender.owes_messages() && consensus_.monotonic_us() >= sender.timeout_us) {
       give_up(id, sender);

@@ -9,7 +9,6 @@
 #include <map>
 #include <string>
 
-#include "server/command/acl/users.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/observers/bus_messages.h"
 
@@ -17,8 +16,8 @@ namespace raftkv::server {
 
 class BusReceiver {
  public:
-  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions, const acl::Users& users)
-      : consensus_(consensus), subscriptions_(subscriptions), users_(users) {}
+  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions, BusRoute& route)
+      : consensus_(consensus), subscriptions_(subscriptions), route_(route) {}
 
   void on_fragment(raft::NodeId from, const BusFragment& fragment);
   // Call these at the end of each turn.
@@ -58,7 +57,7 @@ class BusReceiver {
 
   Consensus& consensus_;
   const Subscriptions& subscriptions_;
-  const acl::Users& users_;
+  BusRoute& route_;
   std::map<raft::NodeId, Sender> senders_;
   std::deque<Held> held_;
   size_t held_bytes_ = 0;

@@ -13,7 +13,7 @@ constexpr uint64_t kProbeIntervalUs = 100'000;
 
 }  // namespace
 
-void BusSender::add(const Publication& publication, uint64_t user_changes) {
+void BusSender::add(const Publication& publication) {
   follow_members();
   if (peers_.empty()) return;
   const uint64_t backlog_bytes_max = kBacklogBytes + 2 * consensus_.options().command_bytes_max;
@@ -23,7 +23,8 @@ void BusSender::add(const Publication& publication, uint64_t user_changes) {
   }
   drop_sent();
 
-  Fragment fragment{.first = true, .bytes = encode_publication_header(publication, user_changes)};
+  Fragment fragment{.first = true,
+                    .bytes = encode_publication_header(publication, route_.user_changes())};
   const std::string_view texts[] = {publication.channel, publication.message};
   for (std::string_view rest : texts) {
     while (!rest.empty()) {
@@ -39,8 +40,11 @@ void BusSender::add(const Publication& publication, uint64_t user_changes) {
 
 // A new member gets what is published from now on.
 void BusSender::follow_members() {
-  std::erase_if(peers_, [&](const auto& peer) { return members_.find(peer.first) == nullptr; });
-  for (const Member& member : members_.all()) {
+  const std::vector<Member>& nodes = route_.nodes();
+  std::erase_if(peers_, [&](const auto& peer) {
+    return !std::ranges::binary_search(nodes, peer.first, {}, &Member::id);
+  });
+  for (const Member& member : nodes) {
     if (member.id == consensus_.id()) continue;
     peers_.try_emplace(member.id, Peer{.acknowledged = end_, .sent = end_});
   }
@@ -90,7 +94,7 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
     fragment.first = next->first;
     fragment.last = next->last;
     fragment.bytes = next->bytes;
-    consensus_.send_side_message(id, encode_bus_message(fragment));
+    route_.send(id, encode_bus_message(fragment));
     peer.sent = fragment.next_offset();
     peer.announced_backlog = peer.sent != end_;
   }
@@ -103,7 +107,7 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
   if (now_us < peer.probe_us && !must_announce) return;
   peer.probe_us = now_us + kProbeIntervalUs;
   header.offset = peer.sent;
-  consensus_.send_side_message(id, encode_bus_message(header));
+  route_.send(id, encode_bus_message(header));
 }
 
 void BusSender::drop_sent() {

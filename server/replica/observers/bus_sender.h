@@ -8,7 +8,6 @@
 #include <string>
 
 #include "server/replica/core/consensus.h"
-#include "server/replica/group/members.h"
 #include "server/replica/observers/bus_messages.h"
 
 namespace raftkv::server {
@@ -21,12 +20,12 @@ class BusSender {
   // Publishers wait while the backlog of the slowest member is at least this large.
   static constexpr uint64_t kBacklogBytes = uint64_t{8} << 20;
 
-  BusSender(Consensus& consensus, const Members& members)
-      : consensus_(consensus), members_(members), stream_(consensus.options().raft.random_seed) {}
+  BusSender(Consensus& consensus, BusRoute& route)
+      : consensus_(consensus), route_(route), stream_(consensus.options().raft.random_seed) {}
 
   // Takes the message even if full(), because the transaction or script that has published it is
   // committed. A member loses it only if its backlog exceeds the limit by twice --max_entry_bytes.
-  void add(const Publication& publication, uint64_t user_changes);
+  void add(const Publication& publication);
   bool full() const { return !backlog_.empty() && end_ - backlog_.front().offset >= kBacklogBytes; }
 
   // True if a member that is not known to be down has yet to acknowledge a message.
@@ -61,7 +60,7 @@ class BusSender {
   void drop_sent();
 
   Consensus& consensus_;
-  const Members& members_;
+  BusRoute& route_;
   const uint64_t stream_;
   uint64_t end_ = 0;
   std::deque<Fragment> backlog_;        // what is not sent to all peers

@@ -18,6 +18,7 @@ bool changes_value(std::string_view event) {
 
 void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                                 std::string_view name) {
+  if (state_.shard().hides(name)) return;
   const DatabaseKeyView key{database, name};
   const bool change = event_class != EventClass::kMiss &&
                       (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));
@@ -92,6 +93,14 @@ void KeyObservers::snapshot_installed() {
   if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent)) {
     subscriptions_.disconnect_all();
   }
+}
+
+void KeyObservers::slots_lost() {
+  // Another shard may change these keys now, and the slots may come back later.
+  watches_.break_all();
+  tracking_.all_changed();
+  key_waits_.redirect_if(
+      [this](std::string_view key) { return !state_.shard().serves(key_slot(key)); });
 }
 
 void KeyObservers::end_turn(Gate newest) {

@@ -61,6 +61,8 @@ class KeyObservers final : private KeyListener {
 
   // The dataset was replaced by another node's, so any key may have changed.
   void snapshot_installed();
+  // The shard has stopped serving some slots.
+  void slots_lost();
   // Sends the invalidations of CLIENT TRACKING BCAST, and handles the loss of the leader. `newest`:
   // the gate of the last write that this node has executed.
   void end_turn(Gate newest);

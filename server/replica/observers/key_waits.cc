@@ -87,6 +87,13 @@ void KeyWaits::time_out_due(uint64_t now_us) {
   }
 }
 
+void KeyWaits::redirect_if(const std::function<bool(std::string_view)>& lost) {
+  for (auto next = waits_.begin(); next != waits_.end();) {
+    const Wait& wait = (next++)->second;
+    if (std::ranges::any_of(wait.keys, lost, &DatabaseKey::key)) wait.waiter->redirect();
+  }
+}
+
 void KeyWaits::redirect_all() {
   while (!empty()) waits_.begin()->second.waiter->redirect();
 }

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -72,6 +73,8 @@ class KeyWaits {
   uint64_t pass() const { return pass_; }
   void time_out_due(uint64_t now_us);
   void redirect_all();
+  // Redirects the clients of the keys for which `lost` is true.
+  void redirect_if(const std::function<bool(std::string_view key)>& lost);
 
  private:
   struct Wait {

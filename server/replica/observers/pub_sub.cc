@@ -1,5 +1,7 @@
 #include "server/replica/observers/pub_sub.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -10,7 +12,7 @@ namespace raftkv::server {
 void PubSub::publish(Publication publication, Gate gate) {
   gates_.push_behind(gate, [&] { subscriptions_.deliver(publication); });
   if (gates_.is_open(gate)) {
-    sender_.add(publication, users_.in_force().changes);
+    send(publication);
   } else {
     held_bytes_ += held_.emplace_back(std::move(publication), gate).bytes();
     gates_.wait(*this, {});
@@ -22,7 +24,7 @@ void PubSub::publish(Publication publication, Gate gate) {
 std::optional<Gate> PubSub::release() {
   std::erase_if(held_, [this](const HeldPublication& held) {
     if (!gates_.is_open(held.gate)) return false;
-    sender_.add(held.publication, users_.in_force().changes);
+    send(held.publication);
     held_bytes_ -= held.bytes();
     return true;
   });
@@ -34,26 +36,39 @@ void PubSub::roll_back() {
   held_bytes_ = 0;
 }
 
-void PubSub::on_fragment(raft::NodeId from, std::string_view message) {
-  if (const auto fragment = decode_bus_fragment(message)) receiver_.on_fragment(from, *fragment);
+void PubSub::send(const Publication& publication) {
+  member_bus_.sender.add(publication);
+  if (!publication.to_shard) shard_bus_.sender.add(publication);
 }
 
-void PubSub::on_ack(raft::NodeId from, std::string_view message) {
-  if (const auto ack = decode_bus_ack(message)) sender_.on_ack(from, *ack);
+void PubSub::Bus::on_message(uint64_t from, std::string_view message) {
+  if (const auto fragment = decode_bus_fragment(message)) receiver.on_fragment(from, *fragment);
+  if (const auto ack = decode_bus_ack(message)) sender.on_ack(from, *ack);
+}
+
+std::string PubSub::MemberRoute::name(uint64_t id) const {
+  return fmt::format("node {}", id);
+}
+
+std::string PubSub::ShardRoute::name(uint64_t id) const {
+  return fmt::format("node {} of shard {}", ShardPeer::of(id).node, ShardPeer::of(id).shard);
 }
 
 void PubSub::end_turn() {
-  receiver_.release_held();
+  for (Bus* bus : {&member_bus_, &shard_bus_}) {
+    bus->receiver.release_held();
+    bus->receiver.acknowledge();
+    bus->sender.send();
+  }
   subscriptions_.limit_matching(matching_ns_max_);
-  receiver_.acknowledge();
-  sender_.send();
   // A node that was removed gets no messages any more.
   const bool is_member = members_.belongs();
   if (std::exchange(is_member_, is_member) && !is_member) subscriptions_.disconnect_all();
 }
 
 raft::MonotonicUs PubSub::next_deadline() const {
-  return std::min(sender_.next_deadline(), receiver_.next_deadline());
+  return std::min({member_bus_.sender.next_deadline(), member_bus_.receiver.next_deadline(),
+                   shard_bus_.sender.next_deadline(), shard_bus_.receiver.next_deadline()});
 }
 
 }  // namespace raftkv::server

@@ -1,4 +1,5 @@
-// Published messages: the subscribers of this node, and the bus to those of the other members.
+// Published messages: the subscribers of this node, and the buses to those of the other members
+// and of the other shards.
 // Loop thread only.
 #pragma once
 
@@ -11,40 +12,86 @@
 #include "server/replica/core/consensus.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/group/members.h"
+#include "server/replica/group/shard_peers.h"
 #include "server/replica/observers/bus_receiver.h"
 #include "server/replica/observers/bus_sender.h"
+#include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
 
 class PubSub final : private GatedOutput {
  public:
-  PubSub(Consensus& consensus, const Members& members, Gates& gates, const acl::Users& users)
+  PubSub(Consensus& consensus, const Members& members, ShardPeers& shard_peers, Gates& gates,
+         const StateMachine& state)
       : members_(members),
         gates_(gates),
-        users_(users),
         held_bytes_max_(consensus.options().queue_bytes_max),
         matching_ns_max_(consensus.options().main_busy_us * 1000 / 4),
-        sender_(consensus, members),
-        receiver_(consensus, subscriptions_, users) {}
+        member_route_(consensus, members, state.users()),
+        shard_route_(shard_peers, state.shard()),
+        member_bus_(consensus, subscriptions_, member_route_),
+        shard_bus_(consensus, subscriptions_, shard_route_) {}
 
   Subscriptions& subscriptions() { return subscriptions_; }
   const Subscriptions& subscriptions() const { return subscriptions_; }
 
-  // Sends the message to the subscribers of all members once `gate` is open.
+  // Sends the message to the subscribers of all nodes once `gate` is open. That of SPUBLISH stays
+  // in this shard.
   void publish(Publication publication, Gate gate);
   // True if clients must wait before they publish more.
-  bool full() const { return sender_.full() || held_bytes_ >= held_bytes_max_; }
+  bool full() const {
+    return member_bus_.sender.full() || shard_bus_.sender.full() || held_bytes_ >= held_bytes_max_;
+  }
   // True if messages are in flight to a member that is not known to be down.
-  bool awaits_acks() const { return sender_.awaits_acks(); }
+  bool awaits_acks() const {
+    return member_bus_.sender.awaits_acks() || shard_bus_.sender.awaits_acks();
+  }
 
   // Side messages of the bus (bus_messages.h).
-  void on_fragment(raft::NodeId from, std::string_view message);
-  void on_ack(raft::NodeId from, std::string_view message);
+  void on_message(raft::NodeId from, std::string_view message) {
+    member_bus_.on_message(from, message);
+  }
+  void on_message(ShardPeer from, std::string_view message) {
+    shard_bus_.on_message(from.id(), message);
+  }
   void end_turn();
   // When a turn is needed even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;
 
  private:
+  struct MemberRoute final : BusRoute {
+    MemberRoute(Consensus& its_consensus, const Members& its_members, const acl::Users& its_users)
+        : consensus(its_consensus), members(its_members), users(its_users) {}
+    const std::vector<Member>& nodes() const override { return members.all(); }
+    void send(uint64_t to, std::string message) override {
+      consensus.send_side_message(to, std::move(message));
+    }
+    uint64_t user_changes() const override { return users.in_force().changes; }
+    std::string name(uint64_t id) const override;
+
+    Consensus& consensus;
+    const Members& members;
+    const acl::Users& users;
+  };
+  struct ShardRoute final : BusRoute {
+    ShardRoute(ShardPeers& its_peers, const ShardState& its_shard)
+        : peers(its_peers), shard(its_shard) {}
+    const std::vector<Member>& nodes() const override { return peers.all(); }
+    void send(uint64_t to, std::string message) override { peers.send(ShardPeer::of(to), message); }
+    uint64_t user_changes() const override { return shard.committed_shared_version(); }
+    std::string name(uint64_t id) const override;
+
+    ShardPeers& peers;
+    const ShardState& shard;
+  };
+  struct Bus {
+    Bus(Consensus& consensus, const Subscriptions& subscriptions, BusRoute& route)
+        : sender(consensus, route), receiver(consensus, subscriptions, route) {}
+    void on_message(uint64_t from, std::string_view message);
+
+    BusSender sender;
+    BusReceiver receiver;
+  };
   struct HeldPublication {
     Publication publication;
     Gate gate;
@@ -56,15 +103,17 @@ class PubSub final : private GatedOutput {
 
   std::optional<Gate> release() override;
   void roll_back() override;
+  void send(const Publication& publication);
 
   const Members& members_;
   Gates& gates_;
-  const acl::Users& users_;
   const size_t held_bytes_max_;
   const uint64_t matching_ns_max_;  // for the patterns of subscribers, in one turn
   Subscriptions subscriptions_;
-  BusSender sender_;
-  BusReceiver receiver_;
+  MemberRoute member_route_;
+  ShardRoute shard_route_;
+  Bus member_bus_;
+  Bus shard_bus_;
   std::vector<HeldPublication> held_;  // for the other members
   size_t held_bytes_ = 0;
   bool is_member_ = false;

@@ -23,6 +23,7 @@ enum class WaitReason : uint8_t {
   kSaved,       // SAVE
   kUsers,       // the outcome of a change of its user
   kBus,         // room for more published messages
+  kHandoff,     // the handoff of the slots that this shard has imported
   kPause,       // the end of a pause of all commands
   kWritePause,  // the end of a pause of writes
 };

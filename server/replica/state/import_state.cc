@@ -38,6 +38,13 @@ void ImportState::begin(DataContext& context, bool empty) {
   context.reply.ok();
 }
 
+void ImportState::begin_for_slots(DataContext& context, std::string_view token,
+                                  std::string source) {
+  change(
+      context,
+      {.token = std::string(token), .source = std::move(source), .changed_ms = context.clock.now});
+}
+
 void ImportState::apply(DataContext& context) {
   const Args args = context.args;
   if (!is_writer_or_reply(context, args[kImportTokenAt])) return;
@@ -69,7 +76,7 @@ void ImportState::reply_status(DataContext& context) const {
   context.reply.bulk(values_.token);
   context.reply.bulk(values_.source);
   context.reply.bulk(values_.progress);
-  context.reply.integer(std::max<data::TimeMs>(context.clock.now - values_.changed_ms, 0));
+  context.reply.integer(idle_ms(context.clock.now));
 }
 
 bool ImportState::is_writer_or_reply(DataContext& context, std::string_view token) const {

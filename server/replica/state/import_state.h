@@ -2,6 +2,7 @@
 // a failover neither loses nor repeats a batch.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -24,10 +25,19 @@ class ImportState final : public storage::SnapshotPart {
 
   bool active() const { return !values_.token.empty(); }
   const std::string& source() const { return values_.source; }  // empty unless active()
+  const std::string& token() const { return values_.token; }
+  const std::string& progress() const { return values_.progress; }
+  // The time since the last batch, by the log's clock; 0 unless active().
+  data::TimeMs idle_ms(data::TimeMs now) const {
+    return active() ? std::max<data::TimeMs>(now - values_.changed_ms, 0) : 0;
+  }
 
   // Executes a RAFT.IMPORT subcommand. Ignores the commands inside APPLY: they follow in the log,
   // if the batch was accepted. `empty`: the cluster has no key and no library.
   void run(StateOperation operation, DataContext& context, bool empty);
+  // An import of another shard's slots begins and ends by ShardState.
+  void begin_for_slots(DataContext& context, std::string_view token, std::string source);
+  void end_for_slots(DataContext& context) { change(context, {}); }
 
   // The error says what is wrong with the bytes.
   static std::expected<ImportState, std::string> decode(std::string_view bytes);

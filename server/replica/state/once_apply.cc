@@ -16,12 +16,13 @@ namespace raftkv::server {
 
 namespace {
 
-void open_session(OnceTable& table, Args args, uint64_t now_us, resp::ReplyWriter& reply) {
+void open_session(OnceTable& table, Args args, uint64_t now_us, uint32_t shard,
+                  resp::ReplyWriter& reply) {
   const std::optional<SessionOpenRecord> opening = parse_logged_session_open(args);
   RAFTKV_CHECK(opening,
                "the log opens a session in a form that this version does not know; "
                "upgrade this node");
-  if (const std::optional<uint64_t> id = table.open(*opening, now_us)) {
+  if (const std::optional<uint64_t> id = table.open(*opening, now_us, shard)) {
     return reply.integer(static_cast<int64_t>(*id));
   }
   const std::string full =
@@ -89,6 +90,17 @@ std::string once_verdict_error(const OnceCall& call, const OnceTable::Answer& an
 }  // namespace
 
 void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& context) {
+  data::UndoLog& undo = databases_.undo();
+  const data::UndoLog::Position before = undo.position();
+  const uint64_t import_epoch = shard_.record().import_epoch;
+  run_operation(spec, context);
+  // A command that is replayed has changed something, or it would not be in the log.
+  if (changes_shared_state(spec) && (!undo.recording() || undo.position() != before))
+    shard_.count_shared_change(undo);
+  if (shard_.record().import_epoch != import_epoch) databases_.resume_expiry();
+}
+
+void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) {
   const Args args = context.args;
   switch (spec.operation) {
     case StateOperation::kNone:
@@ -114,7 +126,8 @@ void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& co
     case StateOperation::kEndBackup:
       return backups_.run(spec.operation, context, replay_inputs_.time_us);
     case StateOperation::kOpenSession:
-      return open_session(once_, args, replay_inputs_.time_us, context.reply);
+      return open_session(once_, args, replay_inputs_.time_us, shard_.record().number,
+                          context.reply);
     case StateOperation::kCloseSession:
       return context.reply.integer(once_.close(read_session_id(args), replay_inputs_.time_us) ? 1
                                                                                               : 0);
@@ -122,12 +135,33 @@ void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& co
       return list_sessions(once_, read_session_id(args),
                            std::max(replay_inputs_.time_us, log_time_us_), context.reply);
     case StateOperation::kBeginImport:
-    case StateOperation::kApplyImport:
     case StateOperation::kEndImport:
+      if (shard_.imports_slots()) {
+        return context.reply.error(
+            "ERR this shard is importing slots; raftkv-cli shards abort ends that");
+      }
+      [[fallthrough]];
+    case StateOperation::kApplyImport:
     case StateOperation::kShowImport:
       return import_.run(spec.operation, context,
                          databases_.size() == 0 && libraries().all().empty());
+    default:
+      return shard_.run(spec.operation, context, import_);
   }
+}
+
+std::string StateMachine::wrong_shard_error(const WrappedCommand& command) const {
+  std::string error;
+  if (shard_.record().number == 0) return error;
+  for_each_key(*command.spec, command.args, [&](std::string_view key) {
+    const uint16_t slot = key_slot(key);
+    if (!error.empty() || shard_.owns(slot)) return;
+    error = fmt::format(
+        "WRONGSHARD {} {} this number is used up, and has changed nothing; send the command to "
+        "that shard, in a session of its own",
+        slot, shard_.topology().slots.at(slot).shard);
+  });
+  return error;
 }
 
 bool StateMachine::would_execute_once(const OnceCall& call) {
@@ -190,6 +224,11 @@ bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContex
   RAFTKV_CHECK(spec != nullptr && (spec->data != nullptr || spec->runs_script()),
                "the log holds a command that this version does not know; upgrade this node");
   if (!spec->runs_script()) {
+    if (const std::string error = wrong_shard_error(command); !error.empty()) {
+      counter_.count_error("-" + error);
+      reply.error(error);
+      return true;
+    }
     DataContext carried{context.databases,   context.database, context.clock, command.args, reply,
                         context.random_state};
     const bool done = run(*spec, carried, caller);
@@ -214,7 +253,7 @@ data::Keyspace::Digest StateMachine::digest_of_parts() const {
   data::Keyspace::Digest sum{.low = cluster_version(), .high = 0};
   for (const data::Keyspace::Digest& part :
        {once_.digest(), scripts_.digest(), libraries_.digest(), settings_.digest(), users_.digest(),
-        backups_.digest(), import_.digest()}) {
+        backups_.digest(), import_.digest(), shard_.digest()}) {
     sum.low += part.low;
     sum.high += part.high;
   }

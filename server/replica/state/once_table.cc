@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "base/check.h"
+#include "base/topology.h"
 #include "server/command/core/login.h"
 
 namespace raftkv::server {
@@ -33,7 +34,8 @@ uint64_t session_owner_for(std::string_view user, uint64_t user_id) {
   return user == acl::kDefaultUser ? 0 : XXH3_64bits_withSeed(user.data(), user.size(), user_id);
 }
 
-std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64_t now_us) {
+std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64_t now_us,
+                                        uint32_t shard) {
   if (bytes_max_ != opening.table_bytes_max) {
     data::record_undo(undo_, 0, [this, before = bytes_max_] { bytes_max_ = before; });
     bytes_max_ = opening.table_bytes_max;
@@ -41,7 +43,8 @@ std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64
   // An expired session must not take the place of a new one.
   if (sessions_.size() >= opening.sessions_max) expire(now_us, 1);
   if (sessions_.size() >= opening.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
-  const uint64_t id = std::max(last_id_ + 1, now_us);
+  uint64_t id = std::max(last_id_ + 1, now_us);
+  if (shard != 0) id += (kShardsMax + shard - id % kShardsMax) % kShardsMax;
   data::record_undo(undo_, 0, [this, id, last_id = last_id_] {
     unlink(sessions_.find(id));
     last_id_ = last_id;

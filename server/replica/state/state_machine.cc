@@ -80,6 +80,12 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
       state.import = *std::move(import);
       continue;
     }
+    if (name == ShardState::kName) {
+      auto shard = ShardRecord::decode(bytes);
+      if (!shard) return std::unexpected("the snapshot's shard: " + shard.error());
+      state.shard = *std::move(shard);
+      continue;
+    }
     if (name != OnceTable::kName) {
       return std::unexpected("the snapshot has a part '" + name +
                              "' that this version does not know; upgrade this node");
@@ -106,6 +112,7 @@ void StateMachine::restore(LoadedState state) {
   settings_ = std::move(state.settings);
   backups_ = std::move(state.backups);
   import_ = std::move(state.import);
+  shard_.restore(std::move(state.shard));
   users_.restore(std::move(state.users));
   users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));
@@ -174,20 +181,28 @@ void StateMachine::advance_to(const raft::Entry& entry) {
 size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   constexpr size_t kSessionsMax = 100;
   once_.expire(replay_inputs_.time_us, kSessionsMax);
-  if (import_.active()) return 0;
+  if (in_import_mode()) return 0;
+  // The source decides when its keys expire: a PERSIST may be on its way.
+  data::Keyspace::Spared importing;
+  if (shard_.imports_slots())
+    importing = [this](std::string_view key) { return shard_.imports(key); };
   const size_t keys = databases_.expire_due(
-      replay_inputs_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
+      replay_inputs_.time_ms(), limit,
+      [&](uint32_t database, std::string_view key) {
         if (listener) listener->on_key_event(database, EventClass::kExpired, "expired", key);
-      });
+      },
+      importing);
   counter_.stats().expired_keys += keys;
   databases_.expire_due_fields(
-      replay_inputs_.time_ms(), limit - keys, [&](uint32_t database, const auto& fields) {
+      replay_inputs_.time_ms(), limit - keys,
+      [&](uint32_t database, const auto& fields) {
         counter_.stats().expired_fields += fields.count;
         if (listener == nullptr) return;
         listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
         if (fields.key_gone)
           listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
-      });
+      },
+      importing);
   return keys;
 }
 
@@ -255,7 +270,12 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
                                   resp::ReplyWriter& reply, const Caller& caller) {
   const data::TimeMs now = replay_inputs_.time_ms();
   DataContext context{databases_, database, {std::min(log_time_ms(), now), now}, args, reply};
-  context.clock.imported = import_.active();
+  context.clock.imported = in_import_mode();
+  if (shard_.has_hidden_keys()) [[unlikely]] {
+    // Imports and the trim must find hidden keys that are due.
+    const std::optional<uint16_t> slot = first_key_slot(spec, args);
+    context.clock.imported |= slot && !shard_.owns(*slot);
+  }
   context.random_state =
       DataContext::random_state_at(replay_inputs_.seed, replay_inputs_.writes + 1);
   // For a write, only the keys that it changes count as accessed.
@@ -283,6 +303,7 @@ RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t da
                                  const Caller& caller) {
   DataContext context{databases_, database, clock, args, reply};
   context.random_state = DataContext::random_state_at(read_seed_, ++reads_);
+  context.visible_slots = shard_.visible_slots();
   const bool touches = caller.client == nullptr || !caller.client->no_touch;
   const data::AccessScope uses(access_meter_, clock.now, touches);
   return to_run_result(run(spec, context, caller), context);

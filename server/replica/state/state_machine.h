@@ -1,6 +1,7 @@
 // The replicated state and its position in the log: the dataset, the sessions of RAFT.ONCE,
-// scripts, libraries, settings, users and import mode. The same code runs a write on the leader,
-// before its entry is in the log, and on followers, after it is committed. Loop thread only.
+// scripts, libraries, settings, users, import mode and the shard. The same code runs a write on the
+// leader, before its entry is in the log, and on followers, after it is committed. Loop thread
+// only.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +25,7 @@
 #include "server/replica/state/library_table.h"
 #include "server/replica/state/once_table.h"
 #include "server/replica/state/script_table.h"
+#include "server/replica/state/shard_state.h"
 #include "server/replica/state/shared_settings.h"
 #include "server/replica/state/user_table.h"
 #include "storage/data/databases.h"
@@ -42,6 +44,7 @@ struct LoadedState {
   acl::UserSet users{};
   BackupRecords backups{};
   ImportState import{};
+  ShardRecord shard{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
@@ -108,6 +111,10 @@ class StateMachine {
   // True if RAFT.ONCE would execute the command that it carries. The undo log must be recording.
   bool would_execute_once(const OnceCall& call);
 
+  // The reply that RAFT.ONCE keeps for a new command whose slot this shard does not own; else
+  // empty.
+  std::string wrong_shard_error(const WrappedCommand& command) const;
+
   raft::Index applied_index() const { return applied_index_; }
   // Time of the last applied entry.
   uint64_t log_time_us() const { return log_time_us_; }
@@ -118,9 +125,14 @@ class StateMachine {
   const SharedSettings& settings() const { return settings_; }
   const BackupRecords& backups() const { return backups_; }
   const ImportState& import() const { return import_; }
+  // True if only an import may write keys, and none expires. An import of slots leaves the other
+  // keys alone.
+  bool in_import_mode() const { return import_.active() && !shard_.imports_slots(); }
+  ShardState& shard() { return shard_; }
+  const ShardState& shard() const { return shard_; }
   // The earliest expire time that expire() acts on; data::kNoExpiry if there is none.
   data::TimeMs next_expiry() const {
-    return import_.active() ? data::kNoExpiry : databases_.earliest_expiry();
+    return in_import_mode() ? data::kNoExpiry : databases_.earliest_expiry();
   }
   acl::Users& users() { return users_; }
   const acl::Users& users() const { return users_; }
@@ -139,7 +151,7 @@ class StateMachine {
   ScriptStats script_stats() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_, &users_, &backups_, &import_};
+    return {&once_, &scripts_, &libraries_, &settings_, &users_, &backups_, &import_, &shard_};
   }
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
@@ -167,6 +179,7 @@ class StateMachine {
   bool run_recorded(const CommandSpec& spec, DataContext& context, const Caller& caller);
   // once_apply.cc: commands of the state machine itself
   void run_internal_command(const CommandSpec& spec, DataContext& context);
+  void run_operation(const CommandSpec& spec, DataContext& context);
   bool run_once(DataContext& context, const Caller& caller);
   bool run_wrapped_command(const WrappedCommand& command, DataContext& context,
                            resp::ReplyWriter& reply, const Caller& caller);
@@ -180,6 +193,7 @@ class StateMachine {
   UserTable users_;
   BackupRecords backups_;
   ImportState import_;
+  ShardState shard_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;

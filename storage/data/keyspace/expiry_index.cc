@@ -20,9 +20,17 @@ void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (first() == entry) {
     set_.erase(set_.begin());
   } else {
-    RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a TTL is indexed");
+    const Item item(expiry, entry, hash);
+    RAFTKV_CHECK(set_.erase(item) == 1 || parked_.erase(item) == 1,
+                 "an entry with a TTL is indexed");
   }
   sum_ -= expiry;
+}
+
+void ExpiryIndex::park(TimeMs expiry, Entry* entry, uint64_t hash) {
+  const Item item(expiry, entry, hash);
+  RAFTKV_CHECK(set_.erase(item) == 1, "an entry is parked once");
+  parked_.insert(item);
 }
 
 std::span<Entry*> ExpiryIndex::due(TimeMs time, std::span<Entry*> entries) const {
@@ -35,14 +43,15 @@ std::span<Entry*> ExpiryIndex::due(TimeMs time, std::span<Entry*> entries) const
 }
 
 TimeMs ExpiryIndex::average_ttl(TimeMs now) const {
-  if (set_.empty()) return 0;
-  const auto average = static_cast<TimeMs>(sum_ / static_cast<__int128>(set_.size()));
+  if (size() == 0) return 0;
+  const auto average = static_cast<TimeMs>(sum_ / static_cast<__int128>(size()));
   return std::max<TimeMs>(average - now, 0);
 }
 
 void ExpiryIndex::drain(size_t count) {
-  const auto end = std::next(set_.begin(), static_cast<ptrdiff_t>(std::min(count, set_.size())));
-  set_.erase(set_.begin(), end);
+  auto& items = set_.empty() ? parked_ : set_;
+  const auto end = std::next(items.begin(), static_cast<ptrdiff_t>(std::min(count, items.size())));
+  items.erase(items.begin(), end);
 }
 
 }  // namespace raftkv::data

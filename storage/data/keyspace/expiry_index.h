@@ -46,21 +46,28 @@ class CountingAllocator {
 
 class ExpiryIndex {
  public:
-  ExpiryIndex() : set_(CountingAllocator<Item>(&bytes_)) {}
+  ExpiryIndex() : set_(CountingAllocator<Item>(&bytes_)), parked_(set_.get_allocator()) {}
   ExpiryIndex(const ExpiryIndex&) = delete;
   ExpiryIndex& operator=(const ExpiryIndex&) = delete;
 
   // Indexes `entry` under `expiry`; does nothing for kNoExpiry. `hash` is the hash of its key.
   void add(TimeMs expiry, Entry* entry, uint64_t hash);
   void remove(TimeMs expiry, Entry* entry, uint64_t hash);
+  // Keeps an entry out of first(), due(), after() and earliest() until it changes, or until
+  // unpark_all().
+  void park(TimeMs expiry, Entry* entry, uint64_t hash);
+  void unpark_all() { set_.merge(parked_); }
 
   // Calls move(), which returns a new address of `entry`, and indexes that instead. To remove and
   // add the entry would take longer, and split full nodes.
   template <typename Move>
   Entry* relocate(TimeMs expiry, Entry* entry, uint64_t hash, Move move) {
     if (expiry == kNoExpiry) return move();
-    const auto at = set_.find(Item(expiry, entry, hash));
-    RAFTKV_CHECK(at != set_.end(), "an entry with a TTL is indexed");
+    auto at = set_.find(Item(expiry, entry, hash));
+    if (at == set_.end()) {
+      at = parked_.find(Item(expiry, entry, hash));
+      RAFTKV_CHECK(at != parked_.end(), "an entry with a TTL is indexed");
+    }
     entry = move();
     at->tagged = Item(expiry, entry, hash).tagged;
     return entry;
@@ -78,7 +85,7 @@ class ExpiryIndex {
   }
   TimeMs earliest() const { return set_.empty() ? kNoExpiry : set_.begin()->expiry; }
 
-  size_t size() const { return set_.size(); }
+  size_t size() const { return set_.size() + parked_.size(); }
   TimeMs average_ttl(TimeMs now) const;
   size_t memory() const { return bytes_; }
 
@@ -115,6 +122,7 @@ class ExpiryIndex {
 
   size_t bytes_ = 0;
   absl::btree_set<Item, Before, CountingAllocator<Item>> set_;
+  decltype(set_) parked_;
   __int128 sum_ = 0;  // of the expiry times
 };
 

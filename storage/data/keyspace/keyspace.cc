@@ -297,8 +297,14 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
 
 // --- expiry ------------------------------------------------------------------------------------
 
+void Keyspace::resume_expiry() {
+  impl_->live->expiry.unpark_all();
+  impl_->live->field_expiry.unpark_all();
+}
+
 size_t Keyspace::expire_due(TimeMs now, size_t limit,
-                            const std::function<void(std::string_view key)>& on_expired) {
+                            const std::function<void(std::string_view key)>& on_expired,
+                            const Spared& spared) {
   // The keys are far apart in memory, so several are fetched at a time.
   std::array<Entry*, kPrefetchBatch> entries;
   std::array<std::string_view, kPrefetchBatch> keys;
@@ -310,11 +316,16 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
     for (const Entry* entry : due) raftkv::prefetch(entry);
     std::ranges::transform(due, keys.begin(), &Entry::key);
     prefetch(std::span(keys).first(due.size()));
-    for (const std::string_view key : std::span(keys).first(due.size())) {
+    for (Entry* entry : due) {
+      const std::string_view key = entry->key();
+      if (spared && spared(key)) {
+        impl_->live->expiry.park(entry->expiry(), entry, impl_->live->table.hash(key));
+        continue;
+      }
       if (on_expired) on_expired(key);
       RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
+      ++expired;
     }
-    expired += due.size();
   }
   return expired;
 }
@@ -328,12 +339,17 @@ const Entry* Keyspace::expiring_after(TimeMs time) const {
 }
 
 size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
-                                   const std::function<void(const ExpiredFields&)>& on_expired) {
+                                   const std::function<void(const ExpiredFields&)>& on_expired,
+                                   const Spared& spared) {
   size_t steps = 0;
   while (steps < limit && is_due(earliest_field_expiry(), now)) {
-    const Entry& entry = *impl_->live->field_expiry.first();
+    Entry& entry = *impl_->live->field_expiry.first();
     const std::string key(entry.key());
     const Hash all(entry.trees());
+    if (spared && spared(key)) {
+      impl_->live->field_expiry.park(all.earliest_expiry(), &entry, impl_->live->table.hash(key));
+      continue;
+    }
     ExpiredFields expired{.key = key, .count = all.count_due(now)};
     expired.key_gone = expired.count == all.size();
     if (expired.key_gone) {

@@ -1,0 +1,279 @@
+#include "base/topology.h"
+
+#include <algorithm>
+#include <array>
+#include <type_traits>
+#include <utility>
+
+#include "base/parse_number.h"
+
+namespace raftkv {
+namespace {
+
+constexpr std::array<std::string_view, 6> kPhaseNames = {"single",  "waiting", "detached",
+                                                         "joining", "serving", "left"};
+constexpr size_t kShardNodesMax = 256;
+
+// Removes and returns the text before `separator`, or all of it.
+std::string_view take_until(std::string_view& text, char separator) {
+  const std::string_view part = text.substr(0, text.find(separator));
+  text.remove_prefix(std::min(text.size(), part.size() + 1));
+  return part;
+}
+
+template <typename... Fields>
+void put_line(std::string& out, std::string_view name, const Fields&... fields) {
+  const auto put = [&out]<typename Field>(const Field& field) {
+    out += ' ';
+    if constexpr (std::is_same_v<Field, std::string>) {
+      out += field.empty() ? "-" : field;
+    } else {
+      out += std::to_string(field);
+    }
+  };
+  out += name;
+  (put(fields), ...);
+  out += '\n';
+}
+
+// False unless `words` has exactly these fields.
+template <typename... Fields>
+bool read_fields(std::string_view words, Fields&... fields) {
+  const auto read = [&words]<typename Field>(Field& field) {
+    const std::string_view word = take_until(words, ' ');
+    if constexpr (std::is_same_v<Field, std::string>) {
+      field = word == "-" ? "" : word;
+      // Hosts become part of MOVED errors.
+      return !word.empty() && std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; });
+    } else if constexpr (std::is_same_v<Field, bool>) {
+      field = word == "1";
+      return field || word == "0";
+    } else {
+      return parse_number(word, field);
+    }
+  };
+  return (read(fields) && ...) && words.empty();
+}
+
+bool is_shard_number(uint32_t number) {
+  return number >= 1 && number <= kShardsMax;
+}
+
+}  // namespace
+
+const ShardNode* ShardInfo::find(uint64_t id) const {
+  const auto found = std::ranges::find(nodes, id, &ShardNode::id);
+  return found == nodes.end() ? nullptr : &*found;
+}
+
+const ShardNode& ShardInfo::leader_node() const {
+  const ShardNode* node = find(leader);
+  return node != nullptr ? *node : nodes.front();
+}
+
+// --- the slot map --------------------------------------------------------------------------------
+
+const SlotOwner& SlotMap::at(uint16_t slot) const {
+  return std::ranges::lower_bound(ranges_, slot, {}, [](const Range& r) { return r.slots.last; })
+      ->owner;
+}
+
+SlotSet SlotMap::slots_of(uint32_t shard) const {
+  SlotSet slots;
+  for (const Range& range : ranges_) {
+    if (range.owner.shard == shard) slots.add(range.slots);
+  }
+  return slots;
+}
+
+SlotSet SlotMap::slots_at(uint64_t epoch) const {
+  SlotSet slots;
+  for (const Range& range : ranges_) {
+    if (range.owner.epoch == epoch) slots.add(range.slots);
+  }
+  return slots;
+}
+
+SlotOwner SlotMap::newest(const SlotSet& slots) const {
+  SlotOwner newest;
+  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
+    if (!slots.contains(slot)) continue;
+    const SlotOwner& owner = at(slot);
+    newest.epoch = std::max(newest.epoch, owner.epoch);
+    newest.handoff_ms = std::max(newest.handoff_ms, owner.handoff_ms);
+  }
+  return newest;
+}
+
+template <typename OwnerOf>
+void SlotMap::rebuild(OwnerOf owner_of) {
+  std::vector<Range> ranges;
+  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
+    const SlotOwner owner = owner_of(slot);
+    if (ranges.empty() || ranges.back().owner != owner) ranges.push_back({{slot, slot}, owner});
+    ranges.back().slots.last = slot;
+  }
+  ranges_ = std::move(ranges);
+}
+
+void SlotMap::assign(const SlotSet& slots, const SlotOwner& owner) {
+  rebuild([&](uint16_t slot) { return slots.contains(slot) ? owner : at(slot); });
+}
+
+void SlotMap::merge(const SlotMap& other) {
+  if (*this == other) return;
+  rebuild([&](uint16_t slot) {
+    const SlotOwner& theirs = other.at(slot);
+    const SlotOwner& ours = at(slot);
+    return theirs.epoch > ours.epoch ? theirs : ours;
+  });
+}
+
+// --- the topology --------------------------------------------------------------------------------
+
+const ShardInfo* Topology::find(uint32_t number) const {
+  const auto found = shards.find(number);
+  return found == shards.end() ? nullptr : &found->second;
+}
+
+std::vector<uint32_t> Topology::live_shards() const {
+  std::vector<uint32_t> numbers;
+  for (const auto& [number, shard] : shards) {
+    if (!shard.left) numbers.push_back(number);
+  }
+  return numbers;
+}
+
+void Topology::merge(const Topology& other) {
+  for (const auto& [number, theirs] : other.shards) {
+    ShardInfo& ours = shards.try_emplace(number, theirs).first->second;
+    const bool same_group =
+        theirs.generation == ours.generation && theirs.cluster_id == ours.cluster_id;
+    if (theirs.generation > ours.generation || (same_group && theirs.revision > ours.revision))
+      ours = theirs;
+  }
+  slots.merge(other.slots);
+}
+
+std::string Topology::validate() const {
+  if (deployment.empty()) return "it names no deployment";
+  if (find(1) == nullptr || find(1)->left) return "it lacks shard 1";
+  for (const SlotMap::Range& range : slots.ranges()) {
+    const ShardInfo* owner = find(range.owner.shard);
+    if (owner == nullptr || owner->left)
+      return "no shard owns the slots " + SlotSet(range.slots).text();
+  }
+  return "";
+}
+
+std::string Topology::encode() const {
+  std::string text;
+  put_line(text, "deployment", deployment);
+  for (const auto& [number, shard] : shards) {
+    put_line(text, "shard", number, shard.generation, shard.cluster_id, shard.revision, shard.left,
+             shard.term, shard.leader);
+    for (const ShardNode& node : shard.nodes) {
+      put_line(text, "node", node.id, node.client_host, node.client_port, node.peer_host,
+               node.peer_port);
+    }
+  }
+  for (const auto& [range, owner] : slots.ranges()) {
+    if (owner.shard == 0) continue;
+    put_line(text, "slots", range.first, range.last, owner.shard, owner.epoch, owner.handoff_ms);
+  }
+  return text;
+}
+
+std::expected<Topology, std::string> Topology::decode(std::string_view text) {
+  Topology topology;
+  ShardInfo* shard = nullptr;
+  std::vector<SlotMap::Range> ranges;
+  const auto read_line = [&](std::string_view words) {
+    const std::string_view name = take_until(words, ' ');
+    if (name == "deployment") return read_fields(words, topology.deployment);
+    if (name == "shard") {
+      uint32_t number = 0;
+      if (!parse_number(take_until(words, ' '), number) || !is_shard_number(number)) return false;
+      const auto [at, fresh] = topology.shards.try_emplace(number);
+      shard = &at->second;
+      return fresh && read_fields(words, shard->generation, shard->cluster_id, shard->revision,
+                                  shard->left, shard->term, shard->leader);
+    }
+    if (name == "node" && shard != nullptr && shard->nodes.size() < kShardNodesMax) {
+      ShardNode& node = shard->nodes.emplace_back();
+      return read_fields(words, node.id, node.client_host, node.client_port, node.peer_host,
+                         node.peer_port);
+    }
+    const int previous = ranges.empty() ? -1 : ranges.back().slots.last;
+    auto& [range, owner] = ranges.emplace_back();
+    return name == "slots" &&
+           read_fields(words, range.first, range.last, owner.shard, owner.epoch,
+                       owner.handoff_ms) &&
+           previous < range.first && range.first <= range.last && range.last < kSlotCount &&
+           is_shard_number(owner.shard);
+  };
+  for (size_t line = 1; !text.empty(); ++line) {
+    if (read_line(take_until(text, '\n'))) continue;
+    return std::unexpected("line " + std::to_string(line) +
+                           " is malformed, or repeats a shard or a slot");
+  }
+  for (const auto& [number, info] : topology.shards) {
+    if (info.nodes.empty()) return std::unexpected("shard " + std::to_string(number) + " is empty");
+  }
+  auto next = ranges.begin();
+  topology.slots.rebuild([&](uint16_t slot) {
+    if (next != ranges.end() && next->slots.last < slot) ++next;
+    return next != ranges.end() && next->slots.first <= slot ? next->owner : SlotOwner{};
+  });
+  return topology;
+}
+
+// --- one shard -----------------------------------------------------------------------------------
+
+SlotSet ShardRecord::owned() const {
+  return number == 0 ? SlotSet::all() : topology.slots.slots_of(number);
+}
+
+bool ShardRecord::is_alone() const {
+  return number == 0 ||
+         (number == 1 && topology.live_shards().size() == 1 && owned() == SlotSet::all());
+}
+
+std::string ShardRecord::encode() const {
+  if (number == 0) return "";
+  std::string text;
+  put_line(text, "self", number, detached, trimming, shared_version, required_version,
+           importing.text(), import_epoch);
+  return text + topology.encode();
+}
+
+std::expected<ShardRecord, std::string> ShardRecord::decode(std::string_view text) {
+  ShardRecord record;
+  if (text.empty()) return record;
+  std::string_view words = take_until(text, '\n');
+  std::string importing;
+  const bool read =
+      take_until(words, ' ') == "self" &&
+      read_fields(words, record.number, record.detached, record.trimming, record.shared_version,
+                  record.required_version, importing, record.import_epoch);
+  const auto slots = SlotSet::parse(importing);
+  if (!read || !slots) return std::unexpected("its first line is malformed");
+  auto topology = Topology::decode(text);
+  if (!topology) return std::unexpected(topology.error());
+  if (topology->find(record.number) == nullptr) return std::unexpected("it lacks its own shard");
+  record.importing = *slots;
+  record.topology = *std::move(topology);
+  return record;
+}
+
+std::string_view name_of(ShardPhase phase) {
+  return kPhaseNames.at(std::to_underlying(phase));
+}
+
+std::optional<ShardPhase> parse_shard_phase(std::string_view name) {
+  const auto found = std::ranges::find(kPhaseNames, name);
+  if (found == kPhaseNames.end()) return std::nullopt;
+  return static_cast<ShardPhase>(found - kPhaseNames.begin());
+}
+
+}  // namespace raftkv

@@ -1,0 +1,156 @@
+// Which shards a deployment has, and which of them owns each slot (docs/internals/shards.md). Each
+// shard has a copy in its log. Copies are merged, so they converge in whatever order they meet.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/slots.h"
+
+namespace raftkv {
+
+// Shards are numbered from 1 to this.
+inline constexpr uint32_t kShardsMax = 32;
+
+struct ShardNode {
+  uint64_t id = 0;
+  std::string client_host{};
+  uint16_t client_port = 0;
+  std::string peer_host{};
+  uint16_t peer_port = 0;
+
+  friend bool operator==(const ShardNode&, const ShardNode&) = default;
+};
+
+// Of two versions, the one with the higher generation wins, and then that with the higher revision.
+struct ShardInfo {
+  // An operator raises the generation to give the shard's number to another Raft group.
+  uint64_t generation = 0;
+  std::string cluster_id{};
+  // Only the shard itself raises the revision, when it changes one of the fields below.
+  uint64_t revision = 0;
+  bool left = false;  // it owns no slot, and will never take one again
+  uint64_t term = 0;
+  uint64_t leader = 0;
+  std::vector<ShardNode> nodes{};  // sorted by id; never empty
+
+  const ShardNode* find(uint64_t id) const;
+  // The last known leader; any node if that is not a member.
+  const ShardNode& leader_node() const;
+
+  friend bool operator==(const ShardInfo&, const ShardInfo&) = default;
+};
+
+// Of two versions, the one with the higher epoch wins. Only the owner raises the epoch.
+struct SlotOwner {
+  uint32_t shard = 0;  // 0: none
+  uint64_t epoch = 0;
+  int64_t handoff_ms = 0;  // Unix time at which the previous owner gave the slot up; 0: never
+
+  friend bool operator==(const SlotOwner&, const SlotOwner&) = default;
+};
+
+class SlotMap {
+ public:
+  struct Range {
+    SlotRange slots;
+    SlotOwner owner;
+
+    friend bool operator==(const Range&, const Range&) = default;
+  };
+
+  // In ascending order, with all slots. Neighbours differ in their SlotOwner.
+  const std::vector<Range>& ranges() const { return ranges_; }
+  const SlotOwner& at(uint16_t slot) const;
+  SlotSet slots_of(uint32_t shard) const;
+  // The slots that have exactly this epoch.
+  SlotSet slots_at(uint64_t epoch) const;
+  // The highest epoch, and the latest handoff, among `slots`. Its `shard` is 0.
+  SlotOwner newest(const SlotSet& slots) const;
+
+  void assign(const SlotSet& slots, const SlotOwner& owner);
+  // If the epochs of a slot are equal, this map wins.
+  void merge(const SlotMap& other);
+
+  friend bool operator==(const SlotMap&, const SlotMap&) = default;
+
+ private:
+  friend struct Topology;
+  template <typename OwnerOf>
+  void rebuild(OwnerOf owner_of);
+
+  std::vector<Range> ranges_{{.slots = {0, kSlotCount - 1}, .owner = {}}};
+};
+
+struct Topology {
+  std::string deployment{};                // a random id; empty: there is no topology
+  std::map<uint32_t, ShardInfo> shards{};  // by number, also those that have left
+  SlotMap slots{};
+
+  const ShardInfo* find(uint32_t number) const;
+  // The numbers of the shards that have not left.
+  std::vector<uint32_t> live_shards() const;
+  // Takes what is newer in `other`, which must be of the same deployment.
+  void merge(const Topology& other);
+  // Empty if it has a deployment and shard 1, and each slot has an owner that has not left. Else
+  // what is wrong.
+  std::string validate() const;
+
+  // Lines of words:
+  //   deployment ID
+  //   shard NUMBER GENERATION CLUSTER_ID REVISION LEFT TERM LEADER
+  //   node ID CLIENT_HOST CLIENT_PORT PEER_HOST PEER_PORT      (of the shard above)
+  //   slots FIRST LAST SHARD EPOCH HANDOFF_MS                  (ascending)
+  // An empty word is written as "-". decode() checks the form, and accepts parts of a topology.
+  std::string encode() const;
+  static std::expected<Topology, std::string> decode(std::string_view text);
+
+  friend bool operator==(const Topology&, const Topology&) = default;
+};
+
+// The replicated state of one shard. It is a part of its snapshots, and so of exports.
+struct ShardRecord {
+  static constexpr std::string_view kSnapshotPart = "shard";
+
+  uint32_t number = 0;  // 0: the Raft group has never joined a deployment
+  // The data were restored, so other shards may know better who owns their slots.
+  bool detached = false;
+  bool trimming = false;  // there may be keys of slots that it neither owns nor imports
+  // The version of its users, libraries and cluster-wide settings, which shard 1 counts; and the
+  // version that it needs before it serves.
+  uint64_t shared_version = 0;
+  uint64_t required_version = 0;
+  SlotSet importing{};
+  uint64_t import_epoch = 0;
+  Topology topology{};
+
+  // All slots if `number` is 0. Keys of other slots are hidden from clients.
+  SlotSet owned() const;
+  // True if it has joined no deployment, or is shard 1, owns all slots, and all others have left.
+  bool is_alone() const;
+
+  // Empty if `number` is 0.
+  std::string encode() const;
+  static std::expected<ShardRecord, std::string> decode(std::string_view text);
+
+  friend bool operator==(const ShardRecord&, const ShardRecord&) = default;
+};
+
+enum class ShardPhase : uint8_t {
+  kSingle,    // the only shard: there are no rules about slots
+  kWaiting,   // it has the setting `shard`, and has yet to join
+  kDetached,  // it was restored, or another Raft group has replaced it
+  kJoining,   // it waits for the users, libraries and settings
+  kServing,
+  kLeft,
+};
+// "single", "waiting" ...
+std::string_view name_of(ShardPhase phase);
+std::optional<ShardPhase> parse_shard_phase(std::string_view name);
+
+}  // namespace raftkv

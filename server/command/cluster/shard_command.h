@@ -1,0 +1,47 @@
+// RAFT.SHARD: the commands with which raftkv-cli joins shards and moves slots between them
+// (docs/internals/shards.md).
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "base/topology.h"
+#include "server/command/core/command.h"
+
+namespace raftkv::server {
+
+inline constexpr std::string_view kCrossSlotError =
+    "CROSSSLOT Keys in request don't hash to the same slot";
+// The progress text of the batch after which the mover hands the slots off.
+inline constexpr std::string_view kFinalBatch = "final";
+
+// The arguments of a validated call. Each subcommand has only some of them.
+struct ShardCall {
+  uint32_t shard = 0;  // JOIN: this one. HANDOFF: the target
+  Topology topology{};
+  uint64_t shared_version = 0;
+  SlotSet slots{};
+  uint64_t epoch = 0;
+  std::string_view token{};
+  std::string_view replication_id{};
+  uint64_t offset = 0;
+};
+ShardCall parse_shard_call(StateOperation operation, Args args);
+// The duration of a validated RAFT.SHARD PAUSE.
+uint64_t handoff_pause_us(Args args);
+
+// True for the writes that all shards must have: of users, libraries and cluster-wide settings.
+inline bool changes_shared_state(const CommandSpec& spec) {
+  return spec.operation == StateOperation::kChangeSettings ||
+         spec.operation == StateOperation::kChangeUsers ||
+         (spec.concerns_libraries() && spec.is_write());
+}
+inline constexpr std::string_view kSharedChangeInMultiError =
+    "ERR all shards share users, functions and cluster-wide settings, so a transaction can't "
+    "change them; send this command by itself";
+
+std::span<const CommandSpec> shard_commands();
+
+}  // namespace raftkv::server

@@ -1,0 +1,129 @@
+// What an item checks if there are several shards, and the part of RAFT.SHARD that only the leader
+// runs. The log gets a call only if it has passed these checks.
+#include <fmt/format.h>
+
+#include "server/command/connection/access.h"
+#include "server/command/core/local_text.h"
+#include "server/replica/execute/item.h"
+
+namespace raftkv::server {
+
+std::optional<uint16_t> Item::foreign_slot(const CommandSpec& spec, Args args) const {
+  std::optional<uint16_t> foreign;
+  for_each_key(spec, args, [&](std::string_view key) {
+    const uint16_t slot = key_slot(key);
+    if (!foreign && !state_.shard().serves(slot)) foreign = slot;
+  });
+  return foreign;
+}
+
+bool Item::admits_by_slot(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  const ShardState& shard = state_.shard();
+  // A deposed leader may have taken over slots of which it has only half of the keys.
+  depend_on(shard.changed_at());
+  const WrappedCommand call = unwrap(spec, args);
+  if (changes_shared_state(spec)) {
+    if (shard.shares_state() && !requester_->client.forwarded) stop(kSharedChangeInMultiError);
+    return !stopped();
+  }
+  if (call.spec->data == nullptr && (!call.spec->runs_script() || call.spec->is_write()))
+    return true;
+  if (const std::string down = shard.down_error(); !down.empty()) {
+    stop(down);
+  } else if (const auto slot = foreign_slot(spec, args); slot && spec.wrapped_at == nullptr) {
+    // RAFT.ONCE looks for an earlier attempt first.
+    ++state_.counter().stats().moved_replies;
+    stop(shard.redirect(*slot));
+  } else if (shard.imports_slots() && find_flush_command(spec, args) != nullptr) {
+    stop("TRYAGAIN this shard is importing slots; wait for that, or run raftkv-cli shards abort");
+  } else if (const char* error = error_with_shards(spec, args)) {
+    state_.counter().count_call(*call.spec, "-");
+    state_.counter().count_error("-ERR ");
+    reply.error(error);
+    return false;
+  }
+  return !stopped();
+}
+
+void Item::run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                             const Caller& caller) {
+  depend_on_all();
+  const ShardCall call = parse_shard_call(spec.operation, args);
+  if (const std::string error = validate_shard_call(spec.operation, call); !error.empty())
+    return stop(error);
+  const ShardPhase phase = state_.shard().phase();
+  if (spec.operation == StateOperation::kJoinShard &&
+      (phase == ShardPhase::kJoining || phase == ShardPhase::kServing)) {
+    return reply.ok();  // a retry
+  }
+  run_write(spec, args, 0, reply, caller);
+  // A topology is too long for the audit trail.
+  const size_t shown = call.topology.deployment.empty() ? args.size() : 2;
+  if (wrote()) audit(acl::Audit::describe(requester_->client, args.first(shown)));
+}
+
+std::string Item::validate_shard_call(StateOperation operation, const ShardCall& call) const {
+  const ShardState& shard = state_.shard();
+  if (operation == StateOperation::kJoinShard) {
+    const std::string lack = consensus_.ports().why_peers_impossible();
+    if (!lack.empty()) return "ERR this node can't talk to other shards: " + lack;
+    return shard.validate_join(call, state_.databases().size());
+  }
+  if (shard.record().number == 0) return "";  // the state machine refuses the call
+  if (!shard.is_connected()) return shard.down_error();
+  if (operation == StateOperation::kLearnTopology) {
+    if (call.topology.deployment != shard.topology().deployment) return "";
+    for (const auto& [number, theirs] : call.topology.shards) {
+      const ShardInfo* ours = shard.topology().find(number);
+      if (ours == nullptr || ours->generation != theirs.generation) continue;
+      if (ours->cluster_id != theirs.cluster_id)
+        return fmt::format("ERR shard {} is the cluster {} already", number, ours->cluster_id);
+    }
+    return shard.must_delay(call.topology, clock_.now - state_.unix_epoch())
+               ? "TRYAGAIN this shard waits for its clock, or its trim, before it takes over slots"
+               : "";
+  }
+  if (std::string error = shard.down_error(); !error.empty()) return error;
+  if (operation == StateOperation::kHandOffSlots) {
+    if (state_.import().active()) return "ERR a shard can't hand slots off while it imports";
+    // The leader executes first, so no write can get between this check and the log.
+    if (!feed_.has_no_write_after(call.replication_id, call.offset))
+      return "TRYAGAIN the change feed has writes after this offset, or has ended";
+  }
+  return "";
+}
+
+void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
+  depend_on_all();
+  state_.counter().count_call(spec, "*");
+  const ShardState& shard = state_.shard();
+  const Host& host = requester_->host;
+  const raft::Status status = host.cluster.raft_status();
+  Topology self;
+  ShardInfo& info = self.shards[shard.number()];
+  info = {.cluster_id = host.cluster.cluster_id(), .term = status.term, .leader = status.leader};
+  for (const Member& member : host.cluster.members()) info.nodes.push_back(shard_node_of(member));
+  uint64_t plain_clients = 0;
+  host.clients.for_each([&](const ClientState& client) {
+    plain_clients += (client.standalone || client.sentinel) && client.id != requester_->client.id;
+  });
+  const auto text_field = [&reply](std::string_view name, std::string_view value) {
+    reply.bulk(name);
+    reply.bulk(value);
+  };
+  reply.map(12);
+  number_field(reply, "number", shard.number());
+  text_field("phase", name_of(shard.phase()));
+  text_field("record", shard.record().encode());
+  text_field("self", self.encode());
+  number_field(reply, "import_idle_ms", static_cast<uint64_t>(state_.import().idle_ms(clock_.now)));
+  number_field(reply, "keys", state_.databases().size());
+  number_field(reply, "used_memory", memory_.used());
+  number_field(reply, "maxmemory", memory_.limits().smallest());
+  number_field(reply, "time_ms", static_cast<uint64_t>(clock_.now - state_.unix_epoch()));
+  number_field(reply, "cluster_version", state_.cluster_version());
+  number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);
+  number_field(reply, "plain_clients", plain_clients);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,59 @@
+// The nodes of the other shards, and the envelope of the messages to them. Such a message may be
+// lost or late, but is never repeated. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/membership/member.h"
+#include "server/replica/core/consensus.h"
+#include "server/replica/state/shard_state.h"
+
+namespace raftkv::server {
+
+// A node of any shard.
+struct ShardPeer {
+  uint32_t shard = 0;
+  uint64_t node = 0;
+
+  // Both in one number, for the bus.
+  uint64_t id() const { return uint64_t{shard} << kNodeBits | node; }
+  static ShardPeer of(uint64_t id) {
+    return {static_cast<uint32_t>(id >> kNodeBits), id & ((uint64_t{1} << kNodeBits) - 1)};
+  }
+  static constexpr unsigned kNodeBits = 56;
+};
+
+class ShardPeers {
+ public:
+  ShardPeers(Consensus& consensus, const ShardState& shard)
+      : consensus_(consensus), shard_(shard) {}
+
+  // The nodes of the other shards that have not left. Only their ids are set: ShardPeer::id().
+  const std::vector<Member>& all() const;
+
+  // `message` begins with its SideMessageType. It is dropped if the topology lacks the node.
+  void send(ShardPeer to, std::string_view message);
+  void send(uint32_t shard, const ShardNode& node, std::string_view message);
+
+  struct Received {
+    ShardPeer from;
+    // False if the topology has another Raft group under the sender's number, or none. One of the
+    // two sides is behind then.
+    bool listed = false;
+    std::string_view message;  // not empty; points into the envelope
+  };
+  // Nothing if the envelope is damaged, or not for this node of this deployment.
+  std::optional<Received> open(std::string_view envelope) const;
+
+ private:
+  Consensus& consensus_;
+  const ShardState& shard_;
+  mutable std::vector<Member> all_;
+  mutable uint64_t all_revision_ = 0;  // ShardState::revision()
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,62 @@
+#include "server/replica/shard/shared_changes.h"
+
+#include "base/wire.h"
+#include "server/replica/format/side_message.h"
+
+namespace raftkv::server {
+
+uint64_t SharedChanges::forward(const ClientState& client, Args args) {
+  const uint64_t id = ++last_id_;
+  replies_.emplace(id, std::nullopt);
+  std::string message(1, static_cast<char>(SideMessageType::kSharedChange));
+  put_varint(message, id);
+  put_text(message, client.login.user);
+  put_varint(message, client.login.user_id);
+  put_text(message, client.address);
+  put_flags(message, client.protocol == resp::Protocol::kResp3, false);
+  for (const std::string_view word : args) put_text(message, word);
+  if (shard_.number() == 1) {
+    on_request({1, node_}, std::string_view(message).substr(1));
+  } else {
+    peers_.send(1, shard_.topology().find(1)->leader_node(), message);
+  }
+  return id;
+}
+
+void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
+  WireReader in(bytes);
+  Request request{.from = from, .id = in.varint("id")};
+  ClientState& client = request.client;
+  client.login.user = in.text("user");
+  client.login.user_id = in.varint("user id");
+  client.address = in.text("address");
+  if (in.flags(1, "protocol") != 0) client.protocol = resp::Protocol::kResp3;
+  client.forwarded = true;
+  while (!in.rest().empty()) request.args.emplace_back(in.text("argument"));
+  if (!in.failed() && !request.args.empty() && shard_.number() == 1)
+    requests_.push_back(std::move(request));
+}
+
+void SharedChanges::answer(const Request& request, const Reply& reply) {
+  std::string message(1, static_cast<char>(SideMessageType::kSharedChangeReply));
+  put_varint(message, request.id);
+  put_varint(message, reply.shared_version);
+  message += reply.bytes;
+  if (request.from.shard == 1) return on_reply(std::string_view(message).substr(1));
+  peers_.send(request.from, message);
+}
+
+void SharedChanges::on_reply(std::string_view bytes) {
+  WireReader in(bytes);
+  const auto waiting = replies_.find(in.varint("id"));
+  const uint64_t shared_version = in.varint("version");
+  if (waiting == replies_.end() || in.rest().empty()) return;
+  waiting->second = Reply{std::string(in.rest()), shared_version};
+}
+
+const SharedChanges::Reply* SharedChanges::reply_to(uint64_t id) const {
+  const auto found = replies_.find(id);
+  return found != replies_.end() && found->second ? &*found->second : nullptr;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,64 @@
+// Shard 1 orders the changes of users, libraries and cluster-wide settings. The leader that gets
+// such a change from a client forwards it there, also if that is its own shard. This class carries
+// the requests and replies; server/session/shared_change.h has both ends. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/command/core/client_state.h"
+#include "server/command/core/key_spec.h"
+#include "server/replica/group/shard_peers.h"
+
+namespace raftkv::server {
+
+class SharedChanges {
+ public:
+  struct Request {
+    ShardPeer from{};
+    uint64_t id = 0;
+    ClientState client{};  // with the user, the address and the protocol of the real client
+    std::vector<std::string> args{};
+  };
+  struct Reply {
+    std::string bytes;            // RESP
+    uint64_t shared_version = 0;  // that has the change
+  };
+
+  // The ids of requests begin after `first_id`, which must differ from that of earlier processes.
+  SharedChanges(ShardPeers& peers, const ShardState& shard, uint64_t node, uint64_t first_id)
+      : peers_(peers), shard_(shard), node_(node), last_id_(first_id) {}
+
+  // --- where the client is
+
+  // Sends the command once, and returns the id of the request. Requires ShardState::shares_state().
+  uint64_t forward(const ClientState& client, Args args);
+  // Null until the reply has arrived. Valid until forget().
+  const Reply* reply_to(uint64_t id) const;
+  void forget(uint64_t id) { replies_.erase(id); }
+
+  // --- at shard 1
+
+  bool has_requests() const { return !requests_.empty(); }
+  std::vector<Request> take_requests() { return std::exchange(requests_, {}); }
+  void answer(const Request& request, const Reply& reply);
+
+  // Each takes the message after its type.
+  void on_request(ShardPeer from, std::string_view bytes);
+  void on_reply(std::string_view bytes);
+
+ private:
+  ShardPeers& peers_;
+  const ShardState& shard_;
+  const uint64_t node_;
+  uint64_t last_id_;
+  std::map<uint64_t, std::optional<Reply>> replies_;  // by the id of each waiting request
+  std::vector<Request> requests_;                     // of this turn
+};
+
+}  // namespace raftkv::server

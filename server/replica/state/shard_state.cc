@@ -1,0 +1,319 @@
+#include "server/replica/state/shard_state.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+namespace {
+
+// The slots as an error shows them.
+std::string quoted_slots(const SlotSet& slots) {
+  constexpr size_t kBytesMax = 100;
+  const std::string text = slots.text();
+  return text.size() <= kBytesMax ? text : text.substr(0, text.rfind(',', kBytesMax)) + ",...";
+}
+
+void end_slot_import(ShardRecord& record, DataContext& context, ImportState& import) {
+  record.importing = {};
+  record.import_epoch = 0;
+  import.end_for_slots(context);
+}
+
+}  // namespace
+
+// --- what follows from the record ----------------------------------------------------------------
+
+void ShardState::set_identity(uint32_t number, std::string cluster_id) {
+  configured_number_ = number;
+  cluster_id_ = std::move(cluster_id);
+  refresh();
+}
+
+ShardPhase ShardState::find_phase() const {
+  if (record_.number == 0)
+    return configured_number_ == 1 ? ShardPhase::kSingle : ShardPhase::kWaiting;
+  const ShardInfo& self = *topology().find(record_.number);
+  if (record_.is_alone() && record_.shared_version >= record_.required_version)
+    return configured_number_ == 1 ? ShardPhase::kSingle : ShardPhase::kWaiting;
+  if (record_.detached || (!cluster_id_.empty() && self.cluster_id != cluster_id_))
+    return ShardPhase::kDetached;
+  if (self.left) return ShardPhase::kLeft;
+  return record_.shared_version < record_.required_version ? ShardPhase::kJoining
+                                                           : ShardPhase::kServing;
+}
+
+void ShardState::refresh() {
+  ++revision_;
+  phase_ = find_phase();
+  owned_ = record_.owned();
+  const SlotSet served = down_error().empty() ? owned_ : SlotSet();
+  if (!(std::exchange(served_, served) - served).empty()) ++losses_;
+  const SlotSet kept = owned_ | record_.importing;
+  if (!(std::exchange(kept_, kept) - kept).empty()) ++trims_;
+}
+
+std::string ShardState::down_error() const {
+  switch (phase_) {
+    case ShardPhase::kWaiting:
+      return fmt::format("CLUSTERDOWN shard {} waits for raftkv-cli shards create, or shards add",
+                         configured_number_);
+    case ShardPhase::kDetached:
+      return fmt::format(
+          "CLUSTERDOWN shard {} was restored or replaced, and waits for raftkv-cli shards create, "
+          "or shards replace",
+          number());
+    case ShardPhase::kJoining:
+      return fmt::format(
+          "CLUSTERDOWN shard {} waits for the users, functions and settings of the other shards",
+          number());
+    default:
+      return "";
+  }
+}
+
+std::string ShardState::redirect(uint16_t slot) const {
+  if (std::string error = down_error(); !error.empty()) return error;
+  const ShardNode& leader = topology().find(topology().slots.at(slot).shard)->leader_node();
+  return fmt::format("MOVED {} {}:{}", slot, leader.client_host, leader.client_port);
+}
+
+std::string ShardState::validate_join(const ShardCall& call, size_t keys) const {
+  const ShardInfo* listed = call.topology.find(call.shard);
+  if (listed == nullptr || listed->left || listed->cluster_id != cluster_id_) {
+    return fmt::format("ERR the topology does not list this cluster, {}, as shard {}", cluster_id_,
+                       call.shard);
+  }
+  if (call.shard != configured_number_ && call.shard != number()) {
+    return fmt::format("ERR this cluster has the setting shard = {}, so it can't be shard {}",
+                       configured_number_, call.shard);
+  }
+  if (phase_ == ShardPhase::kJoining || phase_ == ShardPhase::kServing) {
+    if (call.shard == number() && call.topology.deployment == topology().deployment &&
+        listed->generation == topology().find(number())->generation) {
+      return "";  // a retry
+    }
+    return fmt::format("ERR this cluster is shard {} of the deployment {} already", number(),
+                       topology().deployment);
+  }
+  const SlotSet slots = call.topology.slots.slots_of(call.shard);
+  if (record_.is_alone() && keys != 0 && slots != SlotSet::all()) {
+    return fmt::format(
+        "ERR this cluster has {} keys, so it can only be shard 1, with all slots; raftkv-cli "
+        "shards add and rebalance then spread them",
+        keys);
+  }
+  if (record_.trimming && !(slots - kept_).empty())
+    return "TRYAGAIN this shard is still deleting the keys of slots that it has handed off";
+  return "";
+}
+
+// A shard whose clock is behind the source's would show keys that have expired there. And slots
+// that come without an import, from a replaced shard, may have keys that wait for the trim.
+bool ShardState::must_delay(const Topology& other, int64_t unix_ms) const {
+  if (other.slots == topology().slots) return false;
+  SlotMap merged = topology().slots;
+  merged.merge(other.slots);
+  const SlotSet gained = merged.slots_of(record_.number) - owned_;
+  return merged.newest(gained).handoff_ms > unix_ms ||
+         (record_.trimming && !(gained - kept_).empty());
+}
+
+data::Keyspace::Digest ShardState::digest() const {
+  if (record_.number == 0) return {};
+  const std::string bytes = record_.encode();
+  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
+  return {hash.low64, hash.high64};
+}
+
+// --- changes -------------------------------------------------------------------------------------
+
+void ShardState::run(StateOperation operation, DataContext& context, ImportState& import) {
+  const ShardCall call = parse_shard_call(operation, context.args);
+  if (operation == StateOperation::kJoinShard) return join(call, context, import);
+  if (record_.number == 0)
+    return context.reply.error("ERR this cluster is not a shard; see raftkv-cli shards");
+  ShardRecord next = record_;
+  switch (operation) {
+    case StateOperation::kLearnTopology:
+      return learn(call.topology, context, import);
+    case StateOperation::kMigrateSlots:
+      return migrate(call.slots, context);
+    case StateOperation::kImportSlots:
+      return begin_import(call, context, import);
+    case StateOperation::kHandOffSlots:
+      return hand_off(call, context);
+    case StateOperation::kLeaveDeployment:
+      return leave(context);
+    case StateOperation::kEndTrim:
+      next.trimming = false;
+      break;
+    case StateOperation::kSetSharedVersion:
+      next.shared_version = call.shared_version;
+      break;
+    default:
+      die("the operation is not a write of RAFT.SHARD");
+  }
+  change(std::move(next), context.databases.undo());
+  context.reply.ok();
+}
+
+void ShardState::join(const ShardCall& call, DataContext& context, ImportState& import) {
+  if (import.active() && !imports_slots()) {
+    return context.reply.error(
+        "ERR this cluster is in import mode; finish raftkv-cli migrate first");
+  }
+  ShardRecord next = record_;
+  if (imports_slots()) end_slot_import(next, context, import);
+  next.number = call.shard;
+  next.detached = false;
+  next.topology = call.topology;
+  // Without a required version, this shard is the source of the shared state.
+  next.required_version = call.shared_version;
+  next.shared_version = call.shared_version == 0 ? std::max<uint64_t>(next.shared_version, 1) : 0;
+  change_slots(std::move(next), context);
+  context.reply.ok();
+}
+
+void ShardState::learn(const Topology& other, DataContext& context, ImportState& import) {
+  if (other.deployment != topology().deployment) {
+    return context.reply.error(fmt::format("ERR this shard belongs to the deployment {}, not to {}",
+                                           topology().deployment, other.deployment));
+  }
+  ShardRecord next = record_;
+  next.topology.merge(other);
+  if (imports_slots() && next.topology.slots.newest(next.importing).epoch > next.import_epoch)
+    end_slot_import(next, context, import);
+  change_slots(std::move(next), context);
+  context.reply.ok();
+}
+
+void ShardState::migrate(const SlotSet& slots, DataContext& context) {
+  if (const SlotSet foreign = slots - owned_; !foreign.empty()) {
+    return context.reply.error(fmt::format("ERR shard {} does not own the slots {}", record_.number,
+                                           quoted_slots(foreign)));
+  }
+  ShardRecord next = record_;
+  SlotOwner owner = topology().slots.newest(slots);
+  owner.shard = record_.number;
+  ++owner.epoch;
+  next.topology.slots.assign(slots, owner);
+  change(std::move(next), context.databases.undo());
+  context.reply.integer(static_cast<int64_t>(owner.epoch));
+}
+
+void ShardState::begin_import(const ShardCall& call, DataContext& context, ImportState& import) {
+  resp::ReplyWriter& reply = context.reply;
+  if (import.token() == call.token && record_.importing == call.slots &&
+      record_.import_epoch == call.epoch) {
+    return reply.ok();  // a retry
+  }
+  if (!(call.slots - topology().slots.slots_at(call.epoch)).empty() ||
+      !(call.slots & owned_).empty()) {
+    return reply.error("STALEEPOCH these slots have another epoch, or belong to this shard");
+  }
+  if (topology().find(record_.number)->left) return reply.error("ERR this shard has left");
+  if (import.active()) {
+    return reply.error(
+        fmt::format("ERR shard {} is importing from {} already", record_.number, import.source()));
+  }
+  if (record_.trimming)
+    return reply.error("TRYAGAIN this shard is still deleting the keys of an earlier migration");
+  ShardRecord next = record_;
+  next.importing = call.slots;
+  next.import_epoch = call.epoch;
+  const uint32_t source = topology().slots.at(call.slots.ranges().front().first).shard;
+  import.begin_for_slots(context, call.token, fmt::format("shard-{}", source));
+  change(std::move(next), context.databases.undo());
+  reply.ok();
+}
+
+void ShardState::hand_off(const ShardCall& call, DataContext& context) {
+  if (!(call.slots - (owned_ & topology().slots.slots_at(call.epoch))).empty())
+    return context.reply.error("STALEEPOCH these slots have another epoch or owner by now");
+  const ShardInfo* target = topology().find(call.shard);
+  if (target == nullptr || target->left || call.shard == record_.number) {
+    return context.reply.error(
+        fmt::format("ERR shard {} is not another shard of this deployment", call.shard));
+  }
+  ShardRecord next = record_;
+  next.topology.slots.assign(call.slots, {.shard = call.shard,
+                                          .epoch = call.epoch + 1,
+                                          .handoff_ms = context.to_unix(context.clock.now)});
+  change_slots(std::move(next), context);
+  context.reply.ok();
+}
+
+// Only the shard's own log can decide this: another shard may not know of its latest import.
+void ShardState::leave(DataContext& context) {
+  if (record_.number == 1) return context.reply.error("ERR shard 1 can't be removed");
+  if (!kept_.empty()) {
+    return context.reply.error(fmt::format("ERR shard {} still owns or imports the slots {}",
+                                           record_.number, quoted_slots(kept_)));
+  }
+  ShardRecord next = record_;
+  ShardInfo& self = next.topology.shards.at(next.number);
+  if (!std::exchange(self.left, true)) ++self.revision;
+  change(std::move(next), context.databases.undo());
+  context.reply.ok();
+}
+
+void ShardState::count_shared_change(data::UndoLog& undo) {
+  if (record_.number != 1) return;
+  ShardRecord next = record_;
+  ++next.shared_version;
+  change(std::move(next), undo);
+}
+
+// Like change(), and begins a trim if the shard loses slots that it has owned or imported.
+void ShardState::change_slots(ShardRecord next, DataContext& context) {
+  const bool loses = !(kept_ - (next.owned() | next.importing)).empty();
+  next.trimming |= loses && context.databases.size() != 0;
+  change(std::move(next), context.databases.undo());
+}
+
+class ShardState::Change final : public data::UndoLog::Record {
+ public:
+  Change(ShardState& shard, uint64_t shared_version)
+      : shard_(shard),
+        before_(shard.record_),
+        changed_at_(shard.changed_at_),
+        shared_version_(shared_version) {}
+
+  void undo() override {
+    shard_.record_ = std::move(before_);
+    shard_.changed_at_ = changed_at_;
+    shard_.refresh();
+  }
+  void commit() override { shard_.committed_shared_version_ = shared_version_; }
+
+ private:
+  ShardState& shard_;
+  ShardRecord before_;
+  const data::UndoLog::Position changed_at_;
+  const uint64_t shared_version_;  // after the change
+};
+
+void ShardState::change(ShardRecord next, data::UndoLog& undo) {
+  if (next == record_) return;
+  if (undo.needs_record()) {
+    undo.append(std::make_unique<Change>(*this, next.shared_version), sizeof(Change));
+  } else {
+    committed_shared_version_ = next.shared_version;
+  }
+  record_ = std::move(next);
+  changed_at_ = undo.position();
+  refresh();
+}
+
+void ShardState::restore(ShardRecord record) {
+  record_ = std::move(record);
+  committed_shared_version_ = record_.shared_version;
+  refresh();
+}
+
+}  // namespace raftkv::server

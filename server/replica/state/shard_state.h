@@ -1,0 +1,113 @@
+// This shard's place in its deployment, as replicated state (docs/internals/shards.md). A cluster
+// that has never joined a deployment has none, and owns all slots. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/topology.h"
+#include "server/command/cluster/shard_command.h"
+#include "server/replica/state/import_state.h"
+#include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
+#include "storage/snapshot/snapshot_part.h"
+
+namespace raftkv::server {
+
+class ShardState final : public storage::SnapshotPart {
+ public:
+  static constexpr std::string_view kName = ShardRecord::kSnapshotPart;
+  std::string_view name() const override { return kName; }
+  void begin_scan(Take take) override { take(record_.encode()); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
+
+  // --- equal on all replicas, so a write may depend on these
+
+  const ShardRecord& record() const { return record_; }
+  const Topology& topology() const { return record_.topology; }
+  bool owns(uint16_t slot) const { return owned_.contains(slot); }
+  bool imports_slots() const { return record_.import_epoch != 0; }
+  // True if the keyspace may have keys of slots that this shard does not own.
+  bool has_hidden_keys() const { return record_.trimming || imports_slots(); }
+  bool hides(std::string_view key) const { return has_hidden_keys() && !owns(key_slot(key)); }
+  bool imports(std::string_view key) const {
+    return imports_slots() && record_.importing.contains(key_slot(key));
+  }
+  // Null unless has_hidden_keys().
+  const SlotSet* visible_slots() const { return has_hidden_keys() ? &owned_ : nullptr; }
+
+  // --- these also depend on this node, so they only decide which commands it executes
+
+  // `number`: the setting `shard`. `cluster_id`: empty while it is not known.
+  void set_identity(uint32_t number, std::string cluster_id);
+  uint32_t number() const { return record_.number != 0 ? record_.number : configured_number_; }
+  ShardPhase phase() const { return phase_; }
+  bool checks_slots() const { return phase_ != ShardPhase::kSingle; }
+  // True if it exchanges messages with other shards, or would if there were any.
+  bool is_connected() const { return record_.number != 0 && phase_ != ShardPhase::kDetached; }
+  // True if changes of the shared state must pass through shard 1.
+  bool shares_state() const { return is_connected() && checks_slots(); }
+  // Empty if commands on keys are executed or redirected; else their error.
+  std::string down_error() const;
+  bool serves(uint16_t slot) const { return served_.contains(slot); }
+  // The error for a slot that this shard does not serve: MOVED, or down_error().
+  std::string redirect(uint16_t slot) const;
+  // Empty if the leader may execute RAFT.SHARD JOIN; else the error. `keys`: how many it has.
+  std::string validate_join(const ShardCall& call, size_t keys) const;
+  // True if the shard can't merge `other` yet, because it would gain slots too early. `unix_ms`:
+  // the cluster's time.
+  bool must_delay(const Topology& other, int64_t unix_ms) const;
+
+  // The position in the undo log after the last change, also of the shared state.
+  data::UndoLog::Position changed_at() const { return changed_at_; }
+  // ShardRecord::shared_version without the changes in flight.
+  uint64_t committed_shared_version() const { return committed_shared_version_; }
+  // These counters only grow, also in a rollback: with each change of record(); if slots are no
+  // longer served; and if more keys may have to be trimmed.
+  uint64_t revision() const { return revision_; }
+  uint64_t losses() const { return losses_; }
+  uint64_t trims() const { return trims_; }
+
+  // --- changes
+
+  // Executes a write of RAFT.SHARD, which may begin or end `import`.
+  void run(StateOperation operation, DataContext& context, ImportState& import);
+  // Call this when a command has changed users, libraries or cluster-wide settings.
+  void count_shared_change(data::UndoLog& undo);
+  void restore(ShardRecord record);
+  // Equal on two replicas if their records are equal. Zero if there is none.
+  data::Keyspace::Digest digest() const;
+
+ private:
+  class Change;
+
+  void join(const ShardCall& call, DataContext& context, ImportState& import);
+  void learn(const Topology& other, DataContext& context, ImportState& import);
+  void migrate(const SlotSet& slots, DataContext& context);
+  void begin_import(const ShardCall& call, DataContext& context, ImportState& import);
+  void hand_off(const ShardCall& call, DataContext& context);
+  void leave(DataContext& context);
+  void change_slots(ShardRecord next, DataContext& context);
+  void change(ShardRecord next, data::UndoLog& undo);
+  ShardPhase find_phase() const;
+  void refresh();
+
+  ShardPhase phase_ = ShardPhase::kSingle;
+  ShardRecord record_;
+  uint32_t configured_number_ = 1;
+  std::string cluster_id_;
+  data::UndoLog::Position changed_at_ = 0;
+  uint64_t committed_shared_version_ = 0;
+  uint64_t revision_ = 0;
+  uint64_t losses_ = 0;
+  uint64_t trims_ = 0;
+  // These follow from the fields above; each command looks at them.
+  SlotSet owned_ = SlotSet::all();
+  SlotSet served_ = SlotSet::all();
+  SlotSet kept_ = SlotSet::all();  // owned or imported
+};
+
+}  // namespace raftkv::server

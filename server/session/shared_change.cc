@@ -1,0 +1,125 @@
+#include "server/session/shared_change.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/replica/replica.h"
+#include "server/session/session.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kSharedChangeTimeoutUs = 2'000'000;
+constexpr uint64_t kSharedChangeRetryUs = 50'000;
+constexpr size_t kForwardedChangesMax = 256;
+
+}  // namespace
+
+SharedChange::SharedChange(Replica& replica, const ClientState& client, Args args)
+    : changes_(replica.shared_changes()),
+      client_(client),
+      args_(args.begin(), args.end()),
+      timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs) {
+  forward();
+}
+
+void SharedChange::forward() {
+  changes_.forget(id_);
+  retry_us_.reset();
+  id_ = changes_.forward(client_, std::vector<std::string_view>(args_.begin(), args_.end()));
+}
+
+bool SharedChange::over(Replica& replica) {
+  if (!reply_.empty() || !error_.empty()) return true;
+  const uint64_t now_us = replica.monotonic_us();
+  const SharedChanges::Reply* reply = changes_.reply_to(id_);
+  const bool failed = reply != nullptr && reply->bytes.starts_with('-');
+  if (failed && is_redirect(std::string_view(reply->bytes).substr(1))) {
+    if (!retry_us_) retry_us_ = std::min(now_us + kSharedChangeRetryUs, timeout_us_);
+  } else if (failed) {
+    error_ = reply->bytes.substr(1, reply->bytes.find('\r') - 1);
+    return true;
+  } else if (reply != nullptr && replica.gossip().shard_without(reply->shared_version) == 0) {
+    reply_ = reply->bytes;
+    return true;
+  }
+  if (now_us >= timeout_us_) {
+    error_ = timeout_error(replica);
+    return true;
+  }
+  if (retry_us_ && now_us >= *retry_us_) forward();
+  return false;
+}
+
+std::string SharedChange::timeout_error(const Replica& replica) const {
+  if (retry_us_) {
+    return "CLUSTERDOWN shard 1 orders the changes of users, functions and cluster-wide settings, "
+           "and has no leader; try again";
+  }
+  const SharedChanges::Reply* reply = changes_.reply_to(id_);
+  if (reply == nullptr) {
+    return "UNKNOWN shard 1, which orders the changes of users, functions and cluster-wide "
+           "settings, has not answered; this one may or may not take effect";
+  }
+  return fmt::format(
+      "UNKNOWN the change is made, but shard {} has not confirmed it, and may lack it until it "
+      "reaches another shard; see raftkv-cli doctor",
+      replica.gossip().shard_without(reply->shared_version));
+}
+
+// --- at shard 1 ----------------------------------------------------------------------------------
+
+bool ForwardedChanges::advance() {
+  if (changes_.empty() && !replica_.shared_changes().has_requests()) [[likely]]
+    return false;
+  bool progress = replica_.shared_changes().has_requests();
+  for (SharedChanges::Request& request : replica_.shared_changes().take_requests())
+    accept(std::move(request));
+  for (auto change = changes_.begin(); change != changes_.end();) {
+    progress |= change->may_execute;
+    const bool answered = advance(*change);
+    progress |= answered;
+    change = answered ? changes_.erase(change) : std::next(change);
+  }
+  return progress;
+}
+
+void ForwardedChanges::accept(SharedChanges::Request request) {
+  const std::vector<std::string_view> args(request.args.begin(), request.args.end());
+  const CommandSpec* spec = CommandTable::instance().resolve(args);
+  std::string error;
+  if (spec == nullptr || !changes_shared_state(*spec)) {
+    error = "ERR shard 1 does not know this change; upgrade it";
+  } else if (replica_.state().shard().phase() != ShardPhase::kServing &&
+             replica_.state().shard().checks_slots()) {
+    // A restored shard 1 would reuse the versions that the others have.
+    error = "CLUSTERDOWN shard 1 does not serve";
+  } else if (changes_.size() == kForwardedChangesMax) {
+    error = "CLUSTERDOWN too many changes wait";
+  }
+  if (!error.empty()) return replica_.shared_changes().answer(request, {"-" + error + "\r\n"});
+  Change& change = changes_.emplace_back(std::move(request));
+  change.session = Session::open(replica_, host_, change, change.request.client);
+}
+
+// True once the change is answered.
+bool ForwardedChanges::advance(Change& change) {
+  RequestSink& session = *change.session;
+  if (std::exchange(change.may_execute, false) && !change.shared_version) {
+    const std::vector<std::string>& words = change.request.args;
+    if (session.execute(std::vector<std::string_view>(words.begin(), words.end())) !=
+        Execution::kWait) {
+      change.shared_version = replica_.state().shard().record().shared_version;
+    }
+  }
+  if (!change.shared_version || session.state().outstanding != 0) return false;
+  std::string bytes = session.output().str();
+  // The session of a deleted user ends without a reply.
+  if (bytes.empty()) bytes = "-NOPERM the user of this connection was deleted\r\n";
+  replica_.shared_changes().answer(change.request, {std::move(bytes), *change.shared_version});
+  return true;
+}
+
+}  // namespace raftkv::server

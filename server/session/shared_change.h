@@ -1,0 +1,77 @@
+// The two ends of a change of users, libraries or cluster-wide settings, if there are several
+// shards (server/replica/shard/shared_changes.h). Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/command/core/host.h"
+#include "server/replica/shard/shared_changes.h"
+#include "server/session/pending_operation.h"
+#include "server/session/request_sink.h"
+
+namespace raftkv::server {
+
+class Replica;
+
+// At the client's node: forwards the change, and is over when all shards have it.
+class SharedChange final : public PendingOperation {
+ public:
+  SharedChange(Replica& replica, const ClientState& client, Args args);
+  ~SharedChange() override { changes_.forget(id_); }
+
+  bool over(Replica& replica) override;
+  const std::string& outcome() const override { return error_; }
+  std::string_view reply() const override { return reply_; }
+  uint64_t deadline_us() const override { return retry_us_.value_or(timeout_us_); }
+
+ private:
+  void forward();
+  std::string timeout_error(const Replica& replica) const;
+
+  SharedChanges& changes_;
+  const ClientState& client_;
+  const std::vector<std::string> args_;
+  const uint64_t timeout_us_;
+  uint64_t id_ = 0;
+  std::optional<uint64_t> retry_us_;  // set while no attempt can take effect
+  std::string reply_;
+  std::string error_;
+};
+
+// At shard 1: executes each forwarded change in a session of its own, which checks the user again.
+class ForwardedChanges {
+ public:
+  // The references must outlive this object.
+  ForwardedChanges(Replica& replica, Host& host) : replica_(replica), host_(host) {}
+
+  // Call this after each Replica::end_turn(). True if the replica needs another turn.
+  bool advance();
+
+ private:
+  struct Change final : SessionOwner {
+    explicit Change(SharedChanges::Request its_request) : request(std::move(its_request)) {}
+    ~Change() override {
+      if (session != nullptr) session->close();
+    }
+    void output_ready() override {}
+    void may_resume() override { may_execute = true; }
+
+    SharedChanges::Request request;
+    RequestSink* session = nullptr;
+    bool may_execute = true;
+    std::optional<uint64_t> shared_version;  // after it was executed
+  };
+
+  void accept(SharedChanges::Request request);
+  bool advance(Change& change);
+
+  Replica& replica_;
+  Host& host_;
+  std::list<Change> changes_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,81 @@
+"""Three shards with fixed slots: redirects, the state that they share, and published messages."""
+
+import subprocess
+import unittest
+
+from tests.harness.cluster import main, until
+from tests.harness.shards import Deployment, shard_state
+from tests.harness.wire import moved_to
+
+LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
+
+
+class ThreeShards(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.deployment = cls.enterClassContext(Deployment(3))
+        cls.shards = cls.deployment.shards
+
+    def leader(self, number):
+        return self.shards[number].wait_leader()
+
+    def test_each_node_redirects_to_the_new_leader_of_the_owner(self):
+        key = self.deployment.key_of(2)
+        self.assertEqual(self.deployment.call("SET", key, "v"), "OK")
+        old = self.leader(2)
+        old.kill()
+        new = self.shards[2].wait_leader(besides=old)
+        old.start()
+        self.shards[2].wait_all()
+        for node in self.deployment.nodes:
+            if node is not new:
+                until(lambda node=node: moved_to(node.call("GET", key)) == new.address, 10, f"{node} names {new}")
+        self.assertEqual(new.call("GET", key), b"v")
+
+    def test_redis_cli_finds_all_slots_and_follows_redirects(self):
+        address = "%s:%d" % self.leader(3).address
+        check = ["redis-cli", "--cluster", "check", address]
+        until(lambda: subprocess.run(check, capture_output=True).returncode == 0, 10, "all nodes agree")
+        self.assertIn("All 16384 slots covered", subprocess.run(check, capture_output=True, text=True).stdout)
+        command = ["redis-cli", "-c", "-u", f"redis://{address}", "INCR", self.deployment.key_of(1, "count")]
+        self.assertEqual(subprocess.run(command, capture_output=True, text=True).stdout, "1\n")
+
+    def test_all_shards_have_a_change_when_it_is_answered(self):
+        self.assertEqual(self.leader(2).call("ACL", "SETUSER", "reader", "on", ">secret", "+get", "~*"), "OK")
+        self.assertEqual(self.leader(3).call("FUNCTION", "LOAD", LIBRARY), b"greetings")
+        self.assertEqual(self.leader(1).call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"), "OK")
+        for number in self.shards:
+            leader = self.leader(number)
+            self.assertEqual(leader.call("AUTH", "reader", "secret"), "OK")
+            self.assertEqual(leader.call("FCALL", "greet", 0), b"hello")
+            self.assertEqual(leader.call("CONFIG", "GET", "maxmemory-policy")[1], b"allkeys-lfu")
+            self.assertEqual(leader.call("FUNCTION", "LOAD", LIBRARY), b"greetings")
+        self.assertEqual(self.leader(3).call("ACL", "DELUSER", "reader"), 1)
+        for number in self.shards:
+            self.assertEqual(self.leader(number).call("AUTH", "reader", "secret").code, "WRONGPASS")
+
+    def test_a_published_message_reaches_all_nodes(self):
+        subscribers = [self.enterContext(node.connect()) for node in self.deployment.nodes]
+        for subscriber in subscribers:
+            subscriber.call("SUBSCRIBE", "news")
+        self.shards[3].followers()[0].call("PUBLISH", "news", "x" * 1_000_000)
+        for subscriber in subscribers:
+            self.assertEqual(subscriber.read(), [b"message", b"news", b"x" * 1_000_000])
+
+    def test_a_shard_serves_nothing_until_it_has_joined(self):
+        waiting = Deployment(0, nodes=1)
+        with waiting:
+            node = waiting.start_shard(4).wait_leader()
+            self.assertEqual(shard_state(waiting.shards[4])["phase"], "waiting")
+            for command in (("SET", "k", "v"), ("SCAN", 0), ("CLUSTER", "SLOTS")):
+                self.assertEqual(node.call(*command).code, "CLUSTERDOWN")
+
+    def test_a_node_stops_cleanly_while_it_has_links_to_other_shards(self):
+        node = self.leader(3)
+        self.assertEqual(node.terminate(), 0)
+        node.start()
+        self.shards[3].wait_all()
+
+
+if __name__ == "__main__":
+    main()
