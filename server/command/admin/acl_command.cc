@@ -8,10 +8,12 @@
 #include "base/check.h"
 #include "server/command/acl/acl_file.h"
 #include "server/command/acl/changes.h"
+#include "server/command/args/arg_reader.h"
 #include "server/command/config/one_node.h"
 #include "server/command/connection/access.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
+#include "server/command/core/subcommand_text.h"
 #include "server/command/inspection/introspection_command.h"
 
 namespace raftkv::server::acl {
@@ -121,23 +123,18 @@ void cat(LocalContext& context) {
   for (const std::string_view name : names) context.reply.bulk(name);
 }
 
-// The optional number after the subcommand. Nothing after an error reply.
-std::optional<int64_t> number_or_reply(LocalContext& context, int64_t default_value) {
-  if (context.args.size() == 2) return default_value;
-  if (context.args.size() > 3) {
-    reply_too_many_arguments(context);
-    return std::nullopt;
-  }
-  const std::optional<int64_t> number = parse_integer(context.args[2]);
-  if (!number) context.reply.error(kNotAnInteger);
-  return number;
+// Reads the optional number after the subcommand. `args`: the whole call.
+int64_t read_optional_number(ArgReader& in, Args args, int64_t default_value) {
+  if (in.left() > 1) in.fail(unknown_arguments(args));
+  return in.more() ? in.integer() : default_value;
 }
 
 void genpass(LocalContext& context) {
   constexpr int64_t kBitsMax = 4096;
-  const std::optional<int64_t> bits = number_or_reply(context, 256);
-  if (!bits) return;
-  if (*bits <= 0 || *bits > kBitsMax) {
+  ArgReader in(context.args, 2);
+  const int64_t bits = read_optional_number(in, context.args, 256);
+  if (in.failed()) return context.reply.error(in.error());
+  if (bits <= 0 || bits > kBitsMax) {
     return context.reply.error(fmt::format(
         "ERR ACL GENPASS argument must be the number of bits for the output password, a positive "
         "number up to {}",
@@ -146,7 +143,7 @@ void genpass(LocalContext& context) {
   unsigned char bytes[kBitsMax / 8];
   RAFTKV_CHECK(RAND_bytes(bytes, sizeof bytes) == 1, "the system gives no random numbers");
   const std::string digits = fmt::format("{:02x}", fmt::join(bytes, ""));
-  context.reply.bulk(std::string_view(digits).substr(0, static_cast<size_t>(*bits + 3) / 4));
+  context.reply.bulk(std::string_view(digits).substr(0, static_cast<size_t>(bits + 3) / 4));
 }
 
 void acl_log(LocalContext& context) {
@@ -160,9 +157,10 @@ void acl_log(LocalContext& context) {
     context.host.services.access().audit().command(Audit::describe(context.client, context.args));
     return context.reply.ok();
   }
-  const std::optional<int64_t> count = number_or_reply(context, 10);
-  if (!count) return;
-  denials.reply(context.reply, static_cast<size_t>(std::max<int64_t>(*count, 0)),
+  ArgReader in(context.args, 2);
+  const int64_t count = read_optional_number(in, context.args, 10);
+  if (in.failed()) return context.reply.error(in.error());
+  denials.reply(context.reply, static_cast<size_t>(std::max<int64_t>(count, 0)),
                 context.host.node.wall_us() / 1000);
 }
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/families.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
@@ -20,33 +21,20 @@ struct FailoverOptions {
   bool force = false;
 };
 
-// Parses the options of FAILOVER. If they are invalid, replies with an error and returns nothing.
-std::optional<FailoverOptions> failover_or_reply(LocalContext& context) {
-  const Args words = context.args;
-  const auto refuse = [&](const char* error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
+FailoverOptions read_failover_options(ArgReader& in) {
+  const size_t words = in.left();
   FailoverOptions call;
-  for (size_t i = 1; i < words.size(); ++i) {
-    const size_t left = words.size() - i - 1;
-    if (same_word(words[i], "abort")) {
-      call.abort = true;
-    } else if (same_word(words[i], "force")) {
-      call.force = true;
-    } else if (same_word(words[i], "to") && left >= 2) {
-      call.host = words[i + 1];
-      call.port = words[i + 2];
-      i += 2;
-    } else if (same_word(words[i], "timeout") && left >= 1) {
-      const std::optional<int64_t> timeout_ms = parse_integer(words[++i]);
-      if (!timeout_ms) return refuse(kNotAnInteger);
-      if (*timeout_ms <= 0) return refuse("ERR FAILOVER timeout must be greater than 0");
-    } else {
-      return refuse(kSyntaxError);
+  while (in.more()) {
+    if (in.option("TO", 2)) {
+      call.host = in.word();
+      call.port = in.word();
+    } else if (in.option("TIMEOUT", 1)) {
+      in.integer({.min = 1}, "ERR FAILOVER timeout must be greater than 0");
+    } else if (!in.flag("ABORT", call.abort) && !in.flag("FORCE", call.force)) {
+      in.fail(kSyntaxError);
     }
   }
-  if (call.abort && words.size() > 2) return refuse(kSyntaxError);
+  if (call.abort && words > 1) in.fail(kSyntaxError);
   return call;
 }
 
@@ -62,10 +50,11 @@ uint64_t member_id_at_address(const ClusterState& cluster, std::string_view addr
 }
 
 void failover(LocalContext& context) {
-  const std::optional<FailoverOptions> call = failover_or_reply(context);
-  if (!call) return;
+  ArgReader in(context.args, 1);
+  const FailoverOptions call = read_failover_options(in);
+  if (in.failed()) return context.reply.error(in.error());
   Host& host = context.host;
-  if (call->abort) {
+  if (call.abort) {
     return context.reply.error(host.cluster.transferring_leadership()
                                    ? "ERR leadership is being handed over. That can't be stopped, "
                                      "and takes no longer than an election timeout"
@@ -76,13 +65,13 @@ void failover(LocalContext& context) {
   if (host.cluster.raft_status().role != raft::Role::kLeader) {
     return context.reply.error("ERR FAILOVER is not valid when server is a replica.");
   }
-  if (call->force) {
+  if (call.force) {
     return context.reply.error(
         "ERR FAILOVER can't be forced: a node that lacks acknowledged writes can't lead");
   }
   const uint64_t target =
-      call->host.empty() ? 0 : member_id_at_address(host.cluster, call->host, call->port);
-  if (!call->host.empty() && (target == 0 || target == host.cluster.self_id())) {
+      call.host.empty() ? 0 : member_id_at_address(host.cluster, call.host, call.port);
+  if (!call.host.empty() && (target == 0 || target == host.cluster.self_id())) {
     return context.reply.error("ERR FAILOVER target HOST and PORT is not a replica.");
   }
   if (!host.cluster.transfer_leadership(target)) {

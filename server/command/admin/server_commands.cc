@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/config/config_command.h"
 #include "server/command/config/one_node.h"
@@ -65,20 +66,13 @@ void shutdown(LocalContext& context) {
   bool save = false;
   bool nosave = false;
   bool abort = false;
-  const Args options = context.args.subspan(1);
-  for (const std::string_view option : options) {
-    if (same_word(option, "save")) {
-      save = true;
-    } else if (same_word(option, "nosave")) {
-      nosave = true;
-    } else if (same_word(option, "abort")) {
-      abort = true;
-    } else if (!same_word(option, "now") && !same_word(option, "force")) {
-      return context.reply.error(kSyntaxError);
-    }
+  ArgReader in(context.args, 1);
+  while (in.flag("SAVE", save) || in.flag("NOSAVE", nosave) || in.flag("ABORT", abort) ||
+         in.option("NOW") || in.option("FORCE")) {
   }
-  if ((save && nosave) || (abort && options.size() > 1)) return context.reply.error(kSyntaxError);
-  if (abort) return context.reply.error("ERR No shutdown in progress.");
+  if (in.more() || (save && nosave) || (abort && context.args.size() > 2)) in.fail(kSyntaxError);
+  if (abort) in.fail("ERR No shutdown in progress.");
+  if (in.failed()) return context.reply.error(in.error());
   if (refuse_at_standalone_port(context, "SHUTDOWN")) return;
   context.client.close_after_reply = true;
   context.host.node.request_shutdown(/*may_save=*/!nosave);

@@ -51,13 +51,6 @@ std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view t
   return value;
 }
 
-std::optional<uint32_t> database_or_reply(DataContext& context, std::string_view text) {
-  const auto number = parse_database(text, context.databases.count());
-  if (number) return *number;
-  context.reply.error(number.error());
-  return std::nullopt;
-}
-
 std::string wrong_number_of_arguments(std::string_view command) {
   return std::string("ERR wrong number of arguments for '").append(command).append("' command");
 }

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/command.h"
 #include "server/command/core/local_text.h"
 
@@ -24,11 +25,9 @@ inline constexpr char kStringTooLong[] =
 // would come to different results.
 inline constexpr int64_t kStringBytesMax = 512LL * 1024 * 1024;
 
-// The argument as a 64-bit integer. Empty after an error reply if it is not one in canonical form.
+// For a command whose only argument to parse is a 64-bit integer; all others use an ArgReader.
+// Empty after an error reply if the text is not an integer in canonical form.
 std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text);
-
-// The number of a database. Empty after an error reply if there is no such database.
-std::optional<uint32_t> database_or_reply(DataContext& context, std::string_view text);
 
 // "ERR wrong number of arguments for 'hset' command", for commands whose arity can't express it.
 std::string wrong_number_of_arguments(std::string_view command);

@@ -4,6 +4,19 @@
 
 namespace raftkv::server {
 
+std::optional<uint64_t> read_pop_count(ArgReader& in) {
+  if (in.left() > 1) in.fail(kSyntaxError);
+  if (!in.more()) return std::nullopt;
+  return in.number({.min = 0}, kNotPositive);
+}
+
+int64_t read_signed_count(ArgReader& in) {
+  const int64_t count = in.integer();
+  if (count != INT64_MIN) return count;
+  in.fail(out_of_range(-INT64_MAX, INT64_MAX));
+  return 0;
+}
+
 std::expected<uint64_t, const char*> parse_timeout(std::string_view text) {
   constexpr long double kLongestSeconds = 1e10;  // some 300 years
   const std::optional<long double> seconds = parse_long_double(text);
@@ -19,26 +32,12 @@ bool timeout_or_reply(DataContext& context, std::string_view text) {
   return timeout.has_value();
 }
 
-std::optional<MultiPop> multi_pop_or_reply(DataContext& context, Args words,
-                                           std::string_view first_end,
-                                           std::string_view second_end) {
-  const auto refuse = [&context]() -> std::optional<MultiPop> {
-    context.reply.error(kSyntaxError);
-    return std::nullopt;
-  };
-  const auto keys = number_or_reply(context, words[0], 1, "ERR numkeys should be greater than 0");
-  if (!keys) return std::nullopt;
-  if (static_cast<uint64_t>(*keys) >= words.size() - 1) return refuse();
-  MultiPop call{.keys = words.subspan(1, static_cast<size_t>(*keys))};
-  const Args options = words.subspan(1 + call.keys.size());
-  call.from_first = same_word(options[0], first_end);
-  if (!call.from_first && !same_word(options[0], second_end)) return refuse();
-  if (options.size() == 1) return call;
-  if (options.size() == 2 || !same_word(options[1], "COUNT")) return refuse();
-  const auto count = number_or_reply(context, options[2], 1, "ERR count should be greater than 0");
-  if (!count) return std::nullopt;
-  if (options.size() > 3) return refuse();
-  call.count = static_cast<uint64_t>(*count);
+MultiPop read_multi_pop(ArgReader& in, std::string_view first_end, std::string_view second_end) {
+  MultiPop call{.keys = in.words(in.number({.min = 1}, "ERR numkeys should be greater than 0"))};
+  call.from_first = in.choice<bool>({{first_end, true}, {second_end, false}});
+  if (in.option("COUNT", 1))
+    call.count = in.number({.min = 1}, "ERR count should be greater than 0");
+  in.expect_end();
   return call;
 }
 

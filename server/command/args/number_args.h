@@ -13,15 +13,10 @@ namespace raftkv::server {
 
 inline constexpr char kNotPositive[] = "ERR value is out of range, must be positive";
 
-// The argument as a number of at least `min`. If it is not one, replies with `error` and returns
-// nothing.
-inline std::optional<int64_t> number_or_reply(DataContext& context, std::string_view text,
-                                              int64_t min, const char* error) {
-  const std::optional<int64_t> number = parse_integer(text);
-  if (number && *number >= min) return number;
-  context.reply.error(error);
-  return std::nullopt;
-}
+// The optional count of LPOP, SPOP and their relatives, which must be the last argument.
+std::optional<uint64_t> read_pop_count(ArgReader& in);
+// An integer whose sign chooses a direction or a mode, so that it must be possible to negate it.
+int64_t read_signed_count(ArgReader& in);
 
 struct IndexRange {
   uint64_t first = 0;
@@ -51,8 +46,6 @@ struct MultiPop {
   bool from_first = true;  // pop from `first_end` (LEFT, MIN), not from `second_end`
   uint64_t count = 1;
 };
-// `words` begins with the number of keys.
-std::optional<MultiPop> multi_pop_or_reply(DataContext& context, Args words,
-                                           std::string_view first_end, std::string_view second_end);
+MultiPop read_multi_pop(ArgReader& in, std::string_view first_end, std::string_view second_end);
 
 }  // namespace raftkv::server

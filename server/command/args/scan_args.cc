@@ -27,14 +27,12 @@ bool ScanOptions::matches(std::string_view text) const {
   return !pattern || pattern->matches(text);
 }
 
-bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::string_view pattern) {
-  auto glob = Glob::compile(pattern);
-  if (!glob) {
-    context.reply.error(glob.error());
-    return false;
-  }
-  options.pattern = pattern == "*" ? std::nullopt : std::optional(*std::move(glob));
-  return true;
+std::optional<Glob> read_pattern(ArgReader& in) {
+  if (in.option("*")) return std::nullopt;
+  auto glob = Glob::compile(in.word());
+  if (glob) return *std::move(glob);
+  in.fail(glob.error());
+  return std::nullopt;
 }
 
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text) {
@@ -43,31 +41,19 @@ std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view t
   return cursor;
 }
 
-std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words,
-                                                 ScanTarget scanned) {
+ScanOptions read_scan_options(ArgReader& in, ScanTarget scanned) {
   ScanOptions options;
-  for (size_t i = 0; i < words.size(); ++i) {
-    const bool has_value = i + 1 < words.size();
-    if (has_value && same_word(words[i], "COUNT")) {
-      const std::optional<int64_t> count = integer_or_reply(context, words[++i]);
-      if (!count) return std::nullopt;
-      if (*count < 1) {
-        context.reply.error(kSyntaxError);
-        return std::nullopt;
-      }
-      options.count = std::min(static_cast<uint64_t>(*count), kScanCountMax);
-    } else if (has_value && same_word(words[i], "MATCH")) {
-      if (!set_pattern_or_reply(context, options, words[++i])) return std::nullopt;
-    } else if (has_value && scanned == ScanTarget::kKeys && same_word(words[i], "TYPE")) {
-      options.type = words[++i];
-    } else if ((scanned == ScanTarget::kHash && same_word(words[i], "NOVALUES")) ||
-               (scanned == ScanTarget::kSortedSet && same_word(words[i], "NOSCORES"))) {
-      options.only_names = true;
-    } else {
-      const bool misplaced = same_word(words[i], "NOVALUES");
-      context.reply.error(misplaced ? "ERR NOVALUES option can only be used in HSCAN"
-                                    : kSyntaxError);
-      return std::nullopt;
+  while (in.more()) {
+    if (in.option("COUNT", 1)) {
+      options.count = std::min<uint64_t>(in.integer({.min = 1}, kSyntaxError), kScanCountMax);
+    } else if (in.option("MATCH", 1)) {
+      options.pattern = read_pattern(in);
+    } else if (scanned == ScanTarget::kKeys && in.option("TYPE", 1)) {
+      options.type = in.word();
+    } else if (in.flag("NOVALUES", options.only_names)) {
+      if (scanned != ScanTarget::kHash) in.fail("ERR NOVALUES option can only be used in HSCAN");
+    } else if (scanned != ScanTarget::kSortedSet || !in.flag("NOSCORES", options.only_names)) {
+      in.fail(kSyntaxError);
     }
   }
   return options;

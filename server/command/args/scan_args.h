@@ -6,6 +6,7 @@
 #include <span>
 #include <string_view>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/args/glob.h"
 #include "server/command/core/command.h"
 
@@ -24,14 +25,13 @@ struct ScanOptions {
   bool matches(std::string_view text) const;
 };
 
-// Compiles a MATCH pattern into `options`. If that fails, replies with the error and returns false.
-bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::string_view pattern);
+// Returns a value for ScanOptions::pattern.
+std::optional<Glob> read_pattern(ArgReader& in);
 
 // Parses a SCAN cursor. If it is invalid, replies with the error and returns nothing.
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text);
-// `words`: the arguments after the cursor.
-std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words,
-                                                 ScanTarget scanned);
+// Reads the arguments after the cursor.
+ScanOptions read_scan_options(ArgReader& in, ScanTarget scanned);
 
 // Replies with the cursor for the next call, and with the keys or elements that were found.
 void reply_scanned(DataContext& context, uint64_t next, std::span<const std::string_view> found);

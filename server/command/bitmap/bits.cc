@@ -10,14 +10,6 @@
 namespace raftkv::server::bitmap {
 namespace {
 
-constexpr char kNotABit[] = "ERR bit is not an integer or out of range";
-
-std::optional<uint64_t> offset_or_reply(DataContext& context) {
-  const std::optional<uint64_t> offset = parse_bit_offset(context.args[2]);
-  if (!offset) context.reply.error(kBadBitOffset);
-  return offset;
-}
-
 // The byte that contains the bit; 0 beyond the end of the string.
 uint8_t byte_containing_bit(const data::Entry* entry, uint64_t offset) {
   if (entry == nullptr) return 0;
@@ -32,11 +24,9 @@ uint8_t mask_of(uint64_t offset) {
 
 enum class IndexUnit : uint8_t { kByte, kBit };
 
-std::optional<IndexUnit> unit_or_reply(DataContext& context, std::string_view word) {
-  if (same_word(word, "BIT")) return IndexUnit::kBit;
-  if (same_word(word, "BYTE")) return IndexUnit::kByte;
-  context.reply.error(kSyntaxError);
-  return std::nullopt;
+IndexUnit read_index_unit(ArgReader& in) {
+  if (!in.more()) return IndexUnit::kByte;
+  return in.choice<IndexUnit>({{"BIT", IndexUnit::kBit}, {"BYTE", IndexUnit::kByte}});
 }
 
 // The bits that `start` and `end` of BITCOUNT and BITPOS select in a string of `size` bytes. An end
@@ -56,50 +46,42 @@ std::optional<BitRange> bit_range(int64_t start, int64_t end, IndexUnit unit, si
 }  // namespace
 
 void setbit(DataContext& context) {
-  const auto offset = offset_or_reply(context);
-  if (!offset) return;
-  const std::optional<int64_t> bit = parse_integer(context.args[3]);
-  if (!bit || (*bit != 0 && *bit != 1)) return context.reply.error(kNotABit);
+  ArgReader in(context.args, 2);
+  const uint64_t offset = read_bit_offset(in);
+  const int64_t bit = in.number({0, 1}, "ERR bit is not an integer or out of range");
+  if (in.failed()) return context.reply.error(in.error());
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!string_or_reply(context, entry)) return;
-  const uint8_t old = byte_containing_bit(entry, *offset);
-  const uint8_t mask = mask_of(*offset);
-  const char changed = static_cast<char>(*bit != 0 ? old | mask : old & ~mask);
-  const bool grows = entry == nullptr || data::string_length(*entry) <= *offset / 8;
+  const uint8_t old = byte_containing_bit(entry, offset);
+  const uint8_t mask = mask_of(offset);
+  const char changed = static_cast<char>(bit != 0 ? old | mask : old & ~mask);
+  const bool grows = entry == nullptr || data::string_length(*entry) <= offset / 8;
   if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   if (grows || static_cast<uint8_t>(changed) != old) {
     context.notify(EventClass::kString, "setbit", key);
   }
-  context.keyspace.write_range(key, *offset / 8, {&changed, 1});
+  context.keyspace.write_range(key, offset / 8, {&changed, 1});
   context.reply.integer((old & mask) != 0 ? 1 : 0);
 }
 
 void getbit(DataContext& context) {
-  const auto offset = offset_or_reply(context);
-  if (!offset) return;
+  ArgReader in(context.args, 2);
+  const uint64_t offset = read_bit_offset(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!string_or_reply(context, entry)) return;
-  context.reply.integer((byte_containing_bit(entry, *offset) & mask_of(*offset)) != 0 ? 1 : 0);
+  context.reply.integer((byte_containing_bit(entry, offset) & mask_of(offset)) != 0 ? 1 : 0);
 }
 
 void bitcount(DataContext& context) {
-  const Args args = context.args;
-  if (args.size() > 5) return context.reply.error(kSyntaxError);
-  int64_t start = 0;
-  int64_t end = -1;
-  IndexUnit unit = IndexUnit::kByte;
-  for (size_t i = 2; i < std::min<size_t>(args.size(), 4); ++i) {
-    const auto given = integer_or_reply(context, args[i]);
-    if (!given) return;
-    (i == 2 ? start : end) = *given;
-  }
-  if (args.size() == 5) {
-    const auto given = unit_or_reply(context, args[4]);
-    if (!given) return;
-    unit = *given;
-  }
-  const data::Entry* entry = lookup_read(context, args[1]);
+  ArgReader in(context.args, 2);
+  if (in.left() > 3) in.fail(kSyntaxError);
+  const int64_t start = in.more() ? in.integer() : 0;
+  const int64_t end = in.more() ? in.integer() : -1;
+  const IndexUnit unit = read_index_unit(in);
+  if (in.failed()) return context.reply.error(in.error());
+  const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!string_or_reply(context, entry)) return;
   if (entry == nullptr || (start < 0 && end < 0 && start > end)) return context.reply.integer(0);
   data::IntBuffer buffer;
@@ -109,43 +91,28 @@ void bitcount(DataContext& context) {
 }
 
 void bitpos(DataContext& context) {
-  const Args args = context.args;
-  const auto bit = integer_or_reply(context, args[2]);
-  if (!bit) return;
-  if (*bit != 0 && *bit != 1) return context.reply.error("ERR The bit argument must be 1 or 0.");
-  if (args.size() > 6) return context.reply.error(kSyntaxError);
-  int64_t start = 0;
-  int64_t end = -1;
-  IndexUnit unit = IndexUnit::kByte;
-  if (args.size() >= 4) {
-    const auto given = integer_or_reply(context, args[3]);
-    if (!given) return;
-    start = *given;
-  }
-  if (args.size() == 6) {
-    const auto given = unit_or_reply(context, args[5]);
-    if (!given) return;
-    unit = *given;
-  }
-  const bool end_given = args.size() >= 5;
-  if (end_given) {
-    const auto given = integer_or_reply(context, args[4]);
-    if (!given) return;
-    end = *given;
-  }
-  const data::Entry* entry = lookup_read(context, args[1]);
+  ArgReader in(context.args, 2);
+  const int64_t bit = in.integer({0, 1}, "ERR The bit argument must be 1 or 0.");
+  if (in.left() > 3) in.fail(kSyntaxError);
+  const int64_t start = in.more() ? in.integer() : 0;
+  const bool end_given = in.more();
+  const std::string_view end_text = end_given ? in.word() : "-1";
+  const IndexUnit unit = read_index_unit(in);  // Redis checks it before the end
+  const int64_t end = in.integer_of(end_text);
+  if (in.failed()) return context.reply.error(in.error());
+  const data::Entry* entry = lookup_read(context, context.args[1]);
   // An absent key counts as an endless string of clear bits.
-  if (entry == nullptr) return context.reply.integer(*bit == 1 ? -1 : 0);
+  if (entry == nullptr) return context.reply.integer(bit == 1 ? -1 : 0);
   if (!string_or_reply(context, entry)) return;
   data::IntBuffer buffer;
   const std::string_view bytes = data::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());
   if (!range) return context.reply.integer(-1);
-  if (const auto position = find_bit(bytes, *range, *bit == 1)) {
+  if (const auto position = find_bit(bytes, *range, bit == 1)) {
     return context.reply.integer(static_cast<int64_t>(*position));
   }
   // Without a given end, the string counts as if clear bits followed it.
-  const bool behind = *bit == 0 && !end_given;
+  const bool behind = bit == 0 && !end_given;
   context.reply.integer(behind ? static_cast<int64_t>(bytes.size()) * 8 : -1);
 }
 

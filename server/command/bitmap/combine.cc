@@ -31,15 +31,10 @@ bool treats_first_source_separately(Operation operation) {
   return operation >= Operation::kDiff;
 }
 
-constexpr const char* kOperationNames[] = {"AND", "OR",   "XOR",   "NOT",
-                                           "ONE", "DIFF", "DIFF1", "ANDOR"};
-
-std::optional<Operation> operation_named(std::string_view word) {
-  for (size_t i = 0; i < std::size(kOperationNames); ++i) {
-    if (same_word(word, kOperationNames[i])) return static_cast<Operation>(i);
-  }
-  return std::nullopt;
-}
+constexpr Keyword<Operation> kOperations[] = {
+    {"AND", Operation::kAnd},     {"OR", Operation::kOr},      {"XOR", Operation::kXor},
+    {"NOT", Operation::kNot},     {"ONE", Operation::kOne},    {"DIFF", Operation::kDiff},
+    {"DIFF1", Operation::kDiff1}, {"ANDOR", Operation::kAndOr}};
 
 struct Sources {
   // The source strings, longest first. Shared references, since the result may replace a source.
@@ -183,24 +178,24 @@ void store_result(data::Keyspace& keyspace, std::string_view key, Operation oper
 
 void bitop(DataContext& context) {
   const Args args = context.args;
-  const std::optional<Operation> operation = operation_named(args[1]);
-  if (!operation) return context.reply.error(kSyntaxError);
-  if (treats_first_source_separately(*operation) && args.size() == 4) {
-    return context.reply.error(
-        fmt::format("ERR BITOP {} must be called with at least two source keys.",
-                    kOperationNames[static_cast<size_t>(*operation)]));
+  ArgReader in(args, 1);
+  const Operation operation = in.choice(kOperations);
+  if (treats_first_source_separately(operation) && args.size() == 4) {
+    in.fail(fmt::format("ERR BITOP {} must be called with at least two source keys.",
+                        upper_word(args[1])));
   }
   if (operation == Operation::kNot && args.size() != 4) {
-    return context.reply.error("ERR BITOP NOT must be called with a single source key.");
+    in.fail("ERR BITOP NOT must be called with a single source key.");
   }
-  const auto sources = sources_or_reply(context, *operation);
+  if (in.failed()) return context.reply.error(in.error());
+  const auto sources = sources_or_reply(context, operation);
   if (!sources) return;
   if (sources->longest == 0) {
     erase_live(context, args[2]);
   } else {
     notify_value_set(context, EventClass::kString, "set", args[2]);
     context.keyspace.erase(args[2]);
-    store_result(context.keyspace, args[2], *operation, *sources);
+    store_result(context.keyspace, args[2], operation, *sources);
   }
   context.reply.integer(static_cast<int64_t>(sources->longest));
 }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <expected>
 #include <limits>
 #include <vector>
 
@@ -46,56 +45,35 @@ struct BitfieldOp {
 
 using BitfieldOps = std::vector<BitfieldOp>;
 
-std::optional<Field> parse_type(std::string_view text) {
-  if (!text.starts_with('i') && !text.starts_with('u')) return std::nullopt;
-  const bool is_signed = text[0] == 'i';
-  const std::optional<int64_t> bits = parse_integer(text.substr(1));
-  if (!bits || *bits < 1 || *bits > (is_signed ? 64 : 63)) return std::nullopt;
-  return Field{.bits = static_cast<unsigned>(*bits), .is_signed = is_signed};
+// Reads a type and an offset.
+Field read_field(ArgReader& in) {
+  const std::string_view type = in.word();
+  const bool is_signed = type.starts_with('i');
+  const bool has_prefix = is_signed || type.starts_with('u');
+  const int64_t bits = has_prefix ? parse_integer(type.substr(1)).value_or(0) : 0;
+  if (bits < 1 || bits > (is_signed ? 64 : 63)) in.fail(kBadType);
+  return {read_bit_offset(in, bits), static_cast<unsigned>(bits), is_signed};
 }
 
-std::optional<Overflow> parse_overflow(std::string_view word) {
-  if (same_word(word, "WRAP")) return Overflow::kWrap;
-  if (same_word(word, "SAT")) return Overflow::kSaturate;
-  if (same_word(word, "FAIL")) return Overflow::kFail;
-  return std::nullopt;
-}
-
-std::optional<BitfieldOp::Kind> parse_op_kind(std::string_view word, size_t words_left) {
-  if (words_left >= 2 && same_word(word, "GET")) return BitfieldOp::Kind::kGet;
-  if (words_left >= 3 && same_word(word, "SET")) return BitfieldOp::Kind::kSet;
-  if (words_left >= 3 && same_word(word, "INCRBY")) return BitfieldOp::Kind::kAdd;
-  return std::nullopt;
-}
-
-// Parses BITFIELD's GET, SET and INCRBY operations. Returns them, or the error message.
-std::expected<BitfieldOps, const char*> parse_bitfield_ops(Args words) {
+BitfieldOps read_bitfield_ops(ArgReader& in) {
+  using enum BitfieldOp::Kind;
+  constexpr Keyword<BitfieldOp::Kind> kWrites[] = {{"SET", kSet}, {"INCRBY", kAdd}};
+  constexpr Keyword<Overflow> kOverflowPolicies[] = {
+      {"WRAP", Overflow::kWrap}, {"SAT", Overflow::kSaturate}, {"FAIL", Overflow::kFail}};
   BitfieldOps steps;
   Overflow overflow = Overflow::kWrap;
-  while (!words.empty()) {
-    if (words.size() > 1 && same_word(words[0], "OVERFLOW")) {
-      const auto given = parse_overflow(words[1]);
-      if (!given) return std::unexpected("ERR Invalid OVERFLOW type specified");
-      overflow = *given;
-      words = words.subspan(2);
-      continue;
+  while (in.more()) {
+    if (in.option("OVERFLOW", 1)) {
+      overflow = in.choice(kOverflowPolicies, "ERR Invalid OVERFLOW type specified");
+    } else if (in.option("GET", 2)) {
+      steps.push_back({kGet, overflow, read_field(in)});
+    } else if (const auto kind = in.keyword(kWrites, 3)) {
+      const Field field = read_field(in);
+      if (field.last_bit() >= kBitsMax) in.fail(kBadBitOffset);
+      steps.push_back({*kind, overflow, field, in.integer()});
+    } else {
+      in.fail(kSyntaxError);
     }
-    const auto kind = parse_op_kind(words[0], words.size() - 1);
-    if (!kind) return std::unexpected(kSyntaxError);
-    std::optional<Field> field = parse_type(words[1]);
-    if (!field) return std::unexpected(kBadType);
-    const auto offset = parse_bit_offset(words[2], field->bits);
-    if (!offset) return std::unexpected(kBadBitOffset);
-    field->offset = *offset;
-    BitfieldOp step{.kind = *kind, .overflow = overflow, .field = *field};
-    if (step.kind != BitfieldOp::Kind::kGet) {
-      if (field->last_bit() >= kBitsMax) return std::unexpected(kBadBitOffset);
-      const auto number = parse_integer(words[3]);
-      if (!number) return std::unexpected(kNotAnInteger);
-      step.number = *number;
-    }
-    steps.push_back(step);
-    words = words.subspan(step.kind == BitfieldOp::Kind::kGet ? 3 : 4);
   }
   return steps;
 }
@@ -184,12 +162,11 @@ bool run_bitfield_op(DataContext& context, std::string_view key, const BitfieldO
 
 void run_bitfield_command(DataContext& context, bool may_write) {
   const std::string_view key = context.args[1];
-  const auto steps = parse_bitfield_ops(context.args.subspan(2));
-  if (!steps) return context.reply.error(steps.error());
-  const uint64_t bytes = bytes_needed(*steps);
-  if (bytes > 0 && !may_write) {
-    return context.reply.error("ERR BITFIELD_RO only supports the GET subcommand");
-  }
+  ArgReader in(context.args, 2);
+  const BitfieldOps steps = read_bitfield_ops(in);
+  const uint64_t bytes = bytes_needed(steps);
+  if (bytes > 0 && !may_write) in.fail("ERR BITFIELD_RO only supports the GET subcommand");
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = bytes > 0 ? lookup_write(context, key) : lookup_read(context, key);
   if (!string_or_reply(context, entry)) return;
   bool grows = false;
@@ -199,9 +176,9 @@ void run_bitfield_command(DataContext& context, bool may_write) {
     if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
     context.keyspace.write_range(key, grows ? bytes - 1 : 0, std::string_view("", grows ? 1 : 0));
   }
-  context.reply.array(steps->size());
+  context.reply.array(steps.size());
   bool changed = false;
-  for (const BitfieldOp& step : *steps)
+  for (const BitfieldOp& step : steps)
     changed = run_bitfield_op(context, key, step, grows) || changed;
   if (changed) context.notify(EventClass::kString, "setbit", key);
 }

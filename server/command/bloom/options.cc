@@ -12,35 +12,18 @@ namespace {
 using data::Bloom;
 
 constexpr double kErrorMax = 0.25;  // a higher rate is taken as this one
-constexpr int64_t kCapacityMax = int64_t{1} << 30;
-constexpr int64_t kExpansionMax = 32768;
+constexpr IntegerRange kCapacities = {1, int64_t{1} << 30};
+constexpr IntegerRange kExpansions = {0, 32768};
 
-// These set an option. False if the value is absent or out of range.
-bool set_error(Options& options, std::optional<double> error) {
-  options.error = std::min(error.value_or(0), kErrorMax);
-  return error > 0 && error < 1;
-}
-bool set_capacity(Options& options, std::optional<int64_t> capacity) {
-  options.capacity = capacity.value_or(0);
-  return capacity >= 1 && capacity <= kCapacityMax;
-}
-bool set_expansion(Options& options, std::optional<int64_t> expansion) {
-  options.expansion = expansion.value_or(0);
-  return expansion >= 0 && expansion <= kExpansionMax;
+double read_error_rate(ArgReader& in, std::string_view outside, std::string_view no_number) {
+  const double error = in.require(data::parse_score(in.word()), no_number);
+  if (error <= 0 || error >= 1) in.fail(outside);
+  return std::min(error, kErrorMax);
 }
 
 // RedisBloom tells the options of BF.INSERT apart by single letters, so clients may shorten them.
 bool has_letter(std::string_view word, size_t index, std::string_view letter) {
   return index < word.size() && same_word(word.substr(index, 1), letter);
-}
-
-// Returns the error, or null.
-const char* set_insert_option(Options& options, std::string_view word, std::string_view value) {
-  if (has_letter(word, 0, "C"))
-    return set_capacity(options, parse_integer(value)) ? nullptr : "Bad capacity";
-  if (has_letter(word, 1, "R"))
-    return set_error(options, data::parse_score(value)) ? nullptr : "Bad error rate";
-  return set_expansion(options, parse_integer(value)) ? nullptr : "Bad expansion";
 }
 
 // Nothing if the filter would have more than `bytes_max`. `error` must be between 0 and 1.
@@ -61,54 +44,46 @@ std::optional<Bloom::Filter> sized_filter(double capacity, double error, uint64_
 
 }  // namespace
 
-std::expected<Options, std::string> parse_reserve(Args args) {
-  if (args.size() > 7) return std::unexpected(wrong_number_of_arguments("bf.reserve"));
+Options read_reserve(ArgReader& in) {
+  if (in.left() > 5) in.fail(wrong_number_of_arguments("bf.reserve"));
   Options options;
-  const std::optional<double> error = data::parse_score(args[2]);
-  if (!error) return std::unexpected("ERR bad error rate");
-  if (!set_error(options, error))
-    return std::unexpected("ERR error rate must be in the range (0.000000, 1.000000)");
-  const std::optional<int64_t> capacity = parse_integer(args[3]);
-  if (!capacity) return std::unexpected("ERR bad capacity");
-  if (!set_capacity(options, capacity))
-    return std::unexpected("ERR capacity must be in the range [1, 1073741824]");
-
+  options.error = read_error_rate(in, "ERR error rate must be in the range (0.000000, 1.000000)",
+                                  "ERR bad error rate");
+  options.capacity = in.integer(kCapacities, "ERR capacity must be in the range [1, 1073741824]",
+                                "ERR bad capacity");
   // RedisBloom ignores all other words.
-  const auto find = [&args](std::string_view name) {
-    return std::find_if(args.begin() + 4, args.end(),
-                        [name](std::string_view word) { return same_word(word, name); });
-  };
-  options.scales = find("NONSCALING") == args.end();
-  auto word = find("EXPANSION");
-  if (word == args.end()) return options;
-  if (++word == args.end()) return std::unexpected("ERR no expansion");
-  const std::optional<int64_t> expansion = parse_integer(*word);
-  if (!expansion) return std::unexpected("ERR bad expansion");
-  if (expansion != 0 && !options.scales) return std::unexpected("Nonscaling filters cannot expand");
-  if (!set_expansion(options, expansion))
-    return std::unexpected("ERR expansion must be in the range [0, 32768]");
+  options.scales = !has_any_word(in.rest(), {"NONSCALING"});
+  while (in.more() && !same_word(in.peek(), "EXPANSION")) in.word();
+  if (!in.option("EXPANSION")) return options;
+  if (!in.more()) in.fail("ERR no expansion");
+  options.expansion = in.integer("ERR bad expansion");
+  if (options.expansion != 0 && !options.scales) in.fail("Nonscaling filters cannot expand");
+  if (options.expansion < kExpansions.min || options.expansion > kExpansions.max)
+    in.fail("ERR expansion must be in the range [0, 32768]");
   return options;
 }
 
-std::expected<Options, std::string> parse_insert(Args args, Args& items) {
+Options read_insert(ArgReader& in) {
   Options options;
-  for (size_t i = 2; i < args.size(); ++i) {
-    const std::string_view word = args[i];
+  while (in.more()) {
+    const std::string_view word = in.word();
+    if (has_letter(word, 0, "I")) break;
     if (has_letter(word, 0, "N")) {
       (has_letter(word, 2, "C") ? options.creates : options.scales) = false;
-    } else if (has_letter(word, 0, "I")) {
-      items = args.subspan(i + 1);
-      if (items.empty()) break;
-      return options;
     } else if (!has_letter(word, 0, "C") && !has_letter(word, 0, "E")) {
-      return std::unexpected("Unknown argument received");
-    } else if (++i == args.size()) {
+      in.fail("Unknown argument received");
+    } else if (!in.more()) {
       break;
-    } else if (const char* error = set_insert_option(options, word, args[i])) {
-      return std::unexpected(error);
+    } else if (has_letter(word, 0, "C")) {
+      options.capacity = in.number(kCapacities, "Bad capacity");
+    } else if (has_letter(word, 1, "R")) {
+      options.error = read_error_rate(in, "Bad error rate", "Bad error rate");
+    } else {
+      options.expansion = in.number(kExpansions, "Bad expansion");
     }
   }
-  return std::unexpected(wrong_number_of_arguments("bf.insert"));
+  if (!in.more()) in.fail(wrong_number_of_arguments("bf.insert"));
+  return options;
 }
 
 // The error rates of a chain that scales are 1/2, 1/4, ... of the given one, which is their sum.

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "server/command/core/key_spec.h"
+#include "server/command/args/arg_reader.h"
 #include "storage/data/type/bloom.h"
 
 namespace raftkv::server::bloom {
@@ -25,9 +25,9 @@ struct Options {
   bool creates = true;  // false: the key must exist
 };
 
-std::expected<Options, std::string> parse_reserve(Args args);
-// Sets `items` to the arguments after ITEMS.
-std::expected<Options, std::string> parse_insert(Args args, Args& items);
+// These begin after the key. read_insert() leaves the arguments after ITEMS.
+Options read_reserve(ArgReader& in);
+Options read_insert(ArgReader& in);
 
 // A chain with one empty filter.
 std::expected<data::Bloom::Header, std::string> first_header(const Options& options);

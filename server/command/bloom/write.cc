@@ -120,12 +120,13 @@ const char* load_bits(DataContext& context, const Bloom& bloom, int64_t iterator
 }  // namespace
 
 void reserve(DataContext& context) {
-  const auto options = parse_reserve(context.args);
-  if (!options) return context.reply.error(options.error());
+  ArgReader in(context.args, 2);
+  const Options options = read_reserve(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Bloom::kType)) return;
   if (entry != nullptr) return context.reply.error("ERR item exists");
-  if (!create_or_reply(context, *options)) return;
+  if (!create_or_reply(context, options)) return;
   context.notify(EventClass::kModule, "bf.reserve", context.args[1]);
   context.reply.ok();
 }
@@ -141,10 +142,10 @@ void madd(DataContext& context) {
 }
 
 void insert(DataContext& context) {
-  Args items;
-  const auto options = parse_insert(context.args, items);
-  if (!options) return context.reply.error(options.error());
-  add_several(context, *options, items);
+  ArgReader in(context.args, 2);
+  const Options options = read_insert(in);
+  if (in.failed()) return context.reply.error(in.error());
+  add_several(context, options, in.rest());
 }
 
 void loadchunk(DataContext& context) {

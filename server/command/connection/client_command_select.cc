@@ -1,8 +1,8 @@
 // CLIENT LIST, KILL and UNBLOCK: commands that choose among the connections of the node.
 
-#include <optional>
 #include <vector>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/client_filter.h"
 #include "server/command/core/local_text.h"
@@ -53,15 +53,13 @@ void client_kill(LocalContext& context) {
 }
 
 void client_unblock(LocalContext& context) {
-  const Args args = context.args;
-  if (args.size() > 4) return reply_too_many_arguments(context);
-  const bool with_error = args.size() == 4 && same_word(args[3], "error");
-  if (args.size() == 4 && !with_error && !same_word(args[3], "timeout")) {
-    return context.reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  }
-  const std::optional<int64_t> id = parse_integer(args[2]);
-  if (!id) return context.reply.error(kNotAnInteger);
-  const ClientState* client = context.host.clients.find(static_cast<uint64_t>(*id));
+  ArgReader in(context.args, 3);
+  if (in.left() > 1) return reply_too_many_arguments(context);
+  const bool with_error = !in.option("TIMEOUT") && in.option("ERROR");
+  in.expect_end("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  const int64_t id = in.integer_of(context.args[2]);
+  if (in.failed()) return context.reply.error(in.error());
+  const ClientState* client = context.host.clients.find(static_cast<uint64_t>(id));
   const bool done =
       client != nullptr && client->listener != nullptr && client->listener->unblock(with_error);
   context.reply.integer(done ? 1 : 0);

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/connection/access.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/core/local_text.h"
@@ -158,42 +159,28 @@ ParsedPredicate parse_filter_predicate(const FilterArg& call) {
 
 }  // namespace
 
-// Moves the client ids at the front of `words` to `ids`. Fails if there is none.
-std::expected<void, std::string> ClientFilter::consume_client_ids(Args& words, Purpose purpose,
-                                                                  Ids& ids) {
-  const char* const error = purpose == Purpose::kKill ? "ERR client-id should be greater than 0"
-                                                      : "ERR Invalid client ID";
-  if (!parse_integer(words[0])) return std::unexpected(error);
-  for (; !words.empty(); words = words.subspan(1)) {
-    const std::optional<int64_t> id = parse_integer(words[0]);
-    if (!id) break;
-    if (*id < 1 && purpose == Purpose::kKill) return std::unexpected(error);
-    ids.emplace(static_cast<uint64_t>(*id), ids.size());
-  }
-  return {};
-}
-
 std::expected<ClientFilter, std::string> ClientFilter::parse(const LocalContext& context,
                                                              Args words, Purpose purpose) {
+  const bool kills = purpose == Purpose::kKill;
   ClientFilter filter;
-  if (purpose == Purpose::kKill)
-    filter.predicates_["skipme"] = *by_skipme({context, "skipme", "yes"});
-  while (!words.empty()) {
-    if (words.size() == 1) return std::unexpected(kSyntaxError);
-    const std::string name = lower_word(words[0]);
-    words = words.subspan(1);
-    if (name == "id" || name == "not-id") {
-      const auto taken =
-          consume_client_ids(words, purpose, name == "id" ? filter.ids_ : filter.excluded_ids_);
-      if (!taken) return std::unexpected(taken.error());
-      continue;
+  if (kills) filter.predicates_["skipme"] = *by_skipme({context, "skipme", "yes"});
+  ArgReader in(words, 0);
+  while (in.more()) {
+    const std::string name = lower_word(in.word());
+    if (!in.more()) {
+      in.fail(kSyntaxError);
+    } else if (name == "id" || name == "not-id") {
+      Ids& ids = name == "id" ? filter.ids_ : filter.excluded_ids_;
+      do {
+        const int64_t id = kills ? in.number({.min = 1}, "ERR client-id should be greater than 0")
+                                 : in.integer("ERR Invalid client ID");
+        ids.emplace(static_cast<uint64_t>(id), ids.size());
+      } while (parse_integer(in.peek()));
+    } else {
+      filter.predicates_[name] = in.require(parse_filter_predicate({context, name, in.word()}));
     }
-    ParsedPredicate test = parse_filter_predicate({context, name, words[0]});
-    if (!test) return std::unexpected(test.error());
-    filter.predicates_[name] = std::move(*test);
-    words = words.subspan(1);
   }
-  return filter;
+  return in.result(std::move(filter));
 }
 
 std::vector<const ClientState*> ClientFilter::select(const ClientRegistry& clients) const {

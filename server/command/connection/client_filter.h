@@ -31,9 +31,6 @@ class ClientFilter {
  private:
   using Ids = std::unordered_map<uint64_t, size_t>;  // client id -> position in the ID filter
 
-  static std::expected<void, std::string> consume_client_ids(Args& words, Purpose purpose,
-                                                             Ids& ids);
-
   std::map<std::string, Test> predicates_;  // by the name of the filter
   Ids ids_;
   Ids excluded_ids_;

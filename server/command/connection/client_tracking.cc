@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <iterator>
-#include <optional>
 #include <set>
 #include <vector>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/connection/access.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/tracking.h"
@@ -22,47 +22,26 @@ struct ClientTrackingArgs {
   std::vector<std::string_view> prefixes;
 };
 
-// Parses the client id after REDIRECT into `call`. On failure, replies with an error and returns
-// false.
-bool parse_redirect_option(LocalContext& context, std::string_view text, ClientTrackingArgs& call) {
-  if (call.options.redirect != 0) {
-    context.reply.error("ERR A client can only redirect to a single other client");
-    return false;
-  }
-  const std::optional<int64_t> id = parse_integer(text);
-  if (!id) {
-    context.reply.error(kNotAnInteger);
-    return false;
-  }
-  call.options.redirect = static_cast<uint64_t>(*id);
-  const ClientState* receiver = context.host.clients.find(call.options.redirect);
+void read_redirect(ArgReader& in, const ClientRegistry& clients, ClientTrackingArgs& call) {
+  if (call.options.redirect != 0)
+    in.fail("ERR A client can only redirect to a single other client");
+  call.options.redirect = static_cast<uint64_t>(in.integer());
+  const ClientState* receiver = clients.find(call.options.redirect);
   call.redirect = receiver != nullptr ? receiver->listener : nullptr;
-  if (call.redirect != nullptr) return true;
-  context.reply.error("ERR The client ID you want redirect to does not exist");
-  return false;
+  if (call.redirect == nullptr) in.fail("ERR The client ID you want redirect to does not exist");
 }
 
-// Parses the options of CLIENT TRACKING. On failure, replies with an error and returns nothing.
-std::optional<ClientTrackingArgs> tracking_args_or_reply(LocalContext& context) {
-  const Args args = context.args;
+ClientTrackingArgs read_tracking_options(ArgReader& in, const ClientRegistry& clients) {
   ClientTrackingArgs call;
-  for (size_t i = 3; i < args.size(); ++i) {
-    const bool more = i + 1 < args.size();
-    if (same_word(args[i], "redirect") && more) {
-      if (!parse_redirect_option(context, args[++i], call)) return std::nullopt;
-    } else if (same_word(args[i], "bcast")) {
-      call.options.broadcast = true;
-    } else if (same_word(args[i], "optin")) {
-      call.options.opt_in = true;
-    } else if (same_word(args[i], "optout")) {
-      call.options.opt_out = true;
-    } else if (same_word(args[i], "noloop")) {
-      call.options.no_loop = true;
-    } else if (same_word(args[i], "prefix") && more) {
-      call.prefixes.push_back(args[++i]);
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+  TrackingOptions& options = call.options;
+  while (in.more()) {
+    if (in.option("REDIRECT", 1)) {
+      read_redirect(in, clients, call);
+    } else if (in.option("PREFIX", 1)) {
+      call.prefixes.push_back(in.word());
+    } else if (!in.flag("BCAST", options.broadcast) && !in.flag("OPTIN", options.opt_in) &&
+               !in.flag("OPTOUT", options.opt_out) && !in.flag("NOLOOP", options.no_loop)) {
+      in.fail(kSyntaxError);
     }
   }
   return call;
@@ -149,20 +128,21 @@ std::string validate_tracking(const ClientTrackingArgs& call, const Tracker* bef
 
 void client_tracking(LocalContext& context) {
   ClientState& client = context.client;
-  auto call = tracking_args_or_reply(context);
-  if (!call) return;
+  ArgReader in(context.args, 3);
+  ClientTrackingArgs call = read_tracking_options(in, context.host.clients);
+  if (in.failed()) return context.reply.error(in.error());
   if (same_word(context.args[2], "off")) {
     stop_tracking(context.host.services.tracking(), client);
     return context.reply.ok();
   }
   if (!same_word(context.args[2], "on")) return context.reply.error(kSyntaxError);
-  const std::string error = validate_tracking(*call, client.tracker);
+  const std::string error = validate_tracking(call, client.tracker);
   if (!error.empty()) return context.reply.error(error);
-  call->options.user = [&access = context.host.services.access(), &client] {
+  call.options.user = [&access = context.host.services.access(), &client] {
     return access.accounts()->find(client.login);
   };
-  client.tracker = context.host.services.tracking().start(
-      client.id, *client.listener, call->options, call->redirect, call->prefixes);
+  client.tracker = context.host.services.tracking().start(client.id, *client.listener, call.options,
+                                                          call.redirect, call.prefixes);
   context.reply.ok();
 }
 

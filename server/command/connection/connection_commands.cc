@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/connection_commands.h"
 #include "server/command/core/host.h"
@@ -69,20 +70,16 @@ struct HelloOptions {
   std::optional<std::string_view> name;
 };
 
-std::expected<HelloOptions, std::string> read_hello_options(Args args) {
+HelloOptions read_hello_options(ArgReader& in) {
   HelloOptions options;
-  for (size_t i = 2; i < args.size();) {
-    if (same_word(args[i], "AUTH") && i + 2 < args.size()) {
-      options.credentials = {args[i + 1], args[i + 2]};
-      i += 3;
-    } else if (same_word(args[i], "SETNAME") && i + 1 < args.size()) {
-      options.name = args[i + 1];
-      if (ClientState unused; !set_client_name(unused, *options.name)) {
-        return std::unexpected(kBadClientName);
-      }
-      i += 2;
+  while (in.more()) {
+    if (in.option("AUTH", 2)) {
+      options.credentials = {in.word(), in.word()};
+    } else if (in.option("SETNAME", 1)) {
+      options.name = in.word();
+      if (ClientState unused; !set_client_name(unused, *options.name)) in.fail(kBadClientName);
     } else {
-      return std::unexpected(fmt::format("ERR Syntax error in HELLO option '{}'", args[i]));
+      in.fail(fmt::format("ERR Syntax error in HELLO option '{}'", in.peek()));
     }
   }
   return options;
@@ -115,31 +112,29 @@ void hello_reply(LocalContext& context) {
 }
 
 void hello(LocalContext& context) {
-  const Args args = context.args;
+  ArgReader in(context.args, 1);
   resp::Protocol protocol = context.client.protocol;
-  if (args.size() >= 2) {
-    const std::optional<int64_t> version = parse_integer(args[1]);
-    if (!version) {
-      return context.reply.error("ERR Protocol version is not an integer or out of range");
-    }
-    if (*version < 2 || *version > 3) {
-      return context.reply.error("NOPROTO unsupported protocol version");
-    }
-    protocol = static_cast<resp::Protocol>(*version);
+  if (in.more()) {
+    protocol = static_cast<resp::Protocol>(
+        in.integer({2, 3}, "NOPROTO unsupported protocol version",
+                   "ERR Protocol version is not an integer or out of range"));
   }
-  const auto options = read_hello_options(args);
-  if (!options) return context.reply.error(options.error());
-  if (options->credentials && !log_in(context, *options->credentials)) return;
+  const HelloOptions options = read_hello_options(in);
+  if (in.failed()) return context.reply.error(in.error());
+  if (options.credentials && !log_in(context, *options.credentials)) return;
   if (!context.client.authenticated && !context.client.password_optional) {
     return context.reply.error(kHelloWithoutPassword);
   }
-  if (options->name) set_client_name(context.client, *options->name);
+  if (options.name) set_client_name(context.client, *options.name);
   context.client.protocol = protocol;
   hello_reply(context);
 }
 
 std::optional<acl::Credentials> credentials_of_hello(Args args) {
-  return read_hello_options(args).value_or(HelloOptions()).credentials;
+  ArgReader in(args, 1);
+  in.word();  // the protocol version
+  const HelloOptions options = read_hello_options(in);
+  return in.failed() ? std::nullopt : options.credentials;
 }
 
 void select(LocalContext& context) {

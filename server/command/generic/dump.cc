@@ -22,37 +22,16 @@ struct RestoreOptions {
   std::optional<int64_t> frequency;
 };
 
-// The argument of IDLETIME or FREQ, within its bounds. Nothing after an error reply.
-std::optional<int64_t> idletime_or_freq_or_reply(DataContext& context, std::string_view text,
-                                                 int64_t max, const char* error) {
-  const std::optional<int64_t> value = integer_or_reply(context, text);
-  if (!value || (*value >= 0 && *value <= max)) return value;
-  context.reply.error(error);
-  return std::nullopt;
-}
-
-// Empty after an error reply. Of IDLETIME and FREQ only one may be given.
-std::optional<RestoreOptions> options_or_reply(DataContext& context) {
-  const Args words = context.args;
+// Of IDLETIME and FREQ only one may be given.
+RestoreOptions read_restore_options(ArgReader& in) {
   RestoreOptions options;
-  for (size_t i = 4; i < words.size(); ++i) {
-    const bool more = i + 1 < words.size();
-    if (same_word(words[i], "REPLACE")) {
-      options.replace = true;
-    } else if (same_word(words[i], "ABSTTL")) {
-      options.absolute = true;
-    } else if (same_word(words[i], "IDLETIME") && more && !options.frequency) {
-      options.idle_seconds =
-          idletime_or_freq_or_reply(context, words[++i], std::numeric_limits<int64_t>::max(),
-                                    "ERR Invalid IDLETIME value, must be >= 0");
-      if (!options.idle_seconds) return std::nullopt;
-    } else if (same_word(words[i], "FREQ") && more && !options.idle_seconds) {
-      options.frequency = idletime_or_freq_or_reply(
-          context, words[++i], 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
-      if (!options.frequency) return std::nullopt;
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+  while (in.more()) {
+    if (!options.frequency && in.option("IDLETIME", 1)) {
+      options.idle_seconds = in.integer({.min = 0}, "ERR Invalid IDLETIME value, must be >= 0");
+    } else if (!options.idle_seconds && in.option("FREQ", 1)) {
+      options.frequency = in.integer({0, 255}, "ERR Invalid FREQ value, must be >= 0 and <= 255");
+    } else if (!in.flag("REPLACE", options.replace) && !in.flag("ABSTTL", options.absolute)) {
+      in.fail(kSyntaxError);
     }
   }
   return options;
@@ -96,27 +75,28 @@ void dump(DataContext& context) {
 // Validates the arguments in the same order as Redis, so that a bad call gets the same error.
 void restore(DataContext& context) {
   const std::string_view key = context.args[1];
-  const std::optional<RestoreOptions> options = options_or_reply(context);
-  if (!options) return;
-  if (!options->replace && lookup_write(context, key)) {
+  ArgReader in(context.args, 4);
+  const RestoreOptions options = read_restore_options(in);
+  if (in.failed()) return context.reply.error(in.error());
+  if (!options.replace && lookup_write(context, key)) {
     return context.reply.error("BUSYKEY Target key name already exists.");
   }
-  const std::optional<int64_t> ttl = integer_or_reply(context, context.args[2]);
-  if (!ttl) return;
-  if (*ttl < 0) return context.reply.error(kInvalidTtl);
+  const int64_t ttl = in.integer_of(context.args[2]);
+  if (ttl < 0) in.fail(kInvalidTtl);
+  if (in.failed()) return context.reply.error(in.error());
   auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
   if (!value) return context.reply.error(payload_error_text(value.error()));
-  const TimeMs from = options->absolute ? 0 : context.clock.now;
-  if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
+  const TimeMs from = options.absolute ? 0 : context.clock.now;
+  if (ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
   // If the expire time has passed already, the old value is removed, and the new one is not stored.
-  const TimeMs expiry = *ttl == 0           ? data::kNoExpiry
-                        : options->absolute ? context.from_unix(*ttl)
-                                            : from + *ttl;
+  const TimeMs expiry = ttl == 0           ? data::kNoExpiry
+                        : options.absolute ? context.from_unix(ttl)
+                                           : from + ttl;
   if (data::is_due(expiry, context.clock.due_until())) {
     erase_live(context, key);
   } else {
     context.keyspace.set_value(key, std::move(*value), expiry);
-    apply_idletime_or_freq(context, key, *options);
+    apply_idletime_or_freq(context, key, options);
     // Also with REPLACE, Redis sends "new", as if the key had been absent.
     context.notify(EventClass::kNew, "new", key);
     context.notify(EventClass::kGeneric, "restore", key);

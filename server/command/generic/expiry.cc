@@ -21,30 +21,17 @@ struct Condition {
   bool lt = false;
 };
 
-// Empty after an error reply.
-std::optional<Condition> condition_or_reply(DataContext& context) {
+Condition read_condition(ArgReader& in) {
   Condition condition;
-  for (const std::string_view word : context.args.subspan(3)) {
-    if (same_word(word, "NX")) {
-      condition.nx = true;
-    } else if (same_word(word, "XX")) {
-      condition.xx = true;
-    } else if (same_word(word, "GT")) {
-      condition.gt = true;
-    } else if (same_word(word, "LT")) {
-      condition.lt = true;
-    } else {
-      context.reply.error(std::string("ERR Unsupported option ").append(word));
-      return std::nullopt;
-    }
+  while (in.flag("NX", condition.nx) || in.flag("XX", condition.xx) ||
+         in.flag("GT", condition.gt) || in.flag("LT", condition.lt)) {
   }
+  if (in.more()) in.fail(std::string("ERR Unsupported option ").append(in.peek()));
   if (condition.nx && (condition.xx || condition.gt || condition.lt)) {
-    context.reply.error("ERR NX and XX, GT or LT options at the same time are not compatible");
-    return std::nullopt;
+    in.fail("ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (condition.gt && condition.lt) {
-    context.reply.error("ERR GT and LT options at the same time are not compatible");
-    return std::nullopt;
+    in.fail("ERR GT and LT options at the same time are not compatible");
   }
   return condition;
 }
@@ -78,16 +65,16 @@ enum class TimeOrigin : uint8_t { kNow, kUnixEpoch };
 void expire_with(DataContext& context, ExpiryUnit unit, TimeOrigin since,
                  std::string_view command) {
   const std::string_view key = context.args[1];
-  const std::optional<Condition> condition = condition_or_reply(context);
-  if (!condition) return;
-  const std::optional<int64_t> given = integer_or_reply(context, context.args[2]);
-  if (!given) return;
+  ArgReader in(context.args, 3);
+  const Condition condition = read_condition(in);
+  const int64_t given = in.integer_of(context.args[2]);
+  if (in.failed()) return context.reply.error(in.error());
   std::optional<TimeMs> expire_at =
-      expire_time_of(*given, unit, since == TimeOrigin::kNow ? context.clock.now : 0);
+      expire_time_of(given, unit, since == TimeOrigin::kNow ? context.clock.now : 0);
   if (!expire_at) return context.reply.error(invalid_expire_time(command));
   if (since == TimeOrigin::kUnixEpoch) expire_at = context.from_unix(*expire_at);
   const data::Entry* entry = lookup_write(context, key);
-  if (!entry || !expire_condition_holds(*condition, data::expiry_of(*entry), *expire_at)) {
+  if (!entry || !expire_condition_holds(condition, data::expiry_of(*entry), *expire_at)) {
     return context.reply.integer(0);
   }
   if (*expire_at <= context.clock.due_until()) {

@@ -17,32 +17,27 @@ size_t credential_arg_count(std::string_view option) {
 
 }  // namespace
 
-std::expected<MigrateCall, const char*> read_migrate(Args args) {
+std::expected<MigrateCall, std::string> read_migrate(Args args) {
   MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyIndex, 1)};
-  for (size_t i = kMigrateOptionsIndex; i < args.size(); ++i) {
-    const size_t credentials = credential_arg_count(args[i]);
-    if (same_word(args[i], "COPY")) {
-      call.copy = true;
-    } else if (same_word(args[i], "REPLACE")) {
-      call.replace = true;
-    } else if (credentials != 0 && i + credentials < args.size()) {
-      call.credentials = args.subspan(i + 1, credentials);
-      i += credentials;
-    } else if (!same_word(args[i], "KEYS")) {
-      return std::unexpected(kSyntaxError);
-    } else if (!args[kSingleKeyIndex].empty()) {
-      return std::unexpected(
+  ArgReader in(args, kMigrateOptionsIndex);
+  while (in.more()) {
+    if (const size_t credentials = credential_arg_count(in.peek())) {
+      in.word();
+      call.credentials = in.words(credentials);
+    } else if (in.option("KEYS")) {
+      call.keys = in.words(in.left());
+      if (args[kSingleKeyIndex].empty()) break;
+      in.fail(
           "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string");
-    } else {
-      call.keys = args.subspan(i + 1);
-      break;
+    } else if (!in.flag("COPY", call.copy) && !in.flag("REPLACE", call.replace)) {
+      in.fail(kSyntaxError);
     }
   }
-  const std::optional<int64_t> timeout_ms = parse_integer(args[5]);
-  if (!timeout_ms || !parse_integer(call.database)) return std::unexpected(kNotAnInteger);
-  call.timeout_ms = static_cast<uint64_t>(*timeout_ms > 0 ? *timeout_ms : kDefaultTimeoutMs);
+  const int64_t timeout_ms = in.integer_of(args[5]);
+  call.timeout_ms = static_cast<uint64_t>(timeout_ms > 0 ? timeout_ms : kDefaultTimeoutMs);
+  if (!parse_integer(call.database)) in.fail(kNotAnInteger);
   if (!parse_number(args[2], call.port)) call.port = 0;
-  return call;
+  return in.result(call);
 }
 
 size_t first_migrated_key(Args args) {

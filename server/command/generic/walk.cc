@@ -65,8 +65,10 @@ const data::Entry* random_visible_entry(DataContext& context) {
 }  // namespace
 
 void keys(DataContext& context) {
+  ArgReader in(context.args, 1);
   ScanOptions options;
-  if (!set_pattern_or_reply(context, options, context.args[1])) return;
+  options.pattern = read_pattern(in);
+  if (in.failed()) return context.reply.error(in.error());
   std::vector<std::string_view> found;
   context.keyspace.for_each([&](const data::Entry& entry) {
     if (passes_scan_filters(options, entry, context)) found.push_back(data::key_of(entry));
@@ -78,12 +80,13 @@ void keys(DataContext& context) {
 void scan(DataContext& context) {
   const std::optional<uint64_t> cursor = cursor_or_reply(context, context.args[1]);
   if (!cursor) return;
-  const auto options = scan_options_or_reply(context, context.args.subspan(2), ScanTarget::kKeys);
-  if (!options) return;
-  const size_t count = std::min<uint64_t>(options->count, context.keyspace.size() + 1);
+  ArgReader in(context.args, 2);
+  const ScanOptions options = read_scan_options(in, ScanTarget::kKeys);
+  if (in.failed()) return context.reply.error(in.error());
+  const size_t count = std::min<uint64_t>(options.count, context.keyspace.size() + 1);
   std::vector<std::string_view> found;
   const uint64_t next = context.keyspace.scan(*cursor, count, [&](const data::Entry& entry) {
-    if (passes_scan_filters(*options, entry, context)) found.push_back(data::key_of(entry));
+    if (passes_scan_filters(options, entry, context)) found.push_back(data::key_of(entry));
   });
   reply_scanned(context, next, found);
 }

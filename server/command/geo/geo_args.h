@@ -1,9 +1,7 @@
 // Arguments and replies that the geo commands share.
 #pragma once
 
-#include <expected>
 #include <optional>
-#include <string>
 #include <string_view>
 
 #include "server/command/args/args.h"
@@ -12,11 +10,10 @@
 
 namespace raftkv::server::geo {
 
-// Parses a longitude and a latitude in degrees. Returns the point, or the error message.
-std::expected<Point, std::string> parse_point(std::string_view longitude,
-                                              std::string_view latitude);
-// How many meters the unit has: M, KM, FT, MI.
-std::expected<double, std::string> parse_unit(std::string_view word);
+// Reads a longitude and a latitude in degrees.
+Point read_point(ArgReader& in);
+// Reads M, KM, FT or MI, and returns how many meters that is.
+double read_unit(ArgReader& in);
 
 std::optional<Point> point_of(const data::SortedSet& set, std::string_view member);
 

@@ -31,21 +31,17 @@ std::string hash_text(Point point) {
 
 }  // namespace
 
-std::expected<Point, std::string> parse_point(std::string_view longitude,
-                                              std::string_view latitude) {
-  const auto x = data::parse_score(longitude);
-  const auto y = data::parse_score(latitude);
-  if (!x || !y) return std::unexpected(kNotAFloat);
-  if (std::abs(*x) <= kLongitudeMax && std::abs(*y) <= kLatitudeMax) return Point{*x, *y};
-  return std::unexpected(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", *x, *y));
+Point read_point(ArgReader& in) {
+  const double x = in.require(data::parse_score(in.word()), kNotAFloat);
+  const double y = in.require(data::parse_score(in.word()), kNotAFloat);
+  if (std::abs(x) <= kLongitudeMax && std::abs(y) <= kLatitudeMax) return {x, y};
+  in.fail(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", x, y));
+  return {};
 }
 
-std::expected<double, std::string> parse_unit(std::string_view word) {
-  if (same_word(word, "M")) return 1;
-  if (same_word(word, "KM")) return 1000;
-  if (same_word(word, "FT")) return 0.3048;
-  if (same_word(word, "MI")) return 1609.34;
-  return std::unexpected("ERR unsupported unit provided. please use M, KM, FT, MI");
+double read_unit(ArgReader& in) {
+  return in.choice<double>({{"M", 1}, {"KM", 1000}, {"FT", 0.3048}, {"MI", 1609.34}},
+                           "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 std::optional<Point> point_of(const SortedSet& set, std::string_view member) {
@@ -72,33 +68,20 @@ void reply_distance(resp::ReplyWriter& reply, double distance) {
 // Like ZADD, with a point instead of each score.
 void geoadd(DataContext& context) {
   const Args args = context.args;
-  size_t first = 2;
+  ArgReader in(args, 2);
   bool only_new = false;
   bool only_existing = false;
-  for (; first < args.size(); ++first) {
-    if (same_word(args[first], "NX")) {
-      only_new = true;
-    } else if (same_word(args[first], "XX")) {
-      only_existing = true;
-    } else if (!same_word(args[first], "CH")) {
-      break;
-    }
+  while (in.flag("NX", only_new) || in.flag("XX", only_existing) || in.option("CH")) {
   }
-  const Args points = args.subspan(first);
-  if (points.size() % 3 != 0 || (only_new && only_existing)) {
-    return context.reply.error(kSyntaxError);
-  }
+  if (in.left() % 3 != 0 || (only_new && only_existing)) in.fail(kSyntaxError);
+  std::vector<std::string_view> words(args.begin(), args.end() - std::ssize(in.rest()));
   std::vector<std::string> scores;
-  for (size_t i = 0; i < points.size(); i += 3) {
-    const auto point = parse_point(points[i], points[i + 1]);
-    if (!point) return context.reply.error(point.error());
-    scores.push_back(std::to_string(score_of(*point)));
+  scores.reserve(in.left() / 3);  // `words` points into them
+  while (in.more()) {
+    words.emplace_back(scores.emplace_back(std::to_string(score_of(read_point(in)))));
+    words.push_back(in.word());
   }
-  std::vector<std::string_view> words(args.begin(), args.begin() + static_cast<ptrdiff_t>(first));
-  for (size_t i = 0; i < scores.size(); ++i) {
-    words.emplace_back(scores[i]);
-    words.push_back(points[3 * i + 2]);
-  }
+  if (in.failed()) return context.reply.error(in.error());
   context.args = words;
   sorted_set::zadd(context);
   context.args = args;
@@ -106,13 +89,10 @@ void geoadd(DataContext& context) {
 
 void geodist(DataContext& context) {
   const Args args = context.args;
-  double unit = 1;
-  if (args.size() > 5) return context.reply.error(kSyntaxError);
-  if (args.size() == 5) {
-    const auto given = parse_unit(args[4]);
-    if (!given) return context.reply.error(given.error());
-    unit = *given;
-  }
+  ArgReader in(args, 4);
+  if (in.left() > 1) in.fail(kSyntaxError);
+  const double unit = in.more() ? read_unit(in) : 1;
+  if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<SortedSet>(context, args[1]);
   if (!set) return;
   const auto from = point_of(*set, args[2]);

@@ -83,19 +83,20 @@ void store(DataContext& context, const std::vector<GeoMatch>& all, const Search&
 }
 
 void run_geo_search(DataContext& context, Form form, bool may_store) {
-  const std::string_view source = context.args[form == Form::kSearchStore ? 2 : 1];
-  const auto set = container_or_reply<SortedSet>(context, source);
+  const size_t source = form == Form::kSearchStore ? 2 : 1;
+  const auto set = container_or_reply<SortedSet>(context, context.args[source]);
   if (!set) return;
-  const auto search = parse_search(context.args, form, may_store, *set);
-  if (!search) return context.reply.error(search.error());
+  ArgReader in(context.args, source + 1);
+  const Search search = read_search(in, context.args, form, may_store, *set);
+  if (in.failed()) return context.reply.error(in.error());
   std::vector<GeoMatch> found;
-  if (set->size() > 0) found = find_members_in_area(*set, *search);
-  sort_and_limit_matches(found, *search);
-  if (search->destination) {
+  if (set->size() > 0) found = find_members_in_area(*set, search);
+  sort_and_limit_matches(found, search);
+  if (search.destination) {
     const bool search_store = form == Form::kSearchStore;
-    return store(context, found, *search, search_store ? "geosearchstore" : "georadiusstore");
+    return store(context, found, search, search_store ? "geosearchstore" : "georadiusstore");
   }
-  reply_found(context.reply, found, *search);
+  reply_found(context.reply, found, search);
 }
 
 }  // namespace

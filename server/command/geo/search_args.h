@@ -33,9 +33,8 @@ enum class Form : uint8_t {
   kMember,       // member radius unit, options
 };
 
-// Parses a GEOSEARCH or GEORADIUS call, or returns the error message. `set`: the sorted set of the
-// source key; empty if there is no such key.
-std::expected<Search, std::string> parse_search(Args args, Form form, bool may_store,
-                                                const data::SortedSet& set);
+// Reads the arguments after the source key. `set`: the sorted set of that key; empty if there is no
+// such key. `args`: the whole call.
+Search read_search(ArgReader& in, Args args, Form form, bool may_store, const data::SortedSet& set);
 
 }  // namespace raftkv::server::geo

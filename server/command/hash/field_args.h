@@ -29,9 +29,8 @@ const data::Entry* delete_fields_if_expired(DataContext& context, const data::En
 // the "new" event if the key is absent. False after a WRONGTYPE reply.
 bool prepare_field_write_or_reply(DataContext& context, Fields fields);
 
-// Parses "FIELDS numfields field..." right after the key, and returns the fields. Nothing after an
-// error reply.
-std::optional<Args> field_list_or_reply(DataContext& context);
+// Reads "FIELDS numfields field...", which must be all arguments, and returns the fields.
+Args read_field_list(ArgReader& in);
 
 // The unit of a time in an argument or reply, and whether it is a Unix time or relative to now.
 struct TimeForm {
@@ -51,11 +50,10 @@ struct TtlCall {
   Condition key_condition = Condition::kNone;  // HSETEX NX and XX, as in Valkey
 };
 
-// Parse the arguments of HEXPIRE and its relatives, HGETEX and HSETEX. Each returns nothing after
-// an error reply. `command` is the name to use in error messages.
-std::optional<TtlCall> hexpire_call_or_reply(DataContext& context, const char* command,
-                                             TimeForm form);
-std::optional<TtlCall> hgetex_call_or_reply(DataContext& context);
-std::optional<TtlCall> hsetex_call_or_reply(DataContext& context);
+// These read the arguments after the key: options and FIELDS, in any order. The errors are those of
+// Redis 8. `command` is the name to use in them.
+TtlCall read_hexpire(ArgReader& in, const DataContext& context, const char* command, TimeForm form);
+TtlCall read_hgetex(ArgReader& in, const DataContext& context);
+TtlCall read_hsetex(ArgReader& in, const DataContext& context);
 
 }  // namespace raftkv::server::hash

@@ -1,9 +1,9 @@
 // HSCAN and HRANDFIELD.
 
-#include <limits>
 #include <set>
 #include <vector>
 
+#include "server/command/args/number_args.h"
 #include "server/command/args/repeated_values.h"
 #include "server/command/args/scan_args.h"
 #include "server/command/hash/field_args.h"
@@ -13,33 +13,6 @@ namespace raftkv::server::hash {
 namespace {
 
 using data::Cursor;
-
-// The arguments after the key of HRANDFIELD.
-struct HrandfieldArgs {
-  int64_t count = 0;  // negative: that many fields, with repetition
-  bool with_values = false;
-};
-
-// Empty after an error reply.
-std::optional<HrandfieldArgs> hrandfield_args_or_reply(DataContext& context) {
-  constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
-  const Args args = context.args;
-  const std::optional<int64_t> count = integer_or_reply(context, args[2]);
-  if (!count) return std::nullopt;
-  if (*count == std::numeric_limits<int64_t>::min()) {
-    context.reply.error(out_of_range(-kMax, kMax));
-    return std::nullopt;
-  }
-  const bool with_values = args.size() == 4 && same_word(args[3], "WITHVALUES");
-  if (args.size() > 3 && !with_values) {
-    context.reply.error(kSyntaxError);
-    return std::nullopt;
-  }
-  const bool fits = !with_values || (*count >= -kMax / 2 && *count <= kMax / 2);
-  if (fits && *count >= -kRandomPicksWithRepeatsMax) return HrandfieldArgs{*count, with_values};
-  context.reply.error(kOutOfRange);
-  return std::nullopt;
-}
 
 void reply_field(resp::ReplyWriter& reply, const Cursor& at, bool with_value) {
   const data::Record field = at.record();
@@ -100,14 +73,14 @@ void hscan(DataContext& context) {
   const auto hash = hash_or_reply(context);
   if (!hash) return;
   // If the key does not exist, the options are not validated, as in Redis.
-  const Args words = hash->all().size() == 0 ? Args() : context.args.subspan(3);
-  const auto options = scan_options_or_reply(context, words, ScanTarget::kHash);
-  if (!options) return;
+  ArgReader in(context.args, hash->all().size() == 0 ? context.args.size() : 3);
+  const ScanOptions options = read_scan_options(in, ScanTarget::kHash);
+  if (in.failed()) return context.reply.error(in.error());
   std::vector<std::string_view> found;
-  const uint64_t next = hash->all().scan(*cursor, options->count, [&](const data::Record& field) {
-    if (!options->matches(field.key) || hash->hides(field.key)) return;
+  const uint64_t next = hash->all().scan(*cursor, options.count, [&](const data::Record& field) {
+    if (!options.matches(field.key) || hash->hides(field.key)) return;
     found.push_back(field.key);
-    if (!options->only_names) found.push_back(field.value);
+    if (!options.only_names) found.push_back(field.value);
   });
   reply_scanned(context, next, found);
 }
@@ -119,26 +92,30 @@ void hrandfield(DataContext& context) {
     if (hash->size() == 0) return context.reply.null();
     return context.reply.bulk(hash->all().at(FieldSampler(context, *hash, 1).random_rank()).key());
   }
-  const std::optional<HrandfieldArgs> draw = hrandfield_args_or_reply(context);
-  if (!draw) return;
+  ArgReader in(context.args, 2);
+  const int64_t wanted = read_signed_count(in);  // negative: that many fields, with repetition
+  const bool with_values = in.option("WITHVALUES");
+  in.expect_end();
+  if (wanted < -kRandomPicksWithRepeatsMax || (with_values && wanted > INT64_MAX / 2))
+    in.fail(kOutOfRange);
+  if (in.failed()) return context.reply.error(in.error());
   const auto hash = hash_or_reply(context);
   if (!hash) return;
   const auto size = hash->size();
-  const bool again = draw->count < 0 && size != 0;
-  const auto count = again
-                         ? static_cast<uint64_t>(-draw->count)
-                         : std::min(size, static_cast<uint64_t>(std::max<int64_t>(draw->count, 0)));
-  const bool flat = draw->with_values && context.reply.protocol() == resp::Protocol::kResp2;
+  const bool again = wanted < 0 && size != 0;
+  const auto count = again ? static_cast<uint64_t>(-wanted)
+                           : std::min(size, static_cast<uint64_t>(std::max<int64_t>(wanted, 0)));
+  const bool flat = with_values && context.reply.protocol() == resp::Protocol::kResp2;
   RepeatedValues draws(context);
   FieldSampler ranks(context, *hash, count);
   context.reply.array(flat ? 2 * count : count);
   if (again) {
     for (uint64_t i = 0; i < count && draws.within_limit(); ++i) {
-      reply_field(context.reply, hash->all().at(ranks.random_rank()), draw->with_values);
+      reply_field(context.reply, hash->all().at(ranks.random_rank()), with_values);
     }
   } else {
     for (const uint64_t rank : ranks.distinct_random_ranks()) {
-      reply_field(context.reply, hash->all().at(rank), draw->with_values);
+      reply_field(context.reply, hash->all().at(rank), with_values);
     }
   }
 }

@@ -72,34 +72,37 @@ bool is_reproducible_or_reply(DataContext& context, const data::Entry* entry, Ar
 void expire_fields(DataContext& context, const char* command, TimeForm form) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  const std::optional<TtlCall> call = hexpire_call_or_reply(context, command, form);
-  if (!call || !is_reproducible_or_reply(context, entry, call->fields)) return;
-  delete_fields_if_expired(context, entry, {call->fields});
+  ArgReader in(context.args, 2);
+  const TtlCall call = read_hexpire(in, context, command, form);
+  if (in.failed()) return context.reply.error(in.error());
+  if (!is_reproducible_or_reply(context, entry, call.fields)) return;
+  delete_fields_if_expired(context, entry, {call.fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   bool changed = false;
-  context.reply.array(call->fields.size());
-  for (const std::string_view field : call->fields) {
+  context.reply.array(call.fields.size());
+  for (const std::string_view field : call.fields) {
     if (!hash->find(field)) {
       context.reply.integer(kNoField);
-    } else if (call->condition != TtlCall::Condition::kNone &&
-               !ttl_allows(call->condition, hash->expiry(field), call->expire_at)) {
+    } else if (call.condition != TtlCall::Condition::kNone &&
+               !ttl_allows(call.condition, hash->expiry(field), call.expire_at)) {
       context.reply.integer(kConditionFails);
     } else {
-      context.reply.integer(set_field_expiry(context, *hash, field, call->expire_at));
+      context.reply.integer(set_field_expiry(context, *hash, field, call.expire_at));
       changed = true;
     }
   }
-  if (changed) notify_field_expiry(context, *hash, call->expire_at);
+  if (changed) notify_field_expiry(context, *hash, call.expire_at);
 }
 
 // Seconds are rounded up, as in Redis.
 void reply_field_ttls(DataContext& context, TimeForm form) {
   const auto hash = hash_or_reply(context);
   if (!hash) return;
-  const std::optional<Args> fields = field_list_or_reply(context);
-  if (!fields) return;
-  context.reply.array(fields->size());
-  for (const std::string_view field : *fields) {
+  ArgReader in(context.args, 2);
+  const Args fields = read_field_list(in);
+  if (in.failed()) return context.reply.error(in.error());
+  context.reply.array(fields.size());
+  for (const std::string_view field : fields) {
     const TimeMs expiry = hash->all().expiry(field);
     if (!hash->find(field)) {
       context.reply.integer(kNoField);
@@ -169,13 +172,15 @@ void hpexpiretime(DataContext& context) {
 void hpersist(DataContext& context) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  const std::optional<Args> fields = field_list_or_reply(context);
-  if (!fields || !is_reproducible_or_reply(context, entry, *fields)) return;
-  delete_fields_if_expired(context, entry, {*fields});
+  ArgReader in(context.args, 2);
+  const Args fields = read_field_list(in);
+  if (in.failed()) return context.reply.error(in.error());
+  if (!is_reproducible_or_reply(context, entry, fields)) return;
+  delete_fields_if_expired(context, entry, {fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   const uint64_t before = hash->size_with_expiry();
-  context.reply.array(fields->size());
-  for (const std::string_view field : *fields) {
+  context.reply.array(fields.size());
+  for (const std::string_view field : fields) {
     const int64_t otherwise = hash->find(field) ? kNoTtl : kNoField;
     context.reply.integer(hash->persist(field) ? kTtlChanged : otherwise);
   }
@@ -186,50 +191,52 @@ void hpersist(DataContext& context) {
 void hgetex(DataContext& context) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  const std::optional<TtlCall> call = hgetex_call_or_reply(context);
-  if (!call) return;
-  if (exceeds_repeated_value_limit(data::view_of<Hash>(entry), call->fields))
+  ArgReader in(context.args, 2);
+  const TtlCall call = read_hgetex(in, context);
+  if (in.failed()) return context.reply.error(in.error());
+  if (exceeds_repeated_value_limit(data::view_of<Hash>(entry), call.fields))
     return context.reply.error(RepeatedValues::kError);
-  delete_fields_if_expired(context, entry, {call->fields});
+  delete_fields_if_expired(context, entry, {call.fields});
   auto hash = context.keyspace.edit<Hash>(context.args[1]);
   bool expires = false;
   bool persists = false;
-  context.reply.array(call->fields.size());
-  for (const std::string_view field : call->fields) {
+  context.reply.array(call.fields.size());
+  for (const std::string_view field : call.fields) {
     const Cursor at = hash->find(field);
     if (!at) {
       context.reply.null();
       continue;
     }
     context.reply.bulk(at.value());
-    if (call->ttl == TtlCall::Ttl::kPersist) persists |= hash->persist(field);
-    if (call->ttl != TtlCall::Ttl::kExpireAt) continue;
-    set_field_expiry(context, *hash, field, call->expire_at);
+    if (call.ttl == TtlCall::Ttl::kPersist) persists |= hash->persist(field);
+    if (call.ttl != TtlCall::Ttl::kExpireAt) continue;
+    set_field_expiry(context, *hash, field, call.expire_at);
     expires = true;
   }
   if (persists) context.notify(EventClass::kHash, "hpersist", context.args[1]);
-  if (expires) notify_field_expiry(context, *hash, call->expire_at);
+  if (expires) notify_field_expiry(context, *hash, call.expire_at);
 }
 
 void hsetex(DataContext& context) {
   const std::string_view key = context.args[1];
-  const std::optional<TtlCall> call = hsetex_call_or_reply(context);
-  if (!call) return;
+  ArgReader in(context.args, 2);
+  const TtlCall call = read_hsetex(in, context);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  entry = delete_fields_if_expired(context, entry, {call->fields, 2});
-  if (!may_set_all(*call, entry)) return context.reply.integer(0);
+  entry = delete_fields_if_expired(context, entry, {call.fields, 2});
+  if (!may_set_all(call, entry)) return context.reply.integer(0);
   if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   auto hash = context.keyspace.edit<Hash>(key);
-  for (size_t i = 0; i < call->fields.size(); i += 2) {
-    const std::string_view field = call->fields[i];
-    hash->set(field, call->fields[i + 1]);
-    if (call->ttl == TtlCall::Ttl::kUnnamed) hash->persist(field);
-    if (call->ttl == TtlCall::Ttl::kExpireAt)
-      set_field_expiry(context, *hash, field, call->expire_at);
+  for (size_t i = 0; i < call.fields.size(); i += 2) {
+    const std::string_view field = call.fields[i];
+    hash->set(field, call.fields[i + 1]);
+    if (call.ttl == TtlCall::Ttl::kUnnamed) hash->persist(field);
+    if (call.ttl == TtlCall::Ttl::kExpireAt)
+      set_field_expiry(context, *hash, field, call.expire_at);
   }
   context.notify(EventClass::kHash, "hset", key);
-  if (call->ttl == TtlCall::Ttl::kExpireAt) notify_field_expiry(context, *hash, call->expire_at);
+  if (call.ttl == TtlCall::Ttl::kExpireAt) notify_field_expiry(context, *hash, call.expire_at);
   context.reply.integer(1);
 }
 

@@ -75,13 +75,14 @@ void hgetdel(DataContext& context) {
   const Args args = context.args;
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return;
-  const std::optional<Args> fields = field_list_or_reply(context);
-  if (!fields) return;
-  delete_fields_if_expired(context, entry, {*fields});
-  context.reply.array(fields->size());
+  ArgReader in(args, 2);
+  const Args fields = read_field_list(in);
+  if (in.failed()) return context.reply.error(in.error());
+  delete_fields_if_expired(context, entry, {fields});
+  context.reply.array(fields.size());
   auto hash = context.keyspace.edit<Hash>(args[1]);
   const uint64_t before = hash->size();
-  for (const std::string_view field : *fields) {
+  for (const std::string_view field : fields) {
     const Cursor at = hash->find(field);
     at ? context.reply.bulk(at.value()) : context.reply.null();
     hash->erase(field);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
@@ -23,15 +24,11 @@ std::string truncate_logged_argument(std::string_view word) {
 void slowlog_get(LocalContext& context) {
   if (context.args.size() > 3) return reply_too_many_arguments(context);
   const std::deque<SlowCommand>& all = context.host.services.command_timing().slow_log().all();
-  size_t count = 10;
-  if (context.args.size() == 3) {
-    const std::optional<int64_t> wanted = parse_integer(context.args[2]);
-    if (!wanted || *wanted < -1) {
-      return context.reply.error("ERR count should be greater than or equal to -1");
-    }
-    count = static_cast<size_t>(*wanted);  // -1: all
-  }
-  count = std::min(count, all.size());
+  ArgReader in(context.args, 2);
+  const int64_t wanted =
+      in.more() ? in.number({.min = -1}, "ERR count should be greater than or equal to -1") : 10;
+  if (in.failed()) return context.reply.error(in.error());
+  const size_t count = std::min(static_cast<size_t>(wanted), all.size());  // -1: all
   resp::ReplyWriter& reply = context.reply;
   reply.array(count);
   for (const SlowCommand& command : std::views::take(all, count)) {

@@ -88,13 +88,12 @@ bool apply_or_reply(DataContext& context, const Patch& patch, std::string_view e
   return true;
 }
 
-std::optional<Format> format_or_reply(DataContext& context, std::string_view name,
-                                      std::string_view text_name) {
-  if (name == text_name) return Format::kText;
+Format read_format(ArgReader& in, std::string_view text_name) {
+  const std::string_view name = in.word();  // unlike other options, only in upper case
   if (name == "EXPAND1") return Format::kExpandScalars;
   if (name == "EXPAND") return Format::kExpand;
-  context.reply.error("ERR wrong reply format");
-  return std::nullopt;
+  if (name != text_name) in.fail("ERR wrong reply format");
+  return Format::kText;
 }
 
 void reply_value(resp::ReplyWriter& reply, const Value& value, Format format) {

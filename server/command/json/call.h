@@ -56,8 +56,7 @@ enum class Format : uint8_t {
   kExpand,
 };
 // `text_name`: what this command calls kText.
-std::optional<Format> format_or_reply(DataContext& context, std::string_view name,
-                                      std::string_view text_name);
+Format read_format(ArgReader& in, std::string_view text_name);
 void reply_value(resp::ReplyWriter& reply, const Value& value, Format format);
 
 }  // namespace raftkv::server::json

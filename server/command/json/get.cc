@@ -28,32 +28,27 @@ struct GetCall {
   }
 };
 
-bool read_get_call(DataContext& context, GetCall& call) {
-  const Args args = context.args;
-  for (size_t i = 2; i < args.size(); ++i) {
-    std::string_view* const blanks = same_word(args[i], "indent")    ? &call.layout.indent
-                                     : same_word(args[i], "newline") ? &call.layout.newline
-                                     : same_word(args[i], "space")   ? &call.layout.space
-                                                                     : nullptr;
-    if (blanks != nullptr || same_word(args[i], "format")) {
-      if (++i == args.size()) return refuse(context, wrong_number_of_arguments("json.get"));
-      if (blanks != nullptr) {
-        *blanks = args[i];
-      } else if (context.reply.protocol() == resp::Protocol::kResp2) {
-        return refuse(context, "ERR FORMAT argument is not supported on RESP2");
-      } else if (const auto format = format_or_reply(context, args[i], "STRING")) {
-        call.format = *format;
-      } else {
-        return false;
-      }
-    } else if (!same_word(args[i], "noescape")) {  // an option of RedisJSON 1 without an effect
-      auto path = path_or_reply(context, i);
-      if (!path) return false;
-      call.paths.push_back({args[i], *std::move(path)});
+GetCall read_get_call(ArgReader& in, resp::Protocol protocol) {
+  GetCall call;
+  const Keyword<std::string_view*> layouts[] = {{"INDENT", &call.layout.indent},
+                                                {"NEWLINE", &call.layout.newline},
+                                                {"SPACE", &call.layout.space}};
+  while (in.more()) {
+    if (const auto blanks = in.keyword(layouts, 1)) {
+      **blanks = in.word();
+    } else if (in.option("FORMAT", 1)) {
+      if (protocol == resp::Protocol::kResp2)
+        in.fail("ERR FORMAT argument is not supported on RESP2");
+      call.format = read_format(in, "STRING");
+    } else if (in.keyword(layouts) || in.option("FORMAT")) {
+      in.fail(wrong_number_of_arguments("json.get"));
+    } else if (!in.option("NOESCAPE")) {  // an option of RedisJSON 1 without an effect
+      const std::string_view text = in.word();
+      call.paths.push_back({text, in.require(parse_path(text))});
     }
   }
   if (call.paths.empty()) call.paths.push_back({".", Path{.legacy = true, .segments = {}}});
-  return true;
+  return call;
 }
 
 // Adds the length of their text to `bytes`, because a path may select a large value many times.
@@ -135,8 +130,9 @@ void get_expanded(DataContext& context, const GetCall& call, const Json& documen
 }  // namespace
 
 void get(DataContext& context) {
-  GetCall call;
-  if (!read_get_call(context, call)) return;
+  ArgReader in(context.args, 2);
+  const GetCall call = read_get_call(in, context.reply.protocol());
+  if (in.failed()) return context.reply.error(in.error());
   const auto document = container_or_reply<Json>(context, context.args[1]);
   if (!document) return;
   if (!document->exists()) return context.reply.null();

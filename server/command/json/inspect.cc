@@ -112,13 +112,12 @@ void arrlen(DataContext& context) {
 }
 
 void arrindex(DataContext& context) {
-  const Args args = context.args;
-  if (args.size() > 6) return context.reply.error(wrong_number_of_arguments("json.arrindex"));
-  const auto start = args.size() > 4 ? integer_or_reply(context, args[4]) : 0;
-  if (!start) return;
-  const auto stop = args.size() > 5 ? integer_or_reply(context, args[5]) : 0;
-  if (!stop) return;
-  const auto wanted = value_or_reply(context, args[3]);
+  ArgReader in(context.args, 4);
+  if (in.left() > 2) in.fail(wrong_number_of_arguments("json.arrindex"));
+  const int64_t start = in.more() ? in.integer() : 0;
+  const int64_t stop = in.more() ? in.integer() : 0;
+  if (in.failed()) return context.reply.error(in.error());
+  const auto wanted = value_or_reply(context, context.args[3]);
   if (!wanted) return;
   inspect(context,
           {.kind = Kind::kArray,
@@ -127,7 +126,7 @@ void arrindex(DataContext& context) {
            .legacy_no_match = kNoSuchPath,
            .legacy_other_kind = "WRONGTYPE wrong type of path value - expected array"},
           [&](const Value& array) {
-            context.reply.integer(index_in(array, Value(wanted->text), *start, *stop));
+            context.reply.integer(index_in(array, Value(wanted->text), start, stop));
           });
 }
 

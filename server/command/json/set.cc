@@ -17,22 +17,19 @@ constexpr char kOnlyAtRoot[] = "ERR new objects must be created at the root";
 
 enum class SetIf : uint8_t { kAlways, kAbsent, kPresent };
 
-// Reads the options after the value. `condition`: null if NX and XX are not allowed.
-bool read_set_options(DataContext& context, SetIf* condition) {
-  const Args args = context.args;
-  for (size_t i = 4; i < args.size(); ++i) {
-    const bool nx = same_word(args[i], "nx");
-    if ((nx || same_word(args[i], "xx")) && condition != nullptr && *condition == SetIf::kAlways) {
-      *condition = nx ? SetIf::kAbsent : SetIf::kPresent;
-    } else if (same_word(args[i], "fpha")) {
-      return refuse(context, "ERR FPHA is not supported; without it, numbers keep their precision");
-    } else if (!same_word(args[i], "format") || ++i == args.size()) {
-      return refuse(context, kSyntaxError);
-    } else if (args[i] != "JSON" && args[i] != "STRING") {
-      return refuse(context, "ERR wrong format");
-    }
+// Reads the options after the value.
+SetIf read_set_options(ArgReader& in, bool may_have_condition) {
+  constexpr Keyword<SetIf> kSetConditions[] = {{"NX", SetIf::kAbsent}, {"XX", SetIf::kPresent}};
+  std::optional<SetIf> condition;
+  while (in.more()) {
+    if (may_have_condition && !condition && (condition = in.keyword(kSetConditions))) continue;
+    if (in.option("FPHA"))
+      in.fail("ERR FPHA is not supported; without it, numbers keep their precision");
+    if (!in.option("FORMAT")) in.fail(kSyntaxError);
+    const std::string_view format = in.word();
+    if (format != "JSON" && format != "STRING") in.fail("ERR wrong format");
   }
-  return true;
+  return condition.value_or(SetIf::kAlways);
 }
 
 void assign(DataContext& context, std::string_view key, const Parsed& value, bool is_new,
@@ -178,8 +175,9 @@ bool empties(const Patch& patch, const Value& root) {
 }  // namespace
 
 void set(DataContext& context) {
-  SetIf condition = SetIf::kAlways;
-  if (!read_set_options(context, &condition)) return;
+  ArgReader in(context.args, 4);
+  const SetIf condition = read_set_options(in, /*may_have_condition=*/true);
+  if (in.failed()) return context.reply.error(in.error());
   const auto document = writable_or_reply(context, context.args[1]);
   if (!document) return;
   const auto value = value_or_reply(context, context.args[3]);
@@ -220,7 +218,9 @@ void mset(DataContext& context) {
 }
 
 void merge(DataContext& context) {
-  if (!read_set_options(context, nullptr)) return;
+  ArgReader in(context.args, 4);
+  read_set_options(in, /*may_have_condition=*/false);
+  if (in.failed()) return context.reply.error(in.error());
   const auto document = writable_or_reply(context, context.args[1]);
   if (!document) return;
   const auto value = value_or_reply(context, context.args[3]);

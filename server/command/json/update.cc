@@ -203,42 +203,38 @@ void arrinsert(DataContext& context) {
 }
 
 void arrpop(DataContext& context) {
-  const Args args = context.args;
+  ArgReader in(context.args, 2);
   // Unlike in Redis, RESP2 has FORMAT, too: a replay does not know the protocol.
-  const bool has_format = args.size() > 3 && same_word(args[2], "format");
-  const auto format = has_format ? format_or_reply(context, args[3], "STRINGS") : Format::kText;
-  if (!format) return;
-  const size_t path_at = has_format ? 4 : 2;
-  const auto path = path_or_reply(context, path_at);
-  if (!path) return;
-  if (path->legacy && format != Format::kText)
-    return context.reply.error("ERR Legacy paths are supported only with FORMAT STRINGS");
-  const auto index = path_at + 1 < args.size() ? integer_or_reply(context, args[path_at + 1]) : -1;
-  if (!index) return;
+  const Format format = in.option("FORMAT", 1) ? read_format(in, "STRINGS") : Format::kText;
+  const Path path = in.require(parse_path(in.more() ? in.word() : "."));
+  if (path.legacy && format != Format::kText)
+    in.fail("ERR Legacy paths are supported only with FORMAT STRINGS");
+  const int64_t index = in.more() ? in.integer() : -1;
+  if (in.failed()) return context.reply.error(in.error());
   const auto plan = [&](const Node& array, Patch& patch, std::string& result) {
     const uint32_t size = array.value.size();
     if (size == 0) return true;
-    const uint32_t at = nearest_index(*index, size);
+    const uint32_t at = nearest_index(index, size);
     const Node element = array.child(*array.value.element(at), at);
     result = element.value.text();
     patch.erase(element);
     return true;
   };
-  reply_results(context, *path, update_or_reply(context, *path, array_update("json.arrpop"), plan),
-                *format);
+  reply_results(context, path, update_or_reply(context, path, array_update("json.arrpop"), plan),
+                format);
 }
 
 void arrtrim(DataContext& context) {
-  const auto start = integer_or_reply(context, context.args[3]);
-  if (!start) return;
-  const auto stop = integer_or_reply(context, context.args[4]);
-  if (!stop) return;
+  ArgReader in(context.args, 3);
+  const int64_t start = in.integer();
+  const int64_t stop = in.integer();
+  if (in.failed()) return context.reply.error(in.error());
   const auto path = path_or_reply(context, 2);
   if (!path) return;
   const auto plan = [&](const Node& array, Patch& patch, std::string& result) {
     const uint32_t size = array.value.size();
-    const uint32_t begin = size == 0 || *start >= size ? size : nearest_index(*start, size);
-    const uint32_t end = size == 0 ? 0 : nearest_index(*stop, size) + 1;
+    const uint32_t begin = size == 0 || start >= size ? size : nearest_index(start, size);
+    const uint32_t end = size == 0 ? 0 : nearest_index(stop, size) + 1;
     begin < end ? patch.trim(array, begin, end) : patch.replace(array, "[]");
     result = std::to_string(begin < end ? end - begin : 0);
     return true;

@@ -16,13 +16,7 @@ using data::Cursor;
 using data::List;
 using data::ListEnd;
 
-// LEFT or RIGHT. Empty after an error reply.
-std::optional<ListEnd> list_end_or_reply(DataContext& context, std::string_view word) {
-  if (same_word(word, "LEFT")) return ListEnd::kHead;
-  if (same_word(word, "RIGHT")) return ListEnd::kTail;
-  context.reply.error(kSyntaxError);
-  return std::nullopt;
-}
+constexpr Keyword<ListEnd> kListEnds[] = {{"LEFT", ListEnd::kHead}, {"RIGHT", ListEnd::kTail}};
 
 // Removes up to `count` elements, beginning at this end, and replies with an array of them.
 void pop_some(DataContext& context, std::string_view key, ListEnd end, uint64_t count) {
@@ -54,16 +48,14 @@ void pop_one(DataContext& context, std::string_view key, ListEnd end) {
 
 void pop(DataContext& context, ListEnd end, const char* command) {
   const Args args = context.args;
-  if (args.size() > 3) return context.reply.error(wrong_number_of_arguments(command));
-  std::optional<int64_t> count;
-  if (args.size() == 3) {
-    count = number_or_reply(context, args[2], 0, kNotPositive);
-    if (!count) return;
-  }
+  ArgReader in(args, 2);
+  if (in.left() > 1) in.fail(wrong_number_of_arguments(command));
+  const std::optional<uint64_t> count = read_pop_count(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (entry == nullptr) return count ? context.reply.null_array() : context.reply.null();
   if (!type_or_reply(context, entry, List::kType)) return;
-  if (count) return pop_some(context, args[1], end, static_cast<uint64_t>(*count));
+  if (count) return pop_some(context, args[1], end, *count);
   pop_one(context, args[1], end);
 }
 
@@ -105,10 +97,11 @@ void rpop(DataContext& context) {
 }
 
 void lmove(DataContext& context) {
-  const auto from = list_end_or_reply(context, context.args[3]);
-  if (!from) return;
-  const auto to = list_end_or_reply(context, context.args[4]);
-  if (to) move(context, *from, *to);
+  ArgReader in(context.args, 3);
+  const ListEnd from = in.choice(kListEnds);
+  const ListEnd to = in.choice(kListEnds);
+  if (in.failed()) return context.reply.error(in.error());
+  move(context, from, to);
 }
 
 void rpoplpush(DataContext& context) {
@@ -117,17 +110,18 @@ void rpoplpush(DataContext& context) {
 
 namespace {
 
-// Implements LMPOP and BLMPOP. `words`: the arguments from numkeys on.
-void multi_pop(DataContext& context, Args words) {
-  const auto call = multi_pop_or_reply(context, words, "LEFT", "RIGHT");
-  if (!call) return;
-  for (const std::string_view key : call->keys) {
+// Implements LMPOP and BLMPOP. `numkeys`: the index of that argument.
+void multi_pop(DataContext& context, size_t numkeys) {
+  ArgReader in(context.args, numkeys);
+  const MultiPop call = read_multi_pop(in, "LEFT", "RIGHT");
+  if (in.failed()) return context.reply.error(in.error());
+  for (const std::string_view key : call.keys) {
     const data::Entry* entry = lookup_write(context, key);
     if (entry == nullptr) continue;
     if (!type_or_reply(context, entry, List::kType)) return;
     context.reply.array(2);
     context.reply.bulk(key);
-    return pop_some(context, key, call->from_first ? ListEnd::kHead : ListEnd::kTail, call->count);
+    return pop_some(context, key, call.from_first ? ListEnd::kHead : ListEnd::kTail, call.count);
   }
   context.reply.null_array();
 }
@@ -150,7 +144,7 @@ void pop_from_first_nonempty(DataContext& context, ListEnd end) {
 }  // namespace
 
 void lmpop(DataContext& context) {
-  multi_pop(context, context.args.subspan(1));
+  multi_pop(context, 1);
 }
 
 // --- blocking commands: these handlers do not wait -----------------------------------------------
@@ -163,14 +157,16 @@ void brpop(DataContext& context) {
 }
 
 void blmpop(DataContext& context) {
-  if (timeout_or_reply(context, context.args[1])) multi_pop(context, context.args.subspan(2));
+  if (timeout_or_reply(context, context.args[1])) multi_pop(context, 2);
 }
 
 void blmove(DataContext& context) {
-  const auto from = list_end_or_reply(context, context.args[3]);
-  if (!from) return;
-  const auto to = list_end_or_reply(context, context.args[4]);
-  if (to && timeout_or_reply(context, context.args[5])) move(context, *from, *to);
+  ArgReader in(context.args, 3);
+  const ListEnd from = in.choice(kListEnds);
+  const ListEnd to = in.choice(kListEnds);
+  in.require(parse_timeout(in.word()));
+  if (in.failed()) return context.reply.error(in.error());
+  move(context, from, to);
 }
 
 void brpoplpush(DataContext& context) {

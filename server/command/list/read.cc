@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <limits>
 #include <vector>
 
 #include "server/command/args/container_args.h"
@@ -25,43 +24,24 @@ struct LposOptions {
   uint64_t max_compared = 0;      // elements to compare, 0: all
 };
 
-std::optional<LposOptions> lpos_options_or_reply(DataContext& context) {
+LposOptions read_lpos_options(ArgReader& in) {
   LposOptions search;
-  const Args words = context.args.subspan(3);
-  for (size_t i = 0; i < words.size(); i += 2) {
-    if (i + 1 == words.size()) {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
-    }
-    const std::string_view value = words[i + 1];
-    if (same_word(words[i], "RANK")) {
-      const auto rank = integer_or_reply(context, value);
-      if (!rank) return std::nullopt;
-      if (*rank == std::numeric_limits<int64_t>::min()) {
-        context.reply.error(
-            "ERR value is out of range, value must between -9223372036854775807 and "
-            "9223372036854775807");
-        return std::nullopt;
-      }
-      if (*rank == 0) {
-        context.reply.error(
+  while (in.more()) {
+    if (in.option("RANK", 1)) {
+      const int64_t rank = read_signed_count(in);
+      if (rank == 0) {
+        in.fail(
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
             "use negative to start from the end of the list");
-        return std::nullopt;
       }
-      search.from = *rank < 0 ? ListEnd::kTail : ListEnd::kHead;
-      search.rank = static_cast<uint64_t>(std::abs(*rank));
-    } else if (same_word(words[i], "COUNT")) {
-      const auto count = number_or_reply(context, value, 0, "ERR COUNT can't be negative");
-      if (!count) return std::nullopt;
-      search.count = static_cast<uint64_t>(*count);
-    } else if (same_word(words[i], "MAXLEN")) {
-      const auto length = number_or_reply(context, value, 0, "ERR MAXLEN can't be negative");
-      if (!length) return std::nullopt;
-      search.max_compared = static_cast<uint64_t>(*length);
+      search.from = rank < 0 ? ListEnd::kTail : ListEnd::kHead;
+      search.rank = static_cast<uint64_t>(std::abs(rank));
+    } else if (in.option("COUNT", 1)) {
+      search.count = in.number({.min = 0}, "ERR COUNT can't be negative");
+    } else if (in.option("MAXLEN", 1)) {
+      search.max_compared = in.number({.min = 0}, "ERR MAXLEN can't be negative");
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      in.fail(kSyntaxError);
     }
   }
   return search;
@@ -108,13 +88,13 @@ void lindex(DataContext& context) {
 }
 
 void lrange(DataContext& context) {
-  const auto start = integer_or_reply(context, context.args[2]);
-  if (!start) return;
-  const auto stop = integer_or_reply(context, context.args[3]);
-  if (!stop) return;
+  ArgReader in(context.args, 2);
+  const int64_t start = in.integer();
+  const int64_t stop = in.integer();
+  if (in.failed()) return context.reply.error(in.error());
   const auto list = container_or_reply<List>(context, context.args[1]);
   if (!list) return;
-  const IndexRange range = index_range(*start, *stop, list->size());
+  const IndexRange range = index_range(start, stop, list->size());
   context.reply.array(range.count);
   if (range.count == 0) return;
   Cursor at = list->at(range.first);
@@ -122,12 +102,13 @@ void lrange(DataContext& context) {
 }
 
 void lpos(DataContext& context) {
-  const auto search = lpos_options_or_reply(context);
-  if (!search) return;
+  ArgReader in(context.args, 3);
+  const LposOptions search = read_lpos_options(in);
+  if (in.failed()) return context.reply.error(in.error());
   const auto list = container_or_reply<List>(context, context.args[1]);
   if (!list) return;
-  const std::vector<uint64_t> indexes = find_lpos_matches(*list, context.args[2], *search);
-  if (search->count) {
+  const std::vector<uint64_t> indexes = find_lpos_matches(*list, context.args[2], search);
+  if (search.count) {
     context.reply.array(indexes.size());
     for (const uint64_t position : indexes) context.reply.integer(static_cast<int64_t>(position));
   } else if (indexes.empty()) {

@@ -96,14 +96,14 @@ void lset(DataContext& context) {
 
 void lrem(DataContext& context) {
   const Args args = context.args;
-  const auto count = integer_or_reply(context, args[2]);
-  if (!count) return;
-  if (*count < -INT64_MAX) return context.reply.error(out_of_range(-INT64_MAX, INT64_MAX));
+  ArgReader in(args, 2);
+  const int64_t count = read_signed_count(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, List::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   auto list = context.keyspace.edit<List>(args[1]);
-  const std::vector<uint64_t> indexes = matching_indexes(*list, args[3], *count);
+  const std::vector<uint64_t> indexes = matching_indexes(*list, args[3], count);
   for (const uint64_t position : indexes) list->erase(list->at(position));
   if (!indexes.empty()) notify_removal(context, EventClass::kList, "lrem", args[1], list->size());
   context.reply.integer(static_cast<int64_t>(indexes.size()));
@@ -111,16 +111,16 @@ void lrem(DataContext& context) {
 
 void ltrim(DataContext& context) {
   const Args args = context.args;
-  const auto start = integer_or_reply(context, args[2]);
-  if (!start) return;
-  const auto stop = integer_or_reply(context, args[3]);
-  if (!stop) return;
+  ArgReader in(args, 2);
+  const int64_t start = in.integer();
+  const int64_t stop = in.integer();
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, List::kType)) return;
   if (entry == nullptr) return context.reply.ok();
   auto list = context.keyspace.edit<List>(args[1]);
   const uint64_t size = list->size();
-  const IndexRange kept = index_range(*start, *stop, size);
+  const IndexRange kept = index_range(start, stop, size);
   const uint64_t end = kept.first + kept.count;
   if (end < size) list->erase(end, size - end);
   if (kept.first > 0) list->erase(0, kept.first);

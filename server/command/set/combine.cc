@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "server/command/args/container_args.h"
-#include "server/command/args/number_args.h"
 #include "server/command/set/handlers.h"
 #include "storage/data/type/set.h"
 
@@ -146,23 +145,13 @@ void sunionstore(DataContext& context) {
 }
 
 void sintercard(DataContext& context) {
-  const Args args = context.args;
-  const auto keys = number_or_reply(context, args[1], 1, "ERR numkeys should be greater than 0");
-  if (!keys) return;
-  if (static_cast<uint64_t>(*keys) > args.size() - 2) {
-    return context.reply.error("ERR Number of keys can't be greater than number of args");
-  }
-  const Args names = args.subspan(2, static_cast<size_t>(*keys));
-  const Args options = args.subspan(2 + names.size());
+  ArgReader in(context.args, 1);
+  const int64_t keys = in.number({.min = 1}, "ERR numkeys should be greater than 0");
+  const Args names = in.words(keys, "ERR Number of keys can't be greater than number of args");
   uint64_t limit = 0;
-  for (size_t i = 0; i < options.size(); i += 2) {
-    if (i + 1 == options.size() || !same_word(options[i], "LIMIT")) {
-      return context.reply.error(kSyntaxError);
-    }
-    const auto most = number_or_reply(context, options[i + 1], 0, "ERR LIMIT can't be negative");
-    if (!most) return;
-    limit = static_cast<uint64_t>(*most);
-  }
+  while (in.option("LIMIT", 1)) limit = in.number({.min = 0}, "ERR LIMIT can't be negative");
+  in.expect_end();
+  if (in.failed()) return context.reply.error(in.error());
   const auto sets = sets_or_reply(context, names);
   if (!sets) return;
   const size_t common = common_members(*sets, limit == 0 ? kNoMemberLimit : limit).size();

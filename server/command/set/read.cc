@@ -1,10 +1,10 @@
 // Commands that return or find members.
 
 #include <algorithm>
-#include <limits>
 #include <vector>
 
 #include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/args/repeated_values.h"
 #include "server/command/args/scan_args.h"
 #include "server/command/set/handlers.h"
@@ -50,23 +50,22 @@ void srandmember(DataContext& context) {
     return context.reply.bulk(set->at(random_below(context, set->size())).key());
   }
   // A positive count asks for distinct members; a negative one for -count members, with repetition.
-  const auto count = integer_or_reply(context, args[2]);
-  if (!count) return;
-  constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
-  if (*count < -kMax) return context.reply.error(out_of_range(-kMax, kMax));
-  if (*count < -kRandomPicksWithRepeatsMax) return context.reply.error(kOutOfRange);
+  ArgReader in(args, 2);
+  const int64_t count = read_signed_count(in);
+  if (count < -kRandomPicksWithRepeatsMax) in.fail(kOutOfRange);
+  if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<Set>(context, args[1]);
   if (!set) return;
   const uint64_t size = set->size();
-  if (*count < 0 && size != 0) {
+  if (count < 0 && size != 0) {
     RepeatedValues draws(context);
-    context.reply.array(static_cast<uint64_t>(-*count));
-    for (int64_t i = *count; i < 0 && draws.within_limit(); ++i) {
+    context.reply.array(static_cast<uint64_t>(-count));
+    for (int64_t i = count; i < 0 && draws.within_limit(); ++i) {
       context.reply.bulk(set->at(random_below(context, size)).key());
     }
     return;
   }
-  const auto wanted = static_cast<uint64_t>(std::max<int64_t>(*count, 0));
+  const auto wanted = static_cast<uint64_t>(std::max<int64_t>(count, 0));
   const std::vector<uint64_t> ranks = distinct_random_below(context, size, wanted);
   context.reply.array(ranks.size());
   for (const uint64_t rank : ranks) context.reply.bulk(set->at(rank).key());
@@ -78,12 +77,12 @@ void sscan(DataContext& context) {
   const auto set = container_or_reply<Set>(context, context.args[1]);
   if (!set) return;
   // If the key does not exist, the options are not validated, as in Redis.
-  const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
-  const auto options = scan_options_or_reply(context, words, ScanTarget::kSet);
-  if (!options) return;
+  ArgReader in(context.args, set->size() == 0 ? context.args.size() : 3);
+  const ScanOptions options = read_scan_options(in, ScanTarget::kSet);
+  if (in.failed()) return context.reply.error(in.error());
   std::vector<std::string_view> found;
-  const uint64_t next = set->scan(*cursor, options->count, [&](const data::Record& member) {
-    if (options->matches(member.key)) found.push_back(member.key);
+  const uint64_t next = set->scan(*cursor, options.count, [&](const data::Record& member) {
+    if (options.matches(member.key)) found.push_back(member.key);
   });
   reply_scanned(context, next, found);
 }

@@ -75,16 +75,13 @@ void smove(DataContext& context) {
 
 void spop(DataContext& context) {
   const Args args = context.args;
-  if (args.size() > 3) return context.reply.error(kSyntaxError);
-  std::optional<int64_t> count;
-  if (args.size() == 3) {
-    count = number_or_reply(context, args[2], 0, kNotPositive);
-    if (!count) return;
-  }
+  ArgReader in(args, 2);
+  const std::optional<uint64_t> count = read_pop_count(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, Set::kType)) return;
   if (entry == nullptr) return count ? context.reply.set(0) : context.reply.null();
-  if (count) return pop_some(context, static_cast<uint64_t>(*count));
+  if (count) return pop_some(context, *count);
   auto set = context.keyspace.edit<Set>(args[1]);
   const data::Cursor at = set->at(random_below(context, set->size()));
   context.reply.bulk(at.key());

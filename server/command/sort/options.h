@@ -2,12 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <limits>
 #include <optional>
 #include <string_view>
 #include <vector>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server::sort {
@@ -23,7 +23,7 @@ struct Options {
   std::optional<std::string_view> destination;
 };
 
-// Reads the arguments after the key. Returns the options, or the error.
-std::expected<Options, const char*> parse_options(Args words, bool may_store);
+// Reads the arguments after the key.
+Options read_options(ArgReader& in, bool may_store);
 
 }  // namespace raftkv::server::sort

@@ -288,11 +288,12 @@ Options effective_options(Options options, const data::Entry* entry) {
 }
 
 void run(DataContext& context, bool may_store) {
-  const auto given = parse_options(context.args.subspan(2), may_store);
-  if (!given) return context.reply.error(given.error());
+  ArgReader in(context.args, 2);
+  const Options given = read_options(in, may_store);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!can_be_sorted(entry)) return context.reply.error(kWrongType);
-  const Options options = effective_options(*given, entry);
+  const Options options = effective_options(given, entry);
   Sorter sorter(context.keyspace, context.clock, options);
   const auto elements = sorter.sorted(entry);
   if (!elements) return context.reply.error(elements.error());

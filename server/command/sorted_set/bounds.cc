@@ -77,22 +77,15 @@ IndexRange Range::in(const SortedSet& set) const {
   return first < end ? IndexRange{first, end - first} : IndexRange{};
 }
 
-std::optional<Range> range_or_reply(DataContext& context, RangeBy by, std::string_view low,
-                                    std::string_view high) {
-  if (by == RangeBy::kRank) {
-    const auto start = integer_or_reply(context, low);
-    if (!start) return std::nullopt;
-    const auto stop = integer_or_reply(context, high);
-    if (!stop) return std::nullopt;
-    return Range{.by = by, .start = *start, .stop = *stop};
-  }
-  const bool by_score = by == RangeBy::kScore;
-  const auto from = by_score ? score_bound(low) : member_bound(low);
-  const auto to = by_score ? score_bound(high) : member_bound(high);
-  if (from && to) return Range{.by = by, .low = *from, .high = *to};
-  context.reply.error(by_score ? "ERR min or max is not a float"
-                               : "ERR min or max not valid string range item");
-  return std::nullopt;
+Range range_of(ArgReader& in, RangeBy by, std::string_view low, std::string_view high) {
+  if (by == RangeBy::kRank)
+    return {.by = by, .start = in.integer_of(low), .stop = in.integer_of(high)};
+  const auto bound_of = [&](std::string_view text) {
+    return by == RangeBy::kScore
+               ? in.require(score_bound(text), "ERR min or max is not a float")
+               : in.require(member_bound(text), "ERR min or max not valid string range item");
+  };
+  return {.by = by, .low = bound_of(low), .high = bound_of(high)};
 }
 
 }  // namespace raftkv::server::sorted_set

@@ -33,8 +33,6 @@ struct Range {
   IndexRange in(const data::SortedSet& set) const;
 };
 
-// Empty after an error reply.
-std::optional<Range> range_or_reply(DataContext& context, RangeBy by, std::string_view low,
-                                    std::string_view high);
+Range range_of(ArgReader& in, RangeBy by, std::string_view low, std::string_view high);
 
 }  // namespace raftkv::server::sorted_set

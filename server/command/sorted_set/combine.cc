@@ -10,7 +10,6 @@
 
 #include "base/memory_ceiling.h"
 #include "server/command/args/container_args.h"
-#include "server/command/args/number_args.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/sorted_set/scored_reply.h"
 #include "storage/data/type/set.h"
@@ -89,46 +88,28 @@ double aggregate_scores(Aggregate aggregate, double a, double b) {
   return std::isnan(sum) ? 0.0 : sum;  // infinity minus infinity is 0, as in Redis
 }
 
-std::optional<Aggregate> aggregate_named(std::string_view word) {
-  if (same_word(word, "SUM")) return Aggregate::kSum;
-  if (same_word(word, "MIN")) return Aggregate::kLowest;
-  if (same_word(word, "MAX")) return Aggregate::kHighest;
-  if (same_word(word, "COUNT")) return Aggregate::kCount;
-  return std::nullopt;
-}
-
-// Reads the options after the keys. False after an error reply.
-bool read_options(DataContext& context, Args words, ResultMode purpose, CombineCall& call) {
-  const auto refuse = [&](const char* error) {
-    context.reply.error(error);
-    return false;
-  };
+// Reads the options after the keys.
+void read_combine_options(ArgReader& in, ResultMode purpose, CombineCall& call) {
+  constexpr Keyword<Aggregate> kAggregates[] = {{"SUM", Aggregate::kSum},
+                                                {"MIN", Aggregate::kLowest},
+                                                {"MAX", Aggregate::kHighest},
+                                                {"COUNT", Aggregate::kCount}};
   const bool has_scores = call.operation != Operation::kDifference && purpose != ResultMode::kCount;
-  while (!words.empty()) {
-    const std::string_view word = words[0];
-    size_t used = 1;
-    if (has_scores && words.size() > call.sources.size() && same_word(word, "WEIGHTS")) {
+  while (in.more()) {
+    if (has_scores && in.option("WEIGHTS", call.sources.size())) {
       for (Source& source : call.sources) {
-        const auto weight = data::parse_score(words[used++]);
-        if (!weight) return refuse("ERR weight value is not a float");
-        source.set_weight(*weight);
+        source.set_weight(
+            in.require(data::parse_score(in.word()), "ERR weight value is not a float"));
       }
-    } else if (has_scores && words.size() > 1 && same_word(word, "AGGREGATE")) {
-      const auto aggregate = aggregate_named(words[used++]);
-      if (!aggregate) return refuse(kSyntaxError);
-      call.aggregate = *aggregate;
-    } else if (purpose == ResultMode::kReply && same_word(word, "WITHSCORES")) {
-      call.with_scores = true;
-    } else if (purpose == ResultMode::kCount && words.size() > 1 && same_word(word, "LIMIT")) {
-      const auto limit = number_or_reply(context, words[used++], 0, "ERR LIMIT can't be negative");
-      if (!limit) return false;
-      if (*limit != 0) call.limit = static_cast<uint64_t>(*limit);
-    } else {
-      return refuse(kSyntaxError);
+    } else if (has_scores && in.option("AGGREGATE", 1)) {
+      call.aggregate = in.choice(kAggregates);
+    } else if (purpose == ResultMode::kCount && in.option("LIMIT", 1)) {
+      const int64_t limit = in.number({.min = 0}, "ERR LIMIT can't be negative");
+      if (limit != 0) call.limit = limit;
+    } else if (purpose != ResultMode::kReply || !in.flag("WITHSCORES", call.with_scores)) {
+      in.fail(kSyntaxError);
     }
-    words = words.subspan(used);
   }
-  return true;
 }
 
 // Returns a copy of `sources` sorted by size. Source is not assignable, so it can't sort in place.
@@ -141,35 +122,29 @@ std::vector<Source> smallest_first(const std::vector<Source>& sources) {
   return sorted;
 }
 
-// Parses the keys and options of ZUNION, ZINTER, ZDIFF and their variants. `words`: the arguments
-// from numkeys on. Nothing after an error reply.
-std::optional<CombineCall> call_or_reply(DataContext& context, Args words, Operation operation,
-                                         ResultMode purpose) {
-  const auto keys = integer_or_reply(context, words[0]);
-  if (!keys) return std::nullopt;
-  if (*keys < 1) {
-    context.reply.error("ERR at least 1 input key is needed for '" + lower_word(context.args[0]) +
-                        "' command");
-    return std::nullopt;
+// Reads the arguments of ZUNION, ZINTER, ZDIFF and their variants, from numkeys on. It also looks
+// the keys up, because Redis reports a wrong type before a wrong option.
+CombineCall read_combine_call(ArgReader& in, DataContext& context, Operation operation,
+                              ResultMode purpose) {
+  const int64_t keys = in.integer();
+  if (keys < 1) {
+    in.fail("ERR at least 1 input key is needed for '" + lower_word(context.args[0]) + "' command");
   }
-  if (static_cast<uint64_t>(*keys) > words.size() - 1) {
-    context.reply.error(kSyntaxError);
-    return std::nullopt;
+  const Args names = in.words(keys);
+  if (repeats_too_often(std::vector(names.begin(), names.end()))) {
+    in.fail("ERR a call can combine the same set 16 times at most");
   }
   CombineCall call{.operation = operation, .sources = {}};
-  const Args names = words.subspan(1, static_cast<size_t>(*keys));
-  if (repeats_too_often(std::vector(names.begin(), names.end()))) {
-    context.reply.error("ERR a call can combine the same set 16 times at most");
-    return std::nullopt;
+  for (size_t i = 0; i < names.size() && !in.failed(); ++i) {
+    const data::Entry* entry = lookup_read(context, names[i]);
+    const data::Type type = entry != nullptr ? data::type_of(*entry) : Set::kType;
+    if (type == Set::kType || type == SortedSet::kType) {
+      call.sources.emplace_back(entry);
+    } else {
+      in.fail(kWrongType);
+    }
   }
-  for (const std::string_view key : names) {
-    const data::Entry* entry = lookup_read(context, key);
-    const bool plain = entry != nullptr && data::type_of(*entry) == Set::kType;
-    if (!plain && !type_or_reply(context, entry, SortedSet::kType)) return std::nullopt;
-    call.sources.emplace_back(entry);
-  }
-  const Args options = words.subspan(1 + call.sources.size());
-  if (!read_options(context, options, purpose, call)) return std::nullopt;
+  read_combine_options(in, purpose, call);
   if (call.aggregate == Aggregate::kCount)
     std::ranges::for_each(call.sources, &Source::ignore_scores);
   // Begin with the smallest set, as Redis does: a floating-point sum depends on the order of terms.
@@ -268,25 +243,27 @@ void combine(const CombineCall& call, SortedSet::Editor& result) {
 }
 
 void reply_result(DataContext& context, Operation operation) {
-  const auto call = call_or_reply(context, context.args.subspan(1), operation, ResultMode::kReply);
-  if (!call) return;
+  ArgReader in(context.args, 1);
+  const CombineCall call = read_combine_call(in, context, operation, ResultMode::kReply);
+  if (in.failed()) return context.reply.error(in.error());
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
-  combine(*call, result);
-  context.reply.array(scored_array_length(context.reply, result.size(), call->with_scores));
+  combine(call, result);
+  context.reply.array(scored_array_length(context.reply, result.size(), call.with_scores));
   for (SortedSet::Iterator at = result.at(0); at; at.next()) {
-    reply_scored(context.reply, at.member(), at.score(), call->with_scores);
+    reply_scored(context.reply, at.member(), at.score(), call.with_scores);
   }
 }
 
 void store(DataContext& context, Operation operation, std::string_view event) {
-  const auto call = call_or_reply(context, context.args.subspan(2), operation, ResultMode::kStore);
-  if (!call) return;
+  ArgReader in(context.args, 2);
+  const CombineCall call = read_combine_call(in, context, operation, ResultMode::kStore);
+  if (in.failed()) return context.reply.error(in.error());
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
-  combine(*call, result);
+  combine(call, result);
   const uint64_t size = result.size();
   store_result(context, EventClass::kSortedSet, event, context.args[1],
                data::ValueRef(SortedSet::kType, std::move(trees)), size);
@@ -314,11 +291,12 @@ void zdiffstore(DataContext& context) {
 }
 
 void zintercard(DataContext& context) {
-  const auto call =
-      call_or_reply(context, context.args.subspan(1), Operation::kIntersection, ResultMode::kCount);
-  if (!call) return;
+  ArgReader in(context.args, 1);
+  const CombineCall call =
+      read_combine_call(in, context, Operation::kIntersection, ResultMode::kCount);
+  if (in.failed()) return context.reply.error(in.error());
   uint64_t found = 0;
-  intersect(*call, [&](std::string_view, double) { return ++found < call->limit; });
+  intersect(call, [&](std::string_view, double) { return ++found < call.limit; });
   context.reply.integer(static_cast<int64_t>(found));
 }
 

@@ -43,18 +43,14 @@ void pop_some(DataContext& context, std::string_view key, End end, uint64_t coun
 
 void pop(DataContext& context, End end) {
   const Args args = context.args;
-  if (args.size() > 3) return context.reply.error(kSyntaxError);
-  int64_t count = 1;
-  if (args.size() == 3) {
-    const auto wanted = number_or_reply(context, args[2], 0, kNotPositive);
-    if (!wanted) return;
-    count = *wanted;
-  }
+  ArgReader in(args, 2);
+  const std::optional<uint64_t> count = read_pop_count(in);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   if (entry == nullptr) return context.reply.array(0);
-  const bool pairs = args.size() == 3 && context.reply.protocol() == resp::Protocol::kResp3;
-  pop_some(context, args[1], end, static_cast<uint64_t>(count), pairs);
+  const bool pairs = count && context.reply.protocol() == resp::Protocol::kResp3;
+  pop_some(context, args[1], end, count.value_or(1), pairs);
 }
 
 }  // namespace
@@ -68,18 +64,18 @@ void zpopmax(DataContext& context) {
 
 namespace {
 
-// Implements ZMPOP and BZMPOP. `words`: the arguments from numkeys on.
-void multi_pop(DataContext& context, Args words) {
-  const auto call = multi_pop_or_reply(context, words, "MIN", "MAX");
-  if (!call) return;
-  for (const std::string_view key : call->keys) {
+// Implements ZMPOP and BZMPOP. `numkeys`: the index of that argument.
+void multi_pop(DataContext& context, size_t numkeys) {
+  ArgReader in(context.args, numkeys);
+  const MultiPop call = read_multi_pop(in, "MIN", "MAX");
+  if (in.failed()) return context.reply.error(in.error());
+  for (const std::string_view key : call.keys) {
     const data::Entry* entry = lookup_write(context, key);
     if (entry == nullptr) continue;
     if (!type_or_reply(context, entry, SortedSet::kType)) return;
     context.reply.array(2);
     context.reply.bulk(key);
-    return pop_some(context, key, call->from_first ? End::kLowest : End::kHighest, call->count,
-                    true);
+    return pop_some(context, key, call.from_first ? End::kLowest : End::kHighest, call.count, true);
   }
   context.reply.null_array();
 }
@@ -108,7 +104,7 @@ void pop_from_first_nonempty(DataContext& context, End end) {
 }  // namespace
 
 void zmpop(DataContext& context) {
-  multi_pop(context, context.args.subspan(1));
+  multi_pop(context, 1);
 }
 
 // --- blocking commands: these handlers do not wait -----------------------------------------------
@@ -120,7 +116,7 @@ void bzpopmax(DataContext& context) {
   pop_from_first_nonempty(context, End::kHighest);
 }
 void bzmpop(DataContext& context) {
-  if (timeout_or_reply(context, context.args[1])) multi_pop(context, context.args.subspan(2));
+  if (timeout_or_reply(context, context.args[1])) multi_pop(context, 2);
 }
 
 }  // namespace raftkv::server::sorted_set

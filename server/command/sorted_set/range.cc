@@ -28,72 +28,39 @@ struct ImpliedRangeOptions {
   bool stores = false;
 };
 
-struct QueryOptions {
-  RangeBy by = RangeBy::kRank;
-  bool from_highest = false;
-  bool with_scores = false;
-  bool has_limit = false;
-  int64_t offset = 0;
-  int64_t limit = -1;
-};
-
-std::optional<QueryOptions> options_or_reply(DataContext& context, Args words,
-                                             ImpliedRangeOptions preset) {
-  QueryOptions options{.by = preset.by.value_or(RangeBy::kRank),
-                       .from_highest = preset.from_highest.value_or(false)};
-  for (size_t i = 0; i < words.size(); ++i) {
-    const auto is = [&](std::string_view word) { return same_word(word, words[i]); };
-    if (!preset.stores && is("WITHSCORES")) {
-      options.with_scores = true;
-    } else if (is("LIMIT") && i + 2 < words.size()) {
-      const auto offset = integer_or_reply(context, words[i + 1]);
-      if (!offset) return std::nullopt;
-      const auto limit = integer_or_reply(context, words[i + 2]);
-      if (!limit) return std::nullopt;
-      options.has_limit = *limit != -1;
-      options.offset = *offset;
-      options.limit = *limit;
-      i += 2;
-    } else if (!preset.from_highest && is("REV")) {
-      preset.from_highest = options.from_highest = true;
-    } else if (!preset.by && is("BYSCORE")) {
-      preset.by = options.by = RangeBy::kScore;
-    } else if (!preset.by && is("BYLEX")) {
-      preset.by = options.by = RangeBy::kMember;
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+// `in` begins with the key.
+Query read_query(ArgReader& in, ImpliedRangeOptions preset) {
+  constexpr Keyword<RangeBy> kRanges[] = {{"BYSCORE", RangeBy::kScore},
+                                          {"BYLEX", RangeBy::kMember}};
+  Query query{.key = in.word(), .range = {}};
+  std::string_view low = in.word();
+  std::string_view high = in.word();
+  while (in.more()) {
+    if (!preset.by && (preset.by = in.keyword(kRanges))) continue;
+    if (in.option("LIMIT", 2)) {
+      query.offset = in.integer();
+      query.limit = in.integer();
+    } else if (!preset.from_highest && in.option("REV")) {
+      preset.from_highest = true;
+    } else if (preset.stores || !in.flag("WITHSCORES", query.with_scores)) {
+      in.fail(kSyntaxError);
     }
   }
+  const RangeBy by = preset.by.value_or(RangeBy::kRank);
+  query.from_highest = preset.from_highest.value_or(false);
   // A range of ranks accepts LIMIT with a count of -1, and ignores the offset, as in Redis.
-  if (options.by == RangeBy::kRank) options.offset = 0;
-  const char* error = nullptr;
-  if (options.has_limit && options.by == RangeBy::kRank) {
-    error = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
-  } else if (options.with_scores && options.by == RangeBy::kMember) {
-    error = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
+  if (by == RangeBy::kRank) query.offset = 0;
+  if (by == RangeBy::kRank && query.limit != -1) {
+    in.fail(
+        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
   }
-  if (error == nullptr) return options;
-  context.reply.error(error);
-  return std::nullopt;
-}
-
-// `args` begins with the key.
-std::optional<Query> query_or_reply(DataContext& context, Args args,
-                                    const ImpliedRangeOptions& preset) {
-  const auto options = options_or_reply(context, args.subspan(3), preset);
-  if (!options) return std::nullopt;
+  if (by == RangeBy::kMember && query.with_scores) {
+    in.fail("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
   // In reverse order, the call names the high end of a range of scores or members first.
-  const bool swapped = options->from_highest && options->by != RangeBy::kRank;
-  const auto range =
-      range_or_reply(context, options->by, args[swapped ? 2 : 1], args[swapped ? 1 : 2]);
-  if (!range) return std::nullopt;
-  return Query{.key = args[0],
-               .range = *range,
-               .from_highest = options->from_highest,
-               .with_scores = options->with_scores,
-               .offset = options->offset,
-               .limit = options->limit};
+  if (by != RangeBy::kRank && query.from_highest) std::swap(low, high);
+  query.range = range_of(in, by, low, high);
+  return query;
 }
 
 // The ranks that the query selects, counted from the lowest score.
@@ -138,35 +105,38 @@ void for_each(const SortedSet& set, const IndexRange& range, bool from_highest, 
 }
 
 void reply_range(DataContext& context, const ImpliedRangeOptions& preset) {
-  const auto query = query_or_reply(context, context.args.subspan(1), preset);
-  if (!query) return;
-  const auto set = container_or_reply<SortedSet>(context, query->key);
+  ArgReader in(context.args, 1);
+  const Query query = read_query(in, preset);
+  if (in.failed()) return context.reply.error(in.error());
+  const auto set = container_or_reply<SortedSet>(context, query.key);
   if (!set) return;
-  const IndexRange range = ranks_of(*query, *set);
-  context.reply.array(scored_array_length(context.reply, range.count, query->with_scores));
-  for_each(*set, range, query->from_highest, [&](const SortedSet::Iterator& at) {
-    if (!query->with_scores) return context.reply.bulk(at.member());
+  const IndexRange range = ranks_of(query, *set);
+  context.reply.array(scored_array_length(context.reply, range.count, query.with_scores));
+  for_each(*set, range, query.from_highest, [&](const SortedSet::Iterator& at) {
+    if (!query.with_scores) return context.reply.bulk(at.member());
     reply_scored(context.reply, at.member(), at.score(), /*with_score=*/true);
   });
 }
 
 void count(DataContext& context, RangeBy by) {
-  const auto range = range_or_reply(context, by, context.args[2], context.args[3]);
-  if (!range) return;
+  ArgReader in(context.args, 4);
+  const Range range = range_of(in, by, context.args[2], context.args[3]);
+  if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<SortedSet>(context, context.args[1]);
-  if (set) context.reply.integer(static_cast<int64_t>(range->in(*set).count));
+  if (set) context.reply.integer(static_cast<int64_t>(range.in(*set).count));
 }
 
 void remove(DataContext& context, RangeBy by, std::string_view event) {
   const std::string_view key = context.args[1];
-  const auto range = range_or_reply(context, by, context.args[2], context.args[3]);
-  if (!range) return;
+  ArgReader in(context.args, 4);
+  const Range range = range_of(in, by, context.args[2], context.args[3]);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   if (!is_reproducible_or_reply(context, by, data::view_of<SortedSet>(entry))) return;
   auto set = context.keyspace.edit<SortedSet>(key);
-  const IndexRange ranks = range->in(*set);
+  const IndexRange ranks = range.in(*set);
   if (ranks.count != 0) {
     set->erase(ranks.first, ranks.count);
     notify_removal(context, EventClass::kSortedSet, event, key, set->size());
@@ -197,13 +167,14 @@ void zrevrangebylex(DataContext& context) {
 
 void zrangestore(DataContext& context) {
   const std::string_view destination = context.args[1];
-  const auto query = query_or_reply(context, context.args.subspan(2), {.stores = true});
-  if (!query) return;
-  const data::Entry* entry = lookup_read(context, query->key);
+  ArgReader in(context.args, 2);
+  const Query query = read_query(in, {.stores = true});
+  if (in.failed()) return context.reply.error(in.error());
+  const data::Entry* entry = lookup_read(context, query.key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   const auto source = data::view_of<SortedSet>(entry);
-  if (!is_reproducible_or_reply(context, query->range.by, source)) return;
-  const IndexRange range = ranks_of(*query, source);
+  if (!is_reproducible_or_reply(context, query.range.by, source)) return;
+  const IndexRange range = ranks_of(query, source);
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <deque>
-#include <limits>
 #include <string>
 #include <vector>
 
 #include "resp/double_text.h"
 #include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/args/repeated_values.h"
 #include "server/command/args/scan_args.h"
 #include "server/command/sorted_set/handlers.h"
@@ -38,31 +38,6 @@ void reply_rank(DataContext& context, bool from_highest) {
   if (with_score) context.reply.array(2);
   context.reply.integer(static_cast<int64_t>(from_highest ? set->size() - 1 - *rank : *rank));
   if (with_score) reply_score(context.reply, set->score(args[2]));
-}
-
-// The arguments after the key of ZRANDMEMBER.
-struct ZrandmemberArgs {
-  int64_t count = 0;  // negative: that many members, with repetition
-  bool with_scores = false;
-};
-
-std::optional<ZrandmemberArgs> zrandmember_args_or_reply(DataContext& context) {
-  constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
-  const Args args = context.args;
-  const std::optional<int64_t> count = integer_or_reply(context, args[2]);
-  if (!count) return std::nullopt;
-  const bool with_scores = args.size() == 4 && same_word(args[3], "WITHSCORES");
-  const char* error = nullptr;
-  if (args.size() > 3 && !with_scores) error = kSyntaxError;
-  if (*count < -kRandomPicksWithRepeatsMax) error = kOutOfRange;
-  if (with_scores && *count > kMax / 2) error = kOutOfRange;
-  if (*count < -kMax) {
-    context.reply.error(out_of_range(-kMax, kMax));
-    return std::nullopt;
-  }
-  if (error == nullptr) return ZrandmemberArgs{*count, with_scores};
-  context.reply.error(error);
-  return std::nullopt;
 }
 
 }  // namespace
@@ -100,23 +75,28 @@ void zrandmember(DataContext& context) {
     if (set->size() == 0) return context.reply.null();
     return context.reply.bulk(set->at(random_below(context, set->size())).member());
   }
-  const auto draw = zrandmember_args_or_reply(context);
-  if (!draw) return;
+  ArgReader in(args, 2);
+  const int64_t count = read_signed_count(in);  // negative: that many members, with repetition
+  if (count < -kRandomPicksWithRepeatsMax) in.fail(kOutOfRange);
+  const bool with_scores = in.option("WITHSCORES");
+  in.expect_end();
+  if (with_scores && count > INT64_MAX / 2) in.fail(kOutOfRange);
+  if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<SortedSet>(context, args[1]);
   if (!set) return;
   const uint64_t size = set->size();
   std::vector<uint64_t> ranks;
-  if (draw->count >= 0) {
-    ranks = distinct_random_below(context, size, static_cast<uint64_t>(draw->count));
+  if (count >= 0) {
+    ranks = distinct_random_below(context, size, static_cast<uint64_t>(count));
   } else if (size != 0) {
-    for (int64_t i = draw->count; i < 0; ++i) ranks.push_back(random_below(context, size));
+    for (int64_t i = count; i < 0; ++i) ranks.push_back(random_below(context, size));
   }
   RepeatedValues draws(context);
-  context.reply.array(scored_array_length(context.reply, ranks.size(), draw->with_scores));
+  context.reply.array(scored_array_length(context.reply, ranks.size(), with_scores));
   for (const uint64_t drawn_rank : ranks) {
-    if (draw->count < 0 && !draws.within_limit()) return;
+    if (count < 0 && !draws.within_limit()) return;
     const SortedSet::Iterator at = set->at(drawn_rank);
-    reply_scored(context.reply, at.member(), at.score(), draw->with_scores);
+    reply_scored(context.reply, at.member(), at.score(), with_scores);
   }
 }
 
@@ -126,17 +106,17 @@ void zscan(DataContext& context) {
   const auto set = container_or_reply<SortedSet>(context, context.args[1]);
   if (!set) return;
   // If the key does not exist, the options are not validated, as in Redis.
-  const Args words = set->size() == 0 ? Args() : context.args.subspan(3);
-  const auto options = scan_options_or_reply(context, words, ScanTarget::kSortedSet);
-  if (!options) return;
+  ArgReader in(context.args, set->size() == 0 ? context.args.size() : 3);
+  const ScanOptions options = read_scan_options(in, ScanTarget::kSortedSet);
+  if (in.failed()) return context.reply.error(in.error());
   std::vector<std::string_view> found;
   std::deque<std::string> scores;
   const auto visit = [&](std::string_view member, double score) {
-    if (!options->matches(member)) return;
+    if (!options.matches(member)) return;
     found.push_back(member);
-    if (!options->only_names) found.push_back(scores.emplace_back(resp::DoubleText(score).view()));
+    if (!options.only_names) found.push_back(scores.emplace_back(resp::DoubleText(score).view()));
   };
-  const uint64_t next = set->scan(*cursor, options->count, visit);
+  const uint64_t next = set->scan(*cursor, options.count, visit);
   reply_scanned(context, next, found);
 }
 

@@ -21,39 +21,24 @@ struct AddOptions {
   bool only_less = false;
   bool count_changed = false;
   bool increment = false;
-
-  // The error if the options contradict each other, else null.
-  const char* validate(size_t pairs) const {
-    if (only_new && only_existing) {
-      return "ERR XX and NX options at the same time are not compatible";
-    }
-    if (only_new + only_greater + only_less > 1) {
-      return "ERR GT, LT, and/or NX options at the same time are not compatible";
-    }
-    if (increment && pairs > 1) return "ERR INCR option supports a single increment-element pair";
-    return nullptr;
-  }
 };
 
-// Takes the options from the front of `words`.
-AddOptions consume_zadd_options(Args& words) {
+// Leaves the pairs of scores and members.
+AddOptions read_zadd_options(ArgReader& in) {
   AddOptions options;
-  struct Option {
-    std::string_view word;
-    bool AddOptions::*flag;
-  };
-  constexpr Option kOptions[] = {
-      {"NX", &AddOptions::only_new},      {"XX", &AddOptions::only_existing},
-      {"GT", &AddOptions::only_greater},  {"LT", &AddOptions::only_less},
-      {"CH", &AddOptions::count_changed}, {"INCR", &AddOptions::increment}};
-  while (!words.empty()) {
-    const Option* found = nullptr;
-    for (const Option& option : kOptions) {
-      if (same_word(option.word, words.front())) found = &option;
-    }
-    if (found == nullptr) break;
-    options.*found->flag = true;
-    words = words.subspan(1);
+  while (in.flag("NX", options.only_new) || in.flag("XX", options.only_existing) ||
+         in.flag("GT", options.only_greater) || in.flag("LT", options.only_less) ||
+         in.flag("CH", options.count_changed) || in.flag("INCR", options.increment)) {
+  }
+  if (!in.more() || in.left() % 2 != 0) in.fail(kSyntaxError);
+  if (options.only_new && options.only_existing) {
+    in.fail("ERR XX and NX options at the same time are not compatible");
+  }
+  if (options.only_new + options.only_greater + options.only_less > 1) {
+    in.fail("ERR GT, LT, and/or NX options at the same time are not compatible");
+  }
+  if (options.increment && in.left() > 2) {
+    in.fail("ERR INCR option supports a single increment-element pair");
   }
   return options;
 }
@@ -70,22 +55,13 @@ std::optional<double> new_score(const AddOptions& options, const std::optional<d
   return score;
 }
 
-std::optional<std::vector<double>> scores_or_reply(DataContext& context, Args pairs) {
+void add(DataContext& context, ArgReader& in, const AddOptions& options) {
+  const Args pairs = in.rest();
   std::vector<double> scores;
   for (size_t i = 0; i < pairs.size(); i += 2) {
-    const auto score = data::parse_score(pairs[i]);
-    if (!score) {
-      context.reply.error(kNotAFloat);
-      return std::nullopt;
-    }
-    scores.push_back(*score);
+    scores.push_back(in.require(data::parse_score(pairs[i]), kNotAFloat));
   }
-  return scores;
-}
-
-void add(DataContext& context, Args pairs, const AddOptions& options) {
-  const auto scores = scores_or_reply(context, pairs);
-  if (!scores) return;
+  if (in.failed()) return context.reply.error(in.error());
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
@@ -94,10 +70,10 @@ void add(DataContext& context, Args pairs, const AddOptions& options) {
   int64_t added = 0;
   int64_t changed = 0;
   std::optional<double> score;
-  for (size_t i = 0; i < scores->size(); ++i) {
+  for (size_t i = 0; i < scores.size(); ++i) {
     const std::string_view member = pairs[2 * i + 1];
     const auto old = set->score(member);
-    score = new_score(options, old, (*scores)[i]);
+    score = new_score(options, old, scores[i]);
     if (!score) continue;
     if (std::isnan(*score)) return context.reply.error(kNotANumber);
     added += old ? 0 : 1;
@@ -119,15 +95,13 @@ void add(DataContext& context, Args pairs, const AddOptions& options) {
 }  // namespace
 
 void zadd(DataContext& context) {
-  Args pairs = context.args.subspan(2);
-  const AddOptions options = consume_zadd_options(pairs);
-  if (pairs.empty() || pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  if (const char* error = options.validate(pairs.size() / 2)) return context.reply.error(error);
-  add(context, pairs, options);
+  ArgReader in(context.args, 2);
+  add(context, in, read_zadd_options(in));
 }
 
 void zincrby(DataContext& context) {
-  add(context, context.args.subspan(2), {.increment = true});
+  ArgReader in(context.args, 2);
+  add(context, in, {.increment = true});
 }
 
 void zrem(DataContext& context) {

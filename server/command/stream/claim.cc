@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/repeats.h"
@@ -33,74 +32,39 @@ struct ClaimResult {
   std::vector<StreamId> deleted = {};  // no longer in the stream, and so no longer pending
 };
 
-std::optional<int64_t> integer_option_or_reply(DataContext& context, std::string_view name,
-                                               std::string_view text) {
-  const auto number = parse_integer(text);
-  if (!number) {
-    context.reply.error(fmt::format("ERR Invalid {} option argument for XCLAIM", name));
-  }
-  return number;
+ClaimOptions read_min_idle_time(ArgReader& in, const DataContext& context, const char* error) {
+  ClaimOptions terms;
+  terms.min_idle_ms = std::max<int64_t>(in.integer(error), 0);
+  terms.time_ms = context.clock.now;
+  return terms;
 }
 
-// Reads the option at `index`, which moves to the option's last word. False after an error reply.
-bool parse_xclaim_option(DataContext& context, size_t& index, Claim& claim) {
-  const std::string_view word = context.args[index];
-  const bool more = index + 1 < context.args.size();
-  const auto takes_argument = [&](const char* name) { return more && same_word(word, name); };
-  if (same_word(word, "FORCE")) {
-    claim.terms.force = true;
-  } else if (same_word(word, "JUSTID")) {
-    claim.terms.only_ids = true;
-  } else if (takes_argument("IDLE")) {
-    const auto idle_ms = integer_option_or_reply(context, "IDLE", context.args[++index]);
-    if (!idle_ms) return false;
-    if (__builtin_sub_overflow(context.clock.now, *idle_ms, &claim.terms.time_ms))
-      claim.terms.time_ms = -1;
-  } else if (takes_argument("TIME")) {
-    const auto time_ms = integer_option_or_reply(context, "TIME", context.args[++index]);
-    if (!time_ms) return false;
-    claim.terms.time_ms = *time_ms < 0 ? -1 : context.from_unix(*time_ms);
-  } else if (takes_argument("RETRYCOUNT")) {
-    const auto count = integer_option_or_reply(context, "RETRYCOUNT", context.args[++index]);
-    if (!count) return false;
-    if (*count >= 0) claim.terms.count = static_cast<uint64_t>(*count);
-  } else if (takes_argument("LASTID")) {
-    const auto id = id_or_reply(context, context.args[++index]);
-    if (!id) return false;
-    claim.last_id = *id;
-  } else {
-    context.reply.error(fmt::format("ERR Unrecognized XCLAIM option '{}'", word));
-    return false;
-  }
-  return true;
-}
-
-// Empty after an error reply.
-std::optional<Claim> claim_or_reply(DataContext& context) {
-  const Args args = context.args;
-  const auto min_idle = number_or_reply(context, args[4], std::numeric_limits<int64_t>::min(),
-                                        "ERR Invalid min-idle-time argument for XCLAIM");
-  if (!min_idle) return std::nullopt;
+Claim read_claim(ArgReader& in, const DataContext& context) {
   const data::TimeMs now = context.clock.now;
   Claim claim;
-  claim.terms.min_idle_ms = static_cast<uint64_t>(std::max<int64_t>(*min_idle, 0));
-  claim.terms.time_ms = now;
-  size_t index = 5;
-  for (; index < args.size(); ++index) {
-    const auto id = parse_id(args[index]);
-    if (!id) break;
-    claim.ids.push_back(*id);
-  }
-  if (repeats_too_often(claim.ids)) {
-    context.reply.error("ERR XCLAIM can claim the same entry 16 times at most");
-    return std::nullopt;
-  }
-  for (; index < args.size(); ++index) {
-    if (!parse_xclaim_option(context, index, claim)) return std::nullopt;
+  ClaimOptions& terms = claim.terms;
+  terms = read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XCLAIM");
+  for (; const auto id = parse_id(in.peek()); in.word()) claim.ids.push_back(*id);
+  if (repeats_too_often(claim.ids)) in.fail("ERR XCLAIM can claim the same entry 16 times at most");
+  while (in.more()) {
+    if (in.option("IDLE", 1)) {
+      const int64_t idle = in.integer("ERR Invalid IDLE option argument for XCLAIM");
+      if (__builtin_sub_overflow(now, idle, &terms.time_ms)) terms.time_ms = -1;
+    } else if (in.option("TIME", 1)) {
+      const int64_t time = in.integer("ERR Invalid TIME option argument for XCLAIM");
+      terms.time_ms = time < 0 ? -1 : context.from_unix(time);
+    } else if (in.option("RETRYCOUNT", 1)) {
+      const int64_t count = in.integer("ERR Invalid RETRYCOUNT option argument for XCLAIM");
+      if (count >= 0) terms.count = count;
+    } else if (in.option("LASTID", 1)) {
+      claim.last_id = read_id(in);
+    } else if (!in.flag("FORCE", terms.force) && !in.flag("JUSTID", terms.only_ids)) {
+      in.fail(fmt::format("ERR Unrecognized XCLAIM option '{}'", in.peek()));
+    }
   }
   // Replace a negative or future delivery time by now: the client's clock may be ahead of the
   // log's.
-  if (claim.terms.time_ms < 0 || claim.terms.time_ms > now) claim.terms.time_ms = now;
+  if (terms.time_ms < 0 || terms.time_ms > now) terms.time_ms = now;
   return claim;
 }
 
@@ -157,22 +121,24 @@ void xclaim(DataContext& context) {
   const Args args = context.args;
   const auto found = group_or_reply(context, args[1], args[2]);
   if (!found) return;
-  const auto claim = claim_or_reply(context);
-  if (!claim || !consumer_name_or_reply(context, *found, args[3])) return;
-  if (!claim->terms.only_ids && exceeds_repeated_entry_limit(found->stream, claim->ids)) {
+  ArgReader in(args, 4);
+  const Claim claim = read_claim(in, context);
+  if (in.failed()) return context.reply.error(in.error());
+  if (!consumer_name_or_reply(context, *found, args[3])) return;
+  if (!claim.terms.only_ids && exceeds_repeated_entry_limit(found->stream, claim.ids)) {
     return context.reply.error(RepeatedBytesBudget::kError);
   }
   StreamGroups::Group group = found->group;
   auto stream = context.keyspace.edit<Stream>(args[1]);
-  if (claim->last_id > group.last_id) {
-    group.last_id = claim->last_id;
+  if (claim.last_id > group.last_id) {
+    group.last_id = claim.last_id;
     stream->groups().set(group);
   }
   ClaimResult outcome = begin_claim(context, *stream, group.number);
-  for (const StreamId id : claim->ids) {
-    claim_entry(context, *stream, group.number, id, claim->terms, outcome);
+  for (const StreamId id : claim.ids) {
+    claim_entry(context, *stream, group.number, id, claim.terms, outcome);
   }
-  reply_claimed(context, *stream, outcome, claim->terms.only_ids);
+  reply_claimed(context, *stream, outcome, claim.terms.only_ids);
 }
 
 namespace {
@@ -183,32 +149,16 @@ struct AutoClaim {
   uint64_t count = 100;
 };
 
-// Empty after an error reply.
-std::optional<AutoClaim> auto_claim_or_reply(DataContext& context) {
-  constexpr int64_t kCountMax = std::numeric_limits<int64_t>::max() / 16;
-  const Args args = context.args;
+AutoClaim read_auto_claim(ArgReader& in, const DataContext& context) {
   AutoClaim claim;
-  const auto min_idle = number_or_reply(context, args[4], std::numeric_limits<int64_t>::min(),
-                                        "ERR Invalid min-idle-time argument for XAUTOCLAIM");
-  if (!min_idle) return std::nullopt;
-  claim.terms.min_idle_ms = static_cast<uint64_t>(std::max<int64_t>(*min_idle, 0));
-  claim.terms.time_ms = context.clock.now;
-  const auto from = bound_or_reply(context, args[5], RangeEnd::kFirst);
-  if (!from) return std::nullopt;
-  claim.from = *from;
-  for (size_t i = 6; i < args.size(); ++i) {
-    if (same_word(args[i], "JUSTID")) {
-      claim.terms.only_ids = true;
-    } else if (same_word(args[i], "COUNT") && i + 1 < args.size()) {
-      const auto count = parse_integer(args[++i]);
-      if (!count || *count < 1 || *count > kCountMax) {
-        context.reply.error("ERR COUNT must be > 0");
-        return std::nullopt;
-      }
-      claim.count = static_cast<uint64_t>(*count);
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+  claim.terms =
+      read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
+  claim.from = bound_of(in, in.word(), RangeEnd::kFirst);
+  while (in.more()) {
+    if (in.option("COUNT", 1)) {
+      claim.count = in.number({1, INT64_MAX / 16}, "ERR COUNT must be > 0");
+    } else if (!in.flag("JUSTID", claim.terms.only_ids)) {
+      in.fail(kSyntaxError);
     }
   }
   return claim;
@@ -218,23 +168,24 @@ std::optional<AutoClaim> auto_claim_or_reply(DataContext& context) {
 
 void xautoclaim(DataContext& context) {
   const Args args = context.args;
-  const auto claim = auto_claim_or_reply(context);
-  if (!claim) return;
+  ArgReader in(args, 4);
+  const AutoClaim claim = read_auto_claim(in, context);
+  if (in.failed()) return context.reply.error(in.error());
   const auto found = group_or_reply(context, args[1], args[2]);
   if (!found || !consumer_name_or_reply(context, *found, args[3])) return;
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(args[1]);
   ClaimResult outcome = begin_claim(context, *stream, group);
-  std::optional<StreamId> next = claim->from;
+  std::optional<StreamId> next = claim.from;
   const auto found_all = [&] {
-    return outcome.claimed.size() + outcome.deleted.size() == claim->count;
+    return outcome.claimed.size() + outcome.deleted.size() == claim.count;
   };
   // Look at no more than 10 * COUNT pending entries, since those not idle enough are skipped.
-  for (uint64_t seen = 0; next && seen < 10 * claim->count && !found_all(); ++seen) {
+  for (uint64_t seen = 0; next && seen < 10 * claim.count && !found_all(); ++seen) {
     const auto entry = stream->groups().pending(group, *next);
     if (!entry) break;
     const StreamId id = entry.id();
-    claim_entry(context, *stream, group, id, claim->terms, outcome);
+    claim_entry(context, *stream, group, id, claim.terms, outcome);
     next = data::id_after(id);
   }
   if (next) {
@@ -243,7 +194,7 @@ void xautoclaim(DataContext& context) {
   }
   context.reply.array(3);
   reply_id(context, next.value_or(StreamId{}));
-  reply_claimed(context, *stream, outcome, claim->terms.only_ids);
+  reply_claimed(context, *stream, outcome, claim.terms.only_ids);
   context.reply.array(outcome.deleted.size());
   for (const StreamId id : outcome.deleted) reply_id(context, id);
 }

@@ -14,24 +14,15 @@ struct GroupOptions {
   int64_t entries_read = -1;
 };
 
-// Reads the options after the ID. Empty after an error reply.
-std::optional<GroupOptions> group_options_or_reply(DataContext& context, bool create) {
-  const Args args = context.args;
+// Reads the options after the ID. `args`: the whole call.
+GroupOptions read_group_options(ArgReader& in, Args args, bool create) {
   GroupOptions options;
-  for (size_t i = 5; i < args.size(); ++i) {
-    if (create && same_word(args[i], "MKSTREAM")) {
-      options.make_stream = true;
-    } else if (i + 1 < args.size() && same_word(args[i], "ENTRIESREAD")) {
-      const auto read = integer_or_reply(context, args[++i]);
-      if (!read) return std::nullopt;
-      if (*read < -1) {
-        context.reply.error("ERR value for ENTRIESREAD must be positive or -1");
-        return std::nullopt;
-      }
-      options.entries_read = *read;
-    } else {
-      context.reply.error(unknown_arguments(args));
-      return std::nullopt;
+  while (in.more()) {
+    if (in.option("ENTRIESREAD", 1)) {
+      options.entries_read =
+          in.integer({.min = -1}, "ERR value for ENTRIESREAD must be positive or -1");
+    } else if (!create || !in.flag("MKSTREAM", options.make_stream)) {
+      in.fail(unknown_arguments(args));
     }
   }
   return options;
@@ -71,10 +62,11 @@ std::optional<FoundGroup> present_group_or_reply(DataContext& context) {
 
 void xgroup_create(DataContext& context) {
   const Args args = context.args;
-  const auto options = group_options_or_reply(context, true);
-  if (!options) return;
+  ArgReader in(args, 5);
+  const GroupOptions options = read_group_options(in, args, /*create=*/true);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[2]);
-  if (!options->make_stream && !stream_or_reply(context)) return;
+  if (!options.make_stream && !stream_or_reply(context)) return;
   if (!type_or_reply(context, entry, Stream::kType)) return;
   const auto stream = data::view_of<Stream>(entry);
   const auto id = args[4] == "$" ? stream.head().last_id : id_or_reply(context, args[4]);
@@ -85,23 +77,24 @@ void xgroup_create(DataContext& context) {
   if (!stream.groups().is_collision_free(args[3]))
     return context.reply.error(kConsumerNameCollision);
   auto edited = context.keyspace.edit<Stream>(args[2]);
-  edited->groups().create(args[3], *id, entries_read_of(context, *options, *edited));
+  edited->groups().create(args[3], *id, entries_read_of(context, options, *edited));
   notify_value_set(context, EventClass::kStream, "xgroup-create", args[2], entry);
   context.reply.ok();
 }
 
 void xgroup_setid(DataContext& context) {
   const Args args = context.args;
-  const auto options = group_options_or_reply(context, false);
-  if (!options) return;
+  ArgReader in(args, 5);
+  const GroupOptions options = read_group_options(in, args, /*create=*/false);
+  if (in.failed()) return context.reply.error(in.error());
   const auto found = present_group_or_reply(context);
   if (!found) return;
-  std::optional<StreamId> id = found->stream.head().last_id;
-  if (args[4].starts_with('(')) return context.reply.error(kInvalidId);  // this is not a range
-  if (args[4] != "$") id = bound_or_reply(context, args[4], RangeEnd::kFirst);
-  if (!id) return;
-  const int64_t entries_read = entries_read_of(context, *options, found->stream);
-  context.keyspace.edit<Stream>(args[2])->groups().set({found->group.number, *id, entries_read});
+  if (args[4].starts_with('(')) in.fail(kInvalidId);  // this is not a range
+  const StreamId id =
+      args[4] == "$" ? found->stream.head().last_id : bound_of(in, args[4], RangeEnd::kFirst);
+  if (in.failed()) return context.reply.error(in.error());
+  const int64_t entries_read = entries_read_of(context, options, found->stream);
+  context.keyspace.edit<Stream>(args[2])->groups().set({found->group.number, id, entries_read});
   context.notify(EventClass::kStream, "xgroup-setid", args[2]);
   context.reply.ok();
 }
@@ -151,8 +144,9 @@ void xack(DataContext& context) {
   if (!type_or_reply(context, entry, Stream::kType)) return;
   const auto found = find_group(entry, args[2]);
   if (!found) return context.reply.integer(0);
-  const std::vector<StreamId> ids = ids_or_reply(context, args.subspan(3));
-  if (ids.empty()) return;
+  ArgReader in(args, 3);
+  const std::vector<StreamId> ids = ids_of(in, in.rest());
+  if (in.failed()) return context.reply.error(in.error());
   auto stream = context.keyspace.edit<Stream>(args[1]);
   StreamGroups::Editor groups = stream->groups();
   int64_t acknowledged = 0;

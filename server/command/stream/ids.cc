@@ -50,34 +50,27 @@ std::optional<StreamId> id_or_reply(DataContext& context, std::string_view text)
   return id;
 }
 
-std::vector<StreamId> ids_or_reply(DataContext& context, Args texts) {
+StreamId read_id(ArgReader& in) {
+  return in.require(parse_id(in.word()), kInvalidId);
+}
+
+std::vector<StreamId> ids_of(ArgReader& in, Args texts) {
   std::vector<StreamId> ids;
   ids.reserve(texts.size());
-  for (const std::string_view text : texts) {
-    const std::optional<StreamId> id = id_or_reply(context, text);
-    if (!id) return {};
-    ids.push_back(*id);
-  }
+  for (const std::string_view text : texts) ids.push_back(in.require(parse_id(text), kInvalidId));
   return ids;
 }
 
-std::optional<StreamId> bound_or_reply(DataContext& context, std::string_view text, RangeEnd end) {
+StreamId bound_of(ArgReader& in, std::string_view text, RangeEnd end) {
   const bool first = end == RangeEnd::kFirst;
-  if (text == "-") return StreamId{};
+  if (text == "-") return {};
   if (text == "+") return data::kStreamIdMax;
   const bool open = text.size() > 1 && text.front() == '(';
-  const auto id = parse_id(text.substr(open ? 1 : 0), first ? 0 : data::kStreamIdMax.seq);
-  if (!id) {
-    context.reply.error(kInvalidId);
-    return std::nullopt;
-  }
+  const uint64_t missing_seq = first ? 0 : data::kStreamIdMax.seq;
+  const StreamId id = in.require(parse_id(text.substr(open ? 1 : 0), missing_seq), kInvalidId);
   if (!open) return id;
-  const auto next = first ? data::id_after(*id) : data::id_before(*id);
-  if (!next) {
-    context.reply.error(first ? "ERR invalid start ID for the interval"
-                              : "ERR invalid end ID for the interval");
-  }
-  return next;
+  return first ? in.require(data::id_after(id), "ERR invalid start ID for the interval")
+               : in.require(data::id_before(id), "ERR invalid end ID for the interval");
 }
 
 std::string id_text(StreamId id) {

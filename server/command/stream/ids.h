@@ -20,13 +20,13 @@ inline constexpr char kInvalidId[] = "ERR Invalid stream ID specified as stream 
 // Reads "5-1", or "5", which gets `missing_seq` as its second number.
 std::optional<StreamId> parse_id(std::string_view text, uint64_t missing_seq = 0);
 std::optional<StreamId> id_or_reply(DataContext& context, std::string_view text);
-// Parses each of `texts` as a stream ID. Returns an empty vector after an error reply.
-std::vector<StreamId> ids_or_reply(DataContext& context, Args texts);
+StreamId read_id(ArgReader& in);
+std::vector<StreamId> ids_of(ArgReader& in, Args texts);
 
 // The first or last ID of a range: "-" and "+" are the lowest and the highest one, and "(" in front
 // leaves the ID itself out.
 enum class RangeEnd : uint8_t { kFirst, kLast };
-std::optional<StreamId> bound_or_reply(DataContext& context, std::string_view text, RangeEnd end);
+StreamId bound_of(ArgReader& in, std::string_view text, RangeEnd end);
 
 std::string id_text(StreamId id);
 void reply_id(DataContext& context, StreamId id);

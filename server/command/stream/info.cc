@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "server/command/args/number_args.h"
 #include "server/command/core/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
@@ -184,19 +183,14 @@ void xinfo_stream(DataContext& context) {
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   const auto stream = data::view_of<Stream>(entry);
-  if (args.size() == 3) return reply_summary(context, stream);
-  const bool counted = args.size() == 6 && same_word(args[4], "COUNT");
-  if (!same_word(args[3], "FULL") || (args.size() != 4 && !counted)) {
-    return context.reply.error(unknown_arguments(args));
-  }
-  constexpr int64_t kCount = 10;
-  int64_t count = kCount;
-  if (counted) {
-    const auto number = integer_or_reply(context, args[5]);
-    if (!number) return;
-    count = *number < 0 ? kCount : *number;
-  }
-  reply_in_full(context, stream, static_cast<uint64_t>(count));
+  ArgReader in(args, 3);
+  if (!in.more()) return reply_summary(context, stream);
+  if (!in.option("FULL")) in.fail(unknown_arguments(args));
+  const int64_t count = in.left() == 2 && in.option("COUNT") ? in.integer() : -1;
+  if (in.more()) in.fail(unknown_arguments(args));
+  if (in.failed()) return context.reply.error(in.error());
+  constexpr int64_t kDefaultCount = 10;
+  reply_in_full(context, stream, static_cast<uint64_t>(count < 0 ? kDefaultCount : count));
 }
 
 void xinfo_groups(DataContext& context) {

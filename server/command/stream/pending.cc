@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/repeats.h"
@@ -18,30 +17,17 @@ struct PendingRange {
   std::optional<std::string_view> consumer;
 };
 
-// Parses XPENDING's extended form, validating in Redis's order. Nothing after an error reply.
-std::optional<PendingRange> pending_range_or_reply(DataContext& context) {
-  Args words = context.args.subspan(3);
+// Reads XPENDING's extended form.
+PendingRange read_pending_range(ArgReader& in) {
+  if (in.left() < 3 || in.left() > 6) in.fail(kSyntaxError);
   PendingRange range;
-  if (same_word(words[0], "IDLE")) {
-    const auto idle = integer_or_reply(context, words[1]);
-    if (!idle) return std::nullopt;
-    if (words.size() < 5) {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
-    }
-    range.min_idle_ms = static_cast<uint64_t>(std::max<int64_t>(*idle, 0));
-    words = words.subspan(2);
-  }
-  const auto count = integer_or_reply(context, words[2]);
-  if (!count) return std::nullopt;
-  range.count = static_cast<uint64_t>(std::max<int64_t>(*count, 0));
-  const auto first = bound_or_reply(context, words[0], RangeEnd::kFirst);
-  if (!first) return std::nullopt;
-  const auto last = bound_or_reply(context, words[1], RangeEnd::kLast);
-  if (!last) return std::nullopt;
-  range.first = *first;
-  range.last = *last;
-  if (words.size() > 3) range.consumer = words[3];
+  if (in.option("IDLE")) range.min_idle_ms = std::max<int64_t>(in.integer(), 0);
+  const std::string_view first = in.word();
+  const std::string_view last = in.word();
+  range.count = std::max<int64_t>(in.integer(), 0);  // Redis checks it before the IDs
+  range.first = bound_of(in, first, RangeEnd::kFirst);
+  range.last = bound_of(in, last, RangeEnd::kLast);
+  if (in.more()) range.consumer = in.word();
   return range;
 }
 
@@ -105,18 +91,15 @@ void reply_pending_range(DataContext& context, const StreamGroups& groups, uint6
 
 void xpending(DataContext& context) {
   const Args args = context.args;
-  const bool summary = args.size() == 3;
-  if (!summary && (args.size() < 6 || args.size() > 9)) return context.reply.error(kSyntaxError);
-  std::optional<PendingRange> range;
-  if (!summary) {
-    range = pending_range_or_reply(context);
-    if (!range) return;
-  }
+  ArgReader in(args, 3);
+  const bool summary = !in.more();
+  const PendingRange range = summary ? PendingRange() : read_pending_range(in);
+  if (in.failed()) return context.reply.error(in.error());
   const auto found = group_or_reply(context, args[1], args[2]);
   if (!found) return;
   const StreamGroups groups = found->stream.groups();
   if (summary) return reply_pending_summary(context, groups, found->group.number);
-  reply_pending_range(context, groups, found->group.number, *range);
+  reply_pending_range(context, groups, found->group.number, range);
 }
 
 }  // namespace raftkv::server::stream

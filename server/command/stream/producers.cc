@@ -39,43 +39,30 @@ struct ProducerSetting {
   std::optional<uint64_t> value = {};
 };
 
-// False after an error reply.
-bool parse_producer_setting(DataContext& context, std::string_view text, ProducerSetting& setting) {
-  if (setting.value) {
-    context.reply.error(fmt::format("ERR {} specified multiple times", setting.name));
-    return false;
+// Takes the setting with its value, if it is the next option.
+bool read_producer_setting(ArgReader& in, ProducerSetting& setting) {
+  if (!in.option(setting.name, 1)) return false;
+  if (setting.value) in.fail(fmt::format("ERR {} specified multiple times", setting.name));
+  setting.value = in.integer();  // a negative number becomes too large
+  if (setting.value == 0u || setting.value > setting.max) {
+    in.fail(
+        fmt::format("ERR {} must be between 1 and {} {}", setting.name, setting.max, setting.unit));
   }
-  const auto number = integer_or_reply(context, text);
-  if (!number) return false;
-  setting.value = static_cast<uint64_t>(*number);
-  if (*number >= 1 && *setting.value <= setting.max) return true;
-  context.reply.error(
-      fmt::format("ERR {} must be between 1 and {} {}", setting.name, setting.max, setting.unit));
-  return false;
+  return true;
 }
 
 }  // namespace
 
-bool parse_idmp_option(DataContext& context, size_t& index,
-                       std::optional<IdempotencyKey>& message) {
-  const Args args = context.args;
-  const bool named = same_word(args[index], "IDMP");
-  const char* error = nullptr;
-  if (message) {
-    error = "IDMP/IDMPAUTO specified multiple times";
-  } else if (args[index + 1].empty()) {
-    error = named ? "IDMP requires a non-empty producer ID"
-                  : "IDMPAUTO requires a non-empty producer ID";
-  } else if (named && args[index + 2].empty()) {
-    error = "IDMP requires a non-empty idempotent ID";
+void read_idempotency_key(ArgReader& in, bool named, std::optional<IdempotencyKey>& message) {
+  if (message) in.fail("ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+  message = {in.word(), std::string(named ? in.word() : "")};
+  if (message->producer.empty()) {
+    in.fail(fmt::format("ERR syntax error, {} requires a non-empty producer ID",
+                        named ? "IDMP" : "IDMPAUTO"));
   }
-  if (error != nullptr) {
-    context.reply.error(fmt::format("ERR syntax error, {}", error));
-    return false;
+  if (named && message->name.empty()) {
+    in.fail("ERR syntax error, IDMP requires a non-empty idempotent ID");
   }
-  message = {args[index + 1], std::string(named ? args[index + 2] : "")};
-  index += named ? 2 : 1;
-  return true;
 }
 
 bool reply_if_duplicate(DataContext& context, const Stream& stream, const IdempotencyKey& message) {
@@ -119,13 +106,11 @@ void xcfgset(DataContext& context) {
   if (args.size() == 2) return context.reply.error("ERR At least one parameter must be specified");
   ProducerSetting duration{"IDMP-DURATION", StreamProducers::kDurationMaxS, "seconds"};
   ProducerSetting size{"IDMP-MAXSIZE", StreamProducers::kMessagesMax, "entries"};
-  for (size_t i = 2; i < args.size(); i += 2) {
-    ProducerSetting& setting = same_word(args[i], duration.name) ? duration : size;
-    if (!same_word(args[i], setting.name) || i + 1 == args.size()) {
-      return context.reply.error(kSyntaxError);
-    }
-    if (!parse_producer_setting(context, args[i + 1], setting)) return;
+  ArgReader in(args, 2);
+  while (read_producer_setting(in, duration) || read_producer_setting(in, size)) {
   }
+  in.expect_end();
+  if (in.failed()) return context.reply.error(in.error());
   const StreamProducers::State before = data::view_of<Stream>(entry).producers().state();
   StreamProducers::State state = before;
   state.duration_s = duration.value.value_or(before.duration_s);

@@ -15,8 +15,8 @@ struct IdempotencyKey {
   std::string name;  // empty for IDMPAUTO, until the fields are known
 };
 
-// Reads IDMP or IDMPAUTO at `index`, which moves to its last argument. False after an error reply.
-bool parse_idmp_option(DataContext& context, size_t& index, std::optional<IdempotencyKey>& message);
+// Reads the arguments of IDMP, if `named`, or else those of IDMPAUTO.
+void read_idempotency_key(ArgReader& in, bool named, std::optional<IdempotencyKey>& message);
 
 // If the stream args[1] remembers the message: counts the duplicate, replies with the ID of its
 // entry, and returns true.

@@ -12,39 +12,24 @@
 namespace raftkv::server::stream {
 namespace {
 
-// The value of COUNT; very high without COUNT. Empty after an error reply.
-std::optional<uint64_t> count_or_reply(DataContext& context) {
-  const Args args = context.args;
-  uint64_t count = data::kStreamIdMax.seq;
-  for (size_t i = 4; i < args.size(); i += 2) {
-    if (!same_word(args[i], "COUNT") || i + 1 == args.size()) {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
-    }
-    const auto number = integer_or_reply(context, args[i + 1]);
-    if (!number) return std::nullopt;
-    count = static_cast<uint64_t>(std::max<int64_t>(*number, 0));
-  }
-  return count;
-}
-
 void range(DataContext& context, bool backward) {
   const Args args = context.args;
-  const auto first = bound_or_reply(context, args[backward ? 3 : 2], RangeEnd::kFirst);
-  if (!first) return;
-  const auto last = bound_or_reply(context, args[backward ? 2 : 3], RangeEnd::kLast);
-  if (!last) return;
-  const auto count = count_or_reply(context);
-  if (!count) return;
+  ArgReader in(args, 4);
+  const StreamId first = bound_of(in, args[backward ? 3 : 2], RangeEnd::kFirst);
+  const StreamId last = bound_of(in, args[backward ? 2 : 3], RangeEnd::kLast);
+  uint64_t count = UINT64_MAX;
+  while (in.option("COUNT", 1)) count = std::max<int64_t>(in.integer(), 0);
+  in.expect_end();
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_read(context, args[1]);
   if (entry == nullptr) return context.reply.array(0);
   if (!type_or_reply(context, entry, Stream::kType)) return;
-  if (*count == 0) return context.reply.null_array();
+  if (count == 0) return context.reply.null_array();
   const auto stream = data::view_of<Stream>(entry);
   // The ranks of the entries in the range. `end` is not included.
-  const uint64_t begin = stream.count_before(*first);
-  const uint64_t end = std::max(begin, stream.size() - stream.count_after(*last));
-  const uint64_t found = std::min(*count, end - begin);
+  const uint64_t begin = stream.count_before(first);
+  const uint64_t end = std::max(begin, stream.size() - stream.count_after(last));
+  const uint64_t found = std::min(count, end - begin);
   if (!backward) return reply_entries(context, stream, begin, found);
   context.reply.array(found);
   Stream::Iterator cursor = stream.at(end - 1);

@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 
@@ -59,27 +58,16 @@ struct DeletionArgs {
   Args ids;
 };
 
-// Empty after an error reply.
-std::optional<DeletionArgs> deletion_or_reply(DataContext& context, Args words) {
+DeletionArgs read_deletion(ArgReader& in) {
   std::optional<ReferencePolicy> references;
   Args ids;
-  for (size_t i = 0; i < words.size(); ++i) {
-    if (!references && (references = reference_policy_named(words[i]))) continue;
-    if (!same_word(words[i], "IDS") || i + 1 == words.size()) {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
-    }
-    const auto count =
-        number_or_reply(context, words[++i], 1, "ERR Number of IDs must be a positive integer");
-    if (!count) return std::nullopt;
-    if (static_cast<uint64_t>(*count) >= words.size() - i) {
-      context.reply.error("ERR The `numids` parameter must match the number of arguments");
-      return std::nullopt;
-    }
-    ids = words.subspan(i + 1, static_cast<size_t>(*count));
-    i += ids.size();
+  while (in.more()) {
+    if (!references && (references = in.keyword(kReferencePolicies))) continue;
+    if (!in.option("IDS")) in.fail(kSyntaxError);
+    const int64_t count = in.number({.min = 1}, "ERR Number of IDs must be a positive integer");
+    ids = in.words(count, "ERR The `numids` parameter must match the number of arguments");
   }
-  return DeletionArgs{references.value_or(ReferencePolicy::kKeep), ids};
+  return {references.value_or(ReferencePolicy::kKeep), ids};
 }
 
 // The reply for each ID.
@@ -106,8 +94,9 @@ DeleteStatus delete_entry(Stream::Editor& stream, std::span<const StreamGroups::
 void delete_entries(DataContext& context, const DeletionArgs& deletion,
                     std::optional<uint64_t> acknowledging) {
   constexpr uint64_t kLookupsMax = 10'000'000;
-  const std::vector<StreamId> ids = ids_or_reply(context, deletion.ids);
-  if (ids.empty()) return;
+  ArgReader in(deletion.ids, 0);
+  const std::vector<StreamId> ids = ids_of(in, in.rest());
+  if (in.failed()) return context.reply.error(in.error());
   auto stream = context.keyspace.edit<Stream>(context.args[1]);
   std::vector<StreamGroups::Group> groups;
   if (deletion.references != ReferencePolicy::kKeep) groups = groups_of(*stream);
@@ -136,13 +125,6 @@ void reply_none_found(DataContext& context, const DeletionArgs& deletion) {
 
 }  // namespace
 
-std::optional<ReferencePolicy> reference_policy_named(std::string_view word) {
-  if (same_word(word, "KEEPREF")) return ReferencePolicy::kKeep;
-  if (same_word(word, "DELREF")) return ReferencePolicy::kDelete;
-  if (same_word(word, "ACKED")) return ReferencePolicy::kAcked;
-  return std::nullopt;
-}
-
 uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end,
                       ReferencePolicy references) {
   if (count == 0) return 0;
@@ -159,20 +141,22 @@ uint64_t erase_oldest(Stream::Editor& stream, uint64_t count, uint64_t end,
 void xdelex(DataContext& context) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Stream::kType)) return;
-  const auto deletion = deletion_or_reply(context, context.args.subspan(2));
-  if (!deletion) return;
-  if (entry == nullptr) return reply_none_found(context, *deletion);
-  delete_entries(context, *deletion, std::nullopt);
+  ArgReader in(context.args, 2);
+  const DeletionArgs deletion = read_deletion(in);
+  if (in.failed()) return context.reply.error(in.error());
+  if (entry == nullptr) return reply_none_found(context, deletion);
+  delete_entries(context, deletion, std::nullopt);
 }
 
 void xackdel(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!type_or_reply(context, entry, Stream::kType)) return;
-  const auto deletion = deletion_or_reply(context, context.args.subspan(3));
-  if (!deletion) return;
+  ArgReader in(context.args, 3);
+  const DeletionArgs deletion = read_deletion(in);
+  if (in.failed()) return context.reply.error(in.error());
   const auto found = find_group(entry, context.args[2]);
-  if (!found) return reply_none_found(context, *deletion);
-  delete_entries(context, *deletion, found->group.number);
+  if (!found) return reply_none_found(context, deletion);
+  delete_entries(context, deletion, found->group.number);
 }
 
 }  // namespace raftkv::server::stream

@@ -2,8 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
-#include <string_view>
 
 #include "server/command/stream/ids.h"
 
@@ -14,7 +12,10 @@ enum class ReferencePolicy : uint8_t {
   kDelete,  // DELREF: it is not pending any more
   kAcked,   // ACKED: it is deleted only if all groups have read and acknowledged it
 };
-std::optional<ReferencePolicy> reference_policy_named(std::string_view word);
+inline constexpr Keyword<ReferencePolicy> kReferencePolicies[] = {
+    {"KEEPREF", ReferencePolicy::kKeep},
+    {"DELREF", ReferencePolicy::kDelete},
+    {"ACKED", ReferencePolicy::kAcked}};
 
 // Erases the oldest `count` entries, and returns how many it erased. With kAcked it skips entries
 // that some group has not acknowledged, and looks only at those before the rank `end`.

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "server/command/args/container_args.h"
-#include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 
@@ -21,42 +20,24 @@ struct XnackArgs {
   Args ids;
 };
 
-// Reads the option at `index`, which moves to the option's last word. Returns the error, if any.
-std::string parse_xnack_option(Args args, size_t& index, XnackArgs& release) {
-  const std::string_view word = args[index];
-  const size_t more = args.size() - 1 - index;
-  if (same_word(word, "FORCE")) {
-    release.force = true;
-  } else if (more != 0 && same_word(word, "RETRYCOUNT")) {
-    const auto count = parse_integer(args[++index]);
-    if (!count) return kNotAnInteger;
-    if (*count < 0) return "ERR Invalid RETRYCOUNT value, must be >= 0";
-    release.count = static_cast<uint64_t>(*count);
-  } else if (more != 0 && same_word(word, "IDS")) {
-    const auto count = parse_integer(args[++index]);
-    if (!count || *count < 1) return "ERR numids must be a positive integer";
-    if (static_cast<uint64_t>(*count) >= more) return "ERR number of IDs doesn't match numids";
-    release.ids = args.subspan(index + 1, static_cast<size_t>(*count));
-    index += release.ids.size();
-  } else {
-    return fmt::format("ERR Unrecognized XNACK option '{}'", word);
-  }
-  return "";
-}
-
-std::expected<XnackArgs, std::string> parse_xnack_args(Args args) {
+XnackArgs read_xnack_args(ArgReader& in) {
   XnackArgs release;
-  release.silent = same_word(args[3], "SILENT");
-  if (same_word(args[3], "FATAL")) {
+  if (in.option("FATAL")) {
     release.count = kDeliveriesMax;
-  } else if (!release.silent && !same_word(args[3], "FAIL")) {
-    return std::unexpected("ERR mode must be SILENT, FAIL, or FATAL");
+  } else if (!in.flag("SILENT", release.silent) && !in.option("FAIL")) {
+    in.fail("ERR mode must be SILENT, FAIL, or FATAL");
   }
-  for (size_t index = 4; index < args.size(); ++index) {
-    std::string error = parse_xnack_option(args, index, release);
-    if (!error.empty()) return std::unexpected(std::move(error));
+  while (in.more()) {
+    if (in.option("RETRYCOUNT", 1)) {
+      release.count = in.integer({.min = 0}, "ERR Invalid RETRYCOUNT value, must be >= 0");
+    } else if (in.option("IDS", 1)) {
+      const int64_t count = in.number({.min = 1}, "ERR numids must be a positive integer");
+      release.ids = in.words(count, "ERR number of IDs doesn't match numids");
+    } else if (!in.flag("FORCE", release.force)) {
+      in.fail(fmt::format("ERR Unrecognized XNACK option '{}'", in.peek()));
+    }
   }
-  if (release.ids.empty()) return std::unexpected("ERR syntax error, expected IDS keyword");
+  if (release.ids.empty()) in.fail("ERR syntax error, expected IDS keyword");
   return release;
 }
 
@@ -71,21 +52,21 @@ void xnack(DataContext& context) {
     return context.reply.error(
         fmt::format("NOGROUP No such key '{}' or consumer group '{}'", key, context.args[2]));
   }
-  const auto release = parse_xnack_args(context.args);
-  if (!release) return context.reply.error(release.error());
-  const std::vector<StreamId> ids = ids_or_reply(context, release->ids);
-  if (ids.empty()) return;
+  ArgReader in(context.args, 3);
+  const XnackArgs release = read_xnack_args(in);
+  const std::vector<StreamId> ids = ids_of(in, release.ids);
+  if (in.failed()) return context.reply.error(in.error());
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(key);
   StreamGroups::Editor groups = stream->groups();
   int64_t released = 0;
   for (const StreamId id : ids) {
     const auto delivery = groups.delivery(group, id);
-    if (!delivery && !(release->force && stream->find(id))) continue;
+    if (!delivery && !(release.force && stream->find(id))) continue;
     uint64_t count = delivery ? delivery->count : 0;
-    if (release->silent && count != 0) --count;
+    if (release.silent && count != 0) --count;
     groups.deliver(group, id,
-                   {StreamGroups::kReleased, context.clock.now, release->count.value_or(count)});
+                   {StreamGroups::kReleased, context.clock.now, release.count.value_or(count)});
     ++released;
   }
   if (released != 0) context.notify(kWakeOnlyEventClass, "xgroup-release", key);

@@ -1,9 +1,9 @@
 // Commands that add and remove entries.
 
 #include <algorithm>
+#include <utility>
 
 #include "server/command/args/container_args.h"
-#include "server/command/args/number_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/ids.h"
 #include "server/command/stream/producers.h"
@@ -28,110 +28,65 @@ struct Options {
   bool only_existing = false;
   std::optional<StreamId> id;  // nothing: the next one
   bool auto_sequence = false;  // "5-*": the next one with this time
-  size_t id_index = 0;
   std::optional<IdempotencyKey> message;
 };
 
-// Reads MAXLEN or MINID at `index`, which moves to its last argument. False after an error reply.
-bool parse_trim_threshold(DataContext& context, size_t& index, Trim& trim) {
-  const Args args = context.args;
-  const bool by_length = same_word(args[index], "MAXLEN");
-  if (trim.by != Trim::By::kNothing) {
-    context.reply.error(
-        "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
-    return false;
+// Reads what follows MAXLEN or MINID.
+void read_trim_threshold(ArgReader& in, Trim::By by, Trim& trim) {
+  if (std::exchange(trim.by, by) != Trim::By::kNothing) {
+    in.fail("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
   }
-  const std::string_view next = args[++index];
-  trim.approximate = next == "~" && index + 1 < args.size();
-  if (trim.approximate || (next == "=" && index + 1 < args.size())) ++index;
-  if (!by_length) {
-    const auto id = id_or_reply(context, args[index]);
-    if (!id) return false;
-    trim.by = Trim::By::kId;
-    trim.id = *id;
-    return true;
+  trim.approximate = in.keyword<bool>({{"~", true}, {"=", false}}, 1).value_or(false);
+  if (by == Trim::By::kId) {
+    trim.id = read_id(in);
+  } else {
+    trim.length = in.integer({.min = 0}, "ERR The MAXLEN argument must be >= 0.");
   }
-  const auto length = integer_or_reply(context, args[index]);
-  if (!length) return false;
-  if (*length < 0) {
-    context.reply.error("ERR The MAXLEN argument must be >= 0.");
-    return false;
-  }
-  trim.by = Trim::By::kLength;
-  trim.length = static_cast<uint64_t>(*length);
-  return true;
 }
 
-bool parse_trim_limit(DataContext& context, std::string_view text, Trim& trim) {
-  const auto limit = integer_or_reply(context, text);
-  if (!limit) return false;
-  if (*limit < 0) {
-    context.reply.error("ERR The LIMIT argument must be >= 0.");
-    return false;
-  }
-  trim.limit = static_cast<uint64_t>(*limit);
-  return true;
-}
-
-bool parse_xadd_id(DataContext& context, std::string_view text, Options& options) {
+void read_xadd_id(ArgReader& in, const DataContext& context, Options& options) {
+  const std::string_view text = in.word();
   const size_t dash = text.find('-');
   options.auto_sequence = dash != std::string_view::npos && text.substr(dash) == "-*";
-  options.id = id_or_reply(context, options.auto_sequence ? text.substr(0, dash) : text);
+  options.id =
+      in.require(parse_id(options.auto_sequence ? text.substr(0, dash) : text), kInvalidId);
   // IDMP with an explicit ID is allowed only in commands imported from a Redis primary, which sends
   // its replicas the ID that it has generated.
-  if (options.id && options.message && !context.clock.imported) {
-    context.reply.error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
-    return false;
+  if (options.message && !context.clock.imported) {
+    in.fail("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
   }
-  return options.id.has_value();
 }
 
-// True if the trimming options are consistent, checked in Redis's order. False after an error
-// reply.
-bool trim_options_valid_or_reply(DataContext& context, const Trim& trim, bool add) {
-  const char* error = nullptr;
-  if (trim.limit.value_or(0) != 0 && trim.by == Trim::By::kNothing) {
-    error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
-  } else if (!add && trim.by == Trim::By::kNothing) {
-    error = "ERR syntax error, XTRIM must be called with a trimming strategy";
-  } else if (trim.limit && !trim.approximate && !context.clock.imported) {
-    // A Redis primary turns "~" into "=" for its replicas, and leaves the LIMIT, which they ignore.
-    error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
-  }
-  if (error != nullptr) context.reply.error(error);
-  return error == nullptr;
-}
-
-// Reads the options of XADD, up to the ID, or those of XTRIM. Empty after an error reply.
-std::optional<Options> options_or_reply(DataContext& context, bool add) {
-  const Args args = context.args;
+// Reads the options of XADD and its ID, or the options of XTRIM.
+Options read_options(ArgReader& in, const DataContext& context, bool add) {
+  constexpr Keyword<Trim::By> kThresholds[] = {{"MAXLEN", Trim::By::kLength},
+                                               {"MINID", Trim::By::kId}};
   Options options;
-  size_t i = 2;
-  for (; i < args.size(); ++i) {
-    const bool more = i + 1 < args.size();
-    if (add && args[i] == "*") break;
-    if (more && (same_word(args[i], "MAXLEN") || same_word(args[i], "MINID"))) {
-      if (!parse_trim_threshold(context, i, options.trim)) return std::nullopt;
-    } else if (more && same_word(args[i], "LIMIT")) {
-      if (!parse_trim_limit(context, args[++i], options.trim)) return std::nullopt;
-    } else if (add && same_word(args[i], "NOMKSTREAM")) {
-      options.only_existing = true;
-    } else if (!options.trim.references && reference_policy_named(args[i])) {
-      options.trim.references = reference_policy_named(args[i]);
-    } else if (add && ((more && same_word(args[i], "IDMPAUTO")) ||
-                       (i + 2 < args.size() && same_word(args[i], "IDMP")))) {
-      if (!parse_idmp_option(context, i, options.message)) return std::nullopt;
-    } else if (add) {
-      if (!parse_xadd_id(context, args[i], options)) return std::nullopt;
+  Trim& trim = options.trim;
+  while (in.more() && !(add && in.option("*"))) {
+    if (!trim.references && (trim.references = in.keyword(kReferencePolicies))) continue;
+    if (const auto by = in.keyword(kThresholds, 1)) {
+      read_trim_threshold(in, *by, trim);
+    } else if (in.option("LIMIT", 1)) {
+      trim.limit = in.integer({.min = 0}, "ERR The LIMIT argument must be >= 0.");
+    } else if (!add) {
+      in.fail(kSyntaxError);
+    } else if (const bool named = in.option("IDMP", 2); named || in.option("IDMPAUTO", 1)) {
+      read_idempotency_key(in, named, options.message);
+    } else if (!in.flag("NOMKSTREAM", options.only_existing)) {
+      read_xadd_id(in, context, options);
       break;
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
     }
   }
-  options.id_index = i;
-  return trim_options_valid_or_reply(context, options.trim, add) ? std::optional(options)
-                                                                 : std::nullopt;
+  if (trim.limit.value_or(0) != 0 && trim.by == Trim::By::kNothing) {
+    in.fail("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+  } else if (!add && trim.by == Trim::By::kNothing) {
+    in.fail("ERR syntax error, XTRIM must be called with a trimming strategy");
+  } else if (trim.limit && !trim.approximate && !context.clock.imported) {
+    // A Redis primary turns "~" into "=" for its replicas, and leaves the LIMIT, which they ignore.
+    in.fail("ERR syntax error, LIMIT cannot be used without the special ~ option");
+  }
+  return options;
 }
 
 // True if the `count` entries from `rank` on would fill a node of Redis by their size.
@@ -217,43 +172,43 @@ void add(Stream::Editor& stream, StreamId id, Args fields) {
 
 void xadd(DataContext& context) {
   const Args args = context.args;
-  auto options = options_or_reply(context, true);
-  if (!options) return;
-  const Args fields = args.subspan(std::min(options->id_index + 1, args.size()));
-  if (fields.empty() || fields.size() % 2 != 0) {
-    return context.reply.error(wrong_number_of_arguments("xadd"));
+  ArgReader in(args, 2);
+  Options options = read_options(in, context, /*add=*/true);
+  const Args fields = in.rest();
+  if (fields.empty() || fields.size() % 2 != 0) in.fail(wrong_number_of_arguments("xadd"));
+  if (options.id == StreamId{} && !options.auto_sequence) {
+    in.fail("ERR The ID specified in XADD must be greater than 0-0");
   }
-  if (options->id == StreamId{} && !options->auto_sequence) {
-    return context.reply.error("ERR The ID specified in XADD must be greater than 0-0");
-  }
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, args[1]);
   if (!type_or_reply(context, entry, Stream::kType)) return;
-  if (entry == nullptr && options->only_existing) return context.reply.null();
-  if (auto& message = options->message) {
+  if (entry == nullptr && options.only_existing) return context.reply.null();
+  if (auto& message = options.message) {
     if (message->name.empty())
       message->name = data::StreamProducers::idempotent_id_from_content(fields);
-    if (!options->id && reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
+    if (!options.id && reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
   }
   const StreamId last = data::view_of<Stream>(entry).head().last_id;
-  const auto id = next_id(*options, last, context.to_unix(context.clock.now));
+  const auto id = next_id(options, last, context.to_unix(context.clock.now));
   if (const char* error = validate_add(last, id, fields)) return context.reply.error(error);
   notify_value_set(context, EventClass::kStream, "xadd", args[1], entry);
   auto stream = context.keyspace.edit<Stream>(args[1]);
   add(*stream, *id, fields);
-  if (options->message) record_idempotency_key(context, *stream, *options->message, *id);
-  apply_trim(context, *stream, options->trim);
+  if (options.message) record_idempotency_key(context, *stream, *options.message, *id);
+  apply_trim(context, *stream, options.trim);
   reply_id(context, *id);
 }
 
 void xtrim(DataContext& context) {
-  const auto options = options_or_reply(context, false);
-  if (!options) return;
+  ArgReader in(context.args, 2);
+  const Options options = read_options(in, context, /*add=*/false);
+  if (in.failed()) return context.reply.error(in.error());
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   auto stream = context.keyspace.edit<Stream>(key);
-  context.reply.integer(static_cast<int64_t>(apply_trim(context, *stream, options->trim)));
+  context.reply.integer(static_cast<int64_t>(apply_trim(context, *stream, options.trim)));
 }
 
 void xdel(DataContext& context) {
@@ -261,8 +216,9 @@ void xdel(DataContext& context) {
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
-  const std::vector<StreamId> ids = ids_or_reply(context, context.args.subspan(2));
-  if (ids.empty()) return;
+  ArgReader in(context.args, 2);
+  const std::vector<StreamId> ids = ids_of(in, in.rest());
+  if (in.failed()) return context.reply.error(in.error());
   auto stream = context.keyspace.edit<Stream>(key);
   Stream::Head head = stream->head();
   int64_t deleted = 0;
@@ -285,31 +241,19 @@ struct XsetidOptions {
   StreamId max_deleted_id;  // 0-0: no change
 };
 
-// Empty after an error reply.
-std::optional<XsetidOptions> xsetid_options_or_reply(DataContext& context, StreamId last_id) {
-  const Args args = context.args;
+XsetidOptions read_xsetid_options(ArgReader& in, const DataContext& context, StreamId last_id) {
   XsetidOptions options;
-  const auto refuse = [&](const char* error) -> std::optional<XsetidOptions> {
-    context.reply.error(error);
-    return std::nullopt;
-  };
-  for (size_t i = 3; i < args.size(); i += 2) {
-    const bool more = i + 1 < args.size();
-    if (more && same_word(args[i], "ENTRIESADDED")) {
-      options.entries_added = integer_or_reply(context, args[i + 1]);
-      if (!options.entries_added) return std::nullopt;
-      if (*options.entries_added < 0) return refuse("ERR entries_added must be positive");
-    } else if (more && same_word(args[i], "MAXDELETEDID")) {
-      const auto id = id_or_reply(context, args[i + 1]);
-      if (!id) return std::nullopt;
+  while (in.more()) {
+    if (in.option("ENTRIESADDED", 1)) {
+      options.entries_added = in.integer({.min = 0}, "ERR entries_added must be positive");
+    } else if (in.option("MAXDELETEDID", 1)) {
+      options.max_deleted_id = read_id(in);
       // Redis 7.0 lets a stream get into this state, and a migration keeps it.
-      if (last_id < *id && !context.clock.imported) {
-        return refuse(
-            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+      if (last_id < options.max_deleted_id && !context.clock.imported) {
+        in.fail("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
       }
-      options.max_deleted_id = *id;
     } else {
-      return refuse(kSyntaxError);
+      in.fail(kSyntaxError);
     }
   }
   return options;
@@ -319,32 +263,31 @@ std::optional<XsetidOptions> xsetid_options_or_reply(DataContext& context, Strea
 
 void xsetid(DataContext& context) {
   const std::string_view key = context.args[1];
-  const auto id = id_or_reply(context, context.args[2]);
-  if (!id) return;
-  const auto options = xsetid_options_or_reply(context, *id);
-  if (!options) return;
+  ArgReader in(context.args, 2);
+  const StreamId id = read_id(in);
+  const XsetidOptions options = read_xsetid_options(in, context, id);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, key);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   const auto stream = data::view_of<Stream>(entry);
   Stream::Head head = stream.head();
   const uint64_t size = stream.size();
-  if (*id < head.max_deleted_id) {
+  if (id < head.max_deleted_id) {
     return context.reply.error(
         "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
   }
-  if (size != 0 && *id < stream.at(size - 1).id()) {
+  if (size != 0 && id < stream.at(size - 1).id()) {
     return context.reply.error(
         "ERR The ID specified in XSETID is smaller than the target stream top item");
   }
-  if (size != 0 && options->entries_added &&
-      static_cast<uint64_t>(*options->entries_added) < size) {
+  if (size != 0 && options.entries_added && static_cast<uint64_t>(*options.entries_added) < size) {
     return context.reply.error(
         "ERR The entries_added specified in XSETID is smaller than the target stream length");
   }
-  head.last_id = *id;
-  if (options->entries_added) head.entries_added = static_cast<uint64_t>(*options->entries_added);
-  if (options->max_deleted_id != StreamId{}) head.max_deleted_id = options->max_deleted_id;
+  head.last_id = id;
+  if (options.entries_added) head.entries_added = static_cast<uint64_t>(*options.entries_added);
+  if (options.max_deleted_id != StreamId{}) head.max_deleted_id = options.max_deleted_id;
   context.keyspace.edit<Stream>(key)->set_head(head);
   context.notify(EventClass::kStream, "xsetid", key);
   context.reply.ok();

@@ -88,33 +88,33 @@ void strlen(DataContext& context) {
 }
 
 void getrange(DataContext& context) {
-  const auto start = integer_or_reply(context, context.args[2]);
-  if (!start) return;
-  const auto end = integer_or_reply(context, context.args[3]);
-  if (!end) return;
+  ArgReader in(context.args, 2);
+  const int64_t start = in.integer();
+  const int64_t end = in.integer();
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.bulk("");
   if (!string_or_reply(context, entry)) return;
   const auto size = static_cast<int64_t>(data::string_length(*entry));
-  const Slice slice = slice_of(size, *start, *end);
+  const Slice slice = slice_of(size, start, end);
   reply_part(context, *entry, slice.first, slice.count);
 }
 
 void setrange(DataContext& context) {
   const std::string_view key = context.args[1];
   const std::string_view bytes = context.args[3];
-  const auto offset = integer_or_reply(context, context.args[2]);
-  if (!offset) return;
-  if (*offset < 0) return context.reply.error("ERR offset is out of range");
+  ArgReader in(context.args, 2);
+  const int64_t offset = in.integer({.min = 0}, "ERR offset is out of range");
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_write(context, key);
   if (!string_or_reply(context, entry)) return;
   if (bytes.empty()) {
     // Nothing is written, so nothing is created or padded either.
     return context.reply.integer(entry ? static_cast<int64_t>(data::string_length(*entry)) : 0);
   }
-  if (!within_max_length_or_reply(context, *offset, bytes.size())) return;
+  if (!within_max_length_or_reply(context, offset, bytes.size())) return;
   notify_value_set(context, EventClass::kString, "setrange", key, entry);
-  const size_t length = context.keyspace.write_range(key, static_cast<size_t>(*offset), bytes);
+  const size_t length = context.keyspace.write_range(key, static_cast<size_t>(offset), bytes);
   context.reply.integer(static_cast<int64_t>(length));
 }
 

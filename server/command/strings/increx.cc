@@ -23,33 +23,30 @@ struct IncrexCall {
   bool ttl_only_if_absent = false;  // ENX
 };
 
-// Empty if the words are not options, or if one comes twice.
-std::optional<IncrexCall> parse_increx(Args words) {
+// No option may come twice.
+IncrexCall read_increx(ArgReader& in) {
   IncrexCall call;
-  for (size_t i = 0; i < words.size(); ++i) {
-    const std::string_view word = words[i];
-    const bool more = i + 1 < words.size();
-    const TtlOption kind = ttl_option_named(word);
-    if (more && !call.by && (same_word(word, "BYINT") || same_word(word, "BYFLOAT"))) {
-      call.by_float = same_word(word, "BYFLOAT");
-      call.by = words[++i];
-    } else if (more && !call.lower && same_word(word, "LBOUND")) {
-      call.lower = words[++i];
-    } else if (more && !call.upper && same_word(word, "UBOUND")) {
-      call.upper = words[++i];
-    } else if (!call.saturate && same_word(word, "SATURATE")) {
+  while (in.more()) {
+    if (!call.by && (in.option("BYINT") || in.flag("BYFLOAT", call.by_float))) {
+      call.by = in.word();
+    } else if (!call.lower && in.option("LBOUND")) {
+      call.lower = in.word();
+    } else if (!call.upper && in.option("UBOUND")) {
+      call.upper = in.word();
+    } else if (!call.saturate && in.option("SATURATE")) {
       call.saturate = true;
-    } else if (!call.ttl_only_if_absent && same_word(word, "ENX")) {
+    } else if (!call.ttl_only_if_absent && in.option("ENX")) {
       call.ttl_only_if_absent = true;
-    } else if (call.ttl_option == TtlOption::kNone &&
-               (kind == TtlOption::kPersist || (more && takes_time(kind)))) {
-      call.ttl_option = kind;
-      if (takes_time(kind)) call.time = words[++i];
     } else {
-      return std::nullopt;
+      if (call.ttl_option != TtlOption::kNone) in.fail(kSyntaxError);
+      call.ttl_option = in.choice(kTtlOptions);
+      if (takes_time(call.ttl_option)) call.time = in.word();
     }
   }
-  if (call.ttl_only_if_absent && call.ttl_option == TtlOption::kPersist) return std::nullopt;
+  if (call.ttl_option == TtlOption::kKeep ||
+      (call.ttl_only_if_absent && call.ttl_option == TtlOption::kPersist)) {
+    in.fail(kSyntaxError);
+  }
   return call;
 }
 
@@ -88,14 +85,15 @@ class Increx {
  public:
   Increx(DataContext& context, const IncrexCall& call) : context_(context), call_(call) {}
 
-  void run() {
-    if (!read_numbers() || !read_expiry()) return;
+  void run(ArgReader& in) {
+    check_arguments(in);
+    if (in.failed()) return context_.reply.error(in.error());
     const data::Entry* entry = lookup_write(context_, context_.args[1]);
     if (!string_or_reply(context_, entry)) return;
     data::IntBuffer buffer;
-    Number value = 0;
-    if (entry && !read(data::string_of(*entry, buffer), "value", value)) return;
-    if (!fits(value)) return context_.reply.error("ERR value cannot be Infinity");
+    const Number value = entry ? number_of(in, data::string_of(*entry, buffer), "value") : 0;
+    if (!fits(value)) in.fail("ERR value cannot be Infinity");
+    if (in.failed()) return context_.reply.error(in.error());
     const Sum sum = Sum{value} + by_;
     const Sum result = std::clamp<Sum>(sum, lower_, upper_);
     if (result != sum && !call_.saturate) return reply(value, 0);
@@ -111,29 +109,22 @@ class Increx {
 
   static bool fits(Sum sum) { return sum >= Limits::lowest() && sum <= Limits::max(); }
 
-  // The functions that return a bool are false after an error reply.
-  bool refuse(std::string_view error) {
-    context_.reply.error(error);
-    return false;
+  static Number number_of(ArgReader& in, std::string_view text, const char* name) {
+    const std::optional<Number> number = By::parse(text);
+    if (!number) in.fail(fmt::format("ERR {} {}", name, By::kInvalid));
+    return number.value_or(0);
   }
-  bool read(std::optional<std::string_view> text, const char* name, Number& number) {
-    const std::optional<Number> given = text ? By::parse(*text) : number;
-    if (given) number = *given;
-    return given || refuse(fmt::format("ERR {} {}", name, By::kInvalid));
-  }
-  bool read_numbers() {
-    if (!read(call_.by, "Increment", by_)) return false;
-    if (!fits(by_)) return refuse("ERR BYFLOAT increment cannot be Infinity");
-    if (!read(call_.lower, "LBOUND", lower_) || !read(call_.upper, "UBOUND", upper_)) return false;
-    return lower_ <= upper_ || refuse("ERR LBOUND can't be greater than UBOUND");
-  }
-  bool read_expiry() {
-    if (call_.ttl_option == TtlOption::kPersist) expiry_ = data::kNoExpiry;
-    if (!takes_time(call_.ttl_option)) {
-      return !call_.ttl_only_if_absent || refuse("ERR ENX flag requires an expiration");
+  void check_arguments(ArgReader& in) {
+    if (call_.by) by_ = number_of(in, *call_.by, "Increment");
+    if (!fits(by_)) in.fail("ERR BYFLOAT increment cannot be Infinity");
+    if (call_.lower) lower_ = number_of(in, *call_.lower, "LBOUND");
+    if (call_.upper) upper_ = number_of(in, *call_.upper, "UBOUND");
+    if (lower_ > upper_) in.fail("ERR LBOUND can't be greater than UBOUND");
+    if (call_.ttl_option != TtlOption::kNone) {
+      expiry_ = expiry_from_option(in, context_, call_.ttl_option, call_.time, "increx");
+    } else if (call_.ttl_only_if_absent) {
+      in.fail("ERR ENX flag requires an expiration");
     }
-    expiry_ = expiry_or_reply(context_, call_.ttl_option, call_.time, "increx");
-    return expiry_.has_value();
   }
 
   void store(const data::Entry* entry, std::string_view text) {
@@ -167,10 +158,10 @@ class Increx {
 }  // namespace
 
 void increx(DataContext& context) {
-  const auto call = parse_increx(context.args.subspan(2));
-  if (!call) return context.reply.error(kSyntaxError);
-  call->by_float ? Increx<FloatArithmetic>(context, *call).run()
-                 : Increx<IntegerArithmetic>(context, *call).run();
+  ArgReader in(context.args, 2);
+  const IncrexCall call = read_increx(in);
+  call.by_float ? Increx<FloatArithmetic>(context, call).run(in)
+                : Increx<IntegerArithmetic>(context, call).run(in);
 }
 
 }  // namespace raftkv::server::strings

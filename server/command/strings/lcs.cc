@@ -17,29 +17,20 @@ struct LcsOptions {
   int64_t length_min = 0;  // shorter ranges are left out
 };
 
-// Empty after an error reply.
-std::optional<LcsOptions> parse_or_reply(DataContext& context) {
+LcsOptions read_lcs_options(ArgReader& in) {
   LcsOptions options;
-  const Args words = context.args.subspan(3);
-  for (size_t i = 0; i < words.size(); ++i) {
-    if (same_word(words[i], "IDX")) {
-      options.ranges = true;
-    } else if (same_word(words[i], "LEN")) {
-      options.length_only = true;
-    } else if (same_word(words[i], "WITHMATCHLEN")) {
-      options.with_length = true;
-    } else if (same_word(words[i], "MINMATCHLEN") && i + 1 < words.size()) {
-      const std::optional<int64_t> length = integer_or_reply(context, words[++i]);
-      if (!length) return std::nullopt;
-      options.length_min = std::max<int64_t>(*length, 0);
-    } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+  while (in.more()) {
+    if (in.option("MINMATCHLEN", 1)) {
+      options.length_min = std::max<int64_t>(in.integer(), 0);
+    } else if (!in.flag("IDX", options.ranges) && !in.flag("LEN", options.length_only) &&
+               !in.flag("WITHMATCHLEN", options.with_length)) {
+      in.fail(kSyntaxError);
     }
   }
-  if (!options.ranges || !options.length_only) return options;
-  context.reply.error("ERR If you want both the length and indexes, please just use IDX.");
-  return std::nullopt;
+  if (options.ranges && options.length_only) {
+    in.fail("ERR If you want both the length and indexes, please just use IDX.");
+  }
+  return options;
 }
 
 // For each pair of prefixes of two strings, the length of their longest common subsequence. One
@@ -239,8 +230,9 @@ void lcs(DataContext& context) {
     }
     values[i] = data::string_of(*entries[i], buffers[i]);
   }
-  const std::optional<LcsOptions> options = parse_or_reply(context);
-  if (!options) return;
+  ArgReader in(context.args, 3);
+  const LcsOptions options = read_lcs_options(in);
+  if (in.failed()) return context.reply.error(in.error());
   const auto [a, b] = values;
   if (redis_lcs_table_bytes(a, b) > static_cast<uint64_t>(kStringBytesMax)) {
     return context.reply.error(
@@ -248,11 +240,11 @@ void lcs(DataContext& context) {
   }
   // One row per byte of the shorter string, one bit per byte of the longer: this fills words best.
   const bool transposed = b.size() < a.size();
-  const LcsTable table(transposed ? b : a, transposed ? a : b, !options->length_only);
+  const LcsTable table(transposed ? b : a, transposed ? a : b, !options.length_only);
   const size_t total = table.length();
-  if (options->length_only) return context.reply.integer(static_cast<int64_t>(total));
+  if (options.length_only) return context.reply.integer(static_cast<int64_t>(total));
   const std::vector<MatchingRun> runs = find_runs(table, a, b, transposed);
-  if (options->ranges) return reply_runs(context, runs, total, *options);
+  if (options.ranges) return reply_runs(context, runs, total, options);
   std::string result;
   result.reserve(total);
   for (size_t i = runs.size(); i-- > 0;) result.append(a.substr(runs[i].a_first, runs[i].length));

@@ -8,19 +8,9 @@
 
 namespace raftkv::server::strings {
 
-std::optional<Match> match_named(std::string_view word) {
-  if (same_word(word, "IFEQ")) return Match::kEqual;
-  if (same_word(word, "IFNE")) return Match::kDifferent;
-  if (same_word(word, "IFDEQ")) return Match::kDigestEqual;
-  if (same_word(word, "IFDNE")) return Match::kDigestDifferent;
-  return std::nullopt;
-}
-
-const char* validate_operand(Match match, std::string_view operand) {
-  constexpr size_t kDigits = 16;
+void check_operand(ArgReader& in, Match match, std::string_view operand) {
   const bool is_digest = match == Match::kDigestEqual || match == Match::kDigestDifferent;
-  if (!is_digest || operand.size() == kDigits) return nullptr;
-  return "ERR must be exactly 16 hexadecimal characters";
+  if (is_digest && operand.size() != 16) in.fail("ERR must be exactly 16 hexadecimal characters");
 }
 
 std::string digest_of(const data::Entry& entry) {
@@ -52,12 +42,11 @@ void delex(DataContext& context) {
   if (data::type_of(*entry) != data::Type::kString) {
     return context.reply.error("ERR Key should be of string type if conditions are specified");
   }
-  const std::optional<Match> match = match_named(args[2]);
-  if (!match) {
-    return context.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
-  }
-  if (const char* error = validate_operand(*match, args[3])) return context.reply.error(error);
-  const bool deleted = matches(*entry, *match, args[3]);
+  ArgReader in(args, 2);
+  const Match match = in.choice(kMatches, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+  check_operand(in, match, args[3]);
+  if (in.failed()) return context.reply.error(in.error());
+  const bool deleted = matches(*entry, match, args[3]);
   if (deleted) erase_live(context, args[1]);
   context.reply.integer(deleted ? 1 : 0);
 }

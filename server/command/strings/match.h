@@ -3,21 +3,23 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
-#include <optional>
 #include <string>
 #include <string_view>
 
+#include "server/command/args/arg_reader.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::server::strings {
 
 enum class Match : uint8_t { kEqual, kDifferent, kDigestEqual, kDigestDifferent };
 
-// IFEQ, IFNE, IFDEQ, IFDNE.
-std::optional<Match> match_named(std::string_view word);
-// Returns the error if IFDEQ or IFDNE has an operand that is not 16 characters long, else null.
-const char* validate_operand(Match match, std::string_view operand);
+inline constexpr Keyword<Match> kMatches[] = {{"IFEQ", Match::kEqual},
+                                              {"IFNE", Match::kDifferent},
+                                              {"IFDEQ", Match::kDigestEqual},
+                                              {"IFDNE", Match::kDigestDifferent}};
+
+// Fails if IFDEQ or IFDNE has an operand that is not 16 characters long.
+void check_operand(ArgReader& in, Match match, std::string_view operand);
 // True if the entry's value, which must be a string, meets the condition `match` with `operand`.
 bool matches(const data::Entry& entry, Match match, std::string_view operand);
 

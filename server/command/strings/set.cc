@@ -1,6 +1,6 @@
 // SET and other commands that replace whole values, and GETEX, which changes a TTL.
 
-#include <limits>
+#include <utility>
 
 #include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
@@ -25,37 +25,27 @@ struct Options {
   std::string_view time;
 };
 
-// Reads a word that restricts when the key may be set. A call can have only one such condition.
-bool parse_set_condition(std::string_view word, OptionSyntax family, Options& options) {
+// Takes an option that restricts when the key may be set. A call can have only one such condition.
+bool read_set_condition(ArgReader& in, OptionSyntax family, Options& options) {
   if (family == OptionSyntax::kGet || options.match) return false;
-  if (same_word(word, "NX") && !options.xx) return options.nx = true;
-  if (same_word(word, "XX") && !options.nx) return options.xx = true;
-  if (family == OptionSyntax::kSet && !options.nx && !options.xx) options.match = match_named(word);
+  if (!options.xx && in.flag("NX", options.nx)) return true;
+  if (!options.nx && in.flag("XX", options.xx)) return true;
+  if (family == OptionSyntax::kSet && !options.nx && !options.xx)
+    options.match = in.keyword(kMatches);
+  if (options.match) options.operand = in.word();
   return options.match.has_value();
 }
 
-// Empty if the words are not options, or contradict each other.
-std::optional<Options> parse_options(Args words, OptionSyntax family) {
+Options read_options(ArgReader& in, OptionSyntax family) {
+  const TtlOption foreign = family == OptionSyntax::kGet ? TtlOption::kKeep : TtlOption::kPersist;
   Options options;
-  for (size_t i = 0; i < words.size(); ++i) {
-    const std::string_view word = words[i];
-    if (parse_set_condition(word, family, options)) {
-      if (!options.match) continue;
-      if (++i == words.size()) return std::nullopt;
-      options.operand = words[i];
-    } else if (family == OptionSyntax::kSet && same_word(word, "GET")) {
-      options.get = true;
-    } else {
-      const TtlOption kind = ttl_option_named(word);
-      const TtlOption foreign =
-          family == OptionSyntax::kGet ? TtlOption::kKeep : TtlOption::kPersist;
-      if (kind == TtlOption::kNone || kind == foreign) return std::nullopt;
-      if (options.ttl_option != TtlOption::kNone && options.ttl_option != kind) return std::nullopt;
-      options.ttl_option = kind;
-      if (!takes_time(kind)) continue;
-      if (++i == words.size()) return std::nullopt;
-      options.time = words[i];
-    }
+  while (in.more()) {
+    if (read_set_condition(in, family, options)) continue;
+    if (family == OptionSyntax::kSet && in.flag("GET", options.get)) continue;
+    const TtlOption kind = in.choice(kTtlOptions);
+    const TtlOption before = std::exchange(options.ttl_option, kind);
+    if (kind == foreign || (before != TtlOption::kNone && before != kind)) in.fail(kSyntaxError);
+    if (takes_time(kind)) options.time = in.word();
   }
   return options;
 }
@@ -69,18 +59,12 @@ bool may_set(const Options& options, const data::Entry* old) {
 
 // SET key value with options. The order of the checks is Redis's: a wrong time is reported before a
 // wrong type.
-void set_with(DataContext& context, std::string_view key, std::string_view value,
-              const Options& options) {
-  TimeMs expiry = kNoExpiry;
-  if (takes_time(options.ttl_option)) {
-    const auto time = expiry_or_reply(context, options.ttl_option, options.time, "set");
-    if (!time) return;
-    expiry = *time;
-  }
-  if (options.match) {
-    const char* error = validate_operand(*options.match, options.operand);
-    if (error != nullptr) return context.reply.error(error);
-  }
+void set_with_options(DataContext& context, std::string_view key, std::string_view value) {
+  ArgReader in(context.args, 3);
+  const Options options = read_options(in, OptionSyntax::kSet);
+  TimeMs expiry = expiry_from_option(in, context, options.ttl_option, options.time, "set");
+  if (options.match) check_operand(in, *options.match, options.operand);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* old =
       options.get ? lookup_read(context, key) : context.keyspace.find(key, context.clock);
   if ((options.get || options.match) && !string_or_reply(context, old)) return;
@@ -95,9 +79,10 @@ void set_with(DataContext& context, std::string_view key, std::string_view value
 }
 
 void set_with_ttl_argument(DataContext& context, TtlOption kind, std::string_view command) {
-  const auto expiry = expiry_or_reply(context, kind, context.args[2], command);
-  if (!expiry) return;
-  store_string(context, context.args[1], context.args[3], *expiry, true);
+  ArgReader in(context.args, 2);
+  const TimeMs expiry = expiry_from_option(in, context, kind, in.word(), command);
+  if (in.failed()) return context.reply.error(in.error());
+  store_string(context, context.args[1], in.word(), expiry, true);
   context.reply.ok();
 }
 
@@ -141,9 +126,7 @@ void set(DataContext& context) {
     context.keyspace.set_string(args[1], args[2]);
     return context.reply.ok();
   }
-  const std::optional<Options> options = parse_options(args.subspan(3), OptionSyntax::kSet);
-  if (!options) return context.reply.error(kSyntaxError);
-  set_with(context, args[1], args[2], *options);
+  set_with_options(context, args[1], args[2]);
 }
 
 void setnx(DataContext& context) {
@@ -162,25 +145,23 @@ void psetex(DataContext& context) {
 
 void getex(DataContext& context) {
   const std::string_view key = context.args[1];
-  const std::optional<Options> options = parse_options(context.args.subspan(2), OptionSyntax::kGet);
-  if (!options) return context.reply.error(kSyntaxError);
+  ArgReader in(context.args, 2);
+  const Options options = read_options(in, OptionSyntax::kGet);
+  if (in.failed()) return context.reply.error(in.error());
   const data::Entry* entry = lookup_read(context, key);
   if (!entry) return context.reply.null();
   if (!string_or_reply(context, entry)) return;
-  std::optional<TimeMs> expiry;
-  if (takes_time(options->ttl_option)) {
-    expiry = expiry_or_reply(context, options->ttl_option, options->time, "getex");
-    if (!expiry) return;
-  }
+  const TimeMs expiry = expiry_from_option(in, context, options.ttl_option, options.time, "getex");
+  if (in.failed()) return context.reply.error(in.error());
   reply_value(context, entry);
-  if (options->ttl_option == TtlOption::kPersist) {
+  if (options.ttl_option == TtlOption::kPersist) {
     if (data::expiry_of(*entry) == kNoExpiry) return;
     context.keyspace.set_expiry(key, kNoExpiry);
     context.notify(EventClass::kGeneric, "persist", key);
-  } else if (expiry && *expiry <= context.clock.due_until()) {
+  } else if (takes_time(options.ttl_option) && expiry <= context.clock.due_until()) {
     erase_live(context, key);
-  } else if (expiry) {
-    context.keyspace.set_expiry(key, *expiry);
+  } else if (takes_time(options.ttl_option)) {
+    context.keyspace.set_expiry(key, expiry);
     context.notify(EventClass::kGeneric, "expire", key);
   }
 }
@@ -210,30 +191,19 @@ void msetnx(DataContext& context) {
 
 // MSETEX numkeys key value [key value ...] [options]
 void msetex(DataContext& context) {
-  const Args args = context.args;
-  constexpr int64_t kKeysMax = std::numeric_limits<int32_t>::max();
-  const std::optional<int64_t> keys = parse_integer(args[1]);
-  if (!keys || *keys < 1 || *keys > kKeysMax) {
-    return context.reply.error("ERR invalid numkeys value");
-  }
-  const size_t words = 2 * static_cast<size_t>(*keys);
-  if (words > args.size() - 2) return context.reply.error("ERR wrong number of key-value pairs");
-  const Args pairs = args.subspan(2, words);
-  const auto options = parse_options(args.subspan(2 + words), OptionSyntax::kSetMany);
-  if (!options) return context.reply.error(kSyntaxError);
-  TimeMs expiry = kNoExpiry;
-  if (takes_time(options->ttl_option)) {
-    const auto time = expiry_or_reply(context, options->ttl_option, options->time, "msetex");
-    if (!time) return;
-    expiry = *time;
-  }
+  ArgReader in(context.args, 1);
+  const size_t words = 2 * in.number({1, INT32_MAX}, "ERR invalid numkeys value");
+  const Args pairs = in.words(words, "ERR wrong number of key-value pairs");
+  const Options options = read_options(in, OptionSyntax::kSetMany);
+  const TimeMs expiry = expiry_from_option(in, context, options.ttl_option, options.time, "msetex");
+  if (in.failed()) return context.reply.error(in.error());
   for (size_t i = 0; i < words; i += 2) {
-    if (!may_set(*options, context.keyspace.find(pairs[i], context.clock))) {
+    if (!may_set(options, context.keyspace.find(pairs[i], context.clock))) {
       return context.reply.integer(0);
     }
   }
   for (size_t i = 0; i < words; i += 2) {
-    set_one_of_many(context, pairs[i], pairs[i + 1], options->ttl_option, expiry);
+    set_one_of_many(context, pairs[i], pairs[i + 1], options.ttl_option, expiry);
   }
   context.reply.integer(1);
 }

@@ -1,43 +1,22 @@
 #include "server/command/strings/ttl_option.h"
 
-#include <limits>
-
 #include "server/command/args/args.h"
 
 namespace raftkv::server::strings {
 
-using data::TimeMs;
-
-TtlOption ttl_option_named(std::string_view word) {
-  if (same_word(word, "EX")) return TtlOption::kSeconds;
-  if (same_word(word, "PX")) return TtlOption::kMilliseconds;
-  if (same_word(word, "EXAT")) return TtlOption::kUnixSeconds;
-  if (same_word(word, "PXAT")) return TtlOption::kUnixMilliseconds;
-  if (same_word(word, "KEEPTTL")) return TtlOption::kKeep;
-  if (same_word(word, "PERSIST")) return TtlOption::kPersist;
-  return TtlOption::kNone;
-}
-
-std::optional<TimeMs> expiry_or_reply(DataContext& context, TtlOption kind, std::string_view text,
-                                      std::string_view command) {
-  constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
-  const std::optional<int64_t> given = integer_or_reply(context, text);
-  if (!given) return std::nullopt;
-  TimeMs time = *given;
-  bool fits = time > 0;
-  if (fits && (kind == TtlOption::kSeconds || kind == TtlOption::kUnixSeconds)) {
-    fits = time <= kMax / 1000;
-    if (fits) time *= 1000;
+data::TimeMs expiry_from_option(ArgReader& in, const DataContext& context, TtlOption kind,
+                                std::string_view text, std::string_view command) {
+  if (!takes_time(kind)) return data::kNoExpiry;
+  const bool seconds = kind == TtlOption::kSeconds || kind == TtlOption::kUnixSeconds;
+  const bool relative = kind == TtlOption::kSeconds || kind == TtlOption::kMilliseconds;
+  const int64_t ms_max = INT64_MAX - (relative ? context.clock.now : 0);
+  const int64_t given = in.integer_of(text);
+  if (given <= 0 || given > (seconds ? ms_max / 1000 : ms_max)) {
+    in.fail(invalid_expire_time(command));
+    return data::kNoExpiry;
   }
-  if (fits && (kind == TtlOption::kSeconds || kind == TtlOption::kMilliseconds)) {
-    fits = time <= kMax - context.clock.now;
-    if (fits) time += context.clock.now;
-  } else {
-    time = context.from_unix(time);
-  }
-  if (fits) return time;
-  context.reply.error(invalid_expire_time(command));
-  return std::nullopt;
+  const int64_t ms = seconds ? given * 1000 : given;
+  return relative ? context.clock.now + ms : context.from_unix(ms);
 }
 
 }  // namespace raftkv::server::strings

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string_view>
 
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server::strings {
@@ -24,12 +24,14 @@ inline bool takes_time(TtlOption kind) {
   return kind != TtlOption::kNone && kind != TtlOption::kKeep && kind != TtlOption::kPersist;
 }
 
-// kNone if the word is no such option.
-TtlOption ttl_option_named(std::string_view word);
+inline constexpr Keyword<TtlOption> kTtlOptions[] = {
+    {"EX", TtlOption::kSeconds},       {"PX", TtlOption::kMilliseconds},
+    {"EXAT", TtlOption::kUnixSeconds}, {"PXAT", TtlOption::kUnixMilliseconds},
+    {"KEEPTTL", TtlOption::kKeep},     {"PERSIST", TtlOption::kPersist}};
 
 // Converts `text`, the argument of EX, PX, EXAT or PXAT, to an absolute expire time on the clock of
-// the Raft log. Nothing after an error reply.
-std::optional<data::TimeMs> expiry_or_reply(DataContext& context, TtlOption kind,
-                                            std::string_view text, std::string_view command);
+// the Raft log. kNoExpiry for other options.
+data::TimeMs expiry_from_option(ArgReader& in, const DataContext& context, TtlOption kind,
+                                std::string_view text, std::string_view command);
 
 }  // namespace raftkv::server::strings

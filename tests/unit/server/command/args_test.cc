@@ -1,4 +1,4 @@
-// Numbers as Redis reads and writes them.
+// The reader of arguments, and numbers as Redis reads and writes them.
 
 #include "server/command/args/args.h"
 
@@ -6,6 +6,42 @@
 
 namespace raftkv::server {
 namespace {
+
+TEST(ArgReader, TakesAnOptionInAnyCaseIfItsValuesFollow) {
+  const std::string_view args[] = {"cmd", "limit", "1", "2", "Desc"};
+  ArgReader in(args, 1);
+  EXPECT_FALSE(in.option("LIMITS"));
+  EXPECT_FALSE(in.option("LIMIT", 4));
+  EXPECT_TRUE(in.option("LIMIT", 3));
+  EXPECT_EQ(in.integer(), 1);
+  EXPECT_EQ(in.number({2, 2}, "ERR not 2"), 2);
+  EXPECT_EQ(in.choice<int>({{"ASC", 1}, {"DESC", -1}}), -1);
+  in.expect_end();
+  EXPECT_EQ(in.result(7), 7);
+}
+
+TEST(ArgReader, KeepsTheFirstErrorAndReadsNothingAfterIt) {
+  const std::string_view args[] = {"-1", "NX", "5"};
+  ArgReader in(args, 0);
+  EXPECT_EQ(in.integer({.min = 0}, "ERR first"), 0);
+  EXPECT_FALSE(in.more());
+  EXPECT_FALSE(in.option("NX"));
+  EXPECT_EQ(in.integer("ERR second"), 0);
+  in.fail("ERR third");
+  EXPECT_EQ(in.result(7).error(), "ERR first");
+}
+
+TEST(ArgReader, TellsAMissingNumberFromAMalformedOneAndOneOutOfRange) {
+  const auto error_for = [](std::initializer_list<std::string_view> args) {
+    ArgReader in({args.begin(), args.size()}, 0);
+    in.integer({1, 9}, "ERR range");
+    return in.error();
+  };
+  EXPECT_EQ(error_for({}), kSyntaxError);
+  EXPECT_EQ(error_for({"x"}), kNotAnInteger);
+  EXPECT_EQ(error_for({"10"}), "ERR range");
+  EXPECT_EQ(error_for({"9"}), "");
+}
 
 TEST(Integers, AreReadInCanonicalFormOnly) {
   EXPECT_EQ(parse_integer("0"), 0);
