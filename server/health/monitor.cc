@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <numeric>
 #include <utility>
 
@@ -65,11 +64,6 @@ NodeReport::Settings shared_settings(const std::vector<Setting>& all) {
     shared[setting.name] = setting.value.empty() ? "(none)" : setting.value;
   }
   return shared;
-}
-
-uint64_t numeric_setting(const std::vector<Setting>& settings, std::string_view name) {
-  const auto found = std::ranges::find(settings, name, &Setting::name);
-  return found == settings.end() ? 0 : std::strtoull(found->value.c_str(), nullptr, 10);
 }
 
 size_t nodes_in_cluster_flag(const std::vector<Setting>& settings) {
@@ -195,12 +189,12 @@ NodeReport Monitor::build_own_report() {
   const RunningScript* script = host_.services.running_script();
   report.long_script =
       script != nullptr && host_.node.monotonic_us() >= script->since_us + kLongScriptUs;
-  const std::vector<Setting> settings = host_.settings.all();
+  const NumericSettings numbers = host_.settings.numbers();
   report.fragmented_bytes = heap::usage().fragmented();
-  report.memory_max_bytes = numeric_setting(settings, "maxmemory");
-  report.snapshot_log_bytes = numeric_setting(settings, "snapshot_log_bytes");
-  report.leader_priority = numeric_setting(settings, "leader_priority");
-  report.settings = shared_settings(settings);
+  report.memory_max_bytes = numbers.memory_max_bytes;
+  report.snapshot_log_bytes = numbers.snapshot_log_bytes;
+  report.leader_priority = numbers.leader_priority;
+  report.settings = shared_settings(host_.settings.all());
   report.commands = rate_since_previous(stats.commands_processed, commands_);
   report.errors = rate_since_previous(error_reply_count(stats), errors_);
   const DurationHistogram replies = process_.replies.since(replies_);

@@ -126,6 +126,15 @@ std::vector<Setting> RuntimeSettings::matching(const SettingFilter& wanted) cons
   return settings;
 }
 
+NumericSettings RuntimeSettings::numbers() const {
+  return {.client_port = config_.listen_port,
+          .clients_max = config_.clients.clients_max,
+          .io_threads = config_.clients.io_threads,
+          .memory_max_bytes = config_.replica.maxmemory,
+          .snapshot_log_bytes = config_.replica.snapshots.limits.log_bytes,
+          .leader_priority = config_.leader_priority};
+}
+
 std::expected<void, SettingError> RuntimeSettings::change(std::span<const SettingChange> changes) {
   Config wanted = config_;
   InertSettings limits = inert_settings_;

@@ -36,6 +36,7 @@ class RuntimeSettings final : public Settings {
   void apply_log_level();
 
   std::vector<Setting> matching(const SettingFilter& wanted) const override;
+  NumericSettings numbers() const override;
   std::expected<void, SettingError> change(std::span<const SettingChange> changes) override;
   std::expected<void, std::string> rewrite() override;
   std::expected<std::string, std::string> read_acl_file() const override;

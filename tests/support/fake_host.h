@@ -118,6 +118,7 @@ class FakeHost : public server::ClusterState,
     std::erase_if(found, [&](const server::Setting& setting) { return !wanted(setting.name); });
     return found;
   }
+  server::NumericSettings numbers() const override { return numbers_field; }
   std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     for (const server::SettingChange& change : changes) {
@@ -196,6 +197,7 @@ class FakeHost : public server::ClusterState,
   server::acl::Access* access_field = &own_access;  // that of the replica, if there is one
   std::string acl_file_field;
   std::vector<server::Setting> settings_field;
+  server::NumericSettings numbers_field{.client_port = 7001, .clients_max = 10'000};
   std::vector<uint64_t> transfers_field;
   int shutdowns_field = 0;
 };

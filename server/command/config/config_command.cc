@@ -209,10 +209,6 @@ std::string setting_value(const Host& host, std::string_view name) {
   return found.empty() ? std::string() : found.front().value;
 }
 
-uint64_t number_setting(const Host& host, std::string_view name) {
-  return std::strtoull(setting_value(host, name).c_str(), nullptr, 10);
-}
-
 std::span<const CommandSpec> config_subcommands() {
   static const CommandSpec kSubcommands[] = {
       {.name = "get",

@@ -19,7 +19,5 @@ std::string config_set_failure(std::string_view name, std::string_view reason);
 
 // Empty if there is no such setting.
 std::string setting_value(const Host& host, std::string_view name);
-// 0 if there is no such setting, or its value is not a number.
-uint64_t number_setting(const Host& host, std::string_view name);
 
 }  // namespace raftkv::server

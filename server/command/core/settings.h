@@ -1,6 +1,7 @@
 // The settings of this node as CONFIG reads and changes them, and its ACL file.
 #pragma once
 
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <span>
@@ -22,6 +23,16 @@ struct Setting {
 };
 
 using SettingFilter = std::function<bool(std::string_view name)>;
+
+// The current values of the settings that INFO and the health report give as numbers.
+struct NumericSettings {
+  uint16_t client_port = 0;
+  uint64_t clients_max = 0;
+  uint64_t io_threads = 0;
+  uint64_t memory_max_bytes = 0;  // 0: no limit
+  uint64_t snapshot_log_bytes = 0;
+  uint64_t leader_priority = 0;
+};
 
 // One pair of a CONFIG SET.
 struct SettingChange {
@@ -45,6 +56,7 @@ class Settings {
   std::vector<Setting> all() const {
     return matching([](std::string_view) { return true; });
   }
+  virtual NumericSettings numbers() const = 0;
   // Makes all changes or none. Only the result of all changes must be free of conflicts.
   virtual std::expected<void, SettingError> change(std::span<const SettingChange> changes) = 0;
   // Writes the settings that were changed by change() into the configuration file.

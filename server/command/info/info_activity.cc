@@ -18,7 +18,7 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   const ClientBuffers buffers = host.clients.buffers();
   const ObservedKeys keys = host.services.observed_keys();
   text.field("connected_clients", host.clients.count());
-  text.field("maxclients", number_setting(host, "maxclients"));
+  text.field("maxclients", host.settings.numbers().clients_max);
   text.field("client_recent_max_input_buffer", buffers.input_max);
   text.field("client_recent_max_output_buffer", buffers.output_max);
   text.field("blocked_clients", host.services.blocked_client_count());

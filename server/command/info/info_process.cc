@@ -59,14 +59,14 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("process_id", getpid());
   text.field("process_supervised", "no");
   text.field("run_id", host.node.run_id());
-  text.field("tcp_port", number_setting(host, "port"));
+  text.field("tcp_port", host.settings.numbers().client_port);
   text.field("server_time_usec", host.node.wall_us());
   text.field("uptime_in_seconds", uptime_s);
   text.field("uptime_in_days", uptime_s / 86'400);
   static const std::string executable = executable_path();
   text.field("executable", executable);
   text.field("config_file", "");
-  text.field("io_threads_active", number_setting(host, "io-threads") > 1 ? 1 : 0);
+  text.field("io_threads_active", host.settings.numbers().io_threads > 1 ? 1 : 0);
 }
 
 void write_info_memory(const InfoSource& source, InfoText& text) {
@@ -94,7 +94,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_cached_scripts", scripts.scripts);
   text.field("number_of_functions", scripts.functions);
   text.field("number_of_libraries", scripts.libraries);
-  text.bytes("maxmemory", number_setting(host, "maxmemory"));
+  text.bytes("maxmemory", host.settings.numbers().memory_max_bytes);
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
   const MemoryStats memory_stats = host.dataset.memory();
   text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);

@@ -162,7 +162,7 @@ TEST(InfoMemory, WritesSizesForPeople) {
 TEST(InfoClients, CountsThem) {
   LocalWorld world;
   world.host.blocked_field = 2;
-  world.host.settings_field = {{"maxclients", "77", true}};
+  world.host.numbers_field.clients_max = 77;
   const auto fields = info_of(world, {"clients"}).fields;
   EXPECT_EQ(fields.at("connected_clients"), "1");
   EXPECT_EQ(fields.at("blocked_clients"), "2");

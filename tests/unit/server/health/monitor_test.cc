@@ -163,7 +163,8 @@ TEST_F(MonitorTest, ReportsTheLastMinutesSyncs) {
 }
 
 TEST_F(MonitorTest, ReportsTheSettingsThatOthersShouldHaveToo) {
-  host.settings_field = {{"maxclients", "77"}, {"dir", "/data"}, {"maxmemory", "5000"}};
+  host.settings_field = {{"maxclients", "77"}, {"dir", "/data"}};
+  host.numbers_field.memory_max_bytes = 5000;
   pass(kSecond);
   EXPECT_EQ(monitor.own().settings, (NodeReport::Settings{{"maxclients", "77"}}));
   EXPECT_EQ(monitor.own().memory_max_bytes, 5000);
