@@ -50,7 +50,6 @@ class ArchiveKeeper {
   void add_uploaded(const std::string& name, uint64_t size, LogPosition end);
   // Makes the next check read the whole chain.
   void distrust();
-  size_t file_count() const { return known_.size(); }
 
   // `written`: the archive was given the entries up to this one. An error means that the store
   // can't be reached, and says nothing about the archive.

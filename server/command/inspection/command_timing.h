@@ -32,8 +32,6 @@ class CommandTiming {
   const CommandTimingOptions& options() const { return options_; }
   void configure(const CommandTimingOptions& options);
 
-  // Commands faster than this go neither to the slow log nor to the latency monitor.
-  uint64_t threshold_ns() const { return threshold_ns_; }
   // `client`: the client that waits for the reply; null if it is not connected to this node.
   void record_command(const CommandSpec& spec, Args args, uint64_t took_ns,
                       const ClientState* client) {

@@ -27,7 +27,6 @@ class LatencyMonitor {
   using Events = std::map<std::string, Event, std::less<>>;
 
   // Delays shorter than this are not recorded. 0 turns the monitor off.
-  uint64_t threshold_ms() const { return threshold_ms_; }
   void set_threshold_ms(uint64_t ms) { threshold_ms_ = ms; }
 
   // Records a delay if it reaches the threshold. `kind` must come from a small fixed set, because

@@ -36,7 +36,6 @@ class SlowLog {
   // The newest first.
   const std::deque<SlowCommand>& all() const { return commands_; }
 
-  uint64_t length_max() const { return length_max_; }
   // If there are more commands than this, the oldest are removed when the next one is added, as in
   // Redis.
   void set_length_max(uint64_t length) { length_max_ = length; }

@@ -70,7 +70,6 @@ class RdbReader {
   uint64_t keys_with_expiry_announced() const { return keys_with_expiry_announced_; }
 
   unsigned version() const { return version_; }
-  bool checksum_missing() const { return checksum_missing_; }  // at the end
   uint64_t offset() const { return input_.offset(); }
 
  private:
