@@ -85,6 +85,24 @@ constexpr std::array kCommands = {
         "All nodes must run the new release. After this, none can go back to the older one.\n"
         "Repeating the command is safe.",
         make_upgrade_finish_command},
+    CliCommandSpec{
+        "shards create", "join empty or restored clusters as shards",
+        "Each has its number from its setting `shard`, or from its restored data. One restored\n"
+        "shard alone becomes an ordinary cluster. Repeating the command is safe.",
+        make_shards_create_command},
+    CliCommandSpec{
+        "shards add", "add an empty cluster as a shard",
+        "Start it first, with a free number as its setting `shard`, and with the same secret. It\n"
+        "gets slots by shards rebalance. Repeating the command is safe.",
+        make_shards_add_command},
+    CliCommandSpec{
+        "shards replace", "let restored or empty clusters stand for lost shards",
+        "--nodes names a shard that is not lost. All of those must answer. Repeating the command\n"
+        "is safe.",
+        make_shards_replace_command},
+    // After "shards ...", which it would match, too.
+    CliCommandSpec{"shards", "the slots, keys and state of each shard",
+                   "Exits with 1 if a shard does not serve.", make_shards_command},
     CliCommandSpec{"snapshot", "take a snapshot on a node",
                    "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
                    make_snapshot_command},
@@ -152,6 +170,7 @@ constexpr std::pair<std::string_view, std::string_view> kCommandHeadings[] = {
     {"status", "Look at the cluster"},
     {"put", "Read and write keys"},
     {"members list", "Change members and releases"},
+    {"shards create", "Spread the data over several clusters"},
     {"snapshot", "Back up and move data"}};
 
 constexpr std::string_view kOverviewEnd = R"(

@@ -73,6 +73,13 @@ void Flags::argument(std::string_view name, std::string* value, std::string_view
   flags_.back().help += "; the name may be left out";
 }
 
+void Flags::arguments(std::string_view name, std::vector<std::string>* values,
+                      std::string_view help) {
+  texts(name, values, help);
+  flags_.back().required = flags_.back().positional = true;
+  flags_.back().help += "; the name may be left out";
+}
+
 void Flags::number(std::string_view name, int64_t* value, int64_t min, int64_t max,
                    std::string_view help) {
   add_number(name, value, min, max, help).help += fmt::format(" (default: {})", *value);
@@ -131,8 +138,9 @@ Flags::Flag* Flags::find(std::string_view name) {
 }
 
 Flags::Flag* Flags::next_positional() {
-  const auto found = std::find_if(flags_.begin(), flags_.end(),
-                                  [](const Flag& flag) { return flag.positional && !flag.given; });
+  const auto found = std::find_if(flags_.begin(), flags_.end(), [](const Flag& flag) {
+    return flag.positional && (!flag.given || flag.repeatable);
+  });
   return found == flags_.end() ? nullptr : &*found;
 }
 

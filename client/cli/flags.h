@@ -22,6 +22,8 @@ class Flags {
   void texts(std::string_view name, std::vector<std::string>* values, std::string_view help);
   // Like required_text(), but the user may give the value without the name.
   void argument(std::string_view name, std::string* value, std::string_view help);
+  // Like argument(), for one or more values.
+  void arguments(std::string_view name, std::vector<std::string>* values, std::string_view help);
   void number(std::string_view name, int64_t* value, int64_t min, int64_t max,
               std::string_view help);
   void required_number(std::string_view name, int64_t* value, int64_t min, int64_t max,

@@ -1,11 +1,11 @@
 """Several clusters that are the shards of one deployment."""
 
 import contextlib
-import secrets
+import json
 import shutil
 import time
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, until
+from tests.harness.cluster import TIME_FACTOR, Cluster
 from tests.harness.wire import ErrorReply, moved_to
 
 SLOTS = 16384
@@ -49,17 +49,32 @@ class Deployment:
         self.shards[number] = self._running.enter_context(cluster)
         return cluster
 
+    def address_of(self, number):
+        return "%s:%d" % self.shards[number].wait_leader().address
+
+    def run_cli(self, *args, seconds=60):
+        """Runs raftkv-cli with the addresses of the first shard that has a running node."""
+        cluster = next(one for one in self.shards.values() if any(node.alive() for node in one.nodes))
+        return cluster.run_cli(*map(str, args), seconds=seconds)
+
+    def change(self, *args, seconds=60):
+        """Runs raftkv-cli shards, which must succeed. Returns its output."""
+        done = self.run_cli("shards", *args, f"--timeout_ms={round(10_000 * TIME_FACTOR)}", seconds=seconds)
+        assert done.returncode == 0, f"shards {args}: {done.stdout}{done.stderr}"
+        return done.stdout
+
     def create(self):
-        lines = [f"deployment {secrets.token_hex(20)}"]
-        for cluster in self.shards.values():
-            lines += shard_state(cluster)["self"].splitlines()[1:]
-        ends = [SLOTS * i // self.count for i in range(self.count + 1)]
-        lines += [f"slots {ends[number - 1]} {ends[number] - 1} {number} 1 0" for number in self.shards]
-        for number, cluster in self.shards.items():
-            reply = cluster.call("RAFT.SHARD", "JOIN", number, "\n".join(lines), int(number != 1))
-            assert reply == "OK", reply
-        for number, cluster in self.shards.items():
-            until(lambda cluster=cluster: shard_state(cluster)["phase"] == "serving", 10, f"shard {number} serves")
+        self.change("create", *map(self.address_of, self.shards))
+
+    def add(self, number, flags=()):
+        """Starts a shard and adds it, without slots."""
+        cluster = self.start_shard(number, flags)
+        self.change("add", self.address_of(number), "--force")
+        return cluster
+
+    def listing(self):
+        """raftkv-cli shards --json, by the shards' numbers."""
+        return {shard["shard"]: shard for shard in json.loads(self.run_cli("shards", "--json").stdout)["shards"]}
 
     @property
     def nodes(self):

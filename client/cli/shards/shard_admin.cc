@@ -1,0 +1,197 @@
+#include "client/cli/shards/shard_admin.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <random>
+#include <thread>
+#include <utility>
+
+#include "client/cli/fastest_first.h"
+#include "client/cli/known_error.h"
+
+namespace raftkv::client {
+namespace {
+
+std::string with_login_advice(const ClientError& error) {
+  const std::string_view advice = password_advice(error.text);
+  return advice.empty() ? error.text : fmt::format("{}; {}", error.text, advice);
+}
+
+}  // namespace
+
+// --- one shard -----------------------------------------------------------------------------------
+
+OrError<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes,
+                                     std::chrono::milliseconds timeout) {
+  const ClientOptions options{.command_timeout = timeout};
+  ClusterClient seed(fastest_first(nodes, timeout), options);
+  auto report = read_shard_report(seed);
+  if (!report) {
+    return std::unexpected(fmt::format("the cluster of {} can't be asked: {}",
+                                       nodes.front().to_string(),
+                                       with_login_advice(report.error())));
+  }
+  ShardAdmin shard;
+  shard.timeout_ = timeout;
+  shard.report_ = *std::move(report);
+  // The given addresses may be those of several shards, so only the members are used from now on.
+  shard.client_ = std::make_unique<ClusterClient>(shard.nodes(), options);
+  return shard;
+}
+
+bool ShardAdmin::is_connected() const {
+  return record().number != 0 && report_.phase != ShardPhase::kDetached &&
+         report_.phase != ShardPhase::kWaiting;
+}
+
+OrError<> ShardAdmin::refresh() {
+  auto report = read_shard_report(*client_);
+  if (!report) return error("can't be asked: " + with_login_advice(report.error()));
+  if (report->self.cluster_id != report_.self.cluster_id)
+    return error("has been replaced by another cluster");
+  report_ = *std::move(report);
+  return {};
+}
+
+OrError<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& done,
+                                 std::chrono::milliseconds limit, std::string_view missing) {
+  for (const Deadline deadline = Clock::now() + limit;;) {
+    if (auto refreshed = refresh(); !refreshed) return refreshed;
+    if (done(report_)) return {};
+    if (Clock::now() >= deadline) return error(missing);
+    // Polls: a shard has no command that waits for its gossip or its trim.
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
+}
+
+OrError<Reply> ShardAdmin::call(std::vector<std::string> args) {
+  const std::string name = args.size() > 1 ? args[0] + " " + args[1] : args[0];
+  Result result = client_->command(std::move(args), Retry::kSafe);
+  if (!result) return error(fmt::format("fails at {}: {}", name, result.error().text));
+  return *std::move(result);
+}
+
+OrError<> ShardAdmin::learn(const Topology& topology) {
+  return without_value(call({"RAFT.SHARD", "LEARN", topology.encode()}));
+}
+
+OrError<std::string> ShardAdmin::setting(const std::string& name) {
+  const auto reply = call({"CONFIG", "GET", name});
+  if (!reply) return std::unexpected(reply.error());
+  if (reply->elements.size() != 2) return error("has no setting " + name);
+  return reply->elements[1].text;
+}
+
+std::unexpected<std::string> ShardAdmin::error(std::string_view predicate) const {
+  return std::unexpected(
+      fmt::format("shard {} ({}) {}", number(), nodes().front().to_string(), predicate));
+}
+
+// --- all shards ----------------------------------------------------------------------------------
+
+OrError<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
+                                               std::chrono::milliseconds timeout) {
+  auto first = ShardAdmin::open(std::move(nodes), timeout);
+  if (!first) return std::unexpected(first.error());
+  DeploymentAdmin all(timeout);
+  all.topology_ = first->record().topology;
+  if (!first->is_connected()) {
+    // Only its addresses are used: a restored shard may know handoffs that never were committed.
+    all.topology_.slots = {};
+    for (auto& [number, shard] : all.topology_.shards) shard.revision = 0;
+  }
+  const uint32_t number = first->number();
+  all.shards_.emplace(number, std::move(first));
+  all.discover();
+  return all;
+}
+
+OrError<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
+  const ShardInfo& listed = *topology_.find(number);
+  auto shard = ShardAdmin::open(client_addresses(listed), timeout_);
+  if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error()));
+  if (shard->number() == number &&
+      (shard->report().self.cluster_id == listed.cluster_id || !shard->is_connected() ||
+       shard->record().topology.deployment == topology_.deployment)) {
+    return shard;
+  }
+  return std::unexpected(fmt::format("shard {}: another cluster answers at {}", number,
+                                     shard->nodes().front().to_string()));
+}
+
+void DeploymentAdmin::discover() {
+  for (bool found = true; found;) {
+    for (const auto& [number, shard] : shards_) {
+      if (shard && shard->is_connected() &&
+          shard->record().topology.deployment == topology_.deployment) {
+        topology_.merge(shard->record().topology);
+      }
+    }
+    found = false;
+    for (const uint32_t number : topology_.live_shards()) {
+      if (shards_.contains(number)) continue;
+      shards_.emplace(number, connect(number));
+      found = true;
+    }
+  }
+  std::erase_if(shards_, [this](const auto& one) {
+    const ShardInfo* listed = topology_.find(one.first);
+    return listed != nullptr && listed->left;
+  });
+}
+
+void DeploymentAdmin::refresh() {
+  for (auto& [number, shard] : shards_) {
+    if (!shard) continue;
+    if (auto refreshed = shard->refresh(); !refreshed) shard = std::unexpected(refreshed.error());
+  }
+  discover();
+}
+
+OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
+  const auto found = shards_.find(number);
+  if (found == shards_.end()) {
+    return std::unexpected(fmt::format(
+        "there is no shard {}; raftkv-cli shards lists them, and shards add adds one", number));
+  }
+  OrError<ShardAdmin>& shard = found->second;
+  if (!shard) return std::unexpected(shard.error());
+  const ShardPhase phase = shard->report().phase;
+  const bool listed = topology_.find(number) == nullptr ||
+                      topology_.find(number)->cluster_id == shard->report().self.cluster_id;
+  if (listed && (phase == ShardPhase::kServing || phase == ShardPhase::kSingle)) return &*shard;
+  return shard->error(
+      fmt::format("does not serve: it is {}", listed ? name_of(phase) : "another cluster by now"));
+}
+
+OrError<> DeploymentAdmin::teach(const Topology& topology) {
+  for (auto& [number, shard] : shards_) {
+    if (!shard || !shard->is_connected()) continue;
+    if (auto learned = shard->learn(topology); !learned) return learned;
+  }
+  return {};
+}
+
+// --- texts ---------------------------------------------------------------------------------------
+
+std::string slots_text(const SlotSet& slots) {
+  constexpr size_t kBytesMax = 60;
+  const std::string text = slots.text();
+  if (text.size() <= kBytesMax) return text.empty() ? "none" : text;
+  return text.substr(0, text.rfind(',', kBytesMax)) + ",...";
+}
+
+std::string memory_text(int64_t bytes) {
+  const double mib = static_cast<double>(bytes) / (1 << 20);
+  return mib < 1024 ? fmt::format("{:.1f} MiB", mib) : fmt::format("{:.1f} GiB", mib / 1024);
+}
+
+std::string random_id(size_t digits) {
+  std::random_device random;
+  std::string id;
+  while (id.size() < digits) id += fmt::format("{:08x}", random());
+  return id.substr(0, digits);
+}
+
+}  // namespace raftkv::client
