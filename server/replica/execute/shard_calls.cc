@@ -83,6 +83,8 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
                ? "TRYAGAIN this shard waits for its clock, or its trim, before it takes over slots"
                : "";
   }
+  // A shard that can't reach the others must be able to leave them.
+  if (operation == StateOperation::kLeaveDeployment) return "";
   if (std::string error = shard.down_error(); !error.empty()) return error;
   if (operation == StateOperation::kHandOffSlots) {
     if (state_.import().active()) return "ERR a shard can't hand slots off while it imports";
