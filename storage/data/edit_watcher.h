@@ -45,12 +45,14 @@ class EditWatcher {
   // The last delivered ID or entries-read count of consumer group number `group` is about to be
   // set.
   virtual void on_group_position_change(uint64_t group) = 0;
-  virtual void consumer_added(uint64_t group, std::string_view name) = 0;
+  // The times of a consumer are about to be set. `added`: it is new.
+  virtual void consumer_seen(uint64_t group, std::string_view name, bool added) = 0;
   virtual void on_pending_entry_change(uint64_t group, StreamId id) = 0;
   // XADD IDMP is about to remember that the entry `id` is the message `name` of `producer`.
   virtual void message_added(std::string_view producer, std::string_view name, StreamId id) = 0;
   // The remembered messages are about to be dropped, because their settings change.
   virtual void on_messages_cleared() = 0;
+  virtual void duplicate_counted() = 0;
   // Unlike the others, this call comes after its change. `patch`: null if the whole document is
   // new.
   virtual void json_changed(const Json* document, const json::Patch* patch) = 0;

@@ -25,6 +25,9 @@ struct Claim {
   ClaimOptions terms;
   StreamId last_id;
   std::vector<StreamId> ids;
+  // Only in an import, from another shard: the consumer's times there.
+  std::optional<int64_t> seen_ms;
+  std::optional<int64_t> active_ms;
 };
 
 struct ClaimResult {
@@ -68,6 +71,10 @@ bool parse_xclaim_option(DataContext& context, size_t& index, Claim& claim) {
     const auto id = id_or_reply(context, context.args[++index]);
     if (!id) return false;
     claim.last_id = *id;
+  } else if (context.clock.imported && (takes_argument("SEEN") || takes_argument("ACTIVE"))) {
+    const auto time_ms = integer_option_or_reply(context, word, context.args[++index]);
+    if (!time_ms) return false;
+    (same_word(word, "SEEN") ? claim.seen_ms : claim.active_ms) = context.from_unix(*time_ms);
   } else {
     context.reply.error(fmt::format("ERR Unrecognized XCLAIM option '{}'", word));
     return false;
@@ -99,8 +106,9 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
     if (!parse_xclaim_option(context, index, claim)) return std::nullopt;
   }
   // Replace a negative or future delivery time by now: the client's clock may be ahead of the
-  // log's.
-  if (claim.terms.time_ms < 0 || claim.terms.time_ms > now) claim.terms.time_ms = now;
+  // log's. That of another shard stays as it is.
+  if (claim.terms.time_ms < 0 || (claim.terms.time_ms > now && !claim.seen_ms))
+    claim.terms.time_ms = now;
   return claim;
 }
 
@@ -172,6 +180,9 @@ void xclaim(DataContext& context) {
   for (const StreamId id : claim->ids) {
     claim_entry(context, *stream, group.number, id, claim->terms, outcome);
   }
+  if (claim->seen_ms) stream->groups().touch_consumer(group.number, args[3], *claim->seen_ms);
+  if (claim->active_ms)
+    stream->groups().set_active(group.number, outcome.consumer, *claim->active_ms);
   reply_claimed(context, *stream, outcome, claim->terms.only_ids);
 }
 

@@ -54,6 +54,17 @@ bool parse_producer_setting(DataContext& context, std::string_view text, Produce
   return false;
 }
 
+// Only in an import, from another shard: its count of the retries that it has recognized.
+void import_duplicate_count(DataContext& context) {
+  const auto count = integer_or_reply(context, context.args[3]);
+  if (!count) return;
+  auto stream = context.keyspace.edit<Stream>(context.args[1]);
+  StreamProducers::State state = stream->producers().state();
+  state.duplicates = static_cast<uint64_t>(*count);
+  stream->producers().set_state(state);
+  context.reply.ok();
+}
+
 }  // namespace
 
 bool parse_idmp_option(DataContext& context, size_t& index,
@@ -117,6 +128,8 @@ void xcfgset(DataContext& context) {
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (args.size() == 2) return context.reply.error("ERR At least one parameter must be specified");
+  if (context.clock.imported && args.size() == 4 && same_word(args[2], "IDMP-DUPLICATES"))
+    return import_duplicate_count(context);
   ProducerSetting duration{"IDMP-DURATION", StreamProducers::kDurationMaxS, "seconds"};
   ProducerSetting size{"IDMP-MAXSIZE", StreamProducers::kMessagesMax, "entries"};
   for (size_t i = 2; i < args.size(); i += 2) {

@@ -60,6 +60,7 @@ void KeyPropagator::send_each(std::string_view command, Words words) {
 // bytes, and an older one would discard a whole transaction for a command that it does not know.
 void KeyPropagator::send_if_known(ReplicationObstacle obstacle,
                                   std::initializer_list<std::string_view> words) {
+  if (out_.is_for_shard()) return send(words);
   out_.add_obstacle(std::move(obstacle));
   Words call = {"EVAL", "redis.pcall(unpack(ARGV))", "1", key_};
   call.insert(call.end(), words);
@@ -103,7 +104,7 @@ void KeyPropagator::send_container() {
     send({"DEL", key_});
     return send_fields(fields);
   }
-  if (value.type() == data::Type::kStream) {
+  if (value.type() == data::Type::kStream && !out_.is_for_shard()) {
     if (storage::has_unportable_text(value))
       return out_.add_obstacle(ReplicationObstacle::unportable_text(key_));
     if (storage::has_newer_stream_state(value)) return send_stream(value);
@@ -210,6 +211,9 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
   for (const data::StreamId id : edited.added) {
     const std::string text = stream::id_text(id);
     Words words = {text};
+    const auto message = std::ranges::find(edited.messages, id, &EditedKey::Message::id);
+    if (out_.is_for_shard() && message != edited.messages.end())
+      words.insert(words.begin(), {"IDMP", message->producer, message->name});
     if (const data::Stream::Iterator entry = entries.find(id)) {
       for (data::Stream::Fields fields = entry.fields(); fields.left() != 0;) {
         const data::Stream::Field field = fields.next();
@@ -232,11 +236,17 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
 }
 
 void KeyPropagator::send_messages(const EditedKey& edited) {
+  const auto producers = data::view_of<data::Stream>(entry_).producers();
   if (edited.messages_cleared) {
-    const auto state = data::view_of<data::Stream>(entry_).producers().state();
+    const auto state = producers.state();
     send_if_known(ReplicationObstacle::idempotency(),
                   {"XCFGSET", key_, "IDMP-DURATION", std::to_string(state.duration_s),
                    "IDMP-MAXSIZE", std::to_string(state.messages_max)});
+  }
+  if (out_.is_for_shard()) {  // it gets the messages with their entries
+    if (edited.duplicate_counted)
+      send({"XCFGSET", key_, "IDMP-DUPLICATES", std::to_string(producers.state().duplicates)});
+    return;
   }
   for (const auto& [producer, name, id] : edited.messages) {
     send_if_known(ReplicationObstacle::idempotency(),
@@ -252,23 +262,12 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
     send({"XGROUP", "CREATE", key_, name, stream::id_text(group.last_id), "MKSTREAM", "ENTRIESREAD",
           std::to_string(group.entries_read)});
   }
-  for (const auto& [group, consumer] : edited.consumers) {
-    send({"XGROUP", "CREATECONSUMER", key_, groups.name_of(group), consumer});
+  for (const auto& [group, name, added] : edited.consumers) {
+    if (added) send({"XGROUP", "CREATECONSUMER", key_, groups.name_of(group), name});
   }
-  for (const auto& [group, id] : edited.pending) {
-    const std::string_view name = groups.name_of(group);
-    const auto delivery = groups.delivery(group, id);
-    if (!delivery) {
-      send({"XACK", key_, name, stream::id_text(id)});
-    } else if (delivery->released()) {
-      send_if_known(ReplicationObstacle::released_entries(key_),
-                    {"XNACK", key_, name, "FAIL", "IDS", "1", stream::id_text(id), "RETRYCOUNT",
-                     std::to_string(delivery->count), "FORCE"});
-    } else {
-      send({"XCLAIM", key_, name, groups.consumer_name(group, delivery->consumer), "0",
-            stream::id_text(id), "TIME", unix_text(delivery->time_ms), "RETRYCOUNT",
-            std::to_string(delivery->count), "FORCE", "JUSTID"});
-    }
+  for (const auto& [group, id] : edited.pending) send_delivery(group, id);
+  for (const EditedKey::Consumer& consumer : edited.consumers) {
+    if (out_.is_for_shard()) send_consumer_times(consumer);
   }
   for (const uint64_t number : edited.moved) {
     const std::string_view name = groups.name_of(number);
@@ -276,6 +275,44 @@ void KeyPropagator::send_groups(const EditedKey& edited) {
     send({"XGROUP", "SETID", key_, name, stream::id_text(group.last_id), "ENTRIESREAD",
           std::to_string(std::max<int64_t>(group.entries_read, -1))});
   }
+}
+
+void KeyPropagator::send_delivery(uint64_t group, data::StreamId id) {
+  const data::StreamGroups groups = data::view_of<data::Stream>(entry_).groups();
+  const std::string_view name = groups.name_of(group);
+  const std::string text = stream::id_text(id);
+  const auto delivery = groups.delivery(group, id);
+  if (!delivery) return send({"XACK", key_, name, text});
+  const std::string count = std::to_string(delivery->count);
+  const std::string time = unix_text(delivery->time_ms);
+  if (!delivery->released()) {
+    Words words = {name,         groups.consumer_name(group, delivery->consumer),
+                   "0",          text,
+                   "TIME",       time,
+                   "RETRYCOUNT", count,
+                   "FORCE",      "JUSTID"};
+    // With this option the time may be ahead of the shard's clock.
+    if (out_.is_for_shard()) words.insert(words.end(), {"SEEN", time});
+    send_each("XCLAIM", std::move(words));
+  } else if (out_.is_for_shard()) {
+    send({"XNACK", key_, name, "FAIL", "IDS", "1", text, "RETRYCOUNT", count, "FORCE", "TIME",
+          time});
+  } else {
+    send_if_known(ReplicationObstacle::released_entries(key_),
+                  {"XNACK", key_, name, "FAIL", "IDS", "1", text, "RETRYCOUNT", count, "FORCE"});
+  }
+}
+
+// No entry has the ID 0-0, so this claims nothing.
+void KeyPropagator::send_consumer_times(const EditedKey::Consumer& consumer) {
+  const data::StreamGroups groups = data::view_of<data::Stream>(entry_).groups();
+  const auto times = *groups.find_consumer(consumer.group, consumer.name);
+  const std::string seen = unix_text(times.seen_ms);
+  const bool was_active = times.active_ms != data::StreamGroups::Consumer::kNever;
+  const std::string active = was_active ? unix_text(times.active_ms) : "";
+  Words words = {groups.name_of(consumer.group), consumer.name, "0", "0-0", "SEEN", seen};
+  if (was_active) words.insert(words.end(), {"ACTIVE", active});
+  send_each("XCLAIM", std::move(words));
 }
 
 void KeyPropagator::send_json(const EditedKey& edited) {

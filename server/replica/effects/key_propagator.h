@@ -26,7 +26,12 @@ struct EditedKey {
   // Changes of stream consumer groups, by group number. `moved`: the last delivered ID has changed.
   std::vector<uint64_t> groups{};
   std::vector<uint64_t> moved{};
-  std::vector<std::pair<uint64_t, std::string>> consumers{};
+  struct Consumer {
+    uint64_t group = 0;
+    std::string name;
+    bool added = false;
+  };
+  std::vector<Consumer> consumers{};  // whose times have changed
   std::vector<std::pair<uint64_t, data::StreamId>> pending{};
   // The state of XADD IDMP.
   struct Message {
@@ -36,6 +41,7 @@ struct EditedKey {
   };
   std::vector<Message> messages{};
   bool messages_cleared = false;
+  bool duplicate_counted = false;
   std::vector<JsonCommand> json_commands{};
 };
 
@@ -68,6 +74,8 @@ class KeyPropagator {
   void send_entries(const EditedKey& edited, bool trimmed);
   void send_messages(const EditedKey& edited);
   void send_groups(const EditedKey& edited);
+  void send_delivery(uint64_t group, data::StreamId id);
+  void send_consumer_times(const EditedKey::Consumer& consumer);
   void send_json(const EditedKey& edited);
 
   const DataContext& context_;

@@ -108,6 +108,7 @@ void RecordingWriter::add(uint32_t database, Args words) {
 }
 
 void RecordingWriter::add_obstacle(ReplicationObstacle obstacle) {
+  if (is_for_shard() && obstacle.kind != ReplicationObstacle::Kind::kForAll) return;
   item_.obstacles.try_emplace(obstacle.kind, std::move(obstacle));
 }
 
@@ -126,7 +127,7 @@ Recording RecordingWriter::take() {
     // an offset in the backlog, at which each replica is dropped.
     std::string("\n").swap(item_.bytes);
     forget_database();
-  } else if (commands_ > 1) {
+  } else if (commands_ > 1 && !is_for_shard()) {
     item_.bytes.insert(0, "*1\r\n$5\r\nMULTI\r\n").append("*1\r\n$4\r\nEXEC\r\n");
   }
   commands_ = 0;

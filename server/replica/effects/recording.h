@@ -68,6 +68,13 @@ struct Recording {
 // Builds a Recording from the writes of one item (command, transaction or script) at a time.
 class RecordingWriter {
  public:
+  enum class Reader : uint8_t {
+    kStockServer,
+    kShard,  // it imports the commands, so it can hold all data, and has some more options
+  };
+  explicit RecordingWriter(Reader reader = Reader::kStockServer) : reader_(reader) {}
+  bool is_for_shard() const { return reader_ == Reader::kShard; }
+
   void add(uint32_t database, Args words);
   void add(uint32_t database, std::initializer_list<std::string_view> words) {
     add(database, Args(words));
@@ -77,7 +84,7 @@ class RecordingWriter {
   bool has_room_for(size_t bytes);
   void set_bytes_max(size_t bytes) { bytes_max_ = bytes; }
 
-  // Ends the item. Several commands are enclosed in MULTI and EXEC.
+  // Ends the item. For a stock server, several commands are enclosed in MULTI and EXEC.
   Recording take();
   // Drops the commands added since the last take().
   void discard();
@@ -88,6 +95,7 @@ class RecordingWriter {
   void append(Args words);
   bool stops_all() const { return item_.obstacles.contains(ReplicationObstacle::Kind::kForAll); }
 
+  Reader reader_;
   Recording item_;
   size_t commands_ = 0;
   size_t bytes_max_ = SIZE_MAX;

@@ -6,6 +6,20 @@
 
 namespace raftkv::server {
 
+template <typename Send>
+void WriteRecorder::for_writers_of(std::string_view key, Send send) {
+  send(out_);
+  if (moving_slots_ && moving_slots_->contains(key_slot(key))) send(moving_out_);
+}
+
+// With several shards, all keys of a command are in one slot.
+void WriteRecorder::send_command(uint32_t database, Args words) {
+  out_.add(database, words);
+  if (!moving_slots_) return;
+  const auto slot = first_key_slot(*CommandTable::instance().resolve(words), words);
+  if (slot && moving_slots_->contains(*slot)) moving_out_.add(database, words);
+}
+
 // --- while the write runs ------------------------------------------------------------------------
 
 KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
@@ -20,12 +34,13 @@ KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
 void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                                  std::string_view key) {
   if (next_ != nullptr) next_->on_key_event(database, event_class, event, key);
+  const std::string_view deletion[] = {"DEL", key};
   // Sends DEL for an expired key: a Redis replica never expires keys itself, and the commands from
   // its master would still see the key.
-  if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
+  if (event_class == EventClass::kExpired) return send_command(database, deletion);
   if (event_class == EventClass::kMiss) return;
   if (propagation_ == Propagation::kExpiration) {
-    return event == "del" ? out_.add(database, {"DEL", key}) : send_expired_fields(database, key);
+    return event == "del" ? send_command(database, deletion) : send_expired_fields(database, key);
   }
   if (events_.empty() || events_.back().database != database || events_.back().key != key) {
     events_.push_back({database, std::string(key)});
@@ -40,6 +55,8 @@ void WriteRecorder::all_changed(const AffectedDatabases& databases) {
     out_.add_obstacle(ReplicationObstacle::for_all(
         "a write has replaced whole databases, and has no form for replicas"));
   }
+  if (moving_slots_)
+    moving_out_.add_obstacle(ReplicationObstacle::for_all("a database was flushed"));
   if (next_ != nullptr) next_->all_changed(databases);
 }
 
@@ -59,7 +76,7 @@ void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key)
   if (edits_.empty()) return;
   std::vector<std::string_view> words = {"HDEL", key};
   words.insert(words.end(), edits_.back().elements.begin(), edits_.back().elements.end());
-  out_.add(database, words);
+  send_command(database, words);
   edits_.clear();
 }
 
@@ -98,11 +115,13 @@ void WriteRecorder::send(const DataContext& context) {
     case Propagation::kValues:
       return send_values(context);
     case Propagation::kVerbatim:
-      return out_.add(context.database, args);
+      return send_command(context.database, args);
     case Propagation::kUnblocked:
       return send_unblocked(context);
     case Propagation::kTtl:
-      return KeyPropagator(context, context.database, args[1], out_).send_ttl();
+      return for_writers_of(args[1], [&](RecordingWriter& out) {
+        KeyPropagator(context, context.database, args[1], out).send_ttl();
+      });
     case Propagation::kElements:
       return send_elements(context);
     case Propagation::kLibrary:  // the log has the names of its functions after the code
@@ -117,7 +136,9 @@ void WriteRecorder::send(const DataContext& context) {
 
 void WriteRecorder::send_values(const DataContext& context) {
   for (const Event& event : events_) {
-    KeyPropagator(context, event.database, event.key, out_).send_value();
+    for_writers_of(event.key, [&](RecordingWriter& out) {
+      KeyPropagator(context, event.database, event.key, out).send_value();
+    });
   }
 }
 
@@ -133,20 +154,22 @@ void WriteRecorder::send_unblocked(const DataContext& context) {
   } else {
     words.push_back(events_.front().key);
   }
-  out_.add(context.database, words);
+  send_command(context.database, words);
 }
 
 void WriteRecorder::send_elements(const DataContext& context) {
   // The first event suffices, because only single-key commands delete or trim their key here.
   const Event event = events_.empty() ? Event() : events_.front();
   for (const EditedKey& edited : edits_) {
-    KeyPropagator propagator(context, context.database, edited.key, out_);
-    // The last fields of a hash may expire in the write that adds new ones. Then its TTL is gone.
-    if (event.deleted) {
-      propagator.send_value();
-    } else {
-      propagator.send_elements(edited, event.trimmed);
-    }
+    for_writers_of(edited.key, [&](RecordingWriter& out) {
+      KeyPropagator propagator(context, context.database, edited.key, out);
+      // The last fields of a hash may expire in the write that adds new ones. Then its TTL is gone.
+      if (event.deleted) {
+        propagator.send_value();
+      } else {
+        propagator.send_elements(edited, event.trimmed);
+      }
+    });
   }
 }
 

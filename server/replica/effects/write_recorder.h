@@ -7,11 +7,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/memory_ceiling.h"
+#include "base/slots.h"
 #include "server/command/core/command.h"
 #include "server/replica/effects/key_propagator.h"
 #include "server/replica/effects/recording.h"
@@ -25,6 +27,9 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   WriteRecorder* this_if_recording() { return on_ ? this : nullptr; }
   void set_on(bool on) { on_ = on; }
   RecordingWriter& out() { return out_; }
+  // The writes of these slots are recorded a second time, for the shard that imports them.
+  void set_moving_slots(const std::optional<SlotSet>& slots) { moving_slots_ = slots; }
+  RecordingWriter& moving_out() { return moving_out_; }
 
   // Call begin() before a write, and end() after it. The write must report its key events to the
   // returned listener, which passes them on to `next`, unless that is null.
@@ -52,8 +57,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void entry_erased(data::StreamId id) override { edits_.back().erased.push_back(id); }
   void group_added(uint64_t group) override { edits_.back().groups.push_back(group); }
   void on_group_position_change(uint64_t group) override { edits_.back().moved.push_back(group); }
-  void consumer_added(uint64_t group, std::string_view name) override {
-    edits_.back().consumers.emplace_back(group, name);
+  void consumer_seen(uint64_t group, std::string_view name, bool added) override {
+    edits_.back().consumers.push_back({group, std::string(name), added});
   }
   void on_pending_entry_change(uint64_t group, data::StreamId id) override {
     edits_.back().pending.emplace_back(group, id);
@@ -62,10 +67,15 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
     edits_.back().messages.push_back({std::string(producer), std::string(name), id});
   }
   void on_messages_cleared() override { edits_.back().messages_cleared = true; }
+  void duplicate_counted() override { edits_.back().duplicate_counted = true; }
   void json_changed(const data::Json* document, const data::json::Patch* patch) override {
     append_json_commands(edits_.back().json_commands, *document, patch);
   }
 
+  // Calls `send` with each writer that wants the changes of `key`.
+  template <typename Send>
+  void for_writers_of(std::string_view key, Send send);
+  void send_command(uint32_t database, Args words);
   void send_expired_fields(uint32_t database, std::string_view key);
   void report_module_types(const DataContext& context);
   void send(const DataContext& context);
@@ -75,6 +85,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
 
   bool on_ = false;
   RecordingWriter out_;
+  RecordingWriter moving_out_{RecordingWriter::Reader::kShard};
+  std::optional<SlotSet> moving_slots_;
   // Of the current write.
   Propagation propagation_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;

@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/mover_frames.h"
 #include "base/parse_number.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 
@@ -18,6 +20,7 @@ constexpr size_t kLinksMax = 8;
 // How long the feed runs, and how much backlog it keeps, for a replica that has disconnected.
 constexpr uint64_t kBacklogRetentionUs = 60'000'000;
 constexpr size_t kBacklogRetentionBytes = size_t{16} << 20;
+constexpr char kFeedPing[] = "*1\r\n$4\r\nPING\r\n";
 constexpr uint64_t kPingUs = 1'000'000;
 // The poll interval of a link that waits for its socket, a snapshot or its thread.
 constexpr uint64_t kLinkPollUs = 2'000;
@@ -37,6 +40,10 @@ std::string known_replica_key(const ReplicaLink& link) {
 
 bool is_open_link(const ReplicaLink& link) {
   return link.phase() != LinkPhase::kEnded;
+}
+
+bool is_open_mover(const ReplicaLink& link) {
+  return link.is_mover() && is_open_link(link);
 }
 
 }  // namespace
@@ -62,11 +69,13 @@ size_t ChangeFeed::bytes_max() const {
 std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connection connection,
                                                             Args args) {
   if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
+  if (args.size() == 5 && same_word(args[3], "SLOTS"))
+    return attach_mover(std::move(connection), args[4]);
   const bool has_offsets = args.size() > 1;
   ReplicaHandshake& handshake = connection.client.replica;
   handshake.has_modules = consensus_.options().external_replica_modules;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
-                   consensus_.monotonic_us());
+                   consensus_.monotonic_us(), std::nullopt);
   if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {
     return std::unexpected(fmt::format(
         "ERR this node serves {} external replicas already; let others follow those", kLinksMax));
@@ -96,6 +105,33 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
       false, fmt::format("external replica {} {}", attached.name(),
                          offset ? "resumes at its offset" : "gets a copy of the data"));
   return &attached;
+}
+
+// There is one mover at a time. The newer one wins, because the older one may hang.
+std::expected<ReplicaLink*, std::string> ChangeFeed::attach_mover(
+    ReplicaLink::Connection connection, std::string_view slots) {
+  const auto moving = SlotSet::parse(slots);
+  if (!moving) return std::unexpected("ERR " + moving.error());
+  if (!state_.shard().checks_slots()) return std::unexpected("ERR this cluster has only one shard");
+  for (ReplicaLink& link : links_) {
+    if (is_open_mover(link)) link.end("ERR another mover has connected");
+  }
+  recorder_.set_moving_slots(*moving);
+  connection.client.replica = {.functions = false};
+  return &links_.emplace_back(std::move(connection), replication_id_, consensus_.monotonic_us(),
+                              *moving);
+}
+
+void ChangeFeed::forget_mover() {
+  recorder_.set_moving_slots(std::nullopt);
+  mover_backlog_ = {};
+}
+
+// Tells the mover that it has all writes of its slots up to the end of the ordinary backlog.
+void ChangeFeed::mark_offset_for_mover() {
+  mover_backlog_.append({fmt::format("*2\r\n${}\r\n{}\r\n${}\r\n{}\r\n",
+                                     mover_frame::kOffset.size(), mover_frame::kOffset,
+                                     fmt::formatted_size("{}", backlog_.end()), backlog_.end())});
 }
 
 std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
@@ -137,7 +173,7 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
 }
 
 void ChangeFeed::detach(const ReplicaLink& link) {
-  if (is_open_link(link)) {
+  if (is_open_link(link) && !link.is_mover()) {
     consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} has disconnected", link.name()));
   }
@@ -150,6 +186,7 @@ void ChangeFeed::detach(const ReplicaLink& link) {
 }
 
 void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
+  if (link.is_mover()) return link.end("ERR " + obstacle.reason);  // which it shows to the operator
   consensus_.ports().log_external_replica(
       true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
@@ -211,7 +248,7 @@ std::string ChangeFeed::problem() const {
 std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
   std::vector<ExternalReplicaStatus> all;
   for (const ReplicaLink& link : links_) {
-    if (is_open_link(link)) all.push_back(link.status(backlog_));
+    if (is_open_link(link) && !link.is_mover()) all.push_back(link.status(backlog_));
   }
   return all;
 }
@@ -225,20 +262,24 @@ void ChangeFeed::start(const NodeControl& node) {
   snapshot_failures_ = dataset_.snapshots().status().failures;
   ping_us_ = keep_backlog_until_us_ = consensus_.monotonic_us();
   recorder_.set_on(true);
-  recorder_.out().set_bytes_max(bytes_max());
+  limit_recordings();
   // The writes in flight were not recorded, so the first snapshot must have them.
-  if (!batches_.empty()) uncommitted_.push_back({batches_.newest(), {}});
+  if (!batches_.empty()) uncommitted_.push_back({.batch = batches_.newest()});
 }
 
 void ChangeFeed::stop() {
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
-    consensus_.ports().log_external_replica(
-        false, fmt::format("external replica {} must synchronize again", link.name()));
+    if (!link.is_mover()) {
+      consensus_.ports().log_external_replica(
+          false, fmt::format("external replica {} must synchronize again", link.name()));
+    }
     link.end("ERR the leader or its clock has changed; connect again");
   }
   recorder_.set_on(false);
-  recorder_.out() = {};
+  recorder_.out() = RecordingWriter();
+  recorder_.moving_out().discard();
+  forget_mover();
   uncommitted_.clear();
   uncommitted_bytes_ = 0;
   backlog_ = {};
@@ -248,22 +289,34 @@ void ChangeFeed::stop() {
   dataset_.hurry_snapshot(false);
 }
 
+void ChangeFeed::limit_recordings() {
+  const size_t room = bytes_max() - std::min(bytes_max(), uncommitted_bytes_);
+  recorder_.out().set_bytes_max(room);
+  recorder_.moving_out().set_bytes_max(room);
+}
+
 void ChangeFeed::record_item(BatchNumber batch) {
-  RecordingWriter& out = recorder_.out();
-  if (batch == 0) return out.discard();
-  Recording recording = out.take();
-  uncommitted_bytes_ += recording.bytes.size();
-  out.set_bytes_max(bytes_max() - std::min(bytes_max(), uncommitted_bytes_));
-  if (uncommitted_.empty() || uncommitted_.back().batch != batch ||
-      !merge_recordings(uncommitted_.back().recording, recording)) {
-    uncommitted_.push_back({batch, std::move(recording)});
+  if (batch == 0) {
+    recorder_.moving_out().discard();
+    return recorder_.out().discard();
+  }
+  UncommittedRecording item{batch, recorder_.out().take(), recorder_.moving_out().take()};
+  // A write that only a shard can hold must stop a handoff, too, so it needs an offset.
+  if (item.recording.bytes.empty() && !item.moving.bytes.empty()) item.recording.bytes = kFeedPing;
+  uncommitted_bytes_ += item.recording.bytes.size() + item.moving.bytes.size();
+  limit_recordings();
+  if (uncommitted_.empty() || uncommitted_.back().batch != batch || !item.moving.bytes.empty() ||
+      !merge_recordings(uncommitted_.back().recording, item.recording)) {
+    uncommitted_.push_back(std::move(item));
   }
 }
 
 void ChangeFeed::move_committed_to_backlog() {
   while (!uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch})) {
     Recording& recording = uncommitted_.front().recording;
-    uncommitted_bytes_ -= recording.bytes.size();
+    Recording& moving = uncommitted_.front().moving;
+    uncommitted_bytes_ -= recording.bytes.size() + moving.bytes.size();
+    if (!moving.bytes.empty()) mover_backlog_.append(std::move(moving));
     // A write that could not be recorded has no bytes. No replica gets past its obstacle.
     if (!recording.bytes.empty() || !recording.obstacles.empty())
       last_write_offset_ = backlog_.end() + std::max<size_t>(recording.bytes.size(), 1);
@@ -271,23 +324,30 @@ void ChangeFeed::move_committed_to_backlog() {
     uncommitted_.pop_front();
     last_write_index_ = gates_.committed_index();
   }
-  recorder_.out().set_bytes_max(bytes_max() - std::min(bytes_max(), uncommitted_bytes_));
+  limit_recordings();
 }
 
 void ChangeFeed::advance(bool current) {
   // A reset of the clock changes the Unix times of all TTLs.
   if (!current || state_.unix_epoch() != unix_epoch_) return stop();
+  const uint64_t end_before = backlog_.end();
   move_committed_to_backlog();
   const uint64_t now_us = consensus_.monotonic_us();
   if (now_us - ping_us_ >= kPingUs) {
     ping_us_ = now_us;
-    backlog_.append({"*1\r\n$4\r\nPING\r\n"});
+    backlog_.append({kFeedPing});
     for (const ReplicaLink& link : links_) {
-      if (link.phase() != LinkPhase::kOnline || link.awaits_first_ack()) continue;
+      if (link.phase() != LinkPhase::kOnline || link.awaits_first_ack() || link.is_mover())
+        continue;
       KnownReplica& replica = known(link);
       replica.dropped_for.reset();
       replica.server = link.handshake().server;
     }
+  }
+  if (std::ranges::none_of(links_, is_open_mover)) {
+    forget_mover();
+  } else if (backlog_.end() != end_before) {
+    mark_offset_for_mover();
   }
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
@@ -303,8 +363,9 @@ std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& l
   if (link.phase() <= LinkPhase::kSaving) {
     if (auto found = find_snapshot(link); !found) return found;
   }
-  if (auto advanced = link.advance(backlog_, consensus_.monotonic_us()); !advanced) return advanced;
-  if (!link.needs_backlog() || backlog_.end() - link.offset() <= bytes_max()) return {};
+  const Backlog& backlog = backlog_of(link);
+  if (auto advanced = link.advance(backlog, consensus_.monotonic_us()); !advanced) return advanced;
+  if (!link.needs_backlog() || backlog.end() - link.offset() <= bytes_max()) return {};
   return std::unexpected(ReplicationObstacle::for_all(
       fmt::format("it is more than {} bytes behind; client-output-buffer-limit for replicas and "
                   "maxmemory set this limit",
@@ -326,8 +387,11 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
       dataset_.request_snapshot();
       return {};
     }
-    link.begin_full_resync({.term = latest.term, .index = latest.index}, backlog_.end());
+    link.begin_full_resync({.term = latest.term, .index = latest.index}, backlog_of(link).end(),
+                           state_.shard().visible_slots());
     recorder_.out().forget_database();
+    recorder_.moving_out().forget_database();
+    if (link.is_mover()) mark_offset_for_mover();
   }
   if (snapshots.newest().index < link.snapshot().index) return {};
   auto file = store_.open(link.snapshot());
@@ -340,19 +404,25 @@ void ChangeFeed::trim_and_schedule() {
   const uint64_t now_us = consensus_.monotonic_us();
   const uint64_t end = backlog_.end();
   uint64_t needed = end - std::min({end, kBacklogRetentionBytes, bytes_max()});
+  uint64_t mover_needs = mover_backlog_.end();
   bool hurry = false;
   deadline_us_ = ping_us_ + kPingUs;
   for (const ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
-    if (link.phase() != LinkPhase::kOnline || link.offset() != end) {
+    if (link.phase() != LinkPhase::kOnline || link.offset() != backlog_of(link).end()) {
       deadline_us_ = now_us + kLinkPollUs;
     }
     if (!link.needs_backlog()) continue;
+    if (link.is_mover()) {
+      mover_needs = link.offset();
+      continue;
+    }
     keep_backlog_until_us_ = now_us + kBacklogRetentionUs;
     needed = std::min(needed, link.offset());
     hurry |= link.phase() == LinkPhase::kSaving && end - link.offset() > bytes_max() / 8;
   }
   backlog_.drop_before(needed);
+  mover_backlog_.drop_before(mover_needs);
   // Lifts the snapshot's rate limit if the backlog fills up while a replica waits for the file.
   dataset_.hurry_snapshot(hurry);
 }

@@ -3,7 +3,8 @@
 //
 // The feed runs only on a leader, and only while it has such replicas. Writes are recorded when
 // they are executed, and enter the backlog when they are committed. Nothing ever waits for a
-// replica. Loop thread only.
+// replica. The mover of slots has a backlog of its own, with only the writes of its slots. Loop
+// thread only.
 #pragma once
 
 #include <cstddef>
@@ -83,7 +84,8 @@ class ChangeFeed {
  private:
   struct UncommittedRecording {
     BatchNumber batch = 0;
-    Recording recording;
+    Recording recording{};
+    Recording moving{};  // the same writes for the mover
   };
   // What is known of a replica beyond one link.
   struct KnownReplica {
@@ -104,6 +106,14 @@ class ChangeFeed {
   std::string validate_full_sync(const ReplicaLink& link);
   std::optional<uint64_t> resumable_offset(Args args, const ReplicaHandshake& replica) const;
   void start(const NodeControl& node);
+  std::expected<ReplicaLink*, std::string> attach_mover(ReplicaLink::Connection connection,
+                                                        std::string_view slots);
+  void forget_mover();
+  void mark_offset_for_mover();
+  const Backlog& backlog_of(const ReplicaLink& link) const {
+    return link.is_mover() ? mover_backlog_ : backlog_;
+  }
+  void limit_recordings();
   void record_item(BatchNumber batch);
   void advance(bool current);
   void move_committed_to_backlog();
@@ -135,6 +145,7 @@ class ChangeFeed {
   std::deque<UncommittedRecording> uncommitted_;
   size_t uncommitted_bytes_ = 0;
   Backlog backlog_;
+  Backlog mover_backlog_;
   raft::Index last_write_index_ = 0;  // no later entry that is applied has a write
   uint64_t last_write_offset_ = 0;    // only PINGs follow it in the backlog
   uint64_t snapshot_failures_ = 0;    // at the end of the last turn

@@ -50,8 +50,8 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   // The first pass only measures. The second one sends, and knows what the first one has met.
   explicit Pass(RdbTransfer& transfer, const Pass* first = nullptr)
       : transfer_(transfer),
-        sends_(first != nullptr),
-        met_(sends_ ? first->met_ : ReplicationObstacles()) {}
+        sends_(first != nullptr || transfer.options_.for_shard),
+        met_(first != nullptr ? first->met_ : ReplicationObstacles()) {}
 
   // The records from `decode_until` on are copied as they are.
   std::expected<void, ReplicationObstacle> run(uint64_t decode_until) {
@@ -111,7 +111,10 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   // True if values are converted to the replica's RDB format. A tool that only fetches the file
   // (redis-cli --rdb) and is not a known newer server gets them unchanged.
-  bool converts() const { return !replica_.rdb_only || replica_.server != Server::kRedis7; }
+  bool converts() const {
+    return !transfer_.options_.for_shard &&
+           (!replica_.rdb_only || replica_.server != Server::kRedis7);
+  }
 
   void write_header() {
     unsigned version = reader_.version();
@@ -133,6 +136,14 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     if (item == Item::kLibrary) wanted = replica_.functions;
     if (item == Item::kAux) wanted = std::ranges::count(kForwardedAuxFields, reader_.name()) != 0;
     if (!wanted) return "";
+    const std::optional<SlotSet>& slots = transfer_.options_.slots;
+    const bool selects = std::exchange(database_, reader_.database()) != reader_.database();
+    if (item == Item::kKey && slots && !slots->contains(key_slot(reader_.key()))) {
+      // The record may begin with the number of the database, which the next keys need.
+      storage::RdbBlock block;
+      if (selects) storage::RdbEncoder(block).database(database_);
+      return std::move(block.bytes);
+    }
     if (!converts()) return std::nullopt;
     if (item == Item::kKey) return converted_key();
     // Redis exits if its file has a library that it can't load.
@@ -194,7 +205,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
 
   void write(std::string_view bytes) {
     size_ += bytes.size();
-    if (!sends_) return;
+    if (!sends_ || bytes.empty()) return;
     checksum_ = storage::crc64(checksum_, bytes);
     transfer_.put(bytes);
   }
@@ -202,20 +213,20 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   RdbTransfer& transfer_;
   const bool sends_;
   ReplicationObstacles met_;
-  const ReplicaHandshake& replica_ = transfer_.replica_;
+  const ReplicaHandshake& replica_ = transfer_.options_.replica;
   std::unique_lock<std::mutex> large_record_{large_record_mutex, std::defer_lock};
   uint64_t record_bytes_ = 0;  // read since the current record began
   storage::SnapshotFileSource source_{*transfer_.file_};
   storage::RdbReader reader_{*this, {.own = true}};
   uint64_t copied_ = kRdbHeaderBytes;           // of the file
   uint64_t last_change_ = kRdbHeaderBytes + 1;  // the header may change in any case
+  uint32_t database_ = 0;                       // that the bytes so far have selected
   uint64_t size_ = 0;
   uint64_t checksum_ = 0;
 };
 
-RdbTransfer::RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file,
-                         ReplicaHandshake replica)
-    : file_(std::move(file)), replica_(replica), thread_([this] { run(); }) {}
+RdbTransfer::RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file, const Options& options)
+    : file_(std::move(file)), options_(options), thread_([this] { run(); }) {}
 
 RdbTransfer::~RdbTransfer() {
   {
@@ -230,7 +241,7 @@ void RdbTransfer::run() {
   pthread_setname_np(pthread_self(), "rdb-transfer");
   Pass measured(*this);
   std::expected<void, ReplicationObstacle> result = measured.run(UINT64_MAX);
-  if (result) {
+  if (result && !options_.for_shard) {
     {
       const std::lock_guard lock(mutex_);
       met_ = measured.met();

@@ -19,6 +19,7 @@
 #include <string_view>
 #include <thread>
 
+#include "base/slots.h"
 #include "server/replica/effects/recording.h"
 #include "storage/snapshot/snapshot_store.h"
 
@@ -30,7 +31,14 @@ bool needs_redis_88(const ReplicationObstacles& met, const ReplicaHandshake& rep
 
 class RdbTransfer {
  public:
-  RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file, ReplicaHandshake replica);
+  struct Options {
+    ReplicaHandshake replica;
+    std::optional<SlotSet> slots{};  // the keys of other slots are left out
+    // The reader is another shard. It gets the file without its size, after a single pass.
+    bool for_shard = false;
+  };
+
+  RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file, const Options& options);
   // Stops the thread at its next read, and waits for it.
   ~RdbTransfer();
 
@@ -48,7 +56,7 @@ class RdbTransfer {
   void put(std::string_view bytes);
 
   const std::shared_ptr<const storage::SnapshotFile> file_;
-  const ReplicaHandshake replica_;
+  const Options options_;
   std::atomic<bool> stopped_ = false;
 
   mutable std::mutex mutex_;

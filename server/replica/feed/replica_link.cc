@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/mover_frames.h"
 #include "base/parse_number.h"
 #include "server/command/core/local_text.h"
 
@@ -20,9 +21,12 @@ constexpr uint64_t kKeepaliveNewlineUs = 1'000'000;
 
 }  // namespace
 
-ReplicaLink::ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us)
+ReplicaLink::ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us,
+                         const std::optional<SlotSet>& moving_slots)
     : connection_(std::move(connection)),
       replication_id_(std::move(replication_id)),
+      moving_slots_(moving_slots),
+      file_slots_(moving_slots),
       last_keepalive_us_(now_us),
       last_activity_us_(now_us) {}
 
@@ -45,7 +49,11 @@ void ReplicaLink::resume(uint64_t offset) {
   send("+CONTINUE\r\n");
 }
 
-void ReplicaLink::begin_full_resync(storage::SnapshotId snapshot, uint64_t offset) {
+void ReplicaLink::begin_full_resync(storage::SnapshotId snapshot, uint64_t offset,
+                                    const SlotSet* visible_slots) {
+  // A replica that follows needs the hidden keys: they become visible without another write.
+  if (visible_slots != nullptr && handshake().rdb_only && !is_mover()) file_slots_ = *visible_slots;
+  if (is_mover()) send_frame(mover_frame::kBegin, replication_id_);
   phase_ = Phase::kSaving;
   snapshot_ = snapshot;
   offset_ = offset;
@@ -53,7 +61,9 @@ void ReplicaLink::begin_full_resync(storage::SnapshotId snapshot, uint64_t offse
 
 void ReplicaLink::send_file(std::shared_ptr<const storage::SnapshotFile> file) {
   phase_ = Phase::kChecking;
-  transfer_ = std::make_unique<RdbTransfer>(std::move(file), handshake());
+  transfer_ = std::make_unique<RdbTransfer>(
+      std::move(file),
+      RdbTransfer::Options{.replica = handshake(), .slots = file_slots_, .for_shard = is_mover()});
 }
 
 size_t ReplicaLink::output_room() const {
@@ -64,6 +74,11 @@ size_t ReplicaLink::output_room() const {
 void ReplicaLink::send(std::string_view bytes) {
   connection_.output.text().append(bytes);
   connection_.output_ready();
+}
+
+void ReplicaLink::send_frame(std::string_view kind, std::string_view bytes) {
+  if (!is_mover()) return send(bytes);
+  send(fmt::format("*2\r\n+{}\r\n${}\r\n{}\r\n", kind, bytes.size(), bytes));
 }
 
 std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& backlog,
@@ -78,7 +93,11 @@ std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& bac
   // Newlines keep the replica from timing out while it waits for the reply to SYNC or PSYNC.
   if (phase_ < Phase::kSending && now_us - last_keepalive_us_ >= kKeepaliveNewlineUs) {
     last_keepalive_us_ = now_us;
-    send("\n");
+    send_frame(mover_frame::kWait, "\n");
+  }
+  // A mover spools the writes, so the backlog need not hold them until the file is sent.
+  if (is_mover() && phase_ != Phase::kWaiting && phase_ != Phase::kOnline) {
+    if (auto sent = send_backlog(backlog); !sent) return sent;
   }
   if (transfer_ != nullptr) return send_snapshot();
   if (phase_ == Phase::kOnline) return send_backlog(backlog);
@@ -93,10 +112,11 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
     if (phase_ == Phase::kChecking) tests_version_ = needs_redis_88(transfer_->met(), handshake());
     // Sends +FULLRESYNC only with the file's first bytes, because the replica forgets its old
     // offset at this reply.
-    if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty()) {
+    if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty() &&
+        !is_mover()) {
       send(fmt::format("+FULLRESYNC {} {}\r\n", replication_id_, offset_));
     }
-    send(*piece);
+    send_frame(mover_frame::kSnapshot, *piece);
   }
   if (!transfer_->done()) return {};
   met_ = transfer_->met();
@@ -104,6 +124,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
   if (tests_version_) connection_.client.replica.server = ReplicaHandshake::Server::kRedis88;
   transfer_.reset();
   phase_ = Phase::kOnline;
+  if (is_mover()) send_frame(mover_frame::kSnapshotEnd, "");
   if (handshake().rdb_only) end("");
   return {};
 }
@@ -116,7 +137,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_backlog(const Backlog
     }
     met_.insert(slice.obstacles.begin(), slice.obstacles.end());
     const std::string_view bytes = slice.bytes.substr(0, output_room());
-    send(bytes);
+    send_frame(mover_frame::kWrites, bytes);
     offset_ += bytes.size();
   }
   return {};
@@ -132,7 +153,7 @@ void ReplicaLink::on_command(Args args) {
 }
 
 void ReplicaLink::end(std::string_view error) {
-  if (phase_ < Phase::kSending) send(fmt::format("-{}\r\n", error));
+  if (phase_ < Phase::kSending || is_mover()) send(fmt::format("-{}\r\n", error));
   phase_ = Phase::kEnded;
   transfer_.reset();
   connection_.client.close_after_reply = true;

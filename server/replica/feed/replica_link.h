@@ -1,5 +1,6 @@
 // The connection of one external replica, after its SYNC or PSYNC. It gets a snapshot and then the
-// backlog, but only as fast as it reads. Loop thread only.
+// backlog, but only as fast as it reads. The mover of slots gets both at the same time, in frames
+// (base/mover_frames.h). Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -36,9 +37,11 @@ class ReplicaLink {
     kEnded,
   };
 
-  // `replication_id`: empty for SYNC, which has no offsets.
-  ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us);
+  // `replication_id`: empty for SYNC, which has no offsets. `moving_slots`: only for a mover.
+  ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us,
+              const std::optional<SlotSet>& moving_slots);
 
+  bool is_mover() const { return moving_slots_.has_value(); }
   Phase phase() const { return phase_; }
   const ReplicaHandshake& handshake() const { return connection_.client.replica; }
   // "10.0.0.5:6379", with the port at which the replica listens.
@@ -51,7 +54,7 @@ class ReplicaLink {
   // True if the replica was sent the whole RDB file, but has never sent REPLCONF ACK, as it would
   // after loading the file.
   bool awaits_first_ack() const {
-    return phase_ == Phase::kOnline && !replication_id_.empty() && !acked_offset_;
+    return phase_ == Phase::kOnline && !replication_id_.empty() && !acked_offset_ && !is_mover();
   }
   // True from the first byte of a file that only Redis 8.8 loads, until the replica has loaded it.
   bool tests_version() const { return tests_version_ && !acked_offset_ && phase_ != Phase::kEnded; }
@@ -64,7 +67,9 @@ class ReplicaLink {
   // Begins a partial resync: the replica has everything before `offset`.
   void resume(uint64_t offset);
   // Begins a full resync: the snapshot has everything before `offset`.
-  void begin_full_resync(storage::SnapshotId snapshot, uint64_t offset);
+  // `visible_slots`: null unless it has hidden keys.
+  void begin_full_resync(storage::SnapshotId snapshot, uint64_t offset,
+                         const SlotSet* visible_slots);
   void send_file(std::shared_ptr<const storage::SnapshotFile> file);
 
   // Sends what the connection has room for. Call this in each turn.
@@ -77,11 +82,15 @@ class ReplicaLink {
  private:
   size_t output_room() const;
   void send(std::string_view bytes);
+  // Sends only the bytes, unless this is a mover.
+  void send_frame(std::string_view kind, std::string_view bytes);
   std::expected<void, ReplicationObstacle> send_snapshot();
   std::expected<void, ReplicationObstacle> send_backlog(const Backlog& backlog);
 
   Connection connection_;
   const std::string replication_id_;
+  const std::optional<SlotSet> moving_slots_;
+  std::optional<SlotSet> file_slots_;  // whose keys the file has; nothing: all
   Phase phase_ = Phase::kWaiting;
   storage::SnapshotId snapshot_;
   std::unique_ptr<RdbTransfer> transfer_;

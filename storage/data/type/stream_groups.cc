@@ -265,7 +265,7 @@ void StreamGroups::Editor::destroy(uint64_t group) {
 uint64_t StreamGroups::Editor::touch_consumer(uint64_t group, std::string_view name,
                                               int64_t now_ms) {
   const std::optional<Consumer> known = find_consumer(group, name);
-  if (!known) notify_watcher<&EditWatcher::consumer_added>(group, name);
+  notify_watcher<&EditWatcher::consumer_seen>(group, name, !known);
   Consumer consumer = known.value_or(Consumer{.number = number_of(name)});
   consumer.seen_ms = now_ms;
   put_consumer(metadata_tree_, group, consumer, name);

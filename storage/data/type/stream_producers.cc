@@ -75,6 +75,8 @@ StreamProducers::Message StreamProducers::at(uint64_t rank) const {
 // A default state is stored as no record, so that a replica that loads a snapshot has the same
 // tree.
 void StreamProducers::Editor::set_state(const State& state) {
+  if (EditWatcher::current != nullptr && state.duplicates != this->state().duplicates) [[unlikely]]
+    EditWatcher::current->duplicate_counted();
   const std::string key = record_key(StreamRecord::kProducers);
   if (state != State{}) {
     std::string value;
