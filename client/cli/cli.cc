@@ -96,6 +96,20 @@ constexpr std::array kCommands = {
         "gets slots by shards rebalance. Repeating the command is safe.",
         make_shards_add_command},
     CliCommandSpec{
+        "shards rebalance", "give all shards equally many slots",
+        "Clients go on. Each move pauses the writes of its source for some milliseconds. After an\n"
+        "interruption, run it again.",
+        make_shards_rebalance_command},
+    CliCommandSpec{"shards move", "move slots to a shard",
+                   "As shards rebalance, for the slots that are named.", make_shards_move_command},
+    CliCommandSpec{
+        "shards remove", "move all slots of a shard away, and remove it",
+        "Stop its nodes only when this has succeeded. After an interruption, run it again.",
+        make_shards_remove_command},
+    CliCommandSpec{"shards abort", "end the running or interrupted move",
+                   "Its slots stay at their source, and the target deletes its copy.",
+                   make_shards_abort_command},
+    CliCommandSpec{
         "shards replace", "let restored or empty clusters stand for lost shards",
         "--nodes names a shard that is not lost. All of those must answer. Repeating the command\n"
         "is safe.",
@@ -196,7 +210,8 @@ Environment:
 
 constexpr std::string_view kExitCodes =
     "Exit codes:\n"
-    "  0 done, 1 failed (only import and migrate may have done a part) or no such key, 2 wrong\n"
+    "  0 done, 1 failed (only import, migrate and shards may have done a part) or no such key, 2 "
+    "wrong\n"
     "  command line, 3 outcome unknown: the write may or may not have happened, 74 done, but the\n"
     "  output can't be written.\n";
 

@@ -4,17 +4,15 @@ scripts/dev/migration.sh describes the options."""
 import argparse
 import contextlib
 import json
-import os
 import random
 import re
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 
+from tests.harness.background_cli import BackgroundCli
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, LeaderClient, die_with_parent, free_port_base, until
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, LeaderClient, free_port_base, until
 from tests.harness.wire import Connection, ErrorReply, moved_to
 
 TAGS = ["{a}", "{b}", "{c}"]  # one in each third of the slots
@@ -152,31 +150,13 @@ def anything(writer, tag):
     return 0
 
 
-class Migrate:
+class Migrate(BackgroundCli):
     """raftkv-cli migrate, or its cutover, in the background."""
 
     patience_s = 60
 
     def __init__(self, owner, cluster, *flags):
-        self.cluster = cluster
-        self.log = tempfile.TemporaryFile("a+")
-        spool = [] if "cutover" in flags else ["--spool_dir", cluster.home]
-        self.process = subprocess.Popen(
-            [CLI, "migrate", *flags, "--nodes", cluster.node_list, *spool],
-            stdout=self.log,
-            stderr=self.log,
-            env={**os.environ, "RAFTKV_PASSWORD": cluster.password or ""},
-            preexec_fn=die_with_parent,
-        )
-        owner.addCleanup(self.log.close)
-        owner.addCleanup(self.kill)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def output(self):
-        return os.pread(self.log.fileno(), 1 << 20, 0).decode()
+        super().__init__(owner, cluster, "migrate", *flags, *([] if "cutover" in flags else ["--spool_dir", cluster.home]))
 
     def wait(self, condition, what):
         def holds():
@@ -202,9 +182,6 @@ class Migrate:
             return json.loads(self.cluster.run_cli("migrate", "status", "--json").stdout or "{}").get("keys_copied")
 
         return self.wait(keys_copied, "the copy has begun")
-
-    def exit_code(self):
-        return self.process.wait(60 * TIME_FACTOR)
 
 
 def cli(cluster, *args):

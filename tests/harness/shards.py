@@ -5,6 +5,7 @@ import json
 import shutil
 import time
 
+from tests.harness.background_cli import BackgroundCli
 from tests.harness.cluster import TIME_FACTOR, Cluster
 from tests.harness.wire import ErrorReply, moved_to
 
@@ -99,3 +100,15 @@ class Deployment:
         leader = self.shards[number].wait_leader()
         keys = (f"{{{tag}}}{name}" for tag in range(100_000))
         return next(key for key in keys if not isinstance(leader.call("TYPE", key), ErrorReply))
+
+
+class Mover(BackgroundCli):
+    """raftkv-cli shards in the background."""
+
+    def __init__(self, owner, deployment, *args):
+        first = next(iter(deployment.shards.values()))
+        super().__init__(owner, first, "shards", *args, f"--timeout_ms={round(10_000 * TIME_FACTOR)}", "--spool_dir", first.home)
+
+    def finish(self):
+        assert self.exit_code() == 0, self.output()
+        return self.output()

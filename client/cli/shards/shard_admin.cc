@@ -65,6 +65,14 @@ OrError<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& 
   }
 }
 
+OrError<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
+  const auto is_done = [&show](const ShardReport& report) {
+    if (report.record.trimming) show();
+    return !report.record.trimming;
+  };
+  return wait_until(is_done, std::chrono::hours(1), "is still deleting the keys of foreign slots");
+}
+
 OrError<Reply> ShardAdmin::call(std::vector<std::string> args) {
   const std::string name = args.size() > 1 ? args[0] + " " + args[1] : args[0];
   Result result = client_->command(std::move(args), Retry::kSafe);
@@ -88,6 +96,21 @@ std::unexpected<std::string> ShardAdmin::error(std::string_view predicate) const
       fmt::format("shard {} ({}) {}", number(), nodes().front().to_string(), predicate));
 }
 
+OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
+  if (cluster.report().cluster_version < model.report().cluster_version) {
+    return cluster.error(fmt::format(
+        "has cluster version {}, and shard {} has {}; upgrade it, and run raftkv-cli upgrade "
+        "finish there",
+        cluster.report().cluster_version, model.number(), model.report().cluster_version));
+  }
+  const auto theirs = cluster.setting("databases");
+  const auto ours = model.setting("databases");
+  if (!theirs || !ours) return without_value(theirs ? ours : theirs);
+  if (*theirs == *ours) return {};
+  return cluster.error(fmt::format("has databases = {}, and shard {} has {}; make them equal",
+                                   *theirs, model.number(), *ours));
+}
+
 // --- all shards ----------------------------------------------------------------------------------
 
 OrError<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
@@ -104,6 +127,10 @@ OrError<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
   const uint32_t number = first->number();
   all.shards_.emplace(number, std::move(first));
   all.discover();
+  std::erase_if(all.shards_, [&all](const auto& one) {
+    const ShardInfo* listed = all.topology_.find(one.first);
+    return listed != nullptr && listed->left;
+  });
   return all;
 }
 
@@ -135,18 +162,16 @@ void DeploymentAdmin::discover() {
       found = true;
     }
   }
-  std::erase_if(shards_, [this](const auto& one) {
-    const ShardInfo* listed = topology_.find(one.first);
-    return listed != nullptr && listed->left;
-  });
 }
 
-void DeploymentAdmin::refresh() {
+OrError<> DeploymentAdmin::refresh() {
+  OrError<> all;
   for (auto& [number, shard] : shards_) {
-    if (!shard) continue;
-    if (auto refreshed = shard->refresh(); !refreshed) shard = std::unexpected(refreshed.error());
+    const OrError<> refreshed = shard ? shard->refresh() : OrError<>();
+    if (all) all = refreshed;
   }
   discover();
+  return all;
 }
 
 OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {

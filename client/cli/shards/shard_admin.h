@@ -35,6 +35,8 @@ class ShardAdmin {
   // Refreshes until `done` holds. `missing` completes "shard 2 ..." if it does not in time.
   OrError<> wait_until(const std::function<bool(const ShardReport&)>& done,
                        std::chrono::milliseconds limit, std::string_view missing);
+  // Waits for as long as the shard deletes hidden keys, and calls `show` meanwhile.
+  OrError<> wait_for_trim(const std::function<void()>& show);
   // The command must be idempotent: it is retried after an unknown outcome.
   OrError<Reply> call(std::vector<std::string> args);
   OrError<> learn(const Topology& topology);
@@ -52,6 +54,9 @@ class ShardAdmin {
   ShardReport report_;
 };
 
+// Fails unless `cluster` can hold all that `model` can.
+OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
+
 class DeploymentAdmin {
  public:
   // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
@@ -67,8 +72,8 @@ class DeploymentAdmin {
   // Fails unless the shard is listed, and serves.
   OrError<ShardAdmin*> serving(uint32_t number);
 
-  // Reads all reports again.
-  void refresh();
+  // Reads the reports of the shards that could be asked again. Returns the first error.
+  OrError<> refresh();
   // Sends `topology` to all shards that could be asked and are connected, shard 1 first.
   OrError<> teach(const Topology& topology);
 

@@ -60,21 +60,6 @@ OrError<> sort_by_number(Clusters& clusters) {
 
 // --- checks --------------------------------------------------------------------------------------
 
-OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
-  if (cluster.report().cluster_version < model.report().cluster_version) {
-    return cluster.error(fmt::format(
-        "has cluster version {}, and shard {} has {}; upgrade it, and run raftkv-cli upgrade "
-        "finish there",
-        cluster.report().cluster_version, model.number(), model.report().cluster_version));
-  }
-  const auto theirs = cluster.setting("databases");
-  const auto ours = model.setting("databases");
-  if (!theirs || !ours) return without_value(theirs ? ours : theirs);
-  if (*theirs == *ours) return {};
-  return cluster.error(fmt::format("has databases = {}, and shard {} has {}; make them equal",
-                                   *theirs, model.number(), *ours));
-}
-
 // Fails if the cluster has a user or a library that the shared state of `model` would overwrite.
 OrError<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
   for (const bool users : {true, false}) {
@@ -150,6 +135,20 @@ OrError<> join_all(Clusters& clusters, const Topology& topology, uint64_t shared
     if (!serves) return serves;
   }
   return {};
+}
+
+// The shards share only users that are in the log, and not those of a settings file.
+std::string note_on_other_users(Clusters& clusters, ShardAdmin& model) {
+  const auto ours = model.call({"ACL", "USERS"});
+  for (ShardAdmin& cluster : clusters) {
+    const auto theirs = cluster.call({"ACL", "USERS"});
+    if (!ours || !theirs || *ours == *theirs) continue;
+    return fmt::format(
+        "\nShard {} keeps its own users until the first ACL SETUSER or DELUSER, because shard {} "
+        "takes its users from its settings.",
+        cluster.number(), model.number());
+  }
+  return "";
 }
 
 // --- create --------------------------------------------------------------------------------------
@@ -303,7 +302,8 @@ OrError<std::string> create_deployment(Clusters clusters, bool force) {
   const uint64_t version = std::max(record.shared_version, record.required_version);
   if (auto all = join_all(clusters, record.topology, version); !all)
     return std::unexpected(all.error());
-  return fmt::format("{} shards serve.", clusters.size());
+  return fmt::format("{} shards serve.{}", clusters.size(),
+                     note_on_other_users(clusters, **source));
 }
 
 OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force) {
@@ -344,8 +344,9 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
   if (auto all = join_all(joining, topology, first.record().shared_version); !all)
     return std::unexpected(all.error());
   const size_t slots = topology.slots.slots_of(number).size();
-  return fmt::format("Shard {} serves, and has {} slots.{}", number, slots,
-                     slots == 0 ? " Next: raftkv-cli shards rebalance" : "");
+  return fmt::format("Shard {} serves, and has {} slots.{}{}", number, slots,
+                     slots == 0 ? " Next: raftkv-cli shards rebalance" : "",
+                     note_on_other_users(joining, first));
 }
 
 OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters) {
@@ -355,7 +356,7 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
     if (!has_joined(cluster) || !lists(deployment.topology(), cluster))
       lost.insert(cluster.number());
   }
-  auto survivor = newest_survivor(deployment, lost);
+  const auto survivor = newest_survivor(deployment, lost);
   if (!survivor) return std::unexpected(survivor.error());
   Topology topology = deployment.topology();
   for (ShardAdmin& cluster : clusters) {
@@ -366,9 +367,7 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
   }
   // From now on the others ignore the old groups. So the maps that are read next are final.
   if (auto taught = deployment.teach(topology); !taught) return std::unexpected(taught.error());
-  deployment.refresh();
-  survivor = newest_survivor(deployment, lost);
-  if (!survivor) return std::unexpected(survivor.error());
+  if (auto read = deployment.refresh(); !read) return std::unexpected(read.error());
   topology.merge(deployment.topology());
   // A salvaged log may end with a handoff that was undone, so the others win a tie.
   for (const ShardAdmin& cluster : clusters) {

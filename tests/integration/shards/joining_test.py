@@ -1,10 +1,12 @@
 """raftkv-cli shards create, add and replace: what they join, and what they refuse."""
 
+import shutil
+import subprocess
 import unittest
 
-from tests.harness.cluster import main
+from tests.harness.cluster import main, until
 from tests.harness.shards import Deployment, shard_state
-from tests.harness.wire import Connection
+from tests.harness.wire import Connection, ErrorReply
 
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
 
@@ -17,6 +19,16 @@ class JoiningTestCase(unittest.TestCase):
         for number in numbers:
             self.deployment.start_shard(number)
         return [self.deployment.address_of(number) for number in numbers]
+
+    def as_single_cluster(self, number, *commands):
+        """A shard that waits takes no users or libraries. But it may have been an ordinary cluster before."""
+        cluster = self.shards[number]
+        for flags in (["--shard=1"], []):
+            cluster.nodes[0].terminate()
+            cluster.nodes[0].flags = flags
+            cluster.start()
+            for command in commands if flags else ():
+                self.assertNotIsInstance(cluster.call(*command), ErrorReply)
 
     def states(self):
         running = [cluster for cluster in self.shards.values() if cluster.nodes[0].alive()]
@@ -38,12 +50,12 @@ class Create(JoiningTestCase):
         self.shards[1].call("SET", "k", "v")
         self.assert_refused("has 1 keys", "create", a, b)
         self.shards[1].call("DEL", "k")
-        self.shards[2].call("FUNCTION", "LOAD", LIBRARY)
-        self.assert_refused("its own library greetings", "create", a, b)
-        self.shards[1].call("FUNCTION", "LOAD", LIBRARY)
+        self.as_single_cluster(2, ("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "reader", "on"))
         self.shards[1].call("ACL", "SETUSER", "writer", "on")
-        self.shards[2].call("ACL", "SETUSER", "reader", "on")
         self.assert_refused("its own user reader", "create", a, b)
+        self.shards[1].call("ACL", "SETUSER", "reader", "on")
+        self.assert_refused("its own library greetings", "create", a, b)
+        self.shards[1].call("ACL", "DELUSER", "reader")
         for _ in range(2):
             self.deployment.change("create", b, a, "--force")
             slots = {number: shard["slots"] for number, shard in self.deployment.listing().items()}
@@ -62,7 +74,8 @@ class Add(JoiningTestCase):
         node.call("MGET", "a", "b")
         self.assert_refused("1 calls would have failed", "add", new)
         node.call("FUNCTION", "LOAD", LIBRARY)
-        self.deployment.change("add", new, "--force")
+        self.as_single_cluster(2, ("ACL", "SETUSER", "own", "on"))
+        self.assertIn("keeps its own users", self.deployment.change("add", new, "--force"))
         self.deployment.change("add", new)
         self.assertEqual([shard["slot_count"] for shard in self.deployment.listing().values()], [16384, 0])
         self.assertEqual(self.shards[2].call("FCALL", "greet", 0), b"hello")
@@ -80,6 +93,83 @@ class Add(JoiningTestCase):
         self.assert_refused("has databases = 4", "add", other.address_of(3))
         other.change("add", other.address_of(2))
         self.assert_refused("belongs to another deployment", "add", other.address_of(2))
+
+    def test_a_shard_with_another_secret_does_not_serve_and_can_be_removed(self):
+        self.start(1)
+        stranger = self.enterContext(Deployment(0, nodes=1))
+        stranger.start_shard(2)
+        done = self.deployment.run_cli("shards", "add", stranger.address_of(2), "--timeout_ms=1500")
+        self.assertIn("the same cluster secret", done.stderr)
+        self.assertEqual(self.deployment.listing()[2]["state"], "joining")
+        self.assert_refused("does not serve", "rebalance")
+        self.deployment.change("remove", 2)
+        self.assertEqual(shard_state(self.shards[1])["phase"], "single")
+
+    def test_a_lost_shard_without_slots_is_removed_by_force(self):
+        self.start(1)
+        self.deployment.add(2).nodes[0].kill()
+        self.assert_refused("give --force", "remove", 2, "--timeout_ms=1000")
+        self.assertEqual(self.deployment.run_cli("shards", "remove", 2, "--force", "--timeout_ms=1500").returncode, 0)
+        self.assertEqual(shard_state(self.shards[1])["phase"], "single")
+
+
+class AfterALoss(JoiningTestCase):
+    def setUp(self):
+        self.addresses = self.start(1, 2, 3)
+        self.deployment.create()
+        self.keys = {number: self.deployment.key_of(number) for number in self.shards}
+        for key in self.keys.values():
+            self.deployment.call("SET", key, "old")
+
+    def back_up(self, number):
+        node = self.shards[number].nodes[0]
+        node.terminate()
+        subprocess.run(["cp", "-a", "--sparse=always", node.data_dir, node.data_dir + ".old"], check=True)
+        self.shards[number].start()
+
+    def lose(self, number, restores=True):
+        """Starts the shard from its backup, or else from its present data, with a new cluster id."""
+        node = self.shards[number].nodes[0]
+        node.kill()
+        if restores:
+            shutil.rmtree(node.data_dir)
+            shutil.move(node.data_dir + ".old", node.data_dir)
+        subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+        self.shards[number].start()
+        self.assertEqual(shard_state(self.shards[number])["phase"], "detached")
+
+    def test_replaced_shards_get_the_slots_and_users_that_the_others_know(self):
+        self.back_up(1)
+        self.back_up(2)
+        self.deployment.change("move", "0-5460", "--to", 3)
+        self.assertEqual(self.deployment.call("DEL", self.keys[1]), 1)
+        self.assertEqual(self.shards[1].call("ACL", "SETUSER", "later", "on"), "OK")
+        self.lose(1)
+        self.lose(2)
+        self.assert_refused("--yes_i_accept_data_loss", "replace", *self.addresses[:2])
+        self.assert_refused("replace both at once", "replace", self.addresses[0], "--yes_i_accept_data_loss")
+        self.assert_refused("is not in the deployment", "create", *self.addresses)
+        for _ in range(2):
+            self.deployment.change("replace", *self.addresses[:2], "--yes_i_accept_data_loss")
+        self.assertEqual([shard["slot_count"] for shard in self.deployment.listing().values()], [0, 5461, 10923])
+        self.assertIn(b"later", self.shards[1].call("ACL", "USERS"))
+        self.assertEqual(self.shards[2].call("ACL", "DELUSER", "later"), 1)
+        self.deployment.change("move", "0-5460", "--to", 1)
+        self.assertEqual([self.deployment.call("GET", key) for key in self.keys.values()], [None, b"old", b"old"])
+
+    def test_restored_shards_are_joined_only_with_all_slots(self):
+        self.back_up(2)
+        self.deployment.change("move", "5461-10921", "--to", 3)
+        self.deployment.call("SET", self.keys[2], "new")
+        for number in self.shards:
+            self.lose(number, restores=number == 2)
+        self.assert_refused("none of these shards has the slots 10922-16383", "create", *self.addresses[:2])
+        self.deployment.change("create", *self.addresses)
+        self.assertEqual([self.deployment.call("GET", key) for key in self.keys.values()], [b"old", b"new", b"old"])
+        until(lambda: self.shards[2].call("DBSIZE") == 0, 10, "the shard with the lower epoch has deleted its copy")
+        self.lose(1, restores=False)
+        self.assertIn("5461-16383", self.deployment.change("create", self.addresses[0]))
+        self.assertEqual(self.shards[1].call("MGET", self.keys[1], self.keys[2]), [b"old", None])
 
 
 if __name__ == "__main__":

@@ -58,8 +58,8 @@ bool BatchWriter::is_full() const {
   return commands_.size() >= kImportBatchBytes;
 }
 
-void BatchWriter::send(const Progress& progress) {
-  Batch batch{progress.encode(), std::exchange(commands_, {})};
+void BatchWriter::send(std::string progress) {
+  Batch batch{std::move(progress), std::exchange(commands_, {})};
   command_count_ = 0;
   database_ = 0;
   std::unique_lock lock(mutex_);
@@ -93,6 +93,11 @@ OrError<> BatchWriter::status() const {
 bool BatchWriter::may_have_hit_a_limit() const {
   const std::lock_guard lock(mutex_);
   return error_ && (error_->starts_with("OOM ") || error_->starts_with("ERR "));
+}
+
+bool BatchWriter::is_out_of_memory() const {
+  const std::lock_guard lock(mutex_);
+  return error_ && error_->starts_with("OOM ");
 }
 
 bool BatchWriter::was_taken_over() const {

@@ -30,7 +30,7 @@ class BatchWriter {
   size_t add(uint32_t database, Words command);
   bool is_full() const;
   // Ends the batch, which may be empty. Waits while too many are in flight.
-  void send(const Progress& progress);
+  void send(std::string progress);
   // Waits until all batches are committed.
   OrError<> drain();
 
@@ -41,6 +41,7 @@ class BatchWriter {
   OrError<> status() const;
   // True if the cluster has stopped the batch as a whole: OOM, or ERR as at its time limit.
   bool may_have_hit_a_limit() const;
+  bool is_out_of_memory() const;
   // True if the error is that the token has lost its validity.
   bool was_taken_over() const;
 

@@ -159,7 +159,7 @@ void Migration::send() {
   if (progress_.listed_key_bytes() > kListedKeyBytesMax) {
     require_comparison("too many keys are skipped, or wait to be copied by value");
   }
-  writer_->send(progress_);
+  writer_->send(progress_.encode());
   if (shows_progress_) reporter_.progress(progress_.text());
 }
 

@@ -1,0 +1,27 @@
+// Which slots go where. A plan follows from the slot map alone, so a new run goes on where an
+// interrupted one has stopped.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "base/topology.h"
+
+namespace raftkv::client {
+
+struct SlotMove {
+  uint32_t from = 0;
+  uint32_t to = 0;
+  SlotSet slots{};
+};
+// At most one move for each pair of shards, because each costs a snapshot of its source.
+using MovePlan = std::vector<SlotMove>;
+
+// Leaves out the slots that are there already.
+MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to);
+// The fewest slots after which the shards' counts differ by at most one.
+MovePlan plan_rebalance(const Topology& topology);
+// Gives the slots of `shard` to those with the fewest. Requires another shard.
+MovePlan plan_removal(const Topology& topology, uint32_t shard);
+
+}  // namespace raftkv::client

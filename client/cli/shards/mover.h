@@ -1,0 +1,48 @@
+// Moves slots between the shards of a deployment, and ends migrations. It stores nothing, and may
+// die at any moment.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/cli/migrate/live/reporter.h"
+#include "client/cli/shards/migration_attempt.h"
+#include "client/cli/shards/move_plan.h"
+
+namespace raftkv::client {
+
+// "shard 1 -> 4  slots 4096-5460"
+std::string move_text(const SlotMove& move);
+
+class Mover {
+ public:
+  Mover(DeploymentAdmin& deployment, const MoverOptions& options, Reporter& reporter)
+      : deployment_(deployment), options_(options), reporter_(reporter) {}
+
+  // Fails if a move of the plan would. Changes nothing.
+  OrError<> check(const MovePlan& plan);
+  // Begins again after a failover. Returns when the target serves the slots. After an error, the
+  // target keeps none of their keys, unless a shard can't be reached.
+  OrError<MoveOutcome> move(const SlotMove& move);
+  // Returns when all shards that answer have the same slot map, and no hidden keys.
+  OrError<> settle();
+  // Ends all migrations that have not handed their slots off. Returns their slots.
+  OrError<SlotSet> abort_all();
+  // Takes a shard without slots out of the deployment, and tells all others.
+  OrError<> retire(uint32_t number);
+
+ private:
+  OrError<> check_room(ShardAdmin& target, int64_t bytes) const;
+  OrError<> check_no_other_mover(const SlotSet& own);
+  OrError<> abort_import(ShardAdmin& target);
+  OrError<> prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own);
+  OrError<> refresh_patiently(ShardAdmin& shard) const;
+  OrError<> hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
+                      MoveOutcome& outcome);
+
+  DeploymentAdmin& deployment_;
+  const MoverOptions& options_;
+  Reporter& reporter_;
+};
+
+}  // namespace raftkv::client
