@@ -84,6 +84,7 @@ std::vector<size_t> BatchWriter::take_refused() {
 
 OrError<> BatchWriter::status() const {
   const std::lock_guard lock(mutex_);
+  if (target_.is_stopped()) return std::unexpected("stopped, because another shard has failed");
   if (!error_) return {};
   return std::unexpected(
       fmt::format("the cluster has not taken a batch: {}{}", *error_,

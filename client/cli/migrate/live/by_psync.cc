@@ -129,7 +129,7 @@ class PsyncRun {
         return interruption;
       }
     }
-    const auto begun = migration_.begin_copy(false, key_count(shards_));
+    const auto begun = migration_.begin_copy(false, migration_.target().expected_keys(shards_));
     if (!begun) return std::unexpected(begun.error());
     // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms
     // the operator.
@@ -157,6 +157,9 @@ class PsyncRun {
       const auto item = reader.next();
       if (!item) return std::unexpected("the data of the source: " + item.error().text);
       if (*item == storage::RdbReader::Item::kEnd) return {};
+      const bool is_key = *item == storage::RdbReader::Item::kKey ||
+                          *item == storage::RdbReader::Item::kUnsupportedKey;
+      if (is_key && !migration_.target().wants(reader.key())) continue;
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
         const DatabaseKey key{std::string(reader.key()), reader.database()};
         if (auto skipped = migration_.skip_key(key, reader.value()); !skipped) return skipped;
@@ -173,7 +176,8 @@ class PsyncRun {
   }
 
   OrError<Interruption> follow_stream() {
-    for (Feed& feed : feeds_) feed.applier.emplace(migration_, feed.shard, feeds_.size() > 1);
+    const bool of_several = feeds_.size() > 1 || migration_.target().is_shard();
+    for (Feed& feed : feeds_) feed.applier.emplace(migration_, feed.shard, of_several);
     for (;;) {
       bool moved = false;
       for (Feed& feed : feeds_) {

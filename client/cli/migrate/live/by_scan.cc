@@ -26,7 +26,7 @@ class ScanRun {
       : migration_(migration), shards_(shards), changes_(shards.size()) {}
 
   OrError<Interruption> run() {
-    const auto begun = migration_.begin_copy(true, key_count(shards_));
+    const auto begun = migration_.begin_copy(true, migration_.target().expected_keys(shards_));
     if (!begun) return std::unexpected(begun.error());
     migration_.progress().has_written = true;
     for (size_t i = 0; i < shards_.size(); ++i) {

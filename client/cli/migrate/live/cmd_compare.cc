@@ -21,13 +21,7 @@ class CompareCommand : public CliCommand {
     Reporter reporter(console, "compare");
     const auto source = source_flags_.options();
     if (!source) return reporter.fail(source.error(), kExitUsage);
-    Target target(nodes, source->timeout);
-    auto shards = open_shards(*source);
-    if (!shards) return reporter.fail(shards.error());
-    const auto import = target.import();
-    if (!import) return reporter.fail(import.error());
-    if (*import) skip_.merge((*import)->progress.skip);
-    const auto found = verify(*shards, target, skip_, reporter);
+    const auto found = compare(nodes, *source, reporter);
     if (!found) return reporter.fail(found.error());
     if (common.json) {
       const nlohmann::json object = {{"equal", found->differences.empty()},
@@ -45,6 +39,25 @@ class CompareCommand : public CliCommand {
   }
 
  private:
+  OrError<Verification> compare(const std::vector<Address>& nodes,
+                                const RedisSource::Options& source, Reporter& reporter) {
+    if (const auto reached = open_shards(source); !reached) return std::unexpected(reached.error());
+    auto targets = Target::open_all(nodes, source.timeout);
+    if (!targets) return std::unexpected(targets.error());
+    Verification all;
+    for (Target& target : *targets) {
+      auto shards = target.own_sources(open_shards(source));
+      if (!shards) return std::unexpected(shards.error());
+      const auto import = target.import();
+      if (!import) return std::unexpected(target.labeled(import.error()));
+      if (*import) skip_.merge((*import)->progress.skip);
+      const auto found = verify(*shards, target, skip_, reporter);
+      if (!found) return std::unexpected(target.labeled(found.error()));
+      all.add(*found);
+    }
+    return all;
+  }
+
   SourceFlags source_flags_;
   SkipRules skip_;
 };

@@ -2,6 +2,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
+#include <list>
+#include <ranges>
+#include <span>
 
 #include "client/cli/commands.h"
 #include "client/cli/migrate/live/consumer_groups.h"
@@ -23,16 +27,133 @@ struct CutoverPlan {
   ReverseReplication reverse;
 };
 
+// The steps of a cutover that concern one target, of which each shard is one.
+class CutoverPart {
+ public:
+  // `shards`: the primaries that have its slots.
+  CutoverPart(Target target, Shards shards, ImportStatus import, Reporter& reporter)
+      : target_(std::move(target)),
+        shards_(std::move(shards)),
+        import_(std::move(import)),
+        reporter_(reporter) {}
+
+  Target& target() { return target_; }
+  const ImportStatus& import() const { return import_; }
+  // True if it has ended raftkv-cli migrate.
+  bool has_taken_over() const { return writer_.has_value(); }
+  bool has_skipped_a_key() const {
+    return !import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key());
+  }
+
+  OrError<> check_complete() {
+    const Progress& progress = import_.progress;
+    if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    return target_.check_source_intact(shards_, progress);
+  }
+
+  // By SCAN there is nothing to wait for, because complete() compares all keys.
+  OrError<> catch_up(std::chrono::milliseconds limit) {
+    if (import_.progress.by_scan) return {};
+    const auto now = target_.catch_up(shards_, limit);
+    if (!now) return std::unexpected(now.error() + ". A larger --wait_ms gives it more time");
+    import_ = *now;
+    return {};
+  }
+
+  // Scans the cluster only if a stream with consumer groups may have been added since the last
+  // call.
+  OrError<> list_streams() {
+    const Progress& progress = import_.progress;
+    if (progress.needs_comparison || progress.group_changes == listed_group_changes_) return {};
+    auto found = find_streams_with_groups(target_);
+    if (!found) return without_value(found);
+    streams_ = *std::move(found);
+    listed_group_changes_ = progress.group_changes;
+    return {};
+  }
+
+  // Copies what the replication stream has not brought. The source must take no writes.
+  OrError<> complete(bool compares_all) {
+    const OrError<> done =
+        compares_all || import_.progress.needs_comparison ? repair() : copy_groups();
+    return done && writer_ ? writer_->commit() : done;
+  }
+
+  Result end_import() {
+    return target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
+  }
+
+ private:
+  // Takes the import over from raftkv-cli migrate, which then exits.
+  OrError<Migration*> writer() {
+    if (writer_) return &*writer_;
+    writer_.emplace(target_, reporter_);
+    if (auto begun = writer_->begin(import_.source, import_); !begun)
+      return std::unexpected(begun.error());
+    import_.token = writer_->token();
+    writer_->hide_progress();
+    Progress& progress = writer_->progress();
+    progress.trouble = "a cutover has taken over; if it has failed, run migrate again";
+    // If this process dies, it may leave a part of a key.
+    progress.require_comparison();
+    return &*writer_;
+  }
+
+  OrError<> copy_groups() {
+    if (auto listed = list_streams(); !listed) return listed;
+    return copy_consumer_groups(shards_, target_, streams_, [this] { return writer(); });
+  }
+
+  // Compares all keys and copies those that differ.
+  OrError<> repair() {
+    const auto writing = writer();
+    if (!writing) return without_value(writing);
+    Migration& migration = **writing;
+    uint64_t keys = 0;
+    uint64_t repaired = 0;
+    const auto repair = [&](const BatchComparison& compared) {
+      reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
+      repaired += compared.differences.size();
+      return migration.repair(compared);
+    };
+    if (auto compared = compare_all(shards_, target_, repair); !compared) return compared;
+    reporter_.result(
+        target_.labeled(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired)));
+    return {};
+  }
+
+  Target target_;
+  Shards shards_;
+  ImportStatus import_;
+  Reporter& reporter_;
+  std::optional<Migration> writer_;
+  KeysByDatabase streams_;  // with consumer groups
+  uint64_t listed_group_changes_ = 0;
+};
+using CutoverParts = std::list<CutoverPart>;
+
+// The first shard has left import mode, and that is the decision. So the source stays fenced.
+int end_other_imports(std::span<Target> others, Reporter& reporter) {
+  for (Target& target : others) {
+    const auto import = target.import();
+    if (import && !*import) continue;
+    OrError<> done = without_value(import);
+    if (done && !(*import)->progress.following)
+      done = std::unexpected("its copy is no longer complete: " + (*import)->progress.text());
+    if (done) done = without_value(target.call({"RAFT.IMPORT", "END", (*import)->token}));
+    if (done) continue;
+    return reporter.fail(target.labeled(done.error()) +
+                             "\nOther shards take writes already, so the source must stay fenced. "
+                             "Run the cutover again.",
+                         kExitUnknown);
+  }
+  return kExitOk;
+}
+
 class Cutover {
  public:
-  Cutover(CutoverPlan& plan, Shards& shards, Target& target, ImportStatus import,
-          Reporter& reporter)
-      : plan_(plan),
-        shards_(shards),
-        target_(target),
-        import_(std::move(import)),
-        reporter_(reporter),
-        fence_(shards) {}
+  Cutover(CutoverPlan& plan, Shards& shards, CutoverParts& parts, Reporter& reporter)
+      : plan_(plan), shards_(shards), parts_(parts), reporter_(reporter), fence_(shards) {}
 
   int run(const CommonFlags& common) {
     if (const auto ready = prepare(common); !ready) return give_up(ready.error());
@@ -43,8 +164,9 @@ class Cutover {
     if (exit_code != kExitOk) return exit_code;
     reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
                                  import_.source, took_ms));
-    for (const DatabaseKey& key : import_.progress.skipped) {
-      reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
+    for (const CutoverPart& part : parts_) {
+      for (const DatabaseKey& key : part.import().progress.skipped)
+        reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
     }
     if (plan_.reverse.wanted()) return reverse();
     if (plan_.writers_stopped) return kExitOk;
@@ -61,8 +183,7 @@ class Cutover {
     const Progress& progress = import_.progress;
     skip_.merge(progress.skip);
     skip_.merge(plan_.skip);
-    if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
-    if (auto intact = target_.check_source_intact(shards_, progress); !intact) return intact;
+    if (auto complete = for_each_part(&CutoverPart::check_complete); !complete) return complete;
     if (const auto can = plan_.writers_stopped ? OrError<>() : fence_.prepare(); !can) {
       return std::unexpected(can.error() +
                              "\nIf the source can't be fenced, stop all programs that write to it, "
@@ -75,8 +196,8 @@ class Cutover {
       if (!found) return std::unexpected(found.error());
       if (!found->differences.empty()) return std::unexpected(found->text());
     }
-    if (auto caught = progress.by_scan ? OrError<>() : catch_up(); !caught) return caught;
-    if (auto listed = list_streams(); !listed) return listed;
+    if (auto caught = catch_up(); !caught) return caught;
+    if (auto listed = for_each_part(&CutoverPart::list_streams); !listed) return listed;
     if (!skip_.all_users) {
       auto names = new_users(shards_, target_, skip_);
       if (!names) return std::unexpected(names.error());
@@ -89,20 +210,23 @@ class Cutover {
 
   int switch_over() {
     OrError<> done = stop_writes();
-    if (done && !import_.progress.by_scan) done = catch_up();
+    if (done) done = catch_up();
+    if (done && target_.is_shard()) done = check_no_slot_moves();
     if (done)
-      done = plan_.compare_all || import_.progress.needs_comparison ? repair() : copy_groups();
-    if (done && writer_) done = writer_->commit();
-    if (done && plan_.reverse.wanted() &&
-        (!import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key()))) {
+      done = for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); });
+    if (done && plan_.reverse.wanted() && parts_.front().has_skipped_a_key()) {
       done = std::unexpected("--reverse would delete the skipped keys at the source");
     }
     if (done) done = copy_libraries();
     if (done && fenced_) done = fence_.check();
     if (done) {
-      const Result ended =
-          target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
-      if (ended) return kExitOk;
+      const Result ended = parts_.front().end_import();
+      if (ended) {
+        std::vector<Target> others;
+        for (CutoverPart& part : parts_ | std::views::drop(1))
+          others.push_back(part.target().clone());
+        return end_other_imports(others, reporter_);
+      }
       if (ended.error().kind == ClientError::Kind::kOutcomeUnknown) {
         return reporter_.fail(
             ended.error().text +
@@ -136,7 +260,9 @@ class Cutover {
     if (lowered) {
       return reporter_.fail(
           fmt::format("{}\nThe source takes the writes again.{}", error,
-                      writer_ ? " Start raftkv-cli migrate again before the next cutover." : ""));
+                      std::ranges::any_of(parts_, &CutoverPart::has_taken_over)
+                          ? " Start raftkv-cli migrate again before the next cutover."
+                          : ""));
     }
     return reporter_.fail(
         fmt::format("{}\nThe source may still be fenced ({}). Only if no other cutover runs, and "
@@ -159,59 +285,29 @@ class Cutover {
     return fence_.raise();
   }
 
+  // Stops at the first error.
+  OrError<> for_each_part(const std::function<OrError<>(CutoverPart&)>& step) {
+    for (CutoverPart& part : parts_) {
+      if (const auto done = step(part); !done)
+        return std::unexpected(part.target().labeled(done.error()));
+    }
+    return {};
+  }
+
   OrError<> catch_up() {
-    const auto now = target_.catch_up(shards_, std::chrono::milliseconds(plan_.wait_ms));
-    if (!now) return std::unexpected(now.error() + ". A larger --wait_ms gives it more time");
-    import_ = *now;
-    return {};
+    return for_each_part([this](CutoverPart& part) {
+      return part.catch_up(std::chrono::milliseconds(plan_.wait_ms));
+    });
   }
 
-  // Takes the import over from raftkv-cli migrate, which then exits.
-  OrError<Migration*> writer() {
-    if (writer_) return &*writer_;
-    writer_.emplace(target_, reporter_);
-    if (auto begun = writer_->begin(import_.source, import_); !begun)
-      return std::unexpected(begun.error());
-    import_.token = writer_->token();
-    writer_->hide_progress();
-    Progress& progress = writer_->progress();
-    progress.trouble = "a cutover has taken over; if it has failed, run migrate again";
-    // If this process dies, it may leave a part of a key.
-    progress.require_comparison();
-    return &*writer_;
-  }
-
-  // Scans the cluster only if a stream with consumer groups may have been added since the last
-  // call.
-  OrError<> list_streams() {
-    const Progress& progress = import_.progress;
-    if (progress.needs_comparison || progress.group_changes == listed_group_changes_) return {};
-    auto found = find_streams_with_groups(target_);
-    if (!found) return without_value(found);
-    streams_ = *std::move(found);
-    listed_group_changes_ = progress.group_changes;
-    return {};
-  }
-
-  OrError<> copy_groups() {
-    if (auto listed = list_streams(); !listed) return listed;
-    return copy_consumer_groups(shards_, target_, streams_, [this] { return writer(); });
-  }
-
-  // Compares all keys and copies those that differ.
-  OrError<> repair() {
-    const auto writing = writer();
-    if (!writing) return without_value(writing);
-    Migration& migration = **writing;
-    uint64_t keys = 0;
-    uint64_t repaired = 0;
-    const auto repair = [&](const BatchComparison& compared) {
-      reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
-      repaired += compared.differences.size();
-      return migration.repair(compared);
-    };
-    if (auto compared = compare_all(shards_, target_, repair); !compared) return compared;
-    reporter_.result(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired));
+  // A key of a slot that Redis is moving may be at a primary that its shard does not follow.
+  OrError<> check_no_slot_moves() {
+    for (Shard& shard : shards_) {
+      const auto nodes = shard.server.call({"CLUSTER", "NODES"});
+      if (!nodes) return without_value(nodes);
+      if (nodes->text.contains("->-"))
+        return shard.server.error("is moving a slot; let that finish first");
+    }
     return {};
   }
 
@@ -249,14 +345,13 @@ class Cutover {
 
   CutoverPlan& plan_;
   Shards& shards_;
-  Target& target_;
-  ImportStatus import_;
+  CutoverParts& parts_;
+  // Of the first part, which also has the users.
+  Target& target_ = parts_.front().target();
+  const ImportStatus& import_ = parts_.front().import();
   Reporter& reporter_;
   Fence fence_;
   SkipRules skip_;
-  std::optional<Migration> writer_;
-  KeysByDatabase streams_;  // with consumer groups
-  uint64_t listed_group_changes_ = 0;
   bool paused_ = false;
   bool fenced_ = false;
 };
@@ -278,8 +373,12 @@ class CutoverCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate cutover");
-    auto import = Target(nodes, std::chrono::milliseconds(common.timeout_ms)).running_import();
-    if (!import) return reporter.fail(import.error());
+    auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
+    if (!targets) return reporter.fail(targets.error());
+    const auto first = targets->front().import();
+    if (!first) return reporter.fail(first.error());
+    if (!*first) return finish_interrupted(*targets, reporter);
+    const std::optional<ImportStatus>& import = *first;
     const auto source = source_flags_.options(import->source);
     if (!source) return reporter.fail(source.error(), kExitUsage);
     // A migration by SCAN has no replication id that would reveal a wrong --from, and the cutover
@@ -294,11 +393,31 @@ class CutoverCommand : public CliCommand {
         std::ranges::none_of(*shards, is_followed)) {
       return reporter.fail("--from: the migration is from " + import->source, kExitUsage);
     }
-    Target target(nodes, source->timeout);
-    return Cutover(plan_, *shards, target, *std::move(import), reporter).run(common);
+    CutoverParts parts;
+    for (const Target& found : *targets) {
+      Target target = found.clone(source->timeout);
+      auto running = target.running_import();
+      auto sources =
+          running ? target.own_sources(open_primaries(*source)) : std::unexpected(running.error());
+      if (!sources) return reporter.fail(target.labeled(sources.error()));
+      parts.emplace_back(std::move(target), *std::move(sources), *std::move(running), reporter);
+    }
+    return Cutover(plan_, *shards, parts, reporter).run(common);
   }
 
  private:
+  static int finish_interrupted(std::vector<Target>& targets, Reporter& reporter) {
+    const auto has_ended = [](Target& target) {
+      const auto import = target.import();
+      return import && !*import;
+    };
+    if (std::ranges::all_of(targets, has_ended)) return reporter.fail(kNoMigrationError);
+    const int exit_code = end_other_imports(targets, reporter);
+    if (exit_code == kExitOk)
+      reporter.result("An interrupted cutover is complete now: all shards take writes.");
+    return exit_code;
+  }
+
   SourceFlags source_flags_;
   CutoverPlan plan_;
 };

@@ -3,7 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <list>
+#include <mutex>
 #include <nlohmann/json.hpp>
+#include <ranges>
 #include <thread>
 
 #include "client/cli/commands.h"
@@ -89,6 +92,50 @@ void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
   }
 }
 
+// The migration into one target. With several shards, each has one, and a thread for it.
+struct MigrationPart {
+  MigrationPart(Target of, const Console& shared, std::mutex& console_mutex)
+      : target(std::move(of)), console(shared) {
+    if (!target.is_shard()) return;
+    for (auto* print : {&console.out, &console.err}) {
+      *print = [this, &console_mutex, plain = *print](std::string_view text) {
+        const std::lock_guard lock(console_mutex);
+        plain(target.labeled(text));
+      };
+    }
+    console.err_is_terminal = false;  // the shards would overwrite each other's line
+  }
+
+  Target target;
+  Console console;
+  Reporter reporter{console, "migrate"};
+  Migration migration{target, reporter};
+  Shards sources;
+  std::optional<ImportStatus> running;  // before this process has begun
+};
+
+OrError<> check_may_migrate(MigrationPart& part, const RedisSource::Options& source) {
+  auto sources = part.target.own_sources(open_primaries(source));
+  if (!sources) return without_value(sources);
+  part.sources = *std::move(sources);
+  const bool is_single = part.sources.front().slots.empty();
+  if (is_single && part.target.is_shard()) {
+    return part.sources.front().server.error(
+        "is not a Redis Cluster, so its writes may span slots, and can't be spread over shards. "
+        "Nothing was changed.\nMigrate "
+        "into a cluster with one shard. After the cutover: raftkv-cli shards add, and shards "
+        "rebalance.");
+  }
+  const auto running = part.target.import();
+  if (!running) return without_value(running);
+  part.running = *running;
+  if (auto other = check_not_own_source(part.sources, part.target); !other) return other;
+  if (!part.running) return check_no_cutover_done(part.sources, part.target);
+  const std::string name = source_name(source);
+  if (auto same = check_same_source(part.sources, name, *part.running); !same) return same;
+  return check_not_running(part.target, is_single && name != part.running->source);
+}
+
 class MigrateCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -108,40 +155,56 @@ class MigrateCommand : public CliCommand {
     if (!source) return reporter.fail(source.error(), kExitUsage);
     auto shards = open_primaries(*source);
     if (!shards) return reporter.fail(shards.error());
-    Target target(nodes, source->timeout);
-    const auto running = target.import();
-    if (!running) return reporter.fail(running.error());
-    OrError<> may = check_not_own_source(*shards, target);
-    if (may && *running) {
-      const std::string name = source_name(*source);
-      const bool new_primary = shards->front().slots.empty() && name != (*running)->source;
-      may = check_same_source(*shards, name, **running);
-      if (may) may = check_not_running(target, new_primary);
-    } else if (may) {
-      may = check_no_cutover_done(*shards, target);
+    auto targets = Target::open_all(nodes, source->timeout);
+    if (!targets) return reporter.fail(targets.error());
+    std::mutex console_mutex;
+    std::stop_source failure;
+    std::list<MigrationPart> parts;
+    for (Target& target : *targets) {
+      target.stop_with(failure.get_token());
+      MigrationPart& part = parts.emplace_back(std::move(target), console, console_mutex);
+      if (const auto may = check_may_migrate(part, *source); !may)
+        return part.reporter.fail(may.error());
     }
-    if (!may) return reporter.fail(may.error());
     warn_of_min_replicas(*shards, reporter);
-    Migration migration(target, reporter);
-    if (const auto begun = migration.begin(source_name(*source), *running); !begun) {
-      return reporter.fail(begun.error());
+    // All begin before the first library is copied, because each needs a cluster without any.
+    for (MigrationPart& part : parts) {
+      if (const auto begun = part.migration.begin(source_name(*source), part.running); !begun)
+        return part.reporter.fail(begun.error());
     }
-    OrError<> done = prepare(migration, *shards);
-    if (done) done = replicate_source(migration, *std::move(shards));
-    return report_migration_end(migration, done.error());
+    for (MigrationPart& part : parts) {
+      const auto ready = prepare(part, &part == &parts.front() ? &*shards : nullptr);
+      if (!ready) return report_migration_end(part.migration, ready.error());
+    }
+    shards->clear();
+    std::vector<std::jthread> threads;
+    for (MigrationPart& part : parts) {
+      threads.emplace_back([this, &part, &failure] {
+        const OrError<> ended = replicate_source(part.migration, std::move(part.sources));
+        if (!failure.stop_requested() &&
+            report_migration_end(part.migration, ended.error()) != kExitOk)
+          failure.request_stop();
+      });
+    }
+    threads.clear();
+    return failure.stop_requested() ? kExitFailed : kExitOk;
   }
 
  private:
-  // Runs the steps that can fail early, before the keys are copied.
-  OrError<> prepare(Migration& migration, Shards& shards) const {
+  // Runs the steps that can fail early, before the keys are copied. `all`: the whole source, whose
+  // users and libraries this part copies; null for the other parts.
+  OrError<> prepare(MigrationPart& part, Shards* all) const {
+    Migration& migration = part.migration;
     Progress& progress = migration.progress();
     Target& target = migration.target();
     if (copy_again_) {
       if (auto begun = migration.begin_copy(progress.by_scan, 0); !begun) return begun;
     }
     // Before the users and functions are copied: a source without its data has lost them, too.
-    if (auto intact = target.check_source_intact(shards, progress); !intact) return intact;
+    if (auto intact = target.check_source_intact(part.sources, progress); !intact) return intact;
     progress.skip.merge(skip_);
+    if (all == nullptr) return migration.commit();
+    Shards& shards = *all;
     if (!progress.skip.all_users) {
       auto names = new_users(shards, target, progress.skip);
       if (!names) return std::unexpected(names.error());
@@ -191,7 +254,8 @@ class MigrateCommand : public CliCommand {
       if (auto committed = migration.commit(); !committed) return committed;
       // Backoff: a source that is down refuses at once, so the retries would spin.
       std::this_thread::sleep_for(std::chrono::milliseconds(500));
-      auto found = open_primaries(shards[attempt % shards.size()].server.options());
+      auto found = migration.target().own_sources(
+          open_primaries(shards[attempt % shards.size()].server.options()));
       if (found) {
         shards = *std::move(found);
         return migration.target().check_source_intact(shards, migration.progress());
@@ -225,24 +289,40 @@ class MigrateStatusCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate status");
-    const auto import =
-        Target(nodes, std::chrono::milliseconds(common.timeout_ms)).running_import();
-    if (!import) return reporter.fail(import.error());
+    auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
+    if (!targets) return reporter.fail(targets.error());
+    int exit_code = kExitOk;
+    for (Target& target : *targets)
+      exit_code = std::max(exit_code, show(target, reporter, common.json));
+    if (!objects_.empty())
+      reporter.result(
+          (targets->front().is_shard() ? nlohmann::json{{"shards", objects_}} : objects_[0])
+              .dump());
+    return exit_code;
+  }
+
+ private:
+  int show(Target& target, Reporter& reporter, bool json) {
+    const auto import = target.running_import();
+    if (!import) return reporter.fail(target.labeled(import.error()));
     const Progress& progress = import->progress;
-    if (common.json) {
-      nlohmann::json object = nlohmann::json::parse(progress.encode());
+    if (json) {
+      nlohmann::json& object = objects_.emplace_back(nlohmann::json::parse(progress.encode()));
       object.update({{"source", import->source}, {"idle_ms", import->idle.count()}});
-      reporter.result(object.dump());
+      if (target.is_shard()) object["shard"] = target.shard();
     } else {
-      reporter.result(fmt::format("migration from {}, by {}\n{}", import->source,
-                                  progress.by_scan ? "SCAN" : "PSYNC", progress.text()));
+      reporter.result(
+          target.labeled(fmt::format("migration from {}, by {}\n{}", import->source,
+                                     progress.by_scan ? "SCAN" : "PSYNC", progress.text())));
     }
     if (import->idle < kSilence) return progress.trouble.empty() ? kExitOk : kExitFailed;
-    return reporter.fail(fmt::format(
+    return reporter.fail(target.labeled(fmt::format(
         "nothing has arrived for {} s, so this may be out of date. See the output of raftkv-cli "
         "migrate; if it does not run, start it again",
-        import->idle.count() / 1000));
+        import->idle.count() / 1000)));
   }
+
+  std::vector<nlohmann::json> objects_;
 };
 
 class MigrateAbortCommand : public CliCommand {
@@ -252,18 +332,26 @@ class MigrateAbortCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate abort");
-    Target target(nodes, std::chrono::milliseconds(common.timeout_ms));
-    const auto import = target.running_import();
-    if (!import) return reporter.fail(import.error());
-    const Result ended =
-        target.client().command({"RAFT.IMPORT", "END", import->token}, Retry::kSafe);
-    if (!ended)
-      return report_failure(console, common.json, "migrate abort", ended.error(),
-                            "the migration may or may not have ended");
+    auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
+    if (!targets) return reporter.fail(targets.error());
+    std::optional<bool> complete;
+    // A cutover begins with the first shard. So it can tell an interrupted abort from its own work.
+    for (Target& target : std::views::reverse(*targets)) {
+      const auto import = target.import();
+      if (!import) return reporter.fail(target.labeled(import.error()));
+      if (!*import) continue;
+      complete = complete.value_or(true) && (*import)->progress.following;
+      const Result ended =
+          target.client().command({"RAFT.IMPORT", "END", (*import)->token}, Retry::kSafe);
+      if (!ended)
+        return report_failure(console, common.json, "migrate abort", ended.error(),
+                              "the migration may or may not have ended");
+    }
+    if (!complete) return reporter.fail(kNoMigrationError);
     reporter.result(fmt::format(
         "The migration has ended, and the cluster takes writes. It keeps {}, and the\n"
         "users and functions. FLUSHALL and FUNCTION FLUSH make room for another migration.",
-        import->progress.following ? "the keys that it has" : "an INCOMPLETE copy of the keys"));
+        *complete ? "the keys that it has" : "an INCOMPLETE copy of the keys"));
     return kExitOk;
   }
 };

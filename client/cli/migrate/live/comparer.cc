@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <iterator>
 #include <map>
 #include <utility>
 
@@ -163,7 +164,10 @@ class Verifier {
 OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
                        RedisSource::Keys keys, const OnBatchComparison& visit) {
   if (auto selected = server.select(database); !selected) return selected;
-  while (!keys.empty()) {
+  std::vector<std::string> wanted;
+  std::ranges::copy_if(keys, std::back_inserter(wanted),
+                       [&target](const std::string& key) { return target.wants(key); });
+  for (keys = wanted; !keys.empty();) {
     auto theirs = server.dump_some(keys);
     if (!theirs) return std::unexpected(theirs.error());
     const auto ours = dump_from_target(target, database, keys.first(theirs->size()));
@@ -197,6 +201,15 @@ OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& v
     if (auto done = find_target_only_keys(shards, target, database, visit); !done) return done;
   }
   return {};
+}
+
+void Verification::add(const Verification& other) {
+  keys += other.keys;
+  changing += other.changing;
+  late_ttls += other.late_ttls;
+  lagging_groups += other.lagging_groups;
+  skipped += other.skipped;
+  differences.insert(differences.end(), other.differences.begin(), other.differences.end());
 }
 
 std::string Verification::text() const {

@@ -42,6 +42,7 @@ struct Verification {
   uint64_t skipped = 0;                  // keys that the rules allow to be missing
   std::vector<std::string> differences;  // "'k' has another value"; it stops after a few
 
+  void add(const Verification& other);
   std::string text() const;
 };
 // Compares all keys. While a migration runs, a key differs only if it does so several times after

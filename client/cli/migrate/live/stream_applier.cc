@@ -34,6 +34,10 @@ uint32_t database_number(std::string_view text) {
   return static_cast<uint32_t>(info_number(text).value_or(UINT32_MAX));
 }
 
+std::string unknown_keys_text(const Arguments& words) {
+  return "the keys of the write " + storage::printable_key(words[0]) + " are not known";
+}
+
 // True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
 bool changes_no_key(std::string_view name) {
   return is_any_of(name, {"SELECT", "MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH",
@@ -310,6 +314,7 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
     if (!has_database && is_word(words[0], "FLUSHDB")) return std::nullopt;
     return migration_.add(has_database ? write.database : 0, {{words[0]}});
   }
+  if (!is_wanted(write)) return std::nullopt;
   if (is_word(words[0], "SWAPDB") && !write.by_value) {
     follow_database_command(write);
   } else if (write.by_value || std::any_of(words.begin() + 1, words.end(), listed)) {
@@ -319,9 +324,7 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
     if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"}) ||
         (source_.may_name_database(words[0]) &&
          !is_any_of(source_.usual_name(words[0]), {"MOVE", "COPY"}))) {
-      migration_.require_comparison(keys ? "the keys of the write " +
-                                               storage::printable_key(words[0]) + " are not known"
-                                         : keys.error());
+      migration_.require_comparison(keys ? unknown_keys_text(words) : keys.error());
       return std::nullopt;
     }
     if (write.by_value || std::ranges::any_of(*keys, listed, &KeyReader::KeyArgument::name)) {
@@ -342,6 +345,15 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
     }
   }
   return migration_.add(write.database, std::vector<std::string_view>(words.begin(), words.end()));
+}
+
+// False if the write is for another shard. In a Redis Cluster all its keys are in one slot.
+bool StreamApplier::is_wanted(const Write& write) {
+  if (!migration_.target().is_shard()) return true;
+  const auto keys = source_.keys_of(write.words);
+  if (keys && !keys->empty()) return migration_.target().wants(keys->front().name);
+  migration_.require_comparison(keys ? unknown_keys_text(write.words) : keys.error());
+  return false;
 }
 
 // True if a key of this name is stale or skipped in any database.

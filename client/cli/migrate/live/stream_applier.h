@@ -53,6 +53,7 @@ class StreamApplier {
   OrError<> commit_writes(size_t count);
   bool lighten_batch(size_t count);
   std::optional<size_t> add_to_batch(const Write& write);
+  bool is_wanted(const Write& write);
   bool is_listed(const std::string& name) const;
   void mark_stale(const Write& write, const std::vector<KeyReader::KeyArgument>& keys);
   void follow_database_command(const Write& write);

@@ -7,6 +7,8 @@
 #include <thread>
 #include <utility>
 
+#include "base/topology.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -46,10 +48,78 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
   return stale == 0 ? "" : fmt::format("it still copies {} keys by value", stale);
 }
 
+SlotSet slots_of_source(const Shard& shard) {
+  SlotSet slots = shard.slots.empty() ? SlotSet::all() : SlotSet();
+  for (const auto& [first, last] : shard.slots)
+    slots.add({static_cast<uint16_t>(first), static_cast<uint16_t>(last)});
+  return slots;
+}
+
+// In INFO, the lists inside of a field have semicolons.
+std::string info_list(std::string_view value, std::string_view key) {
+  std::string list(info_part(value, key));
+  std::ranges::replace(list, ';', ',');
+  return list;
+}
+
 }  // namespace
 
 Target::Target(std::vector<Address> nodes, std::chrono::milliseconds timeout)
     : nodes_(std::move(nodes)), timeout_(timeout) {}
+
+Target Target::clone(std::chrono::milliseconds timeout) const {
+  Target copy(nodes_, timeout);
+  copy.shard_ = shard_;
+  copy.slots_ = slots_;
+  copy.stop_ = stop_;
+  return copy;
+}
+
+OrError<std::vector<Target>> Target::open_all(const std::vector<Address>& nodes,
+                                              std::chrono::milliseconds timeout) {
+  Target given(nodes, timeout);
+  // Find the leader first: a follower would answer INFO, not redirect it.
+  if (const auto found = given.import(); !found) return std::unexpected(found.error());
+  const auto reply = given.call({"INFO", "raft"});
+  if (!reply) return std::unexpected(reply.error());
+  const InfoText info(reply->text);
+  std::vector<Target> all;
+  if (!info.number("raft_shard")) {
+    all.push_back(std::move(given));
+    return all;
+  }
+  for (uint32_t number = 1; number <= kShardsMax; ++number) {
+    const std::string_view field = info.text(fmt::format("raft_shard{}", number));
+    const auto slots = SlotSet::parse(info_list(field, "slots"));
+    const auto addresses = parse_addresses(info_list(field, "nodes"));
+    if (!slots || slots->empty() || !addresses) continue;
+    Target& target = all.emplace_back(*addresses, timeout);
+    target.shard_ = number;
+    target.slots_ = *slots;
+  }
+  if (!all.empty()) return all;
+  return std::unexpected("this shard waits for raftkv-cli shards create, add or replace");
+}
+
+std::string Target::labeled(std::string_view text) const {
+  return is_shard() ? fmt::format("shard {}: {}", shard_, text) : std::string(text);
+}
+
+OrError<Shards> Target::own_sources(OrError<Shards> shards) const {
+  if (shards)
+    std::erase_if(*shards,
+                  [this](const Shard& one) { return (slots_of_source(one) & slots_).empty(); });
+  return shards;
+}
+
+uint64_t Target::expected_keys(const Shards& shards) const {
+  uint64_t keys = 0;
+  for (const Shard& shard : shards) {
+    const SlotSet theirs = slots_of_source(shard);
+    keys += key_count(shard.server.info()) * (theirs & slots_).size() / theirs.size();
+  }
+  return keys;
+}
 
 ClusterClient& Target::client(uint32_t database) {
   // The attempt timeout is long, because a node sends nothing while it runs DUMP on a large value.
@@ -120,7 +190,7 @@ OrError<std::optional<ImportStatus>> Target::import() {
 OrError<ImportStatus> Target::running_import() {
   auto found = import();
   if (!found) return std::unexpected(found.error());
-  if (!*found) return std::unexpected("no migration runs: the cluster is not in import mode");
+  if (!*found) return std::unexpected(kNoMigrationError);
   return **std::move(found);
 }
 

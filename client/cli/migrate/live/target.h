@@ -1,4 +1,5 @@
-// The cluster that a migration writes to, and its import mode.
+// The cluster that a migration writes to, and its import mode. Each of several shards is a target
+// of its own, which gets the keys of its slots.
 #pragma once
 
 #include <chrono>
@@ -6,9 +7,11 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
+#include "base/slots.h"
 #include "client/cli/migrate/live/progress.h"
 #include "client/cli/migrate/source/shards.h"
 #include "client/cluster_client.h"
@@ -17,6 +20,8 @@ namespace raftkv::client {
 
 // A running migration commits a batch at least this often, also if the source has no writes.
 inline constexpr std::chrono::milliseconds kHeartbeatInterval{500};
+
+inline constexpr char kNoMigrationError[] = "no migration runs: the cluster is not in import mode";
 
 struct TargetLimits {
   uint64_t databases = 0;
@@ -37,8 +42,26 @@ class Target {
  public:
   // Each call is retried for up to `timeout`, so it survives a failover.
   Target(std::vector<Address> nodes, std::chrono::milliseconds timeout);
+  Target(Target&&) = default;
   // Returns a Target with its own connections, for another thread.
-  Target clone() const { return {nodes_, timeout_}; }
+  Target clone() const { return clone(timeout_); }
+  Target clone(std::chrono::milliseconds timeout) const;
+  // The shards of `nodes` that have slots, by number; or just that cluster.
+  static OrError<std::vector<Target>> open_all(const std::vector<Address>& nodes,
+                                               std::chrono::milliseconds timeout);
+
+  bool is_shard() const { return shard_ != 0; }
+  uint32_t shard() const { return shard_; }
+  // "shard 2: " before the text; only the text if there are no shards.
+  std::string labeled(std::string_view text) const;
+  bool wants(std::string_view key) const { return !is_shard() || slots_.contains(key_slot(key)); }
+  // Removes the servers that have none of its slots.
+  OrError<Shards> own_sources(OrError<Shards> shards) const;
+  // About how many of their keys it wants.
+  uint64_t expected_keys(const Shards& shards) const;
+  // After a stop is requested, each BatchWriter of this target or of a clone fails.
+  void stop_with(std::stop_token stop) { stop_ = std::move(stop); }
+  bool is_stopped() const { return stop_.stop_requested(); }
 
   ClusterClient& client(uint32_t database = 0);
   // Sends a command to the leader. It must be idempotent: it is retried after an unknown outcome.
@@ -69,6 +92,9 @@ class Target {
  private:
   std::vector<Address> nodes_;
   std::chrono::milliseconds timeout_;
+  uint32_t shard_ = 0;
+  SlotSet slots_ = SlotSet::all();
+  std::stop_token stop_;
   std::optional<TargetLimits> limits_;
   std::map<uint32_t, ClusterClient> clients_;  // by database
 };

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <map>
 
+#include "base/slots.h"
+
 namespace raftkv::client {
 namespace {
-
-constexpr int64_t kSlotCount = 16384;
 
 // Returns the slot ranges of each primary, by its address, from CLUSTER SLOTS.
 OrError<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
@@ -17,7 +17,9 @@ OrError<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
   std::map<std::string, Shard::Slots> slots;
   int64_t covered = 0;
   for (const Reply& row : rows->elements) {
-    if (row.elements.size() < 3 || row.elements[2].elements.size() < 2) {
+    if (row.elements.size() < 3 || row.elements[2].elements.size() < 2 ||
+        row.elements[0].integer < 0 || row.elements[0].integer > row.elements[1].integer ||
+        row.elements[1].integer >= kSlotCount) {
       return node.error("does not answer CLUSTER SLOTS as Redis does");
     }
     const std::vector<Reply>& primary = row.elements[2].elements;

@@ -1,0 +1,84 @@
+"""raftkv-cli migrate and compare, from a running Redis Cluster into several shards."""
+
+import contextlib
+import json
+import time
+import unittest
+
+from tests.chaos.migration import TAGS, Migrate, Source, Writer, anything, cli, script, transaction
+from tests.harness.cluster import ONE_LEADER, main
+from tests.harness.external_replica import value_of
+from tests.harness.shards import Deployment
+from tests.integration.shards.joining_test import LIBRARY
+
+
+class SourceWriter(Writer):
+    """Ends when the source refuses."""
+
+    def run(self):
+        with self.server, contextlib.suppress(PermissionError):
+            while True:
+                self.done += self.step(self, self.tag)
+                time.sleep(0.01)
+
+
+class IntoTwoShards(unittest.TestCase):
+    def setUp(self):
+        self.deployment = self.enterContext(Deployment(2, 1, ONE_LEADER))
+        self.first, self.second = self.deployment.shards.values()
+
+    def migrate(self, source, text="follows the source"):
+        return Migrate(self, self.second, "--from", source.address).wait_for_text(text, 2)
+
+    def test_three_primaries_move_under_load(self):
+        source = Source(self, cluster=True)
+        source.fill(keys=3000, large_mb=1)
+        # The second primary has keys for both shards.
+        for i in range(200):
+            source.server_of(f"spread{i}").call("SET", f"spread{i}", i)
+        for server in source.servers:
+            server.pipeline([("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", ">secret")])
+        writers = {(tag, step): SourceWriter(source, None, tag, step) for tag in TAGS for step in (transaction, script, anything)}
+        for writer in writers.values():
+            writer.start()
+        self.migrate(source).kill()
+        migrate = self.migrate(source, "goes on")
+        for i in range(200):
+            source.server_of(f"spread{i}").call("INCR", f"spread{i}")
+        status = json.loads(cli(self.first, "migrate", "status", "--json"))
+        self.assertEqual([(shard["shard"], shard["following"]) for shard in status["shards"]], [(1, True), (2, True)])
+        self.assertEqual(self.second.wait_leader().call("SET", "{a}", 1).code, "READONLY")
+        cli(self.first, "migrate", "cutover", "--wait_ms", "60000")
+        self.assertEqual(migrate.exit_code(), 0, migrate.output())
+        for writer in writers.values():
+            writer.join()
+        self.assertIn("No difference", cli(self.second, "compare", "--from", source.address))
+        for tag in TAGS:
+            self.assertEqual(self.deployment.call("INCR", tag + "transactions"), writers[tag, transaction].done + 1)
+        ours = {}
+        for cluster in (self.first, self.second):
+            with cluster.wait_leader().connect() as server:
+                ours |= {key: value_of(server, key, False) for key in server.call("KEYS", "spread*")}
+                self.assertEqual([server.call("FCALL", "greet", 0), server.call("AUTH", "app", "secret")], [b"hello", "OK"])
+        self.assertEqual(ours, {b"spread%d" % i: b"%d" % (i + 1) for i in range(200)})
+        self.assertIn("transactions' has another value", self.first.run_cli("compare", "--from", source.address).stdout)
+
+    def test_an_abort_ends_all_imports_and_an_interrupted_cutover_is_completed(self):
+        source = Source(self, cluster=True)
+        migrate = self.migrate(source)
+        cli(self.first, "migrate", "abort")
+        self.assertEqual(migrate.exit_code(), 0, migrate.output())
+        self.assertEqual([cluster.call("RAFT.IMPORT", "STATE") for cluster in (self.first, self.second)], [None, None])
+        self.migrate(source)
+        self.assertEqual(self.first.call("RAFT.IMPORT", "END", self.first.call("RAFT.IMPORT", "STATE")[0]), 1)
+        self.assertIn("interrupted cutover", cli(self.first, "migrate", "cutover"))
+        self.assertEqual(self.second.call("SET", "{a}", 1), "OK")
+
+    def test_a_single_redis_is_refused_with_the_way_out(self):
+        refused = self.first.run_cli("migrate", "--from", Source(self).address)
+        self.assertIn("Migrate into a cluster with one shard", refused.stderr)
+        self.assertIsNone(self.first.call("RAFT.IMPORT", "STATE"))
+
+
+if __name__ == "__main__":
+    main()
