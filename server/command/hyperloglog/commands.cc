@@ -57,6 +57,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kAdmin,
        .keys = key_at(2, kKeyRw | kKeyAccess),
        .data = hyperloglog::pfdebug,
+       .propagation = Propagation::kVerbatim,  // it changes the encoding without a key event
        .group = "hyperloglog",
        .summary = "Shows how a HyperLogLog is kept: `ENCODING`, `DECODE`, `GETREG`, `TODENSE`.",
        .since = "2.8.9",

@@ -261,14 +261,17 @@ void xdel(DataContext& context) {
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
-  const std::vector<StreamId> ids = ids_or_reply(context, context.args.subspan(2));
+  // Only in an import: another shard has trimmed these entries, which leaves the head alone.
+  const bool trimmed =
+      context.clock.imported && context.args.size() > 3 && same_word(context.args[2], "TRIMMED");
+  const std::vector<StreamId> ids = ids_or_reply(context, context.args.subspan(trimmed ? 3 : 2));
   if (ids.empty()) return;
   auto stream = context.keyspace.edit<Stream>(key);
   Stream::Head head = stream->head();
   int64_t deleted = 0;
   for (const StreamId id : ids) {
     if (!stream->erase(id)) continue;
-    head.max_deleted_id = std::max(head.max_deleted_id, id);
+    if (!trimmed) head.max_deleted_id = std::max(head.max_deleted_id, id);
     ++deleted;
   }
   if (deleted != 0) {

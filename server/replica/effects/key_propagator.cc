@@ -231,6 +231,8 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
     const bool among_oldest = entries.size() == 0 || id < entries.first_id();
     if (!trimmed || !among_oldest) deleted.push_back(stream::id_text(id));
   }
+  if (trimmed && !deleted.empty() && out_.is_for_shard())
+    deleted.insert(deleted.begin(), "TRIMMED");
   send_each("XDEL", Words(deleted.begin(), deleted.end()));
   if (trimmed) send({"XTRIM", key_, "MAXLEN", std::to_string(entries.size())});
 }
