@@ -28,6 +28,8 @@ std::string move_text(const SlotMove& move) {
 // --- checks --------------------------------------------------------------------------------------
 
 OrError<> Mover::check(const MovePlan& plan) {
+  if (plan.empty()) return {};
+  if (auto usable = Spool().open(options_.spool_dir); !usable) return usable;
   std::map<uint32_t, int64_t> incoming_bytes;
   for (const SlotMove& move : plan) {
     const auto from = deployment_.serving(move.from);
@@ -43,7 +45,7 @@ OrError<> Mover::check(const MovePlan& plan) {
     if (may && !options_.force) may = check_room(target, incoming_bytes[move.to]);
     if (!may) return may;
   }
-  return plan.empty() ? OrError<>() : check_no_other_mover({});
+  return check_no_other_mover({});
 }
 
 // This only saves time: the target itself refuses the batch that passes its limit.

@@ -4,10 +4,11 @@ import shutil
 import subprocess
 import unittest
 
-from tests.harness.cluster import main, until
+from tests.harness.cluster import TIME_FACTOR, main, until
 from tests.harness.shards import Deployment, shard_state
 from tests.harness.wire import Connection, ErrorReply
 
+SHORT_TIMEOUT = f"--timeout_ms={round(2000 * TIME_FACTOR)}"
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
 
 
@@ -98,7 +99,7 @@ class Add(JoiningTestCase):
         self.start(1)
         stranger = self.enterContext(Deployment(0, nodes=1))
         stranger.start_shard(2)
-        done = self.deployment.run_cli("shards", "add", stranger.address_of(2), "--timeout_ms=1500")
+        done = self.deployment.run_cli("shards", "add", stranger.address_of(2), SHORT_TIMEOUT)
         self.assertIn("the same cluster secret", done.stderr)
         self.assertEqual(self.deployment.listing()[2]["state"], "joining")
         self.assert_refused("does not serve", "rebalance")
@@ -108,8 +109,8 @@ class Add(JoiningTestCase):
     def test_a_lost_shard_without_slots_is_removed_by_force(self):
         self.start(1)
         self.deployment.add(2).nodes[0].kill()
-        self.assert_refused("give --force", "remove", 2, "--timeout_ms=1000")
-        self.assertEqual(self.deployment.run_cli("shards", "remove", 2, "--force", "--timeout_ms=1500").returncode, 0)
+        self.assert_refused("give --force", "remove", 2, SHORT_TIMEOUT)
+        self.assertEqual(self.deployment.run_cli("shards", "remove", 2, "--force", SHORT_TIMEOUT).returncode, 0)
         self.assertEqual(shard_state(self.shards[1])["phase"], "single")
 
 

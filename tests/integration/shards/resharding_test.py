@@ -4,10 +4,14 @@ import binascii
 import collections
 import contextlib
 import json
+import os
+import pathlib
 import random
+import subprocess
 import threading
 import time
 import unittest
+from unittest import mock
 
 from tests.compat.differential import diff_redis_8, diff_stream
 from tests.harness import any_command
@@ -19,6 +23,14 @@ from tests.harness.wire import Connection, moved_to
 from tests.integration.cluster.clock_test import NodeWithClock
 
 LOWER = "0-8191"  # has the tag {b}, and not {a}
+# A write without a key event, and a trim that leaves a gap.
+BY_HAND = (
+    *("PFADD sketch 1", "PFDEBUG TODENSE sketch", "XADD x 1 f v", "XADD x 2 f v", "XADD x 3 f v", "XGROUP CREATE x g 0"),
+    *("XREADGROUP GROUP g c STREAMS x >", "XACK x g 2", "XTRIM x MAXLEN 0 ACKED"),
+)
+SLOW_SYNC = b"""#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int fd) { if (access(SWITCH, F_OK) == 0) usleep(600000); return syscall(SYS_fdatasync, fd); }"""
 FILL = "for i = ARGV[1], ARGV[2] do redis.call('SET', KEYS[1] .. i, string.rep('v', ARGV[3])) end"
 
 
@@ -120,6 +132,7 @@ class UnderLoad(ReshardingTestCase):
         self.assert_refused("there is no shard 3", "move", "0-10", "--to", 3)
         self.assert_refused("16384", "move", "0-16384", "--to", 2)
         self.assert_refused("shard 1 can't be removed", "remove", 1)
+        self.assert_refused("give another --spool_dir", "rebalance", "--dry_run", "--spool_dir", "/proc")
         self.deployment.change("move", "0-10,11-20", "--to", 2)
         self.assertEqual(self.facts("slots"), ["21-16383", "0-20"])
 
@@ -161,10 +174,13 @@ def exact_contents(cluster, lasting_until_ms):
         for database in info(server, "keyspace"):
             server.call("SELECT", database[2:])
             for key in server.call("KEYS", "*"):
-                expiry, value = server.call("PEXPIRETIME", key), exact_value(server, key)
+                expiry = server.call("PEXPIRETIME", key)
+                if expiry != -1 and expiry <= lasting_until_ms:
+                    continue
+                value = exact_value(server, key)
                 if server.call("TYPE", key) != "stream" and isinstance(value, dict):
                     value = {name: field for name, field in value.items() if field[1] == -1 or field[1] > lasting_until_ms}
-                if (expiry == -1 or expiry > lasting_until_ms) and value not in ({}, [], None) and server.call("EXISTS", key):
+                if value not in ({}, None):  # a hash whose fields all expire
                     found[database, key] = expiry, value
     return found
 
@@ -207,6 +223,7 @@ class ExactCopies(ReshardingTestCase):
             lists = [self.with_tag(client, tag, commands) for tag, commands in enumerate(self.generated(client, seed))]
             client.pipeline([words for calls in lists for call in calls[: len(calls) // 3] for words in call])
             mover = self.held_mover("move", "0-16383", "--to", 2)
+            client.pipeline([line.split() for line in BY_HAND])
             client.pipeline([words for calls in lists for call in calls[len(calls) // 3 :] for words in call])
             self.assertGreater(self.assert_moved_exactly(mover), 30)
 
@@ -300,6 +317,20 @@ class Failures(ReshardingTestCase):
         self.target.start()
         until(lambda: shard_state(self.target)["time_ms"] > time.time() * 1000 + 1000, 20, "the shard has the wrong time")
         self.assert_refused("ms ahead of that of shard 1", "move", LOWER, "--to", 2)
+
+    @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
+    def test_the_source_is_never_paused_for_a_target_that_is_too_slow(self):
+        self.start()
+        library, switch = (os.path.join(self.target.home, name) for name in ("slow.so", "slow"))
+        subprocess.run(["cc", "-shared", "-fPIC", f'-DSWITCH="{switch}"', "-o", library, "-xc", "-"], input=SLOW_SYNC, check=True)
+        self.target.nodes[0].terminate()
+        with mock.patch.dict(os.environ, LD_PRELOAD=library):
+            self.target.start()
+        pathlib.Path(switch).touch()
+        mover = Mover(self, self.deployment, "move", LOWER, "--to", 2, "--patience_s", 5)
+        self.assertEqual(mover.exit_code(), 1)
+        self.assertIn("does not catch up", mover.output())
+        self.assertNotIn(b"raft.shard|pause", self.source.call("INFO", "commandstats"))
 
     def test_a_flush_makes_the_mover_begin_again(self):
         self.start()
