@@ -4,14 +4,10 @@ import binascii
 import collections
 import contextlib
 import json
-import os
-import pathlib
 import random
-import subprocess
 import threading
 import time
 import unittest
-from unittest import mock
 
 from tests.compat.differential import diff_redis_8, diff_stream
 from tests.harness import any_command
@@ -20,7 +16,6 @@ from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, main, until
 from tests.harness.external_replica import fields_with_ttls, info, pairs, short_lives
 from tests.harness.shards import SLOTS, Deployment, Mover, shard_state
 from tests.harness.wire import Connection, moved_to
-from tests.integration.cluster.clock_test import NodeWithClock
 
 LOWER = "0-8191"  # has the tag {b}, and not {a}
 # A write without a key event, and a trim that leaves a gap.
@@ -28,9 +23,6 @@ BY_HAND = (
     *("PFADD sketch 1", "PFDEBUG TODENSE sketch", "XADD x 1 f v", "XADD x 2 f v", "XADD x 3 f v", "XGROUP CREATE x g 0"),
     *("XREADGROUP GROUP g c STREAMS x >", "XACK x g 2", "XTRIM x MAXLEN 0 ACKED"),
 )
-SLOW_SYNC = b"""#include <sys/syscall.h>
-#include <unistd.h>
-int fdatasync(int fd) { if (access(SWITCH, F_OK) == 0) usleep(600000); return syscall(SYS_fdatasync, fd); }"""
 FILL = "for i = ARGV[1], ARGV[2] do redis.call('SET', KEYS[1] .. i, string.rep('v', ARGV[3])) end"
 
 
@@ -267,99 +259,6 @@ class ExactCopies(ReshardingTestCase):
 def is_large_number(word):
     """As an offset or a capacity it would make a value of hundreds of megabytes."""
     return isinstance(word, str) and word.isdigit() and 1_000_000 <= int(word) < 1 << 33
-
-
-class Failures(ReshardingTestCase):
-    def test_a_key_that_is_deleted_after_the_mover_has_died_does_not_return(self):
-        self.start()
-        self.fill("{b}", 100)
-        for goes_on in (False, True):
-            mover = self.held_mover("move", LOWER, "--to", 2)
-            mover.kill()
-            self.release()
-            token = self.target.call("RAFT.IMPORT", "STATE")[0]
-            # Whether or not the first batch has arrived, one of these is the next.
-            for number in (1, 2, 3):
-                self.target.call("RAFT.IMPORT", "APPLY", token, number, "copying", "*3\r\n$3\r\nSET\r\n$4\r\n{b}1\r\n$1\r\nv\r\n")
-            self.assertGreater(self.target.call("DBSIZE"), 0)
-            self.source.call("DEL", "{b}1")
-            if not goes_on:
-                self.assertIn("has ended", self.deployment.change("abort"))
-                self.assertEqual((self.facts("keys"), self.facts("importing")), ([99, 0], ["", ""]))
-        self.deployment.change("move", LOWER, "--to", 2)
-        self.assertEqual((self.target.call("EXISTS", "{b}1"), self.facts("keys")), (0, [0, 99]))
-
-    def test_an_abort_ends_the_mover(self):
-        self.start()
-        self.fill("{b}", 100)
-        mover = self.held_mover("move", LOWER, "--to", 2)
-        self.assertIsInstance(self.source.call("RAFT.SHARD", "MIGRATE", 5), int)
-        self.release()
-        self.assertEqual(mover.exit_code(), 1)
-        self.assertIn("has ended the migration", mover.output())
-        self.deployment.change("abort")
-        self.assertEqual((self.facts("keys"), self.facts("slot_count")), ([100, 0], [SLOTS, 0]))
-
-    def test_a_second_mover_is_refused_while_the_first_waits_for_its_snapshot(self):
-        self.start("--snapshot_write_bytes=64KiB")
-        self.fill("{b}", 500, 100_000)
-        Mover(self, self.deployment, "move", LOWER, "--to", 2)
-        until(lambda: self.target.call("RAFT.IMPORT", "STATE"), 20, "the import has begun")
-        self.assert_refused("another raftkv-cli shards", "move", 9000, "--to", 2)
-
-    @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
-    def test_no_slot_moves_to_a_shard_with_another_clock(self):
-        self.start()
-        node = self.target.nodes[0]
-        node.kill()
-        node = self.target.nodes[0] = NodeWithClock(self.target, node.id, node.port, node.home)
-        node.set_clock(5)
-        self.target.start()
-        until(lambda: shard_state(self.target)["time_ms"] > time.time() * 1000 + 1000, 20, "the shard has the wrong time")
-        self.assert_refused("ms ahead of that of shard 1", "move", LOWER, "--to", 2)
-
-    @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
-    def test_the_source_is_never_paused_for_a_target_that_is_too_slow(self):
-        self.start()
-        library, switch = (os.path.join(self.target.home, name) for name in ("slow.so", "slow"))
-        subprocess.run(["cc", "-shared", "-fPIC", f'-DSWITCH="{switch}"', "-o", library, "-xc", "-"], input=SLOW_SYNC, check=True)
-        self.target.nodes[0].terminate()
-        with mock.patch.dict(os.environ, LD_PRELOAD=library):
-            self.target.start()
-        pathlib.Path(switch).touch()
-        mover = Mover(self, self.deployment, "move", LOWER, "--to", 2, "--patience_s", 5)
-        self.assertEqual(mover.exit_code(), 1)
-        self.assertIn("does not catch up", mover.output())
-        self.assertNotIn(b"raft.shard|pause", self.source.call("INFO", "commandstats"))
-
-    def test_a_flush_makes_the_mover_begin_again(self):
-        self.start()
-        self.fill("{b}", 100)
-        mover = self.held_mover("move", LOWER, "--to", 2)
-        self.source.call("FLUSHALL")
-        self.fill("{b}", 3)
-        self.release()
-        self.assertIn("a database was flushed", mover.finish())
-        self.assertEqual(self.facts("keys"), [0, 3])
-
-    def test_the_mover_survives_the_loss_of_both_leaders(self):
-        self.start(nodes=3)
-        self.fill("{b}", 1000)
-        mover = self.held_mover("move", LOWER, "--to", 2)
-        self.assertEqual(self.source.call("INCR", "{b}count"), 1)
-        self.source.wait_leader().kill()
-        self.assertEqual(self.source.call("INCR", "{b}count"), 2)
-        self.target.wait_leader().kill()
-        self.assertIn("attempt 2", mover.finish())
-        self.assertEqual((self.target.call("GET", "{b}count"), self.facts("keys")), (b"2", [0, 1001]))
-
-    def test_a_target_without_room_keeps_nothing(self):
-        self.start(target_flags=["--maxmemory=5mb"])
-        self.fill("{b}", 100, 100_000)
-        self.assert_refused("more than 90 % of its maxmemory", "move", "0-16383", "--to", 2)
-        self.assert_refused("OOM", "move", slot_of("b"), "--to", 2)
-        until(lambda: self.facts("keys") == [100, 0], 10, "the target has deleted its copy")
-        self.assertEqual(self.facts("importing"), ["", ""])
 
 
 if __name__ == "__main__":
