@@ -24,6 +24,9 @@ struct Claim {
   ClaimOptions terms;
   StreamId last_id;
   std::vector<StreamId> ids;
+  // Only in an import, from another shard: the consumer's times there.
+  std::optional<int64_t> seen_ms;
+  std::optional<int64_t> active_ms;
 };
 
 struct ClaimResult {
@@ -58,13 +61,17 @@ Claim read_claim(ArgReader& in, const DataContext& context) {
       if (count >= 0) terms.count = count;
     } else if (in.option("LASTID", 1)) {
       claim.last_id = read_id(in);
+    } else if (context.clock.imported && in.option("SEEN", 1)) {
+      claim.seen_ms = context.from_unix(in.integer());
+    } else if (context.clock.imported && in.option("ACTIVE", 1)) {
+      claim.active_ms = context.from_unix(in.integer());
     } else if (!in.flag("FORCE", terms.force) && !in.flag("JUSTID", terms.only_ids)) {
       in.fail(fmt::format("ERR Unrecognized XCLAIM option '{}'", in.peek()));
     }
   }
   // Replace a negative or future delivery time by now: the client's clock may be ahead of the
-  // log's.
-  if (terms.time_ms < 0 || terms.time_ms > now) terms.time_ms = now;
+  // log's. That of another shard stays as it is.
+  if (terms.time_ms < 0 || (terms.time_ms > now && !claim.seen_ms)) terms.time_ms = now;
   return claim;
 }
 
@@ -138,6 +145,9 @@ void xclaim(DataContext& context) {
   for (const StreamId id : claim.ids) {
     claim_entry(context, *stream, group.number, id, claim.terms, outcome);
   }
+  if (claim.seen_ms) stream->groups().touch_consumer(group.number, args[3], *claim.seen_ms);
+  if (claim.active_ms)
+    stream->groups().set_active(group.number, outcome.consumer, *claim.active_ms);
   reply_claimed(context, *stream, outcome, claim.terms.only_ids);
 }
 

@@ -18,9 +18,10 @@ struct XnackArgs {
   std::optional<uint64_t> count;  // the new number of deliveries
   bool force = false;             // also entries that are not pending
   Args ids;
+  std::optional<int64_t> unix_ms;  // only in an import: when another shard has released them
 };
 
-XnackArgs read_xnack_args(ArgReader& in) {
+XnackArgs read_xnack_args(ArgReader& in, const DataContext& context) {
   XnackArgs release;
   if (in.option("FATAL")) {
     release.count = kDeliveriesMax;
@@ -30,6 +31,8 @@ XnackArgs read_xnack_args(ArgReader& in) {
   while (in.more()) {
     if (in.option("RETRYCOUNT", 1)) {
       release.count = in.integer({.min = 0}, "ERR Invalid RETRYCOUNT value, must be >= 0");
+    } else if (context.clock.imported && in.option("TIME", 1)) {
+      release.unix_ms = in.integer();
     } else if (in.option("IDS", 1)) {
       const int64_t count = in.number({.min = 1}, "ERR numids must be a positive integer");
       release.ids = in.words(count, "ERR number of IDs doesn't match numids");
@@ -53,20 +56,21 @@ void xnack(DataContext& context) {
         fmt::format("NOGROUP No such key '{}' or consumer group '{}'", key, context.args[2]));
   }
   ArgReader in(context.args, 3);
-  const XnackArgs release = read_xnack_args(in);
+  const XnackArgs release = read_xnack_args(in, context);
   const std::vector<StreamId> ids = ids_of(in, release.ids);
   if (in.failed()) return context.reply.error(in.error());
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(key);
   StreamGroups::Editor groups = stream->groups();
+  const data::TimeMs time =
+      release.unix_ms ? context.from_unix(*release.unix_ms) : context.clock.now;
   int64_t released = 0;
   for (const StreamId id : ids) {
     const auto delivery = groups.delivery(group, id);
     if (!delivery && !(release.force && stream->find(id))) continue;
     uint64_t count = delivery ? delivery->count : 0;
     if (release.silent && count != 0) --count;
-    groups.deliver(group, id,
-                   {StreamGroups::kReleased, context.clock.now, release.count.value_or(count)});
+    groups.deliver(group, id, {StreamGroups::kReleased, time, release.count.value_or(count)});
     ++released;
   }
   if (released != 0) context.notify(kWakeOnlyEventClass, "xgroup-release", key);

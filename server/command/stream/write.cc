@@ -217,6 +217,8 @@ void xdel(DataContext& context) {
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   ArgReader in(context.args, 2);
+  // Only in an import: another shard has trimmed these entries, which leaves the head alone.
+  const bool trimmed = context.clock.imported && in.option("TRIMMED", 1);
   const std::vector<StreamId> ids = ids_of(in, in.rest());
   if (in.failed()) return context.reply.error(in.error());
   auto stream = context.keyspace.edit<Stream>(key);
@@ -224,7 +226,7 @@ void xdel(DataContext& context) {
   int64_t deleted = 0;
   for (const StreamId id : ids) {
     if (!stream->erase(id)) continue;
-    head.max_deleted_id = std::max(head.max_deleted_id, id);
+    if (!trimmed) head.max_deleted_id = std::max(head.max_deleted_id, id);
     ++deleted;
   }
   if (deleted != 0) {
