@@ -1,11 +1,11 @@
 // A cluster-aware client: it discovers the leader, follows MOVED redirects and retries across
-// failovers. If it can't know whether a command was executed, the result says so.
+// failovers. If it can't know whether a command was executed, the result says so. With several
+// shards it sends each command that names its key to the shard of that key.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <expected>
-#include <map>
 #include <optional>
 #include <random>
 #include <span>
@@ -15,8 +15,8 @@
 #include "client/address.h"
 #include "client/connection.h"
 #include "client/io_loop.h"
-#include "client/once_session.h"
 #include "client/reply.h"
+#include "client/slot_routes.h"
 #include "client/task.h"
 
 namespace raftkv::client {
@@ -37,6 +37,9 @@ struct Command {
   // no session can be opened, the result is the servers' error (MAXSESSIONS), and the write is not
   // executed. `retry` applies only with servers that have no sessions, like Redis.
   bool once = false;
+  // The index in `args` of a key, which decides the shard. With 0 the command goes to the nodes
+  // that the client was given, and follows their redirects.
+  size_t key_at = 0;
 };
 
 struct ClientError {
@@ -71,8 +74,6 @@ class ClusterClient {
  public:
   // `nodes` may be incomplete, because redirects name other nodes. Their order does not matter.
   explicit ClusterClient(std::vector<Address> nodes, ClientOptions options = {});
-  // Closes its session, if it can without waiting.
-  ~ClusterClient();
   ClusterClient(const ClusterClient&) = delete;
   ClusterClient& operator=(const ClusterClient&) = delete;
 
@@ -84,35 +85,36 @@ class ClusterClient {
   // Sends all commands without waiting in between. Returns one result for each, in order. A command
   // that got a redirect or a transient error is retried after later commands of the same pipeline
   // that were accepted. So put commands that depend on each other into MULTI, or into separate
-  // pipelines.
+  // pipelines. All shards get their commands at the same time, and none waits for another.
   std::vector<Result> pipeline(std::span<const Command> commands);
   // pipeline() as a coroutine on `loop`. One call at a time. `commands` must outlive the task.
   Task<std::vector<Result>> pipeline(IoLoop& loop, std::span<const Command> commands);
 
-  // The leader, as far as this client knows: the node that answered last, or that a redirect named.
-  const std::optional<Address>& leader() const { return leader_; }
+  // The leader of the given nodes, as far as this client knows: the node that answered last, or
+  // that a redirect named.
+  const std::optional<Address>& leader() const { return routes_.given().leader; }
 
  private:
   class Exchange;
 
-  Address next_target();
-  Task<Connection*> connection_to(IoLoop& loop, Address address, Exchange& exchange);
-  Task<bool> open_session(IoLoop& loop, Address target, Connection& connection, Exchange& exchange);
-  Task<void> attempt(IoLoop& loop, Address target, Connection& connection, Exchange& exchange);
-  void follow_redirect(const std::string& refusal, const Address& from);
-  void drop_connection(const Address& address);
-  Task<void> back_off(IoLoop& loop, Deadline deadline);
+  Task<void> serve(IoLoop& loop, NodeGroup& group, Exchange& exchange, TaskGroup& tasks);
+  bool route(IoLoop& loop, NodeGroup& group, Exchange& exchange, TaskGroup& tasks);
+  Task<Connection*> connection_to(IoLoop& loop, NodeGroup& group, Address address,
+                                  Exchange& exchange);
+  Task<bool> open_session(IoLoop& loop, NodeGroup& group, Address target, Connection& connection,
+                          Exchange& exchange);
+  Task<void> attempt(IoLoop& loop, NodeGroup& group, Address target, Connection& connection,
+                     Exchange& exchange);
+  Task<void> follow_refusal(IoLoop& loop, NodeGroup& group, Address target, Connection& connection,
+                            Exchange& exchange, size_t refused, std::string refusal);
+  Task<bool> learn_slots(IoLoop& loop, const NodeGroup& group, Address target,
+                         Connection& connection, Exchange& exchange, Deadline deadline);
+  Task<void> learn_slots_outside(IoLoop& loop, const NodeGroup& group, Exchange& exchange);
+  Task<void> back_off(IoLoop& loop, NodeGroup& group, Exchange& exchange);
 
   ClientOptions options_;
-  std::vector<Address> nodes_;  // the given ones, then those learned from redirects
-  size_t given_nodes_;
-  size_t next_node_ = 0;
-  std::optional<Address> leader_;
-  std::map<std::string, Connection> connections_;  // by address
-  OnceSession session_;
-  // Failed attempts since the last backoff, and the upper bound of the next backoff.
-  size_t failed_attempts_ = 0;
-  std::chrono::microseconds pause_{0};
+  SlotRoutes routes_;
+  bool was_redirected_ = false;  // a command with a key
   std::minstd_rand jitter_{std::random_device{}()};
 };
 

@@ -10,6 +10,7 @@ ErrorClass classify_error(std::string_view error) {
   if (code == "MOVED") return ErrorClass::kMoved;
   if (code == "UNKNOWN") return ErrorClass::kUnknown;
   if (code == "NOSESSION") return ErrorClass::kNoSession;
+  if (code == "WRONGSHARD") return ErrorClass::kWrongShard;
   if (code == "REPLYGONE") return ErrorClass::kReplyGone;
   // Servers send these only if the command has no effect, now or later.
   constexpr std::array<std::string_view, 6> kTransient = {

@@ -13,12 +13,13 @@ namespace raftkv::client {
 inline constexpr std::string_view kTooManyClientsError = "ERR max number of clients reached";
 
 enum class ErrorClass : uint8_t {
-  kFinal,      // not executed; sending the command again would give the same error
-  kMoved,      // not executed: another node is the leader
-  kTransient,  // not executed: no leader, still loading, connection limit, ...
-  kUnknown,    // the command may or may not have taken effect
-  kNoSession,  // not executed now; the server no longer knows if an earlier attempt was executed
-  kReplyGone,  // an earlier attempt was executed, but the server no longer has its reply
+  kFinal,       // not executed; sending the command again would give the same error
+  kMoved,       // not executed: another node is the leader
+  kTransient,   // not executed: no leader, still loading, connection limit, ...
+  kUnknown,     // the command may or may not have taken effect
+  kNoSession,   // not executed now; the server no longer knows if an earlier attempt was executed
+  kWrongShard,  // no attempt with this number was or will be executed: another shard has the slot
+  kReplyGone,   // an earlier attempt was executed, but the server no longer has its reply
 };
 
 // Classifies `error`, an error reply without its leading '-'.

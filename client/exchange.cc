@@ -9,48 +9,88 @@
 
 namespace raftkv::client {
 
-ClusterClient::Exchange::Exchange(std::span<const Command> commands, Deadline deadline)
-    : commands_(commands),
-      deadline_(deadline),
-      states_(commands.size()),
-      pending_count_(commands.size()) {}
-
-std::vector<size_t> ClusterClient::Exchange::pending_indices() const {
-  std::vector<size_t> indices;
-  indices.reserve(pending_count_);
-  for (size_t i = 0; i < states_.size(); ++i) {
-    if (!states_[i].settled) indices.push_back(i);
-  }
-  return indices;
+ClusterClient::Exchange::Exchange(std::span<const Command> commands, NodeGroup& group,
+                                  Deadline deadline)
+    : commands_(commands), deadline_(deadline), states_(commands.size()) {
+  for (State& state : states_) state.group = &group;
 }
 
-bool ClusterClient::Exchange::wants_session(const OnceSession& session) const {
-  if (session.is_open() || session.unsupported()) return false;
+std::vector<NodeGroup*> ClusterClient::Exchange::route(const NodeGroup& group, SlotRoutes& routes) {
+  std::vector<NodeGroup*> groups;
   for (size_t i = 0; i < states_.size(); ++i) {
-    if (commands_[i].once && !states_[i].settled && !states_[i].number.given()) return true;
+    if (!is_pending(i, group)) continue;
+    State& state = states_[i];
+    if (state.number.given()) {
+      // Only the shard of its session can tell whether it was executed, even if the slot has left.
+      if (NodeGroup* holder = routes.holder_of(state.number.session)) state.group = holder;
+    } else if (has_key(i)) {
+      state.group = &routes.owner_of(commands_[i].args[commands_[i].key_at]);
+    }
+    if (std::ranges::find(groups, state.group) == groups.end()) groups.push_back(state.group);
+  }
+  return groups;
+}
+
+bool ClusterClient::Exchange::has_pending(const NodeGroup& group) const {
+  return std::ranges::any_of(
+      states_, [&group](const State& state) { return !state.settled && state.group == &group; });
+}
+
+bool ClusterClient::Exchange::has_misrouted(const NodeGroup& group) const {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (is_pending(i, group) && states_[i].misrouted) return true;
   }
   return false;
 }
 
-void ClusterClient::Exchange::fail_once_commands(const std::string& error) {
+bool ClusterClient::Exchange::wants_session(const NodeGroup& group) const {
+  if (group.session.is_open() || group.session.unsupported()) return false;
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (commands_[i].once && is_pending(i, group) && !is_numbered(i)) return true;
+  }
+  return false;
+}
+
+bool ClusterClient::Exchange::has_unexecuted_write(const NodeGroup& group) const {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    const bool writes = commands_[i].retry != Retry::kRead;
+    if (writes && is_pending(i, group) && states_[i].unknown_reason.empty()) return true;
+  }
+  return false;
+}
+
+void ClusterClient::Exchange::fail(size_t i, const std::string& error) {
   using Kind = ClientError::Kind;
-  for (const size_t i : pending_indices()) {
-    const State& state = states_[i];
-    if (!commands_[i].once || state.number.given()) continue;
-    settle(i, std::unexpected(
-                  state.unknown_reason.empty()
-                      ? ClientError{Kind::kServer, error}
-                      : ClientError{Kind::kOutcomeUnknown,
-                                    fmt::format("{}; then {}", state.unknown_reason, error)}));
+  const std::string& unknown = states_[i].unknown_reason;
+  settle(i, std::unexpected(unknown.empty()
+                                ? ClientError{Kind::kServer, error}
+                                : ClientError{Kind::kOutcomeUnknown,
+                                              fmt::format("{}; then {}", unknown, error)}));
+}
+
+void ClusterClient::Exchange::fail_once_commands(const NodeGroup& group, const std::string& error) {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (commands_[i].once && is_pending(i, group) && !is_numbered(i)) fail(i, error);
   }
 }
 
-std::vector<size_t> ClusterClient::Exchange::number(OnceSession& session, size_t numbered_max) {
+void ClusterClient::Exchange::fail_misrouted_commands(const NodeGroup& group,
+                                                      const std::string& error) {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (is_pending(i, group) && states_[i].misrouted) fail(i, error);
+  }
+}
+
+std::vector<size_t> ClusterClient::Exchange::number(NodeGroup& group, size_t numbered_max) {
+  OnceSession& session = group.session;
   std::vector<size_t> indices;
+  indices.reserve(states_.size());
   size_t numbered = 0;
   bool full = false;
   lowest_needed_.clear();
-  for (const size_t i : pending_indices()) {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (!is_pending(i, group)) continue;
+    states_[i].misrouted = false;
     OnceNumber& number = states_[i].number;
     const bool fresh = commands_[i].once && !number.given() && session.is_open();
     full = full || ((number.given() || fresh) && numbered == numbered_max);
@@ -78,7 +118,6 @@ void ClusterClient::Exchange::append_to(Connection& connection, size_t i) const 
 void ClusterClient::Exchange::settle(size_t i, Result result) {
   states_[i].result = std::move(result);
   states_[i].settled = true;
-  --pending_count_;
 }
 
 // Handles the expiry of the session of command i.
@@ -90,9 +129,7 @@ void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& er
     // The command was not executed, or may be executed twice. It gets a number in a new session.
     state.number = {};
   } else {
-    settle(i,
-           std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown,
-                                       fmt::format("{}; then {}", state.unknown_reason, error)}));
+    fail(i, error);
   }
 }
 
@@ -116,6 +153,17 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
       }
       settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
       return true;
+    case ErrorClass::kWrongShard:
+      if (!is_numbered(i) || !has_key(i)) {
+        settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
+        return true;
+      }
+      // This is the reply to all attempts with this number. Only a command that may be executed
+      // twice can have had another number with an unknown outcome.
+      if (commands_[i].retry == Retry::kUnsafe) states_[i].unknown_reason.clear();
+      states_[i].number = {};
+      states_[i].misrouted = true;
+      return false;
     case ErrorClass::kReplyGone:
       settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown, reply.text}));
       return true;
@@ -129,6 +177,7 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
 void ClusterClient::Exchange::mark_outcome_unknown(size_t i, const std::string& how) {
   if (states_[i].number.given()) {
     states_[i].unknown_reason = how;
+    doubts_slots_ |= has_key(i);
     return;
   }
   switch (commands_[i].retry) {
@@ -164,9 +213,11 @@ std::string ClusterClient::Exchange::node_errors_text() const {
 
 void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
   using Kind = ClientError::Kind;
+  if (std::ranges::all_of(states_, &State::settled)) return;
   const auto ms = timeout.count();
   const std::string nodes = node_errors_text();
-  for (const size_t i : pending_indices()) {
+  for (size_t i = 0; i < states_.size(); ++i) {
+    if (states_[i].settled) continue;
     if (!states_[i].unknown_reason.empty()) {
       settle(i, std::unexpected(
                     ClientError{Kind::kOutcomeUnknown,

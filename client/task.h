@@ -3,7 +3,9 @@
 #pragma once
 
 #include <coroutine>
+#include <cstddef>
 #include <exception>
+#include <list>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -106,5 +108,35 @@ inline Task<void> VoidPromise::get_return_object() {
 }
 
 }  // namespace detail
+
+// Runs tasks at the same time. They may start further ones. `co_await group` waits for all of them,
+// and must have returned before the group is destroyed.
+class TaskGroup {
+ public:
+  // Runs the task to its first wait.
+  void start(Task<void> task) {
+    ++running_;
+    tasks_.emplace_back(run(std::move(task))).start();
+  }
+
+  bool await_ready() const noexcept { return running_ == 0; }
+  void await_suspend(std::coroutine_handle<> waiting) noexcept { waiting_ = waiting; }
+  void await_resume() const noexcept {}
+
+ private:
+  Task<void> run(Task<void> task) {
+    co_await task;
+    // This coroutine stays suspended, because the one that waits may destroy it.
+    struct Yield : std::suspend_always {
+      std::coroutine_handle<> await_suspend(std::coroutine_handle<>) const noexcept { return next; }
+      std::coroutine_handle<> next;
+    };
+    if (--running_ == 0) co_await Yield{{}, waiting_};
+  }
+
+  std::list<Task<void>> tasks_;
+  size_t running_ = 0;
+  std::coroutine_handle<> waiting_ = std::noop_coroutine();
+};
 
 }  // namespace raftkv::client

@@ -13,6 +13,7 @@ namespace {
 
 using Json = nlohmann::json;
 
+// The first argument of `command` is its key.
 Result send_to_leader(const std::vector<Address>& nodes, const CommonFlags& common,
                       Command command) {
   const std::chrono::milliseconds timeout(common.timeout_ms);
@@ -20,6 +21,7 @@ Result send_to_leader(const std::vector<Address>& nodes, const CommonFlags& comm
   const auto ttl = std::chrono::ceil<std::chrono::seconds>(timeout) + std::chrono::seconds(60);
   ClusterClient client(fastest_first(nodes, timeout),
                        {.command_timeout = timeout, .session_ttl = ttl});
+  command.key_at = 1;
   return client.command(std::move(command));
 }
 

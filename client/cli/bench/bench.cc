@@ -122,7 +122,7 @@ class Worker {
         ++failed;
         continue;
       }
-      reads.push_back({.args = {}, .retry = Retry::kRead});
+      reads.push_back({.args = {}, .retry = Retry::kRead, .key_at = 1});
       expand_pattern(plan_.type->read, verifiable_operands(serial), reads.back().args);
       serials.push_back(serial);
       if (reads.size() == kVerifyBatchSize) check();
@@ -177,6 +177,7 @@ class Worker {
     const BenchType& type = *plan_.type;
     const bool read = std::bernoulli_distribution(plan_.read_share)(random_);
     command.retry = read ? Retry::kRead : Retry::kUnsafe;
+    command.key_at = 1;
     command.once = !read && plan_.once;
     if (read) return expand_pattern(type.read, random_operands(), command.args);
     if (plan_.verify)
