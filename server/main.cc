@@ -43,6 +43,8 @@ DEFINE_string(restore, "", "Offline, for raftkv-cli restore: an archive or data 
 DEFINE_string(restore_out, "", "The RDB file that --restore writes.");
 DEFINE_string(restore_until, "", "The time whose state --restore writes.");
 DEFINE_uint64(restore_before_index, 0, "The first log entry that --restore leaves out.");
+DEFINE_uint32(restore_shard, 0, "The only shard that --restore and --list_backup look at.");
+DEFINE_string(restore_deployment, "", "The id of the deployment whose shards --restore writes.");
 DEFINE_bool(print_json, false, "Lets --list_backup and --restore print one JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Prints docs/reference/commands.md, generated from the command table.");
@@ -168,13 +170,16 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (!FLAGS_list_backup.empty()) {
-    return raftkv::server::run_list_backup(FLAGS_list_backup, FLAGS_print_json);
+    return raftkv::server::run_list_backup(FLAGS_list_backup, FLAGS_restore_shard,
+                                           FLAGS_print_json);
   }
   if (!FLAGS_restore.empty()) {
     return raftkv::server::run_restore({.from = FLAGS_restore,
                                         .out = FLAGS_restore_out,
                                         .until = FLAGS_restore_until,
                                         .before_index = FLAGS_restore_before_index,
+                                        .shard = FLAGS_restore_shard,
+                                        .deployment = FLAGS_restore_deployment,
                                         .json = FLAGS_print_json});
   }
   // After a restart in place (restart_process.h), ps and pgrep would know this process as "exe".

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
+#include "base/topology.h"
 #include "client/cli/commands.h"
 #include "client/cli/local_node.h"
 #include "client/cli/password.h"
@@ -138,7 +139,7 @@ constexpr std::array kCommands = {
         "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
         make_export_command},
     CliCommandSpec{
-        "import", "import the keys of an RDB file",
+        "import", "import the keys of RDB files",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
@@ -293,6 +294,10 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   CommonFlags common;
   Flags flags;
   command->declare(flags);
+  if (command->takes_shard()) {
+    flags.number("shard", &common.shard, 0, kShardsMax,
+                 "if there are several shards: only the one with this number");
+  }
   common.declare(flags);
   for (const std::string& arg : args) {
     if (arg == "--help" || arg == "-h") {
@@ -306,6 +311,9 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   }
   const LocalNode local =
       common.nodes.empty() ? default_nodes(console) : LocalNode{.nodes = common.nodes};
+  const char* from_environment = std::getenv("RAFTKV_NODES");
+  common.names_nodes =
+      !common.nodes.empty() || (from_environment != nullptr && local.nodes == from_environment);
   common.tls.complete_from(local);
   const auto urls = common.tls.read_urls(local.nodes);
   const auto nodes = urls ? parse_addresses(urls->addresses) : std::unexpected(urls.error());

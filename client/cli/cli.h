@@ -41,6 +41,8 @@ struct CommonFlags {
   TlsFlags tls{""};
   int64_t timeout_ms = 5000;
   bool json = false;
+  int64_t shard = 0;         // 0: not given. See CliCommand::takes_shard()
+  bool names_nodes = false;  // the nodes are not a default
 
   CommonFlags();
   void declare(Flags& flags);
@@ -55,6 +57,8 @@ class CliCommand {
   CliCommand& operator=(const CliCommand&) = delete;
 
   virtual void declare(Flags& flags) = 0;
+  // True if it has the flag --shard (status/deployment.h).
+  virtual bool takes_shard() const { return false; }
   virtual int run(const Console& console, const std::vector<Address>& nodes,
                   const CommonFlags& common) = 0;
 };

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/heap.h"
+#include "base/machine_id.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
@@ -49,7 +50,7 @@ void ProcessSampler::start() {
   process_.usable_bytes = usable_memory();
   heap::set_limit(process_.usable_bytes);
   // Containers share the kernel of their machine, so this id is the same in all of them.
-  std::ifstream("/proc/sys/kernel/random/boot_id") >> process_.machine;
+  process_.machine = machine_id();
   struct stat file {};
   const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
   if (storage_.differences().count != 0 && stat(record.c_str(), &file) == 0) {

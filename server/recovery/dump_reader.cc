@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/recovery/hidden_keys.h"
 #include "storage/snapshot/rdb/rdb_file.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_header.h"
@@ -79,7 +80,7 @@ class DumpReader {
     }
     dump_.digest =
         fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
-    return load_users_and_settings();
+    return load_parts();
   }
 
   std::string load_item(RdbReader::Item item, const RdbReader& reader) {
@@ -115,12 +116,14 @@ class DumpReader {
   }
 
   std::string load_aux_field(std::string_view name, std::string_view value) {
-    if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName)) return "";
+    if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName) &&
+        !name.ends_with(ShardState::kName))
+      return "";
     const auto taken = fields_.take(name, value);
     return taken ? "" : taken.error().text;
   }
 
-  std::string load_users_and_settings() {
+  std::string load_parts() {
     storage::SnapshotParts parts = fields_.take_parts();
     auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
     if (!users) return "its users: " + users.error();
@@ -128,6 +131,11 @@ class DumpReader {
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
     if (!settings) return "its settings: " + settings.error();
     dump_.settings = *std::move(settings);
+    auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
+    if (!shard) return "the record of its shard: " + shard.error();
+    if (shard->is_alone()) return "";
+    shard->detached = true;
+    dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases));
     return "";
   }
 

@@ -10,6 +10,7 @@
 
 #include "server/recovery/import_libraries.h"
 #include "server/recovery/import_rdb.h"
+#include "server/replica/state/shard_state.h"
 #include "server/replica/state/shared_settings.h"
 #include "server/replica/state/user_table.h"
 #include "storage/data/databases.h"
@@ -36,6 +37,9 @@ struct Dump {
   // Only an RDB file that RaftKV has written contains users and replicated settings.
   UserTable users{};
   SharedSettings settings{};
+  // Of the file of a shard. It is detached: other shards may have taken its slots since, even if
+  // the cluster has its old id.
+  ShardState shard{};
   // The file's SHA-256 and the cluster version, on which all founders must agree
   // (Identity::import_digest).
   std::string digest{};

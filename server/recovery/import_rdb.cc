@@ -40,7 +40,7 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
   };
   LibraryTable libraries(dump.libraries.all());
   storage::SnapshotJob job(dump.databases, **directory, header, cut,
-                           {&libraries, &dump.users, &dump.settings});
+                           {&libraries, &dump.users, &dump.settings, &dump.shard});
   ProgressTimer timer;
   using State = storage::SnapshotJob::State;
   for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {

@@ -14,10 +14,12 @@ struct RestoreArguments {
   // At most one of these two. With neither, the newest state is restored.
   std::string until;  // see parse_time()
   uint64_t before_index = 0;
+  uint32_t shard = 0;      // the only one to restore; 0: all
+  std::string deployment;  // empty: the only one that the archives or the time allow
   bool json = false;
 };
 
 int run_restore(const RestoreArguments& call);
-int run_list_backup(const std::string& from, bool json);
+int run_list_backup(const std::string& from, uint32_t shard, bool json);
 
 }  // namespace raftkv::server

@@ -57,6 +57,7 @@ class Archiver {
   // With `follow`, it succeeds when another cluster has taken the place of this one.
   std::expected<BackupOutcome, std::string> run() {
     for (auto worked_at = Clock::now(); !done_;) {
+      if (plan_.stop.stop_requested()) return stop();
       const Step step = advance();
       if (step) worked_at = Clock::now();
       if (!step && (step.error().final ||
@@ -104,6 +105,12 @@ class Archiver {
       destination_->finish();
     }
     return std::unexpected(why);
+  }
+
+  BackupOutcome stop() {
+    if (export_.valid()) std::ignore = finish_snapshot();
+    if (destination_ && was_open_) destination_->finish();
+    return outcome_;
   }
 
   std::expected<BackupOutcome, std::string> finish() {
@@ -452,7 +459,7 @@ class Archiver {
 std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan) {
   while (true) {
     auto outcome = Archiver(plan).run();
-    if (!outcome || !plan.follow) return outcome;
+    if (!outcome || !plan.follow || plan.stop.stop_requested()) return outcome;
   }
 }
 

@@ -19,8 +19,8 @@ struct BackupOutcome {
 };
 
 // Without `follow`, adds the entries since the last backup, if a node still has them, and a new
-// snapshot. With `follow`, returns only after a permanent error; the process may be killed at any
-// time. The error is a human-readable sentence.
+// snapshot. With `follow`, returns only after a permanent error or `stop`; the process may be
+// killed at any time. The error is a human-readable sentence.
 std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan);
 
 }  // namespace raftkv::client

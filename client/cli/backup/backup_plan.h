@@ -4,6 +4,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -30,6 +31,7 @@ struct BackupPlan {
   std::chrono::seconds snapshot_time_max{0};
   ExportProgress progress{};                         // of a snapshot; called in another thread
   std::function<void(const std::string&)> notify{};  // gets messages, a sentence at a time
+  std::stop_token stop{};                            // ends a backup with `follow`
 };
 
 }  // namespace raftkv::client

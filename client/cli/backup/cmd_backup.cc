@@ -5,12 +5,13 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "client/cli/backup/archiver.h"
 #include "client/cli/backup/backup_records.h"
+#include "client/cli/backup/shard_backup.h"
 #include "client/cli/commands.h"
 #include "client/cli/info_text.h"
 #include "client/cli/json_text.h"
 #include "client/cli/progress_line.h"
+#include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
 namespace {
@@ -67,16 +68,6 @@ struct BackupFlagReader {
   std::string error;
 };
 
-int backup_failed(const Console& console, bool json, std::string_view command,
-                  const std::string& why) {
-  if (json) {
-    console.out(dump({{"ok", false}, {"error", why}}));
-  } else {
-    console.err(fmt::format("raftkv-cli {}: {}\n", command, why));
-  }
-  return kExitFailed;
-}
-
 class BackupCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -99,6 +90,7 @@ class BackupCommand : public CliCommand {
     flags.number("deadline", &deadline_s_, 1, 86'400,
                  "seconds in which a snapshot must be downloaded");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -123,20 +115,29 @@ class BackupCommand : public CliCommand {
       read.error = "--to is in the data directory of a node. Choose a place on another disk";
     }
     if (read.failed(console, "backup")) return kExitUsage;
-    const auto outcome = execute(console, std::move(plan));
-    if (!outcome) return backup_failed(console, common.json, "backup", outcome.error());
-    print(console, common.json, *outcome);
-    return kExitOk;
+    plan.notify = [&console](const std::string& text) { console.err(text + "\n"); };
+    if (follow_)
+      return report_error(console, common.json, "backup", follow_shards(plan, common.shard));
+    const auto backups = execute(console, std::move(plan), common.shard);
+    if (!backups) return report_error(console, common.json, "backup", backups.error());
+    std::vector<ProbedShard> shards;
+    for (const auto& [number, outcome] : *backups) shards.push_back({.number = number});
+    return run_on_shards(console, common.json, shards,
+                         [&](const Console& own, const ProbedShard& shard) -> int {
+                           const auto& outcome = backups->at(shard.number);
+                           if (!outcome)
+                             return report_error(own, common.json, "backup", outcome.error());
+                           print(own, common.json, *outcome);
+                           return kExitOk;
+                         });
   }
 
  private:
-  static std::expected<BackupOutcome, std::string> execute(const Console& console,
-                                                           BackupPlan plan) {
+  static std::expected<ShardBackups, std::string> execute(const Console& console, BackupPlan plan,
+                                                          int64_t shard) {
     ProgressLine line(console);
-    if (!plan.follow)
-      plan.progress = {line.of("keys saved by the node"), line.of("bytes downloaded")};
-    plan.notify = [&console](const std::string& text) { console.err(text + "\n"); };
-    return run_backup(plan);
+    plan.progress = {line.of("keys saved by the node"), line.of("bytes downloaded")};
+    return back_up_shards(plan, shard);
   }
 
   static void print(const Console& console, bool json, const BackupOutcome& outcome) {
@@ -171,13 +172,23 @@ class BackupExpectCommand : public CliCommand {
                "the cluster warns if the backup gets older; give 26h for a nightly one;\n"
                "      default: the limit that it has, or else 5m");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     BackupFlagReader read;
     const std::string where = read.location(to_).canonical_text();
-    std::chrono::seconds max_age = read.age("max_age", max_age_, kFollowMaxAge);
+    const std::chrono::seconds max_age = read.age("max_age", max_age_, kFollowMaxAge);
     if (read.failed(console, "backup expect")) return kExitUsage;
+    return run_on_each_shard(console, nodes, common, "backup expect",
+                             [&](const Console& own, const ProbedShard& shard) {
+                               return expect(own, shard.nodes, common, where, max_age);
+                             });
+  }
+
+ private:
+  int expect(const Console& console, const std::vector<Address>& nodes, const CommonFlags& common,
+             const std::string& where, std::chrono::seconds max_age) const {
     ClusterProbe probe(nodes);
     const auto leader = find_leader(probe, std::chrono::milliseconds(common.timeout_ms));
     if (leader && max_age_.empty()) {
@@ -186,7 +197,7 @@ class BackupExpectCommand : public CliCommand {
     }
     const auto reply =
         leader ? expect_backup(*leader, where, max_age) : std::unexpected(leader.error());
-    if (!reply) return backup_failed(console, common.json, "backup expect", reply.error().text);
+    if (!reply) return report_error(console, common.json, "backup expect", reply.error().text);
     console.out(common.json ? dump({{"ok", true}, {"location", where}})
                             : fmt::format("The cluster expects a backup at {} that is at most {} s "
                                           "old.\n",
@@ -194,7 +205,6 @@ class BackupExpectCommand : public CliCommand {
     return kExitOk;
   }
 
- private:
   std::string to_;
   std::string max_age_;
 };
@@ -204,23 +214,33 @@ class BackupEndCommand : public CliCommand {
   void declare(Flags& flags) override {
     flags.argument("to", &to_, "the location, as raftkv-cli backup got it");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     BackupFlagReader read;
     const std::string where = read.location(to_).canonical_text();
     if (read.failed(console, "backup end")) return kExitUsage;
+    return run_on_each_shard(console, nodes, common, "backup end",
+                             [&](const Console& own, const ProbedShard& shard) {
+                               return end(own, shard.nodes, common, where);
+                             });
+  }
+
+ private:
+  static int end(const Console& console, const std::vector<Address>& nodes,
+                 const CommonFlags& common, const std::string& where) {
     ClusterProbe probe(nodes);
     const auto leader = find_leader(probe, std::chrono::milliseconds(common.timeout_ms));
     const auto reply =
         leader ? send_backup_command(*leader, {"END", where}) : std::unexpected(leader.error());
-    if (!reply) return backup_failed(console, common.json, "backup end", reply.error().text);
+    if (!reply) return report_error(console, common.json, "backup end", reply.error().text);
     if (reply->integer == 0) {
       std::vector<std::string> known;
       for (const auto& [location, max_age] : recorded_max_ages(*leader)) known.push_back(location);
-      return backup_failed(console, common.json, "backup end",
-                           fmt::format("the cluster knows no backup at {}{}{}", where,
-                                       known.empty() ? "" : ", only at ", fmt::join(known, ", ")));
+      return report_error(console, common.json, "backup end",
+                          fmt::format("the cluster knows no backup at {}{}{}", where,
+                                      known.empty() ? "" : ", only at ", fmt::join(known, ", ")));
     }
     console.out(common.json
                     ? dump({{"ok", true}, {"location", where}})
@@ -229,7 +249,6 @@ class BackupEndCommand : public CliCommand {
     return kExitOk;
   }
 
- private:
   std::string to_;
 };
 

@@ -12,6 +12,7 @@
 #include "client/cli/backup/backup_records.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
+#include "client/cli/status/deployment.h"
 #include "storage/archive/archive.h"
 #include "storage/disk/run_program.h"
 
@@ -92,6 +93,7 @@ class BackupVerifyCommand : public CliCommand {
     flags.number("digest_wait_s", &digest_wait_s_, 0, 86'400,
                  "how long to wait for the digest that follows a new snapshot, in seconds");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -100,8 +102,17 @@ class BackupVerifyCommand : public CliCommand {
       console.err(fmt::format("raftkv-cli: backup verify: --from: {}\n", location.error().text));
       return kExitUsage;
     }
+    return run_on_each_shard(console, nodes, common, "backup verify",
+                             [&](const Console& own, const ProbedShard& shard) {
+                               return verify_and_print(own, shard.nodes, common, *location);
+                             });
+  }
+
+ private:
+  int verify_and_print(const Console& console, const std::vector<Address>& nodes,
+                       const CommonFlags& common, const storage::Location& location) {
     const auto result =
-        verify(console, nodes, std::chrono::milliseconds(common.timeout_ms), *location);
+        verify(console, nodes, std::chrono::milliseconds(common.timeout_ms), location);
     if (common.json) {
       console.out(
           dump(result ? *result : nlohmann::json{{"ok", false}, {"error", result.error()}}));
@@ -117,7 +128,6 @@ class BackupVerifyCommand : public CliCommand {
     return result ? kExitOk : kExitFailed;
   }
 
- private:
   std::expected<nlohmann::json, std::string> verify(const Console& console,
                                                     const std::vector<Address>& nodes,
                                                     std::chrono::milliseconds timeout,
@@ -135,9 +145,9 @@ class BackupVerifyCommand : public CliCommand {
     if (!known) {
       console.err(
           fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
-      digest_wait_s_ = 0;  // no archiver writes there
     }
-    auto tried = restore_with_digest(console, location / folder);
+    // No archiver writes to a location that the cluster does not know.
+    auto tried = restore_with_digest(console, location / folder, known ? digest_wait_s_ : 0);
     if (!tried) return tried;
     nlohmann::json& result = *tried;
     std::string problem = result.value("error", "");
@@ -185,8 +195,9 @@ class BackupVerifyCommand : public CliCommand {
 
   // The archiver has a digest put into the log after each snapshot, which takes a while.
   std::expected<nlohmann::json, std::string> restore_with_digest(const Console& console,
-                                                                 const storage::Location& archive) {
-    const Deadline deadline = Clock::now() + std::chrono::seconds(digest_wait_s_);
+                                                                 const storage::Location& archive,
+                                                                 int64_t wait_s) {
+    const Deadline deadline = Clock::now() + std::chrono::seconds(wait_s);
     for (std::chrono::seconds pause{1};; pause *= 2) {
       began_ = Clock::now();
       auto result = try_restore(archive);
@@ -208,8 +219,12 @@ class BackupVerifyCommand : public CliCommand {
 class BackupListCommand : public CliCommand {
  public:
   void declare(Flags& flags) override { flags.argument("from", &from_, kSourceHelp); }
+  bool takes_shard() const override { return true; }
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    return exec_server(console, {"--list_backup=" + (from_.empty() ? "." : from_)}, common.json);
+    return exec_server(console,
+                       {"--list_backup=" + (from_.empty() ? "." : from_),
+                        fmt::format("--restore_shard={}", common.shard)},
+                       common.json);
   }
 
  private:
@@ -220,17 +235,24 @@ class RestoreCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.argument("from", &from_, kSourceHelp);
-    flags.required_text("out", &out_, "the RDB file to write; it must not exist");
+    flags.required_text(
+        "out", &out_,
+        "the RDB file to write; it must not exist. With shards, dump.rdb stands for\n"
+        "      dump.shard-1.rdb and so on");
     flags.text("until", &until_,
                "restore the writes up to this time: '2026-12-26 14:02:11', local or with a zone");
     flags.number("before_index", &before_index_, 2, INT64_MAX,
                  "restore the writes before this log entry instead");
+    flags.text("deployment", &deployment_,
+               "if the location has the shards of several deployments: the id of one");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    std::vector<std::string> arguments = {"--restore=" + (from_.empty() ? "." : from_),
-                                          "--restore_out=" + out_,
-                                          fmt::format("--restore_before_index={}", before_index_)};
+    std::vector<std::string> arguments = {
+        "--restore=" + (from_.empty() ? "." : from_), "--restore_out=" + out_,
+        fmt::format("--restore_before_index={}", before_index_),
+        fmt::format("--restore_shard={}", common.shard), "--restore_deployment=" + deployment_};
     // An empty --until, as from an unset shell variable, is passed as " ", which the server
     // refuses.
     if (until_ != kNewest)
@@ -243,6 +265,7 @@ class RestoreCommand : public CliCommand {
   std::string out_;
   std::string until_ = kNewest;
   int64_t before_index_ = 0;
+  std::string deployment_;
 };
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "client/cli/failure.h"
 #include "client/cli/json_text.h"
 #include "client/cli/members/change.h"
+#include "client/cli/status/deployment.h"
 #include "client/cli/status/members_view.h"
 #include "client/cli/text_table.h"
 
@@ -62,13 +63,16 @@ class ChangeCommand : public CliCommand {
     flags.number("deadline", &deadline_s_, 1, 86'400,
                  "seconds to wait for the end; a change that has begun by then still goes on");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
+    const auto shard = find_one_shard(nodes, common);
+    if (!shard) return report_error(console, common.json, name(), shard.error());
     const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
-    ClusterChange change(nodes, Clock::now() + std::chrono::seconds(deadline_s_), notify);
+    ClusterChange change(*shard, Clock::now() + std::chrono::seconds(deadline_s_), notify);
     const auto start = Clock::now();
     const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {

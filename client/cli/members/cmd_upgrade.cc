@@ -9,6 +9,7 @@
 #include "client/cli/failure.h"
 #include "client/cli/fastest_first.h"
 #include "client/cli/json_text.h"
+#include "client/cli/status/deployment.h"
 #include "client/cli/text_table.h"
 #include "client/cluster_client.h"
 
@@ -74,25 +75,52 @@ class UpgradeCommand : public CliCommand {
   explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
 
   void declare(Flags&) override {}
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
+    auto shards = find_shards(nodes, common);
+    if (shards && is_finish_command_ && common.shard == 1) {
+      CommonFlags all = common;
+      all.shard = 0;
+      if (const auto others = find_shards(nodes, all); !others || others->size() > 1)
+        shards = std::unexpected("shard 1 must be the last; leave --shard out");
+    }
+    if (!shards) return report_error(console, common.json, name(), shards.error());
+    // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
+    // another shard.
+    if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
+    int worst = kExitOk;
+    return run_on_shards(console, common.json, *shards,
+                         [&](const Console& own, const ProbedShard& shard) {
+                           if (is_finish_command_ && shard.number == 1 && worst != kExitOk)
+                             return report_error(own, common.json, name(),
+                                                 "left as it is until the others have finished");
+                           const int code = run_on(own, shard.nodes, common);
+                           worst = std::max(worst, code);
+                           return code;
+                         });
+  }
+
+ private:
+  std::string_view name() const { return is_finish_command_ ? "upgrade finish" : "upgrade status"; }
+
+  int run_on(const Console& console, const std::vector<Address>& nodes,
+             const CommonFlags& common) const {
     const std::chrono::milliseconds timeout(common.timeout_ms);
     ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
     Result result =
         is_finish_command_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
     if (result) result = client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead);
     if (!result) {
-      return report_failure(console, common.json,
-                            is_finish_command_ ? "upgrade finish" : "upgrade status",
-                            result.error(), "repeating the command is safe");
+      return report_failure(console, common.json, name(), result.error(),
+                            "repeating the command is safe");
     }
     const Versions versions = parse_versions(*result);
     console.out(common.json ? versions_as_json(versions) : versions_as_text(versions));
     return kExitOk;
   }
 
- private:
   const bool is_finish_command_;
 };
 

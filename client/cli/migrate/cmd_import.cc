@@ -1,12 +1,14 @@
-// import: writes the data of an RDB file to the cluster.
+// import: writes the data of RDB files to the cluster.
 #include <fmt/format.h>
 
+#include <list>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
 #include "client/cli/fastest_first.h"
 #include "client/cli/info_text.h"
 #include "client/cli/migrate/import.h"
+#include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
 namespace {
@@ -27,11 +29,19 @@ void clear_progress_line(const Console& console) {
 }
 
 // Runs `import`, and fails if the cluster has evicted keys meanwhile, as a cache does when full.
-ImportOutcome fail_on_evictions(const ImportPlan& plan, const auto& import) {
-  ClusterClient client(plan.nodes, plan.client);
-  const auto evicted = [&client] {
-    const Result info = client.command({"INFO", "stats"}, Retry::kRead);
-    return info ? InfoText(info->text).number("evicted_keys") : std::nullopt;
+ImportOutcome fail_on_evictions(const ImportPlan& plan, const std::vector<ProbedShard>& shards,
+                                const auto& import) {
+  std::list<ClusterClient> clients;
+  for (const ProbedShard& shard : shards) clients.emplace_back(shard.nodes, plan.client);
+  const auto evicted = [&clients]() -> std::optional<uint64_t> {
+    uint64_t sum = 0;
+    for (ClusterClient& client : clients) {
+      const Result info = client.command({"INFO", "stats"}, Retry::kRead);
+      const auto keys = info ? InfoText(info->text).number("evicted_keys") : std::nullopt;
+      if (!keys) return std::nullopt;
+      sum += *keys;
+    }
+    return sum;
   };
   const auto before = evicted();
   ImportOutcome outcome = import();
@@ -46,7 +56,8 @@ ImportOutcome fail_on_evictions(const ImportPlan& plan, const auto& import) {
 class ImportCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("file", &file_, "the RDB file: a dump of Redis or Valkey, or a snapshot");
+    flags.arguments("file", &files_,
+                    "an RDB file: a dump of Redis or Valkey, a snapshot, or that of a shard");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
     flags.toggle("skip_unsupported", &plan_.skip_unsupported,
                  "leave out keys that RaftKV can't hold, and functions that can't be loaded");
@@ -60,24 +71,35 @@ class ImportCommand : public CliCommand {
     plan_.nodes = fastest_first(nodes, std::chrono::milliseconds(common.timeout_ms));
     plan_.client.command_timeout = std::chrono::milliseconds(common.timeout_ms);
     plan_.stall_timeout = std::chrono::seconds(stall_timeout_s_);
-    return from_file(console, common.json);
+    return from_files(console, common);
   }
 
  private:
-  int from_file(const Console& console, bool json) const {
-    const auto check = check_import(file_);
+  int from_files(const Console& console, const CommonFlags& common) const {
+    const bool json = common.json;
+    const auto check = check_import(files_);
     if (!check) return refuse(console, json, check.error());
-    if (!check->unsupported.empty() && !plan_.skip_unsupported) {
-      return refuse(
-          console, json,
-          fmt::format("{} has data that RaftKV can't hold: {}. --skip_unsupported leaves it out",
-                      file_, check->unsupported));
+    for (const ImportFile& file : check->files) {
+      if (file.unsupported.empty()) continue;
+      if (!plan_.skip_unsupported) {
+        return refuse(
+            console, json,
+            fmt::format("{} has data that RaftKV can't hold: {}. --skip_unsupported leaves it out",
+                        file.path, file.unsupported));
+      }
+      if (!json) console.err(fmt::format("raftkv-cli import: left out: {}\n", file.unsupported));
     }
-    if (!check->unsupported.empty() && !json) {
-      console.err(fmt::format("raftkv-cli import: left out: {}\n", check->unsupported));
+    if (check->missing_slots != 0) {
+      console.err(
+          fmt::format("raftkv-cli import: the keys of {} slots are in the files of other shards, "
+                      "which are not given\n",
+                      check->missing_slots));
     }
-    const ImportOutcome outcome = fail_on_evictions(
-        plan_, [&] { return import_file(file_, plan_, progress_line(console, check->keys)); });
+    const auto shards = find_shards(plan_.nodes, common);
+    if (!shards) return refuse(console, json, shards.error());
+    const ImportOutcome outcome = fail_on_evictions(plan_, *shards, [&] {
+      return import_files(check->files, plan_, progress_line(console, check->keys));
+    });
     clear_progress_line(console);
     return report_outcome(console, json, outcome, "importing the file again is safe");
   }
@@ -133,7 +155,7 @@ class ImportCommand : public CliCommand {
     return conflicts ? kExitFailed : kExitOk;
   }
 
-  std::string file_;
+  std::vector<std::string> files_;
   ImportPlan plan_;
   int64_t stall_timeout_s_ = 30;
 };

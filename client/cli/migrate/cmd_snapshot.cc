@@ -6,8 +6,10 @@
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
 #include "client/cli/migrate/export.h"
+#include "client/cli/migrate/shard_export.h"
 #include "client/cli/migrate/snapshot.h"
 #include "client/cli/progress_line.h"
+#include "storage/archive/shard_files.h"
 
 namespace raftkv::client {
 namespace {
@@ -21,6 +23,7 @@ class SnapshotCommandBase : public CliCommand {
     flags.text("node", &plan_.node, "which node, by its id or as host:port; default: the leader");
     flags.number("deadline", &deadline_s_, 1, 86'400, "seconds until it must be done");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -28,23 +31,14 @@ class SnapshotCommandBase : public CliCommand {
     plan_.nodes = nodes;
     plan_.deadline = started_at_ + std::chrono::seconds(deadline_s_);
     plan_.find_timeout = std::chrono::milliseconds(common.timeout_ms);
-    return execute(console, common.json);
+    return execute(console, common);
   }
 
  protected:
-  virtual int execute(const Console& console, bool json) const = 0;
+  virtual int execute(const Console& console, const CommonFlags& common) = 0;
 
   double seconds() const {
     return std::chrono::duration<double>(Clock::now() - started_at_).count();
-  }
-  int fail(const Console& console, bool json, std::string_view command,
-           const std::string& why) const {
-    if (json) {
-      console.out(dump({{"ok", false}, {"error", why}}));
-    } else {
-      console.err(fmt::format("raftkv-cli {}: {}\n", command, why));
-    }
-    return kExitFailed;
   }
 
   SnapshotPlan plan_;
@@ -67,9 +61,16 @@ Json json_of(const TakenSnapshot& snapshot, double seconds) {
 
 class TakeSnapshotCommand : public SnapshotCommandBase {
  protected:
-  int execute(const Console& console, bool json) const override {
+  int execute(const Console& console, const CommonFlags& common) override {
+    const bool json = common.json;
+    // A node that is named by its address needs no shard.
+    const auto shard = common.shard == 0 && plan_.node.contains(':')
+                           ? plan_.nodes
+                           : find_one_shard(plan_.nodes, common);
+    if (!shard) return report_error(console, json, "snapshot", shard.error());
+    plan_.nodes = *shard;
     const auto taken = take_snapshot_with_progress(console);
-    if (!taken) return fail(console, json, "snapshot", taken.error());
+    if (!taken) return report_error(console, json, "snapshot", taken.error());
     if (json) {
       console.out(dump(json_of(*taken, seconds())));
     } else {
@@ -89,9 +90,23 @@ class TakeSnapshotCommand : public SnapshotCommandBase {
 };
 
 class ExportCommand : public SnapshotCommandBase {
+  // Calls `exporter` with the plan. The line of progress is gone when this returns.
+  template <typename Exporter>
+  auto write(const Console& console, Exporter exporter) const {
+    ProgressLine progress(console);
+    return exporter(ExportPlan{.snapshot = plan_,
+                               .file = file_,
+                               .replace = replace_,
+                               .for_valkey = format_ == "valkey"},
+                    ExportProgress{.saving = progress.of("keys saved by the node"),
+                                   .loading = progress.of("bytes downloaded")});
+  }
+
  public:
   void declare(Flags& flags) override {
-    flags.required_text("out", &file_, "the RDB file to write");
+    flags.required_text(
+        "out", &file_,
+        "the RDB file to write; with shards, dump.rdb stands for dump.shard-1.rdb and so on");
     flags.toggle("replace", &replace_, "overwrite the file if it is there already");
     flags.text("format", &format_,
                "redis or valkey: which of them is to load the file, if fields of hashes have TTLs");
@@ -99,49 +114,85 @@ class ExportCommand : public SnapshotCommandBase {
   }
 
  protected:
-  int execute(const Console& console, bool json) const override {
+  int execute(const Console& console, const CommonFlags& common) override {
     if (format_ != "redis" && format_ != "valkey") {
       console.err(
           fmt::format("raftkv-cli: export: --format is redis or valkey, not '{}'\n", format_));
       return kExitUsage;
     }
-    const auto outcome = write(console);
-    if (!outcome) return fail(console, json, "export", outcome.error());
-    const TakenSnapshot& snapshot = outcome->snapshot;
+    const auto shards = find_shards(plan_.nodes, common);
+    if (!shards) return report_error(console, common.json, "export", shards.error());
+    if (shards->size() > 1) return export_all(console, common.json, *shards);
+    plan_.nodes = shards->front().nodes;
+    const auto outcome = write(console, run_export);
+    if (!outcome) return report_error(console, common.json, "export", outcome.error());
+    if (common.shard == 0 && !outcome->shard.is_alone()) {
+      console.err(
+          fmt::format("warning: the file has only the keys of shard {}.\n", outcome->shard.number));
+    }
+    return report(console, common.json, file_, *outcome);
+  }
+
+ private:
+  int export_all(const Console& console, bool json, const std::vector<ProbedShard>& shards) const {
+    if (!plan_.node.empty())
+      return report_error(console, json, "export", "with several shards, --node needs --shard");
+    const auto outcomes =
+        write(console, [&](const ExportPlan& plan, const ExportProgress& progress) {
+          return export_shards(plan, shards, progress);
+        });
+    if (!outcomes) return report_error(console, json, "export", outcomes.error());
+    std::vector<ProbedShard> exported;
+    for (const auto& [number, outcome] : *outcomes) exported.push_back({.number = number});
+    return run_on_shards(console, json, exported,
+                         [&](const Console& own, const ProbedShard& shard) {
+                           return report(own, json, storage::shard_file_name(file_, shard.number),
+                                         outcomes->at(shard.number));
+                         });
+  }
+
+  int report(const Console& console, bool json, const std::string& file,
+             const ExportOutcome& outcome) const {
+    const TakenSnapshot& snapshot = outcome.snapshot;
     if (snapshot.info.index < snapshot.info.unconfirmed_log_end) {
-      return fail(console, json, "export", incomplete_text(*outcome));
+      return report_error(console, json, "export", incomplete_text(file, outcome));
     }
     if (json) {
       Json object = json_of(snapshot, seconds());
-      object.update({{"file", file_}, {"keys", outcome->keys}, {"bytes", outcome->bytes}});
+      object.update({{"file", file}, {"keys", outcome.keys}, {"bytes", outcome.bytes}});
       console.out(dump(object));
     } else {
       console.out(fmt::format("{}: keys={} bytes={} snapshot_index={} node=n{} elapsed={:.2f}s\n",
-                              file_, outcome->keys, outcome->bytes, snapshot.info.index,
+                              file, outcome.keys, outcome.bytes, snapshot.info.index,
                               snapshot.info.node, seconds()));
     }
     if (snapshot.info.unconfirmed_log_end != 0) {
       console.err("warning: this node has not reached a leader. Others may have newer writes.\n");
     }
-    if (!json) name_needed_server(*outcome, console);
-    if (outcome->unportable_streams.count != 0) {
+    if (outcome.hidden_keys != 0) {
+      console.err(fmt::format(
+          "warning: slots are moving, so the file also has {} stale keys of other shards. RaftKV "
+          "leaves them out. For Redis or Valkey, export again after the move.\n",
+          outcome.hidden_keys));
+    }
+    if (!json) name_needed_server(outcome, console);
+    if (outcome.unportable_streams.count != 0) {
       console.err(fmt::format(
           "warning: a field of exactly 16,378 or 2,097,146 bytes is in {}. RaftKV and Redis 7 read "
           "it, but Redis 8.8 and Valkey 9.1 load the file and crash when they read the entry. For "
           "them, delete such entries and export again.\n",
-          outcome->unportable_streams.text()));
+          outcome.unportable_streams.text()));
     }
     return kExitOk;
   }
 
- private:
-  std::string incomplete_text(const ExportOutcome& outcome) const {
+  static std::string incomplete_text(const std::string& file, const ExportOutcome& outcome) {
     const SnapshotInfo& info = outcome.snapshot.info;
     return fmt::format(
         "{} is incomplete: it has {} keys, but lacks the log entries {} to {} of n{}, which may "
         "have acknowledged writes. The node can't apply them without a leader. If the quorum is "
         "permanently lost, docs/operating/recovery.md says how to keep them",
-        file_, outcome.keys, info.index + 1, info.unconfirmed_log_end, info.node);
+        file, outcome.keys, info.index + 1, info.unconfirmed_log_end, info.node);
   }
 
   void name_needed_server(const ExportOutcome& outcome, const Console& console) const {
@@ -167,14 +218,6 @@ class ExportCommand : public SnapshotCommandBase {
                       "file; see --format.\n",
                       valkey ? "Valkey 9" : "Redis 7.4"));
     }
-  }
-
-  std::expected<ExportOutcome, std::string> write(const Console& console) const {
-    ProgressLine progress(console);
-    return run_export(
-        {.snapshot = plan_, .file = file_, .replace = replace_, .for_valkey = format_ == "valkey"},
-        {.saving = progress.of("keys saved by the node"),
-         .loading = progress.of("bytes downloaded")});
   }
 
   std::string file_;

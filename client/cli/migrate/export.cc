@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "storage/archive/shard_files.h"
 #include "storage/disk/rename_new.h"
 #include "storage/snapshot/rdb/rdb_file.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
@@ -109,16 +110,22 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
   auto source = storage::RdbFile::open(path);
   if (!source) return damaged(source.error().text);
   storage::RdbReader reader(*source, {.own = true});
+  storage::ShardFileReader shard;
   for (;;) {
     const auto item = reader.next();
     if (!item) return damaged(item.error().text);
     if (*item == storage::RdbReader::Item::kEnd) break;
+    shard.take(reader, *item);
     if (*item != storage::RdbReader::Item::kKey) continue;
-    ++outcome.keys;
     if (reader.type() == data::Type::kStream) record_stream(reader, outcome);
     if (reader.type() == data::Type::kJson) outcome.documents.add(reader.key());
     if (reader.type() == data::Type::kBloom) outcome.bloom_filters.add(reader.key());
   }
+  auto record = shard.record();
+  if (!record) return damaged(record.error());
+  outcome.shard = *std::move(record);
+  outcome.keys = shard.keys_in(outcome.shard.owned());
+  outcome.hidden_keys = shard.keys_in(SlotSet::all()) - outcome.keys;
   outcome.bytes = reader.offset();
   outcome.needs_newer_server = reader.version() > storage::rdb::kVersionWritten;
   return {};

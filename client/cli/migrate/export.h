@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/topology.h"
 #include "client/cli/migrate/snapshot.h"
 
 namespace raftkv::client {
@@ -34,7 +35,9 @@ struct KeyList {
 
 struct ExportOutcome {
   TakenSnapshot snapshot;
-  uint64_t keys = 0;
+  ShardRecord shard;
+  uint64_t keys = 0;                     // without hidden ones
+  uint64_t hidden_keys = 0;              // of slots that the shard does not own
   uint64_t bytes = 0;                    // of the file
   bool needs_newer_server = false;       // Redis 7.0 can't load it
   KeyList newer_streams{"stream"};       // with state that only Redis 8 has

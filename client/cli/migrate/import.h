@@ -1,4 +1,4 @@
-// Writes the keys and the function libraries of an RDB file to a cluster.
+// Writes the keys and the function libraries of RDB files to a cluster.
 #pragma once
 
 #include <chrono>
@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/slots.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -39,18 +40,27 @@ struct ImportOutcome {
   bool outcome_unknown = false;  // with an error: the last keys sent may or may not be there
 };
 
-struct ImportCheck {
-  uint64_t keys = 0;
-  std::string unsupported;  // data that RaftKV can't hold, as SkippedData::text(); empty: none
+struct ImportFile {
+  std::string path;
+  // The file of a shard may have stale keys of other slots.
+  SlotSet slots = SlotSet::all();
+  bool with_libraries = true;  // all shards have the same ones, so one file is enough
+  std::string unsupported{};   // data that RaftKV can't hold, as SkippedData::text(); empty: none
 };
 
-// Reads the whole file and sends nothing. The error names what is wrong with the file.
-std::expected<ImportCheck, std::string> check_import(const std::string& file);
+struct ImportCheck {
+  std::vector<ImportFile> files;
+  uint64_t keys = 0;
+  size_t missing_slots = 0;  // of shards whose files are not given
+};
+
+// Reads the whole files and sends nothing. The error names what is wrong with a file.
+std::expected<ImportCheck, std::string> check_import(const std::vector<std::string>& paths);
 
 // Is called after each batch with the number of keys that are done. It may be empty.
 using ImportProgress = std::function<void(uint64_t)>;
 
-ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
-                          const ImportProgress& progress);
+ImportOutcome import_files(const std::vector<ImportFile>& files, const ImportPlan& plan,
+                           const ImportProgress& progress);
 
 }  // namespace raftkv::client

@@ -30,6 +30,20 @@ int64_t command_expiry_arg(const Command& command) {
   return args.size() > 3 && args[3] == "PXAT" ? std::stoll(args[4]) : -1;
 }
 
+Command read_of(const char* command, const std::string& key) {
+  return {.args = {command, key}, .retry = Retry::kRead, .key_at = 1};
+}
+
+// A name in the slot of `key`, so that COPY works with shards. It begins with the key, as the
+// patterns of an ACL user may require, so it can't have a hash tag of its own.
+std::string temporary_name(const std::string& key) {
+  const uint16_t slot = key_slot(key);
+  for (uint32_t number = std::random_device()();; ++number) {
+    std::string name = fmt::format("{}:raftkv-import-{:08x}", key, number);
+    if (key_slot(name) == slot) return name;
+  }
+}
+
 // Executes writes in order and exactly once. After the first error it sends nothing.
 class WriteSequence {
  public:
@@ -43,7 +57,7 @@ class WriteSequence {
     const bool joins = (words[0] == "XADD" || words[0] == "HPEXPIREAT") && !open_.empty() &&
                        open_[0].args[0] == words[0] && open_.size() < kPipelineMax;
     if (!joins) flush();
-    if (last_) open_.push_back({.args = {words.begin(), words.end()}, .once = true});
+    if (last_) open_.push_back({.args = {words.begin(), words.end()}, .once = true, .key_at = 1});
   }
 
   // Returns the first error, or else the last reply.
@@ -80,8 +94,8 @@ std::expected<bool, ClientError> have_equal_values(ClusterClient& client, const 
                                                    const std::string& other) {
   std::vector<RedisSource::Dump> dumps;
   for (const std::string& key : {one, other}) {
-    Result value = client.command({"DUMP", key}, Retry::kRead);
-    const Result expiry = client.command({"PEXPIRETIME", key}, Retry::kRead);
+    Result value = client.command(read_of("DUMP", key));
+    const Result expiry = client.command(read_of("PEXPIRETIME", key));
     if (!value || !expiry) return std::unexpected(value ? expiry.error() : value.error());
     dumps.push_back({.payload = std::move(value->text), .expiry_ms = {}});
     if (expiry->integer >= 0) dumps.back().expiry_ms = expiry->integer;
@@ -134,7 +148,7 @@ bool ImportWriter::import_one_key(const ImportedKey& key) {
   // Sending such a command twice is safe also without `replace`: compare_existing() finds the value
   // that the first attempt has written.
   const Emit add = [to](Words words) {
-    to->batch.push_back({.args = {words.begin(), words.end()}, .retry = Retry::kSafe});
+    to->batch.push_back({.args = {words.begin(), words.end()}, .retry = Retry::kSafe, .key_at = 1});
   };
   if (!emit_whole_key(key, plan_.replace, kWholeValueBytesMax, add))
     return import_in_slices(*to, key);
@@ -148,8 +162,7 @@ bool ImportWriter::import_one_key(const ImportedKey& key) {
 // Builds the value under a temporary name and copies it, so that no client sees a part of it.
 bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
   const std::string name(key.name);
-  const std::string temporary =
-      fmt::format("{}:raftkv-import-{:08x}", name, std::random_device()());
+  const std::string temporary = temporary_name(name);
   ImportedKey value = key;
   value.name = temporary;
   value.expiry_ms.reset();
@@ -173,7 +186,8 @@ bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
   std::expected<bool, ClientError> equal = true;
   if (!copied) equal = std::unexpected(copied.error());
   if (copied && copied->integer == 0) equal = have_equal_values(to.client, temporary, name);
-  static_cast<void>(to.client.command({"UNLINK", temporary}, Retry::kSafe));
+  static_cast<void>(
+      to.client.command({.args = {"UNLINK", temporary}, .retry = Retry::kSafe, .key_at = 1}));
   if (!equal) return leave_out_key(name, equal.error());
   if (*equal) {
     ++outcome_.imported;
@@ -305,8 +319,8 @@ bool ImportWriter::compare_existing(Database& in, const std::vector<Command>& re
   std::vector<Command> questions;
   for (const Command& command : refused) {
     const char* const ask = is_restore(command) ? "DUMP" : "GET";
-    questions.push_back({.args = {ask, command.args[1]}, .retry = Retry::kRead});
-    questions.push_back({.args = {"PEXPIRETIME", command.args[1]}, .retry = Retry::kRead});
+    questions.push_back(read_of(ask, command.args[1]));
+    questions.push_back(read_of("PEXPIRETIME", command.args[1]));
   }
   if (questions.empty()) return true;
   const std::vector<Result> answers = in.client.pipeline(questions);

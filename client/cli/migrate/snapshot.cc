@@ -118,7 +118,9 @@ class SnapshotRequest {
     // A node that serves stale reads answers without a leader, too.
     if (raft.number("raft_leader_id").value_or(0) == 0) confirmed = false;
     if (auto saved = save(); !saved) return Failure(saved.error());
-    return newest(confirmed ? 0 : raft.number("raft_last_index").value_or(0));
+    auto info = newest(confirmed ? 0 : raft.number("raft_last_index").value_or(0));
+    if (info) (*info)->cluster_id = raft.text("raft_cluster_id");
+    return info;
   }
 
  private:

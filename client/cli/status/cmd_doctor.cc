@@ -37,6 +37,7 @@ std::string json_of(const Diagnosis& diagnosis) {
                         {"node", finding.node},
                         {"what", finding.what},
                         {"advice", finding.advice}});
+    if (!finding.shards.empty()) findings.back()["shards"] = finding.shards;
   }
   const Json object = {{"well", diagnosis.is_healthy()},
                        {"summary", diagnosis.summary},
@@ -47,7 +48,8 @@ std::string json_of(const Diagnosis& diagnosis) {
 std::string diagnosis_text(const Diagnosis& diagnosis) {
   std::string text = diagnosis.summary.empty() ? "" : diagnosis.summary + "\n";
   for (const Finding& finding : diagnosis.findings) {
-    text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity, finding.what);
+    text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity,
+                        finding_text(finding));
     if (!finding.advice.empty()) text += finding.advice + "\n";
   }
   return text;
@@ -56,12 +58,20 @@ std::string diagnosis_text(const Diagnosis& diagnosis) {
 class DoctorCommand : public CliCommand {
  public:
   void declare(Flags&) override {}
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     const auto timeout = std::chrono::milliseconds(std::min(kDoctorTimeoutMs, common.timeout_ms));
-    const ClusterStatus status = query_status(nodes, timeout);
-    const auto diagnosis = diagnose(status);
+    const std::vector<ProbedShard> shards = DeploymentProbe(nodes, common.shard).ask(timeout);
+    if (shards.empty())
+      return report_error(console, common.json, "doctor", no_such_shard(common.shard));
+    const ClusterStatus& status = shards.front().status;
+    const bool answered = std::ranges::any_of(shards, [](const ProbedShard& shard) {
+      return best_informed_node(shard.status) != nullptr;
+    });
+    const auto diagnosis =
+        shards.size() > 1 && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
     if (!diagnosis) {
       console.err(
           fmt::format("raftkv-cli doctor: no node could be asked ({}\n", no_answer_reason(status)));

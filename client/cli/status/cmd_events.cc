@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "client/cli/commands.h"
+#include "client/cli/status/deployment.h"
 #include "client/cli/status/event.h"
-#include "client/cli/status/node_status.h"
 
 namespace raftkv::client {
 namespace {
@@ -23,11 +23,12 @@ using Json = nlohmann::json;
 constexpr std::chrono::milliseconds kEventsPollInterval{500};
 
 std::string json_of(const Event& event) {
-  const Json object = {{"time_us", event.time_us},
-                       {"node", event.node},
-                       {"severity", event.severity},
-                       {"kind", event.kind},
-                       {"text", event.text}};
+  Json object = {{"time_us", event.time_us},
+                 {"node", event.node},
+                 {"severity", event.severity},
+                 {"kind", event.kind},
+                 {"text", event.text}};
+  if (event.shard != 0) object["shard"] = event.shard;
   return object.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
@@ -36,16 +37,22 @@ class EventsCommand : public CliCommand {
   void declare(Flags& flags) override {
     flags.toggle("follow", &follow_, "keep printing new events as they happen, until Ctrl-C");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     // The probe looks for the members each time, because new ones may have joined.
-    ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+    DeploymentProbe probe(nodes, common.shard, ClusterProbe::Events::kFollow);
     while (true) {
       const Deadline next = Clock::now() + kEventsPollInterval;
-      const ClusterStatus status = probe.ask(kNodeTimeout);
-      report_unreachable(console, status);
-      print_events(console, status, common.json);
+      const std::vector<ProbedShard> shards = probe.ask(kNodeTimeout);
+      if (shards.empty())
+        return report_error(console, common.json, "events", no_such_shard(common.shard));
+      std::vector<NodeStatus> asked;
+      for (const ProbedShard& shard : shards)
+        asked.insert(asked.end(), shard.status.nodes.begin(), shard.status.nodes.end());
+      report_unreachable(console, asked);
+      print_events(console, asked, common.json);
       if (!follow_) return unreachable_nodes_.empty() ? kExitOk : kExitFailed;
       std::this_thread::sleep_until(next);
     }
@@ -53,9 +60,9 @@ class EventsCommand : public CliCommand {
 
  private:
   // Reports the nodes that do not answer, each once until it answers again.
-  void report_unreachable(const Console& console, const ClusterStatus& status) {
+  void report_unreachable(const Console& console, const std::vector<NodeStatus>& nodes) {
     std::set<std::string> silent;
-    for (const NodeStatus& node : status.nodes) {
+    for (const NodeStatus& node : nodes) {
       if (node.up()) continue;
       const std::string address = node.address.to_string();
       silent.insert(address);
@@ -66,10 +73,10 @@ class EventsCommand : public CliCommand {
     unreachable_nodes_ = std::move(silent);
   }
 
-  static void print_events(const Console& console, const ClusterStatus& status, bool json) {
+  static void print_events(const Console& console, const std::vector<NodeStatus>& nodes,
+                           bool json) {
     std::vector<Event> news;
-    for (const NodeStatus& node : status.nodes)
-      std::ranges::copy(node.events, std::back_inserter(news));
+    for (const NodeStatus& node : nodes) std::ranges::copy(node.events, std::back_inserter(news));
     std::ranges::stable_sort(news, {}, &Event::time_us);
     for (const Event& event : news) console.out(json ? json_of(event) : event_line(event) + "\n");
   }

@@ -5,7 +5,9 @@
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
+#include "client/cli/json_text.h"
 #include "client/cli/known_error.h"
+#include "client/cli/status/deployment.h"
 #include "client/cli/status/diagnosis.h"
 #include "client/cli/status/node_status.h"
 #include "client/cli/status/watch.h"
@@ -157,6 +159,14 @@ Json json_of(const ClusterStatus& status) {
   return object;
 }
 
+std::string shard_heading(const ProbedShard& shard) {
+  if (!shard.listed) return fmt::format("shard {}, but not of this deployment\n", shard.number);
+  const NodeStatus* leader = shard.status.leader();
+  const bool waits = leader != nullptr && shard.status.healthy() && !shard.serves();
+  return fmt::format("shard {}: {} slots{}\n", shard.number, shard.slots.size(),
+                     waits ? ", which it does not serve; see raftkv-cli doctor" : "");
+}
+
 class StatusCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -166,6 +176,7 @@ class StatusCommand : public CliCommand {
                  "      terminal, print a block of text each time");
     flags.number("interval", &interval_s_, 1, 3600, "seconds between two updates of --watch");
   }
+  bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -173,18 +184,41 @@ class StatusCommand : public CliCommand {
       console.err("raftkv-cli: status: --watch has its own form, without --json and --long\n");
       return kExitUsage;
     }
-    if (watch_) return watch_cluster(console, nodes, std::chrono::seconds(interval_s_));
+    if (watch_)
+      return watch_cluster(console, nodes, common.shard, std::chrono::seconds(interval_s_));
     const auto timeout = std::chrono::milliseconds(std::min(kStatusTimeoutMs, common.timeout_ms));
-    const ClusterStatus status = query_status(nodes, timeout);
-    if (common.json) {
-      console.out(json_of(status).dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
-    } else {
-      console.out((long_ ? long_status_text(status) : status_table(status)) + summary(status));
-    }
+    const std::vector<ProbedShard> shards = DeploymentProbe(nodes, common.shard).ask(timeout);
+    if (shards.empty())
+      return report_error(console, common.json, "status", no_such_shard(common.shard));
+    if (shards.size() > 1) return print_shards(console, shards, common.json);
+    const ClusterStatus& status = shards.front().status;
+    console.out(common.json ? dump(json_of(status), 2) : text_of(status));
     return status.healthy() ? kExitOk : kExitFailed;
   }
 
  private:
+  std::string text_of(const ClusterStatus& status) const {
+    return (long_ ? long_status_text(status) : status_table(status)) + summary(status);
+  }
+
+  int print_shards(const Console& console, const std::vector<ProbedShard>& shards,
+                   bool json) const {
+    const auto serving = static_cast<size_t>(std::ranges::count_if(shards, &ProbedShard::serves));
+    const bool healthy = serving == shards.size();
+    Json objects = Json::array();
+    std::string text;
+    for (const ProbedShard& shard : shards) {
+      objects.emplace_back(json_of(shard.status))
+          .update({{"shard", shard.number},
+                   {"slots", shard.slots.size()},
+                   {"healthy", shard.serves()}});
+      text += shard_heading(shard) + text_of(shard.status) + "\n";
+    }
+    console.out(json ? dump({{"healthy", healthy}, {"shards", std::move(objects)}}, 2)
+                     : fmt::format("{}{} of {} shards serve\n", text, serving, shards.size()));
+    return healthy ? kExitOk : kExitFailed;
+  }
+
   bool long_ = false;
   bool watch_ = false;
   int64_t interval_s_ = 1;

@@ -122,6 +122,68 @@ void merge_founders(std::vector<Finding>& all) {
   }
 }
 
+std::vector<Finding> findings_of_shard(const ProbedShard& shard, std::string& summary) {
+  const NodeStatus& first = shard.status.nodes.front();
+  const auto diagnosis = diagnose(shard.status);
+  if (!diagnosis) {
+    return {{"error", Rule::kUnreachable, 0,
+             fmt::format("No node answers ({}: {}), so its {} slots may not be served.",
+                         first.address.to_string(), first.error, shard.slots.size()),
+             std::string(first.known_error != nullptr
+                             ? first.known_error->advice
+                             : "Start its nodes. If their data are lost, "
+                               "docs/operating/recovery.md says how to replace the shard.")}};
+  }
+  summary +=
+      fmt::format("{}shard {}: {}", summary.empty() ? "" : "\n", shard.number, diagnosis->summary);
+  std::vector<Finding> findings = diagnosis->findings;
+  const NodeStatus* leader = shard.status.leader();
+  // An empty cluster at the addresses of shard 1 finds nothing wrong with itself.
+  const bool alone = leader != nullptr && !leader->info.number("raft_shard");
+  if (!shard.listed || alone) {
+    findings.push_back(
+        {"error", Rule::kOtherCluster, 0,
+         fmt::format("The cluster of {} is not a part of this deployment.",
+                     first.address.to_string()),
+         "Check --nodes. If it is to join: raftkv-cli shards add, or shards replace."});
+  }
+  return findings;
+}
+
+// Each process sets its default of maxmemory as if it had the machine to itself.
+void add_crowded_machines(const std::vector<ProbedShard>& shards, std::vector<Finding>& all) {
+  struct Machine {
+    std::vector<std::string> nodes;
+    uint64_t allowed = 0;
+    uint64_t resident = 0;
+    uint64_t memory = 0;
+  };
+  std::map<std::string_view, Machine> machines;
+  for (const ProbedShard& shard : shards) {
+    for (const NodeStatus& node : shard.status.nodes) {
+      const std::string_view id = node.info.text("raft_shard_machine");
+      if (id.empty()) continue;
+      Machine& machine = machines[id];
+      machine.nodes.push_back(node.address.to_string());
+      machine.allowed += node.info.number("maxmemory").value_or(0);
+      machine.resident += node.info.number("used_memory_rss").value_or(0);
+      machine.memory = node.info.number("total_system_memory").value_or(0);
+    }
+  }
+  for (const auto& [id, machine] : machines) {
+    if (machine.nodes.size() < 2 || machine.allowed <= machine.memory / 10 * 8) continue;
+    // While there is much room, as in a trial, nothing has to be done yet.
+    all.push_back(
+        {machine.resident > machine.memory / 2 ? "warning" : "note", Rule::kProcessMemory, 0,
+         fmt::format("The {} nodes on the machine of {} may take {} MiB for data together "
+                     "(maxmemory), and it has {} MiB. The kernel kills a process that needs more.",
+                     machine.nodes.size(), machine.nodes.front(), machine.allowed >> 20,
+                     machine.memory >> 20),
+         fmt::format("Set maxmemory of each to about {} MiB, or move nodes to other machines.",
+                     (machine.memory / 10 * 4 / machine.nodes.size()) >> 20)});
+  }
+}
+
 }  // namespace
 
 const NodeStatus* best_informed_node(const ClusterStatus& status) {
@@ -168,6 +230,29 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   std::erase_if(all, [](const Finding& finding) { return finding.severity == "good"; });
   diagnosis.findings = std::move(all);
   return diagnosis;
+}
+
+Diagnosis diagnose_shards(const std::vector<ProbedShard>& shards) {
+  Diagnosis diagnosis;
+  std::vector<Finding>& all = diagnosis.findings;
+  for (const ProbedShard& shard : shards) {
+    for (Finding& finding : findings_of_shard(shard, diagnosis.summary)) {
+      const auto same = std::ranges::find_if(all, [&finding](const Finding& one) {
+        return one.rule == finding.rule && one.what == finding.what && one.advice == finding.advice;
+      });
+      (same != all.end() ? *same : all.emplace_back(finding)).shards.push_back(shard.number);
+    }
+  }
+  add_crowded_machines(shards, all);
+  std::ranges::stable_sort(all, {}, severity_rank);
+  if (!diagnosis.is_healthy()) diagnosis.summary.clear();
+  return diagnosis;
+}
+
+std::string finding_text(const Finding& finding) {
+  if (finding.shards.empty()) return finding.what;
+  return fmt::format("shard{} {}: {}", finding.shards.size() == 1 ? "" : "s",
+                     fmt::join(finding.shards, ", "), finding.what);
 }
 
 }  // namespace raftkv::client

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/status/deployment.h"
 #include "client/cli/status/finding.h"
-#include "client/cli/status/node_status.h"
 
 namespace raftkv::client {
 
@@ -26,5 +26,9 @@ const NodeStatus* best_informed_node(const ClusterStatus& status);
 
 // Nothing if no node has sent findings.
 std::optional<Diagnosis> diagnose(const ClusterStatus& status);
+// For several shards. A finding that some of them share comes once.
+Diagnosis diagnose_shards(const std::vector<ProbedShard>& shards);
+// Its sentence, after the shards that it is about.
+std::string finding_text(const Finding& finding);
 
 }  // namespace raftkv::client

@@ -31,8 +31,9 @@ std::vector<Event> parse_events(const Reply& reply, const std::string& node) {
 
 std::string event_line(const Event& event) {
   const std::time_t seconds = event.time_us / 1'000'000;
-  return fmt::format("{:%Y-%m-%d %H:%M:%S}.{:03} {:<4} {:<8} {}", fmt::localtime(seconds),
-                     event.time_us / 1000 % 1000, event.node, event.severity, event.text);
+  const std::string shard = event.shard == 0 ? "" : fmt::format("shard {:<2} ", event.shard);
+  return fmt::format("{:%Y-%m-%d %H:%M:%S}.{:03} {}{:<4} {:<8} {}", fmt::localtime(seconds),
+                     event.time_us / 1000 % 1000, shard, event.node, event.severity, event.text);
 }
 
 }  // namespace raftkv::client

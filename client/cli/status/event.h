@@ -15,6 +15,7 @@ struct Event {
   std::string severity{};
   std::string kind{};
   std::string text{};
+  uint32_t shard = 0;  // 0: it need not be named
 };
 
 // Parses the reply of `node` to RAFT.EVENTS. The oldest event is first.

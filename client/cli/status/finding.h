@@ -16,9 +16,10 @@ struct Finding {
   Rule rule = Rule::kUnknown;
   uint64_t node = 0;  // the member concerned; 0: the whole cluster
   std::string what;
-  std::string advice;          // may be empty
-  std::string awaits{};        // Rule::kFounding: the nodes that it waits for
-  std::string unknown_rule{};  // Rule::kUnknown: the name that the node has sent
+  std::string advice;              // may be empty
+  std::string awaits{};            // Rule::kFounding: the nodes that it waits for
+  std::string unknown_rule{};      // Rule::kUnknown: the name that the node has sent
+  std::vector<uint32_t> shards{};  // that it is about; empty if there are none to tell apart
 
   std::string_view name() const { return rule == Rule::kUnknown ? unknown_rule : rule_name(rule); }
 

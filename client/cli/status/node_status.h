@@ -77,6 +77,7 @@ class ClusterProbe {
   explicit ClusterProbe(std::vector<Address> nodes, Events events = Events::kNone)
       : nodes_(std::move(nodes)), events_(events) {}
 
+  void set_nodes(std::vector<Address> nodes) { nodes_ = std::move(nodes); }
   // Takes at most `timeout` for the given nodes, and as long again if they name other members.
   ClusterStatus ask(std::chrono::milliseconds timeout);
 
@@ -92,8 +93,8 @@ class ClusterProbe {
   void find_members(ClusterStatus& status);
   void forget_known_events(ClusterStatus& status);
 
-  const std::vector<Address> nodes_;
-  const Events events_;
+  std::vector<Address> nodes_;
+  Events events_;
   std::map<std::string, ProbedNode> contacts_;  // by address
   MemberAddressMatcher finder_;
   // The time of the last event of each process, by its run id. Within one process the times of

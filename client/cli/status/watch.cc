@@ -61,10 +61,16 @@ std::vector<std::string> split_screen_lines(std::string_view text) {
 }
 
 // Leaves out less important columns until the state, which is the last column, can be read.
-std::string nodes_table(const ClusterStatus& status, size_t columns) {
+std::string nodes_table(const std::vector<ProbedShard>& shards, size_t columns) {
   std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "applied",
                                                  "lag", "ops/s", "memory", "last sync", "state"}};
-  for (const NodeStatus& node : status.nodes) rows.push_back(watch_table_row(status, node));
+  if (shards.size() > 1) rows[0].insert(rows[0].begin(), "shard");
+  for (const ProbedShard& shard : shards) {
+    for (const NodeStatus& node : shard.status.nodes) {
+      auto& row = rows.emplace_back(watch_table_row(shard.status, node));
+      if (shards.size() > 1) row.insert(row.begin(), std::to_string(shard.number));
+    }
+  }
   size_t state_width = 0;
   for (const auto& row : rows) state_width = std::max(state_width, row.back().size());
   state_width = std::min(state_width, kStateWidthMax);
@@ -79,19 +85,19 @@ std::string nodes_table(const ClusterStatus& status, size_t columns) {
 // Asks the nodes in a separate thread, so that the screen reacts to keys and a new size at once.
 class ProbeThread {
  public:
-  ProbeThread(const std::vector<Address>& nodes, std::chrono::milliseconds interval)
-      : thread_([this, nodes, interval](const std::stop_token& ending) {
-          ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+  ProbeThread(const std::vector<Address>& nodes, int64_t shard, std::chrono::milliseconds interval)
+      : thread_([this, nodes, shard, interval](const std::stop_token& ending) {
+          DeploymentProbe probe(nodes, shard, ClusterProbe::Events::kFollow);
           while (!ending.stop_requested()) {
             const Deadline next = Clock::now() + interval;
-            ClusterStatus status = probe.ask(kNodeTimeout);
+            std::vector<ProbedShard> status = probe.ask(kNodeTimeout);
             std::unique_lock lock(mutex_);
             updates_.push_back(std::move(status));
             wakeup_.wait_until(lock, ending, next, [] { return false; });
           }
         }) {}
 
-  std::vector<ClusterStatus> take_updates() {
+  std::vector<std::vector<ProbedShard>> take_updates() {
     const std::lock_guard lock(mutex_);
     return std::exchange(updates_, {});
   }
@@ -99,20 +105,21 @@ class ProbeThread {
  private:
   std::mutex mutex_;
   std::condition_variable_any wakeup_;
-  std::vector<ClusterStatus> updates_;
+  std::vector<std::vector<ProbedShard>> updates_;
   std::jthread thread_;  // the last member, so that it ends before the others are destroyed
 };
 
-int watch_on_screen(const std::vector<Address>& nodes, std::chrono::milliseconds interval) {
+int watch_on_screen(const std::vector<Address>& nodes, int64_t shard,
+                    std::chrono::milliseconds interval) {
   std::optional<Screen> screen(std::in_place);
-  ProbeThread probe_thread(nodes, interval);
+  ProbeThread probe_thread(nodes, shard, interval);
   WatchView view;
   bool known = false;
   for (;;) {
     const Screen::Event event = screen->wait(Clock::now() + kScreenPollInterval);
     if (event == Screen::Event::kEnd) break;
-    std::vector<ClusterStatus> updates = probe_thread.take_updates();
-    for (ClusterStatus& status : updates) view.update(std::move(status));
+    std::vector<std::vector<ProbedShard>> updates = probe_thread.take_updates();
+    for (std::vector<ProbedShard>& status : updates) view.update(std::move(status));
     known = known || !updates.empty();
     if (!updates.empty() || (known && event == Screen::Event::kResized)) {
       screen->draw(view.render(screen->columns(), screen->rows()));
@@ -124,17 +131,20 @@ int watch_on_screen(const std::vector<Address>& nodes, std::chrono::milliseconds
 
 }  // namespace
 
-void WatchView::update(ClusterStatus status) {
+void WatchView::update(std::vector<ProbedShard> shards) {
+  if (shards.empty()) shards.emplace_back();
   updates_.clear();
-  for (NodeStatus& node : status.nodes) {
-    std::ranges::move(node.events, std::back_inserter(updates_));
-    node.events.clear();
+  for (ProbedShard& shard : shards) {
+    for (NodeStatus& node : shard.status.nodes) {
+      std::ranges::move(node.events, std::back_inserter(updates_));
+      node.events.clear();
+    }
   }
   std::ranges::stable_sort(updates_, {}, &Event::time_us);
   events_.insert(events_.end(), updates_.begin(), updates_.end());
   std::ranges::stable_sort(events_, {}, &Event::time_us);
   while (events_.size() > kEventsMax) events_.pop_front();
-  status_ = std::move(status);
+  shards_ = std::move(shards);
 }
 
 std::vector<ScreenLine> WatchView::header_lines(size_t columns) const {
@@ -142,10 +152,19 @@ std::vector<ScreenLine> WatchView::header_lines(size_t columns) const {
   const auto say = [&](std::string_view text, std::string_view severity) {
     for (std::string& line : wrapped(text, columns)) lines.push_back({std::move(line), severity});
   };
-  const NodeStatus* informed = best_informed_node(status_);
-  if (informed == nullptr) {
+  const ClusterStatus& status = shards_.front().status;
+  const NodeStatus* informed = best_informed_node(status);
+  if (shards_.size() > 1) {
+    const Diagnosis diagnosis = diagnose_shards(shards_);
+    if (diagnosis.is_healthy()) say(fmt::format("All {} shards are well.", shards_.size()), "good");
+    for (const Finding& finding : diagnosis.findings) {
+      // A ScreenLine only refers to its severity.
+      const std::string_view colour = finding.severity == "error" ? "error" : "warning";
+      say(fmt::format("{} {}", finding_text(finding), finding.advice), lines.empty() ? colour : "");
+    }
+  } else if (informed == nullptr) {
     say("No node answers.", "error");
-  } else if (const auto mixed = status_.mixed()) {
+  } else if (const auto mixed = status.mixed()) {
     say(fmt::format("{} {}", mixed->what, mixed->advice), "error");
   } else {
     // The first finding says whether all is well. Only this one has a colour.
@@ -156,7 +175,7 @@ std::vector<ScreenLine> WatchView::header_lines(size_t columns) const {
     }
   }
   lines.push_back({""});
-  for (std::string& line : split_screen_lines(nodes_table(status_, columns)))
+  for (std::string& line : split_screen_lines(nodes_table(shards_, columns)))
     lines.push_back({std::move(line)});
   return lines;
 }
@@ -180,10 +199,10 @@ std::string WatchView::render_plain_text() const {
   return text + "\n";
 }
 
-int watch_cluster(const Console& console, const std::vector<Address>& nodes,
+int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
                   std::chrono::milliseconds interval) {
-  if (console.out_is_terminal) return watch_on_screen(nodes, interval);
-  ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+  if (console.out_is_terminal) return watch_on_screen(nodes, shard, interval);
+  DeploymentProbe probe(nodes, shard, ClusterProbe::Events::kFollow);
   WatchView view;
   for (;;) {
     const Deadline next = Clock::now() + interval;

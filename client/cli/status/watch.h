@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "client/cli/cli.h"
+#include "client/cli/status/deployment.h"
 #include "client/cli/status/event.h"
-#include "client/cli/status/node_status.h"
 #include "client/cli/status/screen.h"
 
 namespace raftkv::client {
@@ -23,7 +23,10 @@ class WatchView {
   static constexpr size_t kBlockEventsMax = 20;
 
   // Adds the result of a new probe.
-  void update(ClusterStatus status);
+  void update(std::vector<ProbedShard> shards);
+  void update(ClusterStatus status) {
+    update(std::vector{ProbedShard{.status = std::move(status)}});
+  }
 
   // Renders the findings, a table of the nodes, and as many events as fit, the newest first.
   std::vector<ScreenLine> render(size_t columns, size_t rows) const;
@@ -33,14 +36,14 @@ class WatchView {
  private:
   std::vector<ScreenLine> header_lines(size_t columns) const;
 
-  ClusterStatus status_;
-  std::deque<Event> events_;    // the oldest first
-  std::vector<Event> updates_;  // those of the last update
+  std::vector<ProbedShard> shards_ = std::vector<ProbedShard>(1);  // never empty
+  std::deque<Event> events_;                                       // the oldest first
+  std::vector<Event> updates_;                                     // those of the last update
 };
 
 // On a terminal, draws the view until the user ends it, and returns the exit code. Otherwise prints
-// a block of text in each interval and never returns.
-int watch_cluster(const Console& console, const std::vector<Address>& nodes,
+// a block of text in each interval and never returns. `shard`: see DeploymentProbe.
+int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
                   std::chrono::milliseconds interval);
 
 }  // namespace raftkv::client

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/machine_id.h"
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
@@ -115,6 +116,8 @@ void write_shard(const ShardStatus& shard, InfoText& text) {
   text.field("raft_shard_importing_slots", record.importing.size());
   text.field("raft_shard_trimming", record.trimming ? 1 : 0);
   text.field("raft_shard_shared_version", record.shared_version);
+  text.field("raft_shard_gained_time_ms", record.topology.slots.newest(record.owned()).handoff_ms);
+  text.field("raft_shard_machine", machine_id());  // raftkv-cli doctor adds up maxmemory by it
   if (shard.phase == ShardPhase::kWaiting || shard.phase == ShardPhase::kDetached) return;
   for (const uint32_t number : record.topology.live_shards()) {
     const ShardInfo& info = *record.topology.find(number);

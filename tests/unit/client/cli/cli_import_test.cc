@@ -107,7 +107,6 @@ TEST_F(CliImport, AFileThatIsNotWhollyRightSendsNothing) {
   EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("it is no file"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
   EXPECT_EQ(cli({"import"}).exit_code, kExitUsage);
-  EXPECT_EQ(cli({"import", "a", "b"}).exit_code, kExitUsage);
 }
 
 TEST_F(CliImport, KeysGoToTheDatabasesThatTheyWereIn) {

@@ -71,6 +71,10 @@ class FakeCluster {
 
   Answer on(int id, const Args& args) {
     const std::lock_guard lock(mutex_);
+    if (args[0] == "PING") return text("+PONG");
+    if (args[0] == "INFO")
+      return bulk(
+          fmt::format("raft_node_id:{}\r\nraft_leader_id:1\r\nraft_applied_index:7\r\n", id));
     if (args.size() > 1 && args[1] == "LIST") return list(id);
     if (leader_ == 0) return text("-CLUSTERDOWN no leader is known");
     if (id != leader_) return moved_to(nodes_.at(leader_)->address());

@@ -1,0 +1,24 @@
+// Runs an archiver for each shard. All write to one location, where each cluster has its folder.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <string>
+
+#include "client/cli/backup/archiver.h"
+
+namespace raftkv::client {
+
+// By the number of the shard.
+using ShardBackups = std::map<uint32_t, std::expected<BackupOutcome, std::string>>;
+
+// `only`: the one shard to archive; 0: all. A shard is archived again if it has gained slots
+// meanwhile, so that the archives together have each slot.
+std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, int64_t only);
+
+// For a plan with `follow`. Notices shards that are added, replaced or removed. A shard whose
+// archiver fails is tried again while the others go on. Returns the error when all have failed.
+std::string follow_shards(const BackupPlan& plan, int64_t only);
+
+}  // namespace raftkv::client

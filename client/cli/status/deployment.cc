@@ -1,0 +1,276 @@
+#include "client/cli/status/deployment.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <thread>
+#include <tuple>
+
+#include "base/topology.h"
+#include "client/cli/fastest_first.h"
+#include "client/cli/json_text.h"
+
+namespace raftkv::client {
+namespace {
+
+// These go by `info` alone: a node that refuses other commands than INFO is not up().
+uint32_t shard_number_of(const NodeStatus& node) {
+  if (!node.info.number("raft_node_id")) return 0;
+  return static_cast<uint32_t>(node.info.number("raft_shard").value_or(1));
+}
+
+// The field raft_shardN; empty if the node does not list that shard.
+std::string_view shard_line(const NodeStatus& node, uint32_t number) {
+  return node.info.text(fmt::format("raft_shard{}", number));
+}
+
+// INFO separates the elements of a list by semicolons.
+std::string listed_part(std::string_view line, std::string_view key) {
+  std::string list(info_part(line, key));
+  std::ranges::replace(list, ';', ',');
+  return list;
+}
+
+SlotSet listed_slots(std::string_view line) {
+  return SlotSet::parse(listed_part(line, "slots")).value_or(SlotSet());
+}
+
+std::vector<Address> listed_nodes(std::string_view line) {
+  return parse_addresses(listed_part(line, "nodes")).value_or(std::vector<Address>());
+}
+
+// Shard 1 is the first to know a new shard, and a follower may be behind.
+const NodeStatus* best_lister(const std::vector<ProbedShard>& answers) {
+  const NodeStatus* best = nullptr;
+  const auto rank = [](const NodeStatus& node) {
+    return std::tuple(node.role == "leader", shard_number_of(node) == 1, node.term);
+  };
+  for (const ProbedShard& shard : answers) {
+    for (const NodeStatus& node : shard.status.nodes) {
+      if (!shard.listed || shard_line(node, 1).empty()) continue;
+      if (best == nullptr || rank(node) > rank(*best)) best = &node;
+    }
+  }
+  return best;
+}
+
+uint32_t shard_number_of(const ClusterStatus& status) {
+  uint32_t number = 0;
+  for (const NodeStatus& node : status.nodes) number = std::max(number, shard_number_of(node));
+  return number;
+}
+
+// Asks only the fastest node, so that one which hangs delays no command of a single cluster.
+bool may_have_shards(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) {
+  const NodeStatus node =
+      query_one(fastest_first(nodes, timeout).front(), std::min(timeout, kNodeTimeout));
+  if (node.info.number("raft_shard")) return true;
+  // A node that joins or starts does not know yet.
+  const bool knows = node.refused || (node.leader_id != 0 && node.applied_index != 0);
+  return !knows && nodes.size() > 1;
+}
+
+}  // namespace
+
+bool ProbedShard::serves() const {
+  const NodeStatus* leader = status.leader();
+  return listed && status.healthy() && leader != nullptr &&
+         leader->info.text("raft_shard_phase") == name_of(ShardPhase::kServing);
+}
+
+DeploymentProbe::DeploymentProbe(std::vector<Address> nodes, int64_t only,
+                                 ClusterProbe::Events events)
+    : nodes_(std::move(nodes)),
+      only_(static_cast<uint32_t>(only)),
+      events_(events),
+      given_(nodes_, events) {}
+
+std::vector<ProbedShard> DeploymentProbe::ask(std::chrono::milliseconds timeout) {
+  if (shards_.empty()) {
+    std::vector<ProbedShard> given = {
+        {.status = given_.ask(timeout), .nodes = nodes_, .slots = SlotSet::all()}};
+    const ClusterStatus& status = given[0].status;
+    const uint32_t number = given[0].number = shard_number_of(status);
+    if (only_ != 0 && number == only_ && !status.mixed()) return given;
+    if (!learn(given)) {
+      if (only_ != 0 && number != 0 && number != only_) given.clear();
+      return given;
+    }
+    add_unlisted(status);
+  }
+  std::vector<ProbedShard> answers = ask_shards(timeout);
+  if (!learn(answers)) return answers;
+  // The events in the first answers will not come again.
+  std::vector<ProbedShard> newer = shards_.empty() ? ask(timeout) : ask_shards(timeout);
+  if (newer.empty()) return newer;
+  std::vector<Event>& events = newer.front().status.nodes.front().events;
+  for (const ProbedShard& shard : answers) {
+    for (const NodeStatus& node : shard.status.nodes)
+      events.insert(events.end(), node.events.begin(), node.events.end());
+  }
+  return newer;
+}
+
+// True if shards have come or gone.
+bool DeploymentProbe::learn(const std::vector<ProbedShard>& answers) {
+  for (const ProbedShard& shard : answers) {
+    const NodeStatus* leader = shard.status.leader();
+    if (leader == nullptr || leader->info.number("raft_shard") || leader->applied_index == 0)
+      continue;
+    // A follower that is behind may still list shards that were removed.
+    if (shards_.empty() && !shard.status.mixed()) return false;
+    const auto known = shards_.find(std::string(leader->info.text("raft_cluster_id")));
+    // An empty cluster in the place of shard 1 looks alike, but the others still list their own.
+    const bool others_serve = std::ranges::any_of(answers, &ProbedShard::serves);
+    if (known == shards_.end() || !known->second.listed || others_serve) continue;
+    nodes_ = known->second.nodes;
+    given_ = ClusterProbe(nodes_, events_);
+    if (const auto probe = probes_.find(known->first); probe != probes_.end())
+      given_ = std::move(probe->second);
+    shards_.clear();
+    probes_.clear();
+    return true;
+  }
+  const NodeStatus* lister = best_lister(answers);
+  if (lister == nullptr) return false;
+  std::map<std::string, Shard> now;
+  for (uint32_t number = 1; number <= kShardsMax; ++number) {
+    const std::string_view line = shard_line(*lister, number);
+    Shard shard{.number = number, .nodes = listed_nodes(line), .slots = listed_slots(line)};
+    if (!shard.nodes.empty()) now.emplace(info_part(line, "cluster_id"), std::move(shard));
+  }
+  if (now.empty()) return false;
+  for (const auto& [id, shard] : shards_) {
+    if (!shard.listed) now.emplace(id, shard);
+  }
+  const bool changed = !std::ranges::equal(
+      now, shards_, [](const auto& a, const auto& b) { return a.first == b.first; });
+  shards_ = std::move(now);
+  std::erase_if(probes_, [this](const auto& probe) { return !shards_.contains(probe.first); });
+  return changed;
+}
+
+void DeploymentProbe::add_unlisted(const ClusterStatus& given) {
+  for (const NodeStatus& node : given.nodes) {
+    const bool listed = std::ranges::any_of(shards_, [&node](const auto& shard) {
+      return std::ranges::count(shard.second.nodes, node.address) != 0;
+    });
+    const std::string id(node.info.text("raft_cluster_id"));
+    if (listed || id.empty()) continue;
+    shards_.emplace(
+        id, Shard{.number = shard_number_of(node), .nodes = {node.address}, .listed = false});
+  }
+}
+
+std::vector<ProbedShard> DeploymentProbe::ask_shards(std::chrono::milliseconds timeout) {
+  std::vector<ProbedShard> answers;
+  answers.reserve(shards_.size());
+  std::vector<std::jthread> threads;
+  for (const auto& [id, shard] : shards_) {
+    if (only_ != 0 && shard.number != only_) continue;
+    ClusterProbe& probe = probes_.try_emplace(id, shard.nodes, events_).first->second;
+    probe.set_nodes(shard.nodes);
+    ProbedShard& answer = answers.emplace_back(ProbedShard{.number = shard.number,
+                                                           .nodes = shard.nodes,
+                                                           .slots = shard.slots,
+                                                           .listed = shard.listed});
+    threads.emplace_back([&probe, &answer, timeout] { answer.status = probe.ask(timeout); });
+  }
+  threads.clear();
+  for (ProbedShard& answer : answers) {
+    const NodeStatus* leader = answer.status.leader();
+    if (leader != nullptr && answer.serves())
+      answer.slots = listed_slots(shard_line(*leader, answer.number));
+    for (NodeStatus& node : answer.status.nodes) {
+      for (Event& event : node.events) event.shard = answers.size() > 1 ? answer.number : 0;
+    }
+  }
+  std::ranges::sort(answers, {},
+                    [](const ProbedShard& one) { return std::pair(!one.listed, one.number); });
+  return answers;
+}
+
+std::string no_such_shard(int64_t number) {
+  return fmt::format("these nodes know no shard {}; see raftkv-cli shards", number);
+}
+
+std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vector<Address>& nodes,
+                                                                 const CommonFlags& common) {
+  const std::chrono::milliseconds timeout(common.timeout_ms);
+  if (common.shard == 0 && !may_have_shards(nodes, timeout))
+    return std::vector<ProbedShard>{{.number = 1, .nodes = nodes, .slots = SlotSet::all()}};
+  std::vector<ProbedShard> shards =
+      DeploymentProbe(nodes, common.shard).ask(std::min(timeout, kNodeTimeout));
+  if (shards.empty()) return std::unexpected(no_such_shard(common.shard));
+  const NodeStatus& first = shards.front().status.nodes.front();
+  if (common.shard != 0 && shards.front().number == 0) {
+    return std::unexpected(fmt::format("no node says where shard {} is ({}: {})", common.shard,
+                                       first.address.to_string(), first.error));
+  }
+  if (shards.size() > 1 && !shards.back().listed) {
+    return std::unexpected(
+        fmt::format("{} is not a part of the deployment of the other nodes; check --nodes",
+                    shards.back().nodes.front().to_string()));
+  }
+  return shards;
+}
+
+std::expected<std::vector<Address>, std::string> find_one_shard(const std::vector<Address>& nodes,
+                                                                const CommonFlags& common) {
+  const auto shards = find_shards(nodes, common);
+  if (!shards) return std::unexpected(shards.error());
+  if (shards->size() == 1) return shards->front().nodes;
+  const auto has = [](const ProbedShard& shard) {
+    return [&shard](const Address& node) { return std::ranges::count(shard.nodes, node) != 0; };
+  };
+  for (const ProbedShard& shard : *shards) {
+    if (common.names_nodes && std::ranges::all_of(nodes, has(shard))) return nodes;
+  }
+  return std::unexpected(fmt::format(
+      "there are {} shards, each with its own nodes; name one with --shard", shards->size()));
+}
+
+int report_error(const Console& console, bool json, std::string_view command,
+                 const std::string& why) {
+  if (json) {
+    console.out(dump({{"ok", false}, {"error", why}}));
+  } else {
+    console.err(fmt::format("raftkv-cli {}: {}\n", command, why));
+  }
+  return kExitFailed;
+}
+
+int run_on_shards(const Console& console, bool json, const std::vector<ProbedShard>& shards,
+                  const ShardRun& run) {
+  if (shards.size() == 1) return run(console, shards.front());
+  int worst = kExitOk;
+  nlohmann::json objects = nlohmann::json::array();
+  for (const ProbedShard& shard : shards) {
+    std::string out;
+    const Console own = {.out = [&out](std::string_view text) { out += text; },
+                         .err =
+                             [&](std::string_view text) {
+                               console.err(fmt::format("shard {}: {}", shard.number, text));
+                             }};
+    worst = std::max(worst, run(own, shard));
+    if (out.empty()) continue;
+    if (json) {
+      objects.emplace_back(nlohmann::json::parse(out))["shard"] = shard.number;
+    } else {
+      const bool one_line = std::ranges::count(out, '\n') == 1;
+      console.out(fmt::format("shard {}:{}{}", shard.number, one_line ? " " : "\n", out));
+    }
+  }
+  if (json) console.out(dump({{"ok", worst == kExitOk}, {"shards", std::move(objects)}}));
+  return worst;
+}
+
+int run_on_each_shard(const Console& console, const std::vector<Address>& nodes,
+                      const CommonFlags& common, std::string_view command, const ShardRun& run) {
+  const auto shards = find_shards(nodes, common);
+  if (!shards) return report_error(console, common.json, command, shards.error());
+  return run_on_shards(console, common.json, *shards, run);
+}
+
+}  // namespace raftkv::client

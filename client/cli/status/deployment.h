@@ -1,0 +1,87 @@
+// Finds the shards to which the given nodes belong, by INFO raft, and asks all of them.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/slots.h"
+#include "client/cli/cli.h"
+#include "client/cli/status/node_status.h"
+
+namespace raftkv::client {
+
+struct ProbedShard {
+  uint32_t number = 0;  // a cluster without shards is shard 1; 0: no node has answered
+  ClusterStatus status{};
+  std::vector<Address> nodes{};  // that were asked first
+  SlotSet slots{};               // as its leader knows them, or else another shard
+  bool listed = true;            // false: a given node is of this cluster, which no shard lists
+
+  // True if it has a quorum, and serves its slots as a part of the deployment.
+  bool serves() const;
+};
+
+class DeploymentProbe {
+ public:
+  // `only`: the number of the one shard that matters; 0: all do.
+  DeploymentProbe(std::vector<Address> nodes, int64_t only,
+                  ClusterProbe::Events events = ClusterProbe::Events::kNone);
+
+  // The listed shards by number, then other clusters among the given nodes. A single element means
+  // that there are no other shards to mention. Empty if there is no shard `only`.
+  std::vector<ProbedShard> ask(std::chrono::milliseconds timeout);
+
+ private:
+  struct Shard {
+    uint32_t number = 0;
+    std::vector<Address> nodes{};
+    SlotSet slots{};
+    bool listed = true;
+  };
+
+  bool learn(const std::vector<ProbedShard>& answers);
+  void add_unlisted(const ClusterStatus& given);
+  std::vector<ProbedShard> ask_shards(std::chrono::milliseconds timeout);
+
+  std::vector<Address> nodes_;
+  const uint32_t only_;
+  const ClusterProbe::Events events_;
+  ClusterProbe given_;
+  // By cluster id. Empty if there is only one cluster.
+  std::map<std::string, Shard> shards_;
+  std::map<std::string, ClusterProbe> probes_;
+};
+
+// The error if DeploymentProbe::ask() has returned nothing.
+std::string no_such_shard(int64_t number);
+
+// The shards of `nodes`, or the one of --shard, for a command that acts on each. Never empty. If no
+// node answers, the result has the given nodes, and the command itself reports that. `status` is
+// not set.
+std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vector<Address>& nodes,
+                                                                 const CommonFlags& common);
+// The nodes for a command that acts on one shard. Node ids repeat in each shard, so it fails unless
+// --shard or the addresses leave no doubt.
+std::expected<std::vector<Address>, std::string> find_one_shard(const std::vector<Address>& nodes,
+                                                                const CommonFlags& common);
+
+// Prints `why` as text or JSON, and returns kExitFailed.
+int report_error(const Console& console, bool json, std::string_view command,
+                 const std::string& why);
+
+using ShardRun = std::function<int(const Console&, const ProbedShard&)>;
+// Calls `run` for each shard in order, and returns the highest exit code. With several shards, each
+// output gets the number of its shard, and JSON objects are collected in one.
+int run_on_shards(const Console& console, bool json, const std::vector<ProbedShard>& shards,
+                  const ShardRun& run);
+// find_shards(), and then run_on_shards().
+int run_on_each_shard(const Console& console, const std::vector<Address>& nodes,
+                      const CommonFlags& common, std::string_view command, const ShardRun& run);
+
+}  // namespace raftkv::client

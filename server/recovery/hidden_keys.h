@@ -1,0 +1,14 @@
+// A file that outlives its deployment must have only the keys that its shard has served. The others
+// are stale, or half copied, and would come back to life.
+#pragma once
+
+#include "base/topology.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+// Deletes the keys of slots that `record` does not own. Returns the record without its import and
+// its trim. Blocks; the undo log must not be recording.
+[[nodiscard]] ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases);
+
+}  // namespace raftkv::server

@@ -1,0 +1,97 @@
+#include "server/restore/output.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <thread>
+
+#include "storage/disk/rename_new.h"
+#include "storage/disk/sync_directory.h"
+#include "storage/snapshot/snapshot_job.h"
+
+namespace raftkv::server {
+namespace {
+
+namespace fs = std::filesystem;
+using Failure = std::unexpected<std::string>;
+
+}  // namespace
+
+RestoreOutput::~RestoreOutput() {
+  std::error_code ignored;
+  if (directory_ != nullptr) fs::remove_all(directory_->path(), ignored);
+}
+
+std::expected<void, std::string> RestoreOutput::open() {
+  if (std::error_code ignored; fs::exists(fs::symlink_status(path_, ignored))) {
+    return Failure(path_ + " is there already: name another file");
+  }
+  std::string aside = path_ + ".tmp-XXXXXX";
+  if (::mkdtemp(aside.data()) == nullptr) {
+    return Failure(fmt::format("cannot create {}: {}", path_, std::strerror(errno)));
+  }
+  auto directory = storage::SnapshotDirectory::open(aside);
+  if (!directory) return Failure(directory.error().text);
+  directory_ = *std::move(directory);
+  return {};
+}
+
+std::expected<void, std::string> RestoreOutput::stage(std::unique_ptr<OfflineState> state,
+                                                      const std::string& cluster_id) {
+  const storage::SnapshotId id{.term = state->term, .index = state->machine.applied_index()};
+  const data::Keyspace::Digest digest = state->machine.digest();
+  if (auto written = write(*state, cluster_id); !written) return written;
+  state.reset();
+  staged_ = {id, directory_->path_of(id)};
+  const auto loaded = load_state(staged_, cluster_id);
+  if (!loaded) return Failure(loaded.error());
+  if ((*loaded)->machine.digest() != digest)
+    return Failure("the new file has other data than were written");
+  return {};
+}
+
+std::expected<std::unique_ptr<OfflineState>, std::string> RestoreOutput::take_back() {
+  auto state = load_state(staged_, "");
+  ::unlink(staged_.path.c_str());
+  return state;
+}
+
+std::expected<void, std::string> RestoreOutput::publish(const std::string& path) {
+  const std::string& aside = staged_.path;
+  if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path))
+    return Failure(fmt::format("cannot name {}: {}", path, std::strerror(errno)));
+  return without_code(storage::sync_directory(directory_->path() + "/.."));
+}
+
+std::expected<void, std::string> RestoreOutput::write(OfflineState& state,
+                                                      const std::string& cluster_id) {
+  StateMachine& machine = state.machine;
+  const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
+                                                .term = state.term,
+                                                .time_us = machine.log_time_us(),
+                                                .membership = {}},
+                                       .cluster_id = cluster_id,
+                                       .hash_seed = machine.databases().hash_seed(),
+                                       .databases = machine.database_count(),
+                                       .unix_epoch = machine.unix_epoch(),
+                                       .cluster_version = machine.cluster_version()};
+  storage::SnapshotJobOptions options;
+  options.writer.queue_bytes = size_t{16} << 20;
+  storage::SnapshotJob job(machine.databases(), *directory_, header, options, machine.parts());
+  using State = storage::SnapshotJob::State;
+  while (job.state() == State::kScanning || job.state() == State::kWriting) {
+    constexpr size_t kStep = 4096;
+    // The job waits for its writer thread, and offline there is no event loop to be woken.
+    if (!job.advance(kStep)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    print_progress("keys written", job.keys_done(), job.keys_total());
+  }
+  if (job.state() == State::kFailed) return Failure(job.error());
+  return {};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,40 @@
+// The RDB file that a restore writes. Until it is complete and verified, it is in a temporary
+// directory beside its destination.
+#pragma once
+
+#include <expected>
+#include <memory>
+#include <string>
+
+#include "server/restore/replay.h"
+#include "storage/snapshot/snapshot_directory.h"
+
+namespace raftkv::server {
+
+class RestoreOutput {
+ public:
+  explicit RestoreOutput(std::string path) : path_(std::move(path)) {}
+  ~RestoreOutput();
+  RestoreOutput(const RestoreOutput&) = delete;
+  RestoreOutput& operator=(const RestoreOutput&) = delete;
+
+  // Fails if the file exists.
+  std::expected<void, std::string> open();
+  // Writes `state`, and reads it back to verify it. Frees `state` before reading, so that the data
+  // are in memory only once.
+  std::expected<void, std::string> stage(std::unique_ptr<OfflineState> state,
+                                         const std::string& cluster_id);
+  // Loads the staged file and removes it.
+  std::expected<std::unique_ptr<OfflineState>, std::string> take_back();
+  // Moves the staged file to `path`, in the directory of the constructor's.
+  std::expected<void, std::string> publish(const std::string& path);
+
+ private:
+  std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id);
+
+  const std::string path_;
+  std::unique_ptr<storage::SnapshotDirectory> directory_;
+  storage::ArchivedSnapshot staged_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,280 @@
+#include "server/restore/restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <list>
+#include <map>
+#include <set>
+
+#include "server/recovery/hidden_keys.h"
+#include "server/restore/output.h"
+#include "server/restore/shard_archives.h"
+#include "server/restore/survey.h"
+#include "server/restore/time_text.h"
+#include "storage/archive/shard_files.h"
+
+namespace raftkv::server {
+namespace {
+
+using Failure = std::unexpected<std::string>;
+using RestoredFiles = std::expected<std::vector<RestoredFile>, std::string>;
+
+std::expected<raft::Index, std::string> find_target(const History& history,
+                                                    const RestoreArguments& call,
+                                                    std::optional<int64_t> until_us) {
+  std::expected<raft::Index, std::string> target = history.committed();
+  if (until_us) target = last_index_at_time(history, *until_us);
+  if (call.before_index != 0) target = call.before_index - 1;
+  if (!target) return target;
+  if (*target == 0) {
+    std::vector<std::string> why = history.problems();
+    why.insert(why.begin(), history.path() + " has no data to restore");
+    return Failure(fmt::format("{}", fmt::join(why, ". ")));
+  }
+  if (!until_us && call.before_index == 0 && !history.problems().empty()) {
+    return Failure(
+        fmt::format("{}. Newer writes may be missing: --before_index {} does without them",
+                    fmt::join(history.problems(), ". "), *target + 1));
+  }
+  if (!until_us && call.before_index == 0 && *target < history.end()) {
+    return Failure(fmt::format(
+        "this node has not recorded whether the entries {} to {} are committed, and they may have "
+        "acknowledged writes. --before_index {} does without them. If the quorum is permanently "
+        "lost, docs/operating/recovery.md says how to keep them",
+        *target + 1, history.end(), *target + 1));
+  }
+  if (*target > history.committed() && *target <= history.end()) {
+    return Failure(fmt::format(
+        "this node has recorded only that the entries up to {} are committed. It records more "
+        "with the next write: send one to the cluster and try again, or use --before_index {}",
+        history.committed(), history.committed() + 1));
+  }
+  return target;
+}
+
+// An archive among which a restore has to choose.
+struct ArchiveChoice {
+  ArchivedShard shard;
+  std::vector<RestorablePeriod> periods;
+  bool covers = false;  // the time of --until
+};
+
+std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
+                                        const RestoreArguments& call,
+                                        std::optional<int64_t> until_us) {
+  std::vector<ArchiveChoice> choices;
+  for (const History& history : all) {
+    ArchiveChoice choice{identify_shard(history), survey(history, SurveyDepth::kTimes).periods};
+    history.release();
+    if (call.shard != 0 && call.shard != std::max(choice.shard.number, 1U)) continue;
+    if (!call.deployment.empty() && call.deployment != choice.shard.deployment()) continue;
+    choice.covers = until_us && std::ranges::any_of(choice.periods, [&](const auto& period) {
+                      return period.first.unix_us <= *until_us && *until_us <= period.last.unix_us;
+                    });
+    choices.push_back(std::move(choice));
+  }
+  return choices;
+}
+
+// Returns the archive of one cluster, or those of all shards of one deployment. Chooses only if the
+// time leaves no doubt: the newest archive may be of an empty cluster that was started after the
+// disaster.
+std::expected<std::vector<ArchiveChoice>, std::string> choose_archives(
+    std::vector<ArchiveChoice> choices, const RestoreArguments& call) {
+  // The flag that picks these archives and no others.
+  const auto flag_for = [&call](const ArchiveChoice& choice) {
+    return call.shard == 0 && choice.shard.number != 0 ? "--deployment " + choice.shard.deployment()
+                                                       : "--from " + choice.shard.history->path();
+  };
+  std::set<std::string> all;
+  std::set<std::string> covering;
+  std::string text;
+  for (const ArchiveChoice& choice : choices) {
+    const std::string flag = flag_for(choice);
+    if (choice.covers) covering.insert(flag);
+    all.insert(flag);
+    const auto& periods = choice.periods;
+    text += fmt::format(
+        "\n  {}  ({}{})", flag,
+        choice.shard.number == 0 ? "" : fmt::format("shard {}: ", choice.shard.number),
+        periods.empty() ? "restores nothing"
+                        : fmt::format("{} to {}", time_text(periods.front().first.unix_us),
+                                      time_text(periods.back().last.unix_us)));
+  }
+  if (all.empty()) return Failure(call.from + " has no archive of that shard or deployment");
+  if (all.size() > 1 && covering.size() != 1)
+    return Failure(fmt::format("there are archives of {} clusters. Name one:{}", all.size(), text));
+  const std::string chosen = *(all.size() == 1 ? all : covering).begin();
+  std::erase_if(choices, [&](const ArchiveChoice& choice) { return flag_for(choice) != chosen; });
+  return choices;
+}
+
+// A file that is not yet in its place.
+struct StagedFile {
+  explicit StagedFile(const std::string& path) : output(path) { file.path = path; }
+
+  // Replays the archive, and writes the keys that its shard has served.
+  std::expected<void, std::string> replay(const History& history, const RestoreArguments& call,
+                                          std::optional<int64_t> until_us) {
+    const auto target = find_target(history, call, until_us);
+    if (!target) return Failure(target.error());
+    auto replayed = replay_to(history, *target);
+    if (!replayed) return Failure(replayed.error());
+    const StateMachine& machine = replayed->state->machine;
+    epoch_us = machine.unix_epoch() * 1000;
+    cluster_id = history.cluster_id();
+    file.archive = history.path();
+    file.index = *target;
+    file.log_time_us = machine.log_time_us();
+    file.unix_us = static_cast<int64_t>(file.log_time_us) - epoch_us;
+    file.digest = machine.digest();
+    file.compared_index = replayed->compared_index;
+    file.warnings = replayed->warnings;
+    record = machine.shard().record();
+    return stage(std::move(replayed->state));
+  }
+
+  // Writes the file again if `divided` has other slots, or knows of other shards.
+  std::expected<void, std::string> adopt(const ShardRecord& divided) {
+    if (divided.owned() == record.owned() && divided.is_alone() == record.is_alone()) return {};
+    auto state = output.take_back();
+    if (!state) return Failure(state.error());
+    record = divided;
+    return stage(*std::move(state));
+  }
+
+  std::expected<void, std::string> stage(std::unique_ptr<OfflineState> state) {
+    StateMachine& machine = state->machine;
+    machine.shard().restore(drop_hidden_keys(record, machine.databases()));
+    file.keys = machine.databases().size();
+    file.shard = record.is_alone() ? 0 : record.number;
+    return output.stage(std::move(state), cluster_id);
+  }
+
+  RestoreOutput output;
+  RestoredFile file;
+  ShardRecord record;
+  std::string cluster_id;
+  int64_t epoch_us = 0;
+};
+
+// Restores the shards of one deployment, one after the other, so that it needs the memory of only
+// one. Without --until each gets its newest state.
+class ShardRestore {
+ public:
+  ShardRestore(const RestoreArguments& call, std::optional<int64_t> until_us)
+      : call_(call), until_us_(until_us) {}
+
+  RestoredFiles run(const std::vector<ArchiveChoice>& archives) {
+    if (call_.before_index != 0)
+      return Failure("each shard has its own log, so --before_index needs --shard");
+    for (const ArchiveChoice& archive : archives) {
+      if (auto replayed = replay(archive); !replayed) return Failure(replayed.error());
+    }
+    const SlotDivision division = divide_slots(states_);
+    if (!division.missing.empty()) return Failure(why_missing(division));
+    std::map<uint32_t, StagedFile*> parts;
+    auto staged = staged_.begin();
+    for (const std::optional<ShardRecord>& record : division.records) {
+      StagedFile& part = *staged++;
+      if (!record) continue;
+      if (auto adopted = part.adopt(*record); !adopted) return Failure(adopted.error());
+      if (record->is_alone()) part.file.path = call_.out;
+      parts[record->number] = &part;
+    }
+    std::vector<RestoredFile> files;
+    for (const auto& [number, part] : parts) {
+      if (auto named = part->output.publish(part->file.path); !named) return Failure(named.error());
+      files.push_back(part->file);
+    }
+    std::ranges::move(warnings_, std::back_inserter(files.front().warnings));
+    return files;
+  }
+
+ private:
+  // An archive that can't be replayed is no error yet: its shard may have had no slot.
+  std::expected<void, std::string> replay(const ArchiveChoice& archive) {
+    const uint32_t number = archive.shard.number;
+    StagedFile& part = staged_.emplace_back(storage::shard_file_name(call_.out, number));
+    if (auto opened = part.output.open(); !opened) return opened;
+    if (const auto replayed = part.replay(*archive.shard.history, call_, until_us_); !replayed) {
+      problems_[number] += ". " + replayed.error();
+      if (archive.covers || !until_us_) warnings_.push_back(replayed.error());
+      staged_.pop_back();
+      return {};
+    }
+    states_.push_back({.archive = &archive.shard,
+                       .record = part.record,
+                       .index = part.file.index,
+                       .unix_us = part.file.unix_us,
+                       .epoch_us = part.epoch_us});
+    return {};
+  }
+
+  std::string why_missing(const SlotDivision& division) const {
+    const Topology& known = division.topology;
+    if (known.deployment.empty()) {
+      std::string text = "no shard of the deployment can be restored";
+      for (const auto& [number, problem] : problems_) text += problem;
+      return text;
+    }
+    const uint16_t slot = division.missing.ranges().front().first;
+    const SlotOwner& owner = known.slots.at(slot);
+    const auto state = std::ranges::find_if(division.records, [&owner](const auto& record) {
+      return record && record->number == owner.shard;
+    });
+    if (state == division.records.end()) {
+      const auto problem = problems_.find(owner.shard);
+      return fmt::format("shard {} has {} slots, and is missing{}", owner.shard,
+                         known.slots.slots_of(owner.shard).size(),
+                         problem != problems_.end()
+                             ? problem->second
+                             : ": " + call_.from + " has no archive of it for that time");
+    }
+    int64_t before_us = owner.handoff_ms * 1000 - 1;
+    for (size_t i = 0; i < states_.size() && !until_us_; ++i) {
+      if (division.records[i]) before_us = std::min(before_us, states_[i].unix_us);
+    }
+    const SlotSet slots =
+        division.missing & known.slots.slots_at(owner.epoch) & known.slots.slots_of(owner.shard);
+    const auto after_us = time_of_takeover(
+        states_[static_cast<size_t>(state - division.records.begin())], slots, owner.epoch);
+    return fmt::format(
+        "{} slots were being handed off to shard {}, so no shard has them. Use --until '{}'{}",
+        slots.size(), owner.shard, time_text(before_us),
+        after_us ? fmt::format(", or --until '{}'", time_text(*after_us)) : "");
+  }
+
+  const RestoreArguments& call_;
+  const std::optional<int64_t> until_us_;
+  std::list<StagedFile> staged_;
+  std::vector<ReplayedShard> states_;         // one for each of staged_
+  std::map<uint32_t, std::string> problems_;  // by shard
+  std::vector<std::string> warnings_;
+};
+
+}  // namespace
+
+RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t> until_us) {
+  StagedFile single(call.out);
+  if (auto opened = single.output.open(); !opened) return Failure(opened.error());
+  const auto all = History::open_all(call.from);
+  if (!all) return Failure(all.error());
+  const History* history = &all->front();
+  if (all->size() > 1 || call.shard > 1 || !call.deployment.empty()) {
+    const auto chosen = choose_archives(list_choices(*all, call, until_us), call);
+    if (!chosen) return Failure(chosen.error());
+    if (call.shard == 0 && chosen->front().shard.number != 0)
+      return ShardRestore(call, until_us).run(*chosen);
+    history = chosen->front().shard.history;
+  }
+  if (auto replayed = single.replay(*history, call, until_us); !replayed)
+    return Failure(replayed.error());
+  if (call.shard == 1 && single.record.number > 1)
+    return Failure(fmt::format("{} is of shard {}", history->path(), single.record.number));
+  if (auto named = single.output.publish(call.out); !named) return Failure(named.error());
+  return std::vector{single.file};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,33 @@
+// Chooses the archives and the entries of a restore, replays them, and writes the files.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/restore/commands.h"
+#include "storage/data/keyspace.h"
+
+namespace raftkv::server {
+
+struct RestoredFile {
+  std::string path;
+  std::string archive;
+  uint32_t shard = 0;  // 0: the cluster had no others
+  uint64_t keys = 0;
+  uint64_t index = 0;
+  int64_t unix_us = 0;
+  uint64_t log_time_us = 0;
+  data::Keyspace::Digest digest{};  // of the replayed state, with its hidden keys
+  uint64_t compared_index = 0;      // see OfflineReplayResult
+  std::vector<std::string> warnings{};
+};
+
+// One file, or one for each shard. These have each slot exactly once, and no hidden key. The error
+// is a sentence for the operator.
+std::expected<std::vector<RestoredFile>, std::string> restore_files(
+    const RestoreArguments& call, std::optional<int64_t> until_us);
+
+}  // namespace raftkv::server

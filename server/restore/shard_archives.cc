@@ -1,0 +1,136 @@
+#include "server/restore/shard_archives.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "server/command/cluster/shard_command.h"
+#include "server/replica/format/payload.h"
+#include "storage/archive/shard_files.h"
+
+namespace raftkv::server {
+namespace {
+
+// Calls visit(entry, operation, call) for each RAFT.SHARD JOIN, LEARN and LEAVE after `index`,
+// until it returns false. Damage ends the walk; a replay reports it.
+template <typename Visit>
+void walk_topology_changes(const History& history, raft::Index index, Visit visit) {
+  std::ignore =
+      history.walk(index, history.last_contiguous_index(index), [&](const raft::Entry& entry) {
+        bool goes_on = true;
+        if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return goes_on;
+        for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
+          const StateOperation operation = spec.operation;
+          if (goes_on && (operation == StateOperation::kJoinShard ||
+                          operation == StateOperation::kLearnTopology ||
+                          operation == StateOperation::kLeaveDeployment)) {
+            goes_on = visit(entry, operation, parse_shard_call(operation, args));
+          }
+        });
+        return goes_on;
+      });
+  history.release();
+}
+
+// False for a state from before the shard has joined its present deployment.
+bool has_joined(const ReplayedShard& state) {
+  const ShardRecord& record = state.record;
+  return record.number != 0 && !record.detached &&
+         record.topology.deployment == state.archive->deployment() &&
+         record.topology.find(record.number)->cluster_id == state.archive->history->cluster_id();
+}
+
+// A state that is older than what the others know must not stand in for a later owner of its slots.
+ShardRecord without_outdated_claims(ShardRecord record, const Topology& known,
+                                    const std::vector<ShardRecord>& present) {
+  SlotSet outdated;
+  for (const auto& [range, owner] : known.slots.ranges()) {
+    if (std::ranges::count(present, owner.shard, &ShardRecord::number) == 0) outdated.add(range);
+  }
+  record.topology.slots.assign(outdated, {});
+  return record;
+}
+
+}  // namespace
+
+ArchivedShard identify_shard(const History& history) {
+  ArchivedShard shard{.history = &history};
+  for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
+    if (!base.path.empty()) {
+      if (!history.fetch(base)) continue;
+      const auto record = storage::read_shard_record(base.path);
+      if (!record) continue;
+      shard.number = record->number;
+      shard.topology = record->topology;
+    }
+    walk_topology_changes(
+        history, base.id.index,
+        [&shard](const raft::Entry&, StateOperation operation, const ShardCall& call) {
+          if (operation == StateOperation::kJoinShard) {
+            shard.number = call.shard;
+            shard.topology = call.topology;
+          } else if (operation == StateOperation::kLearnTopology) {
+            shard.topology.merge(call.topology);
+          } else {
+            ShardInfo& self = shard.topology.shards[shard.number];
+            self.left = true;
+            self.revision = UINT64_MAX;  // it is the last one
+          }
+          return true;
+        });
+    break;
+  }
+  return shard;
+}
+
+SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
+  SlotDivision division{.topology = {}, .records = {}, .missing = SlotSet::all()};
+  division.records.resize(states.size());
+  Topology& known = division.topology;
+  for (const ReplayedShard& state : states) {
+    if (!has_joined(state)) continue;
+    if (known.deployment.empty()) known = state.record.topology;
+    known.merge(state.record.topology);
+  }
+  std::vector<size_t> indices;
+  std::vector<ShardRecord> present;
+  for (size_t i = 0; i < states.size(); ++i) {
+    const ShardRecord& record = states[i].record;
+    if (known.deployment.empty() && record.number == 0 && states[i].archive->number == 1) {
+      // The cluster had no shards yet.
+      division.records[i] = record;
+      division.missing = {};
+      return division;
+    }
+    if (!has_joined(states[i])) continue;
+    const ShardInfo& listed = *known.find(record.number);
+    if (listed.left || listed.generation != record.topology.find(record.number)->generation)
+      continue;
+    indices.push_back(i);
+    present.push_back(record);
+  }
+  std::vector<ShardRecord> claims;
+  for (const ShardRecord& record : present)
+    claims.push_back(without_outdated_claims(record, known, present));
+  const SlotMap winners = storage::slots_of_files(claims);
+  division.missing = winners.slots_of(0);
+  for (size_t i = 0; i < present.size(); ++i) {
+    ShardRecord& record = division.records[indices[i]].emplace(present[i]);
+    record.topology = known;
+    record.topology.slots = winners;
+  }
+  return division;
+}
+
+std::optional<int64_t> time_of_takeover(const ReplayedShard& state, const SlotSet& slots,
+                                        uint64_t epoch) {
+  std::optional<int64_t> unix_us;
+  walk_topology_changes(*state.archive->history, state.index,
+                        [&](const raft::Entry& entry, StateOperation, const ShardCall& call) {
+                          if (call.topology.slots.newest(slots).epoch >= epoch)
+                            unix_us = static_cast<int64_t>(entry.time_us) - state.epoch_us;
+                          return !unix_us;
+                        });
+  return unix_us;
+}
+
+}  // namespace raftkv::server

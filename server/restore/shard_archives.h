@@ -1,0 +1,51 @@
+// The archives of several shards in one location: which belong together, and why their states may
+// not have each slot (docs/internals/shards.md).
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/topology.h"
+#include "server/restore/history.h"
+
+namespace raftkv::server {
+
+// What an archive says at its end about its shard.
+struct ArchivedShard {
+  const History* history = nullptr;
+  uint32_t number = 0;  // 0: the cluster has never joined a deployment
+  Topology topology{};  // only its deployment and its list of shards are sure to be up to date
+
+  const std::string& deployment() const { return topology.deployment; }
+};
+
+// Reads the newest intact snapshot and the entries after it, without storing a key.
+ArchivedShard identify_shard(const History& history);
+
+// The state of a shard that was replayed.
+struct ReplayedShard {
+  const ArchivedShard* archive = nullptr;
+  ShardRecord record{};
+  raft::Index index = 0;
+  int64_t unix_us = 0;
+  int64_t epoch_us = 0;  // the log's time minus Unix time
+};
+
+struct SlotDivision {
+  Topology topology;  // what the states know together
+  // For each state the record of its file. Nothing: it has no part in the result, because it had
+  // not joined yet, or was replaced or removed.
+  std::vector<std::optional<ShardRecord>> records;
+  SlotSet missing;  // that no state serves
+};
+
+// Gives each slot to at most one of the states. If two serve it, the higher epoch wins.
+SlotDivision divide_slots(const std::vector<ReplayedShard>& states);
+
+// The Unix time at which the shard began to serve `slots` with at least `epoch`, after this state.
+std::optional<int64_t> time_of_takeover(const ReplayedShard& state, const SlotSet& slots,
+                                        uint64_t epoch);
+
+}  // namespace raftkv::server

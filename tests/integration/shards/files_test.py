@@ -1,0 +1,275 @@
+"""Exports, backups and restores of several shards have each key exactly once, also while slots move."""
+
+import concurrent.futures
+import contextlib
+import datetime
+import glob
+import json
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+
+from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
+from tests.harness.shards import Deployment, shard_state
+from tests.harness.wire import ErrorReply
+
+LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
+
+
+def offline(*args):
+    return subprocess.run([CLI, *map(str, args)], capture_output=True, text=True)
+
+
+def contents(deployment):
+    """All keys with their values. Fails if a shard has a key that it does not show."""
+    found = {}
+    for shard in deployment.shards.values():
+        with shard.wait_leader().connect() as connection:
+            keys = connection.call("KEYS", "*")
+            assert connection.call("DBSIZE") == len(keys), "there are hidden keys"
+            assert not found.keys() & set(keys), "two shards have a key"
+            found.update((key, connection.call("GET", key)) for key in keys)
+    return found
+
+
+class FilesTestCase(unittest.TestCase):
+    def setUp(self):
+        self.folder = self.enterContext(tempfile.TemporaryDirectory(dir=BUILD_DIR))
+        self.archive = f"{self.folder}/archive"
+        self.data = {}
+
+    def start(self, shards, **options):
+        self.deployment = self.enterContext(Deployment(shards, nodes=1, **options))
+        self.shards = self.deployment.shards
+        self.write({b"key:%d" % i: b"first" for i in range(100)})
+
+    def write(self, values):
+        for key, value in values.items():
+            reply = self.deployment.call(*(("DEL", key) if value is None else ("SET", key, value)))
+            self.assertNotIsInstance(reply, ErrorReply)
+        self.data = {key: value for key, value in {**self.data, **values}.items() if value is not None}
+
+    def cli(self, *args, deployment=None):
+        done = (deployment or self.deployment).run_cli(*args, "--json", "--timeout_ms=30000")
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return json.loads(done.stdout)
+
+    def files(self, name):
+        return sorted(glob.glob(f"{self.folder}/{name}.*"))
+
+    def restore(self, name, *flags):
+        done = offline("restore", self.archive, "--out", f"{self.folder}/{name}.rdb", *flags)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return self.files(name)
+
+    def imported(self, files, shards=1):
+        with Deployment(shards, nodes=1) as target:
+            self.cli("import", *files, deployment=target)
+            return contents(target)
+
+    @contextlib.contextmanager
+    def founded_with(self, files):
+        with Deployment(0, nodes=1) as target:
+            for file in files:
+                target.start_shard(int(re.search(r"shard-(\d+)", file)[1]), [f"--import_rdb={file}"])
+            target.create()
+            yield target
+
+    def follow(self):
+        command = [CLI, "backup", "--follow", "--interval=1s", "--to", self.archive, "--nodes", self.deployment.address_of(1)]
+        process = self.enterContext(subprocess.Popen(command, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent))
+        self.addCleanup(process.kill)
+        return process
+
+    def wait_archived(self, *numbers):
+        """Waits until the archives of these shards reach the present, and returns that time."""
+
+        def ends():
+            listed = json.loads(offline("backup", "list", self.archive, "--json").stdout)
+            times = {one.get("shard", 1): one["periods"][-1]["last"]["time"] for one in listed.get("shards", [listed]) if one.get("periods")}
+            return [datetime.datetime.fromisoformat(times[number]) for number in numbers if number in times]
+
+        until(lambda: len(ends()) == len(numbers), 30, "each shard has an archive", pause=0.2)
+        time = datetime.datetime.now(datetime.timezone.utc)
+        until(lambda: sum(end > time for end in ends()) == len(numbers), 30, "the archives go on", pause=0.2)
+        return time.isoformat()
+
+
+class FixedSlots(FilesTestCase):
+    def test_an_export_fills_another_number_of_shards(self):
+        self.start(2)
+        self.write({b"large": os.urandom(2 << 20)})
+        self.shards[1].call("FUNCTION", "LOAD", LIBRARY)
+        exported = self.cli("export", "--out", f"{self.folder}/dump.rdb")["shards"]
+        files = self.files("dump")
+        self.assertEqual([os.path.basename(file) for file in files], ["dump.shard-1.rdb", "dump.shard-2.rdb"])
+        self.assertEqual(sum(one["keys"] for one in exported), len(self.data))
+        self.assertIn("is there already", self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb").stderr)
+        with Deployment(3, nodes=1) as target:
+            self.assertIn("both of shard 1", target.run_cli("import", files[0], files[0]).stderr)
+            self.assertEqual(self.cli("import", *files, deployment=target)["libraries"], 1)
+            self.assertEqual(contents(target), self.data)
+
+    def test_a_restored_shard_serves_nothing_also_with_its_old_cluster_id(self):
+        old_id = "ab" * 20
+        with Deployment(0, nodes=1) as old:
+            old.start_shard(1, [f"--cluster_id={old_id}"])
+            old.start_shard(2)
+            old.create()
+            key = old.key_of(1)
+            self.cli("export", "--shard=1", "--out", f"{self.folder}/one.rdb", deployment=old)
+            node = old.shards[1].nodes[0]
+            node.terminate()
+            force = [SERVER, "--force_new_cluster", "--yes_i_accept_data_loss", *node.arguments()[1:]]
+            subprocess.run(force, check=True, capture_output=True)
+            self.assertNotEqual(subprocess.run(node.arguments(), capture_output=True, timeout=60).returncode, 0)
+            old.shards[1].flags.remove(f"--cluster_id={old_id}")
+            node.start()
+            self.assertEqual(shard_state(old.shards[1])["phase"], "detached")
+        restored = Cluster(1, [f"--cluster_id={old_id}", f"--import_rdb={self.folder}/one.rdb"])
+        restored.probe = ("RAFT.SHARD", "STATE")
+        with restored:
+            self.assertEqual(restored.nodes[0].call("SET", key, "v").code, "CLUSTERDOWN")
+
+    def test_a_backup_restores_all_shards_and_misses_none_silently(self):
+        self.start(2)
+        archives = [one["archive"] for one in self.cli("backup", "--to", self.archive)["shards"]]
+        self.assertEqual(len(self.cli("backup", "verify", self.archive)["shards"]), 2)
+        self.assertEqual([one["shard"] for one in self.cli("backup", "list", self.archive)["shards"]], [1, 2])
+        with self.founded_with(self.restore("all")) as target:
+            self.assertEqual(contents(target), self.data)
+        self.assertEqual(self.restore("second", "--shard=2"), [f"{self.folder}/second.rdb"])
+        self.assertEqual(len(self.cli("backup", "end", self.archive)["shards"]), 2)
+        self.assertEqual(len(self.cli("backup", "expect", self.archive)["shards"]), 2)
+        self.deployment.add(3)
+        self.cli("backup", "--to", self.archive)
+        os.rename(archives[1], f"{self.folder}/lost")
+        self.assertEqual(offline("backup", "list", self.archive).returncode, 1)
+        self.assertIn("shard 2 has 8192 slots, and is missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
+        self.assertEqual(self.files("no"), [])
+
+
+class MovingSlots(FilesTestCase):
+    def test_a_following_backup_restores_the_times_before_and_after_a_shard(self):
+        self.start(1)
+        self.follow()
+        alone = (self.wait_archived(1), self.data)
+        self.deployment.add(2)
+        self.deployment.change("rebalance")
+        self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(100)})
+        both = (self.wait_archived(1, 2), self.data)
+        self.deployment.change("remove", 2)
+        self.shards[2].nodes[0].kill()
+        self.write({b"key:1": b"third"})
+        self.wait_archived(1)
+        self.assertEqual(self.restore("alone", "--until", alone[0]), [f"{self.folder}/alone.rdb"])
+        self.assertEqual(self.imported(self.files("alone")), alone[1])
+        with self.founded_with(self.restore("both", "--until", both[0])) as target:
+            self.assertEqual(contents(target), both[1])
+        self.assertEqual(self.restore("newest"), [f"{self.folder}/newest.rdb"])
+        self.assertEqual(self.imported(self.files("newest"), shards=2), self.data)
+
+    def test_each_time_around_a_handoff_has_each_key_once_or_names_times_that_do(self):
+        self.start(2)
+        self.follow()
+        self.wait_archived(1, 2)
+        self.deployment.change("move", "0-4000", "--to", 2)
+        handoff_ms = int(re.search(r"slots 0 4000 2 \d+ (\d+)", shard_state(self.shards[2])["record"])[1])
+        self.wait_archived(1, 2)
+
+        def restore(name, time):
+            return json.loads(offline("restore", self.archive, "--out", f"{self.folder}/{name}.rdb", "--until", time, "--json").stdout)
+
+        def keys(result):
+            return [one["keys"] for one in result["shards"]]
+
+        def at(ms):
+            return (datetime.datetime.fromtimestamp(0, datetime.timezone.utc) + datetime.timedelta(milliseconds=ms)).isoformat()
+
+        # The target has all keys of the slots at the first time, and the source still has them at the last.
+        before = keys(restore("before", at(handoff_ms - 1)))
+        self.assertEqual(sum(before), len(self.data))
+        for ms in range(20):
+            result = restore(f"at{ms}", at(handoff_ms + ms))
+            if result["ok"]:
+                self.assertEqual(sum(keys(result)), len(self.data))
+                continue
+            earlier, later = re.findall(r"--until '(.*?)'", result["error"])
+            self.assertEqual(keys(restore(f"earlier{ms}", earlier)), before)
+            after = keys(restore(f"later{ms}", later))
+            self.assertEqual((sum(after), after[1] > before[1]), (len(self.data), True))
+            break
+        self.assertEqual(self.imported(self.files("before")), self.data)
+
+    def test_of_two_archives_with_a_slot_the_higher_epoch_wins(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.cli("export", "--shard=1", "--out", f"{self.folder}/old.rdb")
+        moved = set(self.shards[1].call("KEYS", "*"))
+        self.deployment.change("move", "0-4000", "--to", 2)
+        moved &= set(self.shards[2].call("KEYS", "*"))
+        self.write(dict.fromkeys(moved))
+        self.cli("backup", "--to", self.archive, "--shard=2")
+        self.cli("export", "--shard=2", "--out", f"{self.folder}/new.rdb")
+        with self.founded_with(self.restore("dump")) as target:
+            self.assertEqual(contents(target), self.data)
+        self.assertEqual(self.imported(self.files("old") + self.files("new")), self.data)
+
+    def test_hidden_keys_of_an_export_do_not_return(self):
+        self.start(2)
+        source, target = self.shards[1], self.shards[2]
+        stale = self.deployment.key_of(1, "stale")
+        epoch = source.call("RAFT.SHARD", "MIGRATE", "0-8191")
+        self.assertEqual(target.call("RAFT.SHARD", "LEARN", shard_state(source)["record"].split("\n", 1)[1]), "OK")
+        self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", "0-8191", epoch), "OK")
+        batch = f"*3\r\n$3\r\nSET\r\n${len(stale)}\r\n{stale}\r\n$1\r\nv\r\n"
+        self.assertNotIsInstance(target.call("RAFT.IMPORT", "APPLY", "token", 1, "copying", batch), ErrorReply)
+        done = self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.assertIn("1 stale keys", done.stderr)
+        self.assertEqual(self.imported(self.files("dump")), self.data)
+        with self.founded_with(self.files("dump")) as restored:
+            self.assertEqual(contents(restored), self.data)
+
+    def test_a_target_whose_archive_lacks_a_handoff_is_not_restored_without_its_slots(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.cli("backup", "--to", self.archive)  # so that the archives surely have a time in common
+        self.deployment.change("move", "0-4000", "--to", 2)
+        self.cli("backup", "--to", self.archive, "--shard=1")
+        error = offline("restore", self.archive, "--out", f"{self.folder}/dump.rdb").stderr
+        self.assertIn("4001 slots were being handed off to shard 2", error)
+        (time,) = re.findall(r"--until '(.*?)'", error)
+        self.assertEqual(self.imported(self.restore("dump", "--until", time)), self.data)
+
+    def test_exports_backups_and_exactly_once_writes_while_slots_move_back_and_forth(self):
+        self.start(2)
+        rounds = 0
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            moves = pool.submit(lambda: [self.deployment.change("move", "0-4000", "--to", to) for to in (2, 1, 2, 1)])
+
+            def count():
+                writes = 0
+                while writes == 0 or not moves.done():
+                    result = self.cli("bench", "--incr", "--once", "--keyspace=50", "--n=2000", "--clients=4", "--pipeline=5")
+                    self.assertEqual((result["writes"], result["errors"], result["unknown"]), (2000, 0, 0))
+                    writes += 2000
+                return writes
+
+            writes = pool.submit(count)
+            while rounds == 0 or (rounds < 2 and not moves.done()):
+                self.cli("export", "--out", f"{self.folder}/exported{rounds}.rdb")
+                self.cli("backup", "--to", self.archive)
+                self.restore(f"restored{rounds}")
+                rounds += 1
+        moves.result()
+        counters = [int(self.deployment.call("GET", "bench:counter:%012d" % i)) for i in range(50)]
+        self.assertEqual(sum(counters), writes.result())
+        for name in (f"{kind}{number}" for kind in ("exported", "restored") for number in range(rounds)):
+            found = self.imported(self.files(name))
+            self.assertEqual({key: value for key, value in found.items() if key.startswith(b"key:")}, self.data)
+
+
+if __name__ == "__main__":
+    main()
