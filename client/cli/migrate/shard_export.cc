@@ -8,7 +8,6 @@
 #include <filesystem>
 #include <thread>
 
-#include "client/cli/shards/shard_report.h"
 #include "storage/archive/shard_files.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
@@ -91,7 +90,9 @@ class ShardExport {
       const bool outdated = done == outcomes_.end()
                                 ? !info.left
                                 : done->second.shard.owned() != topology_.slots.slots_of(number);
-      if (outdated) due[number] = client_addresses(info);
+      if (!outdated) continue;
+      for (const ShardNode& node : info.nodes)
+        due[number].push_back({node.client_host, node.client_port});
     }
     return due;
   }
