@@ -129,12 +129,16 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
 // Handles a change of the state that all shards share. Returns nothing if this shard executes it.
 std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
-  if (!replica.state().shard().shares_state()) return std::nullopt;
+  const ShardState& shard = replica.state().shard();
   if (context_.multi.active()) return context_.refuse(kSharedChangeInMultiError, &spec);
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
-  // So programs that load their functions at each start can start while shard 1 is down.
-  if (const auto reply = reply_if_unchanged(replica.state(), spec, args)) {
+  // When this shard joins, the state of the others replaces its own.
+  if (!shard.shares_state()) return context_.refuse(shard.down_error(), &spec);
+  // So programs that load their functions at each start can start while shard 1 is down. Shard 1
+  // waits only for shards that serve, so the others may have an old state.
+  const auto reply = reply_if_unchanged(replica.state(), spec, args);
+  if (reply && shard.phase() == ShardPhase::kServing) {
     context_.begin_session_command(spec);
     context_.replies.add_text(*reply, {replica.executor().linearizable_read_gate()});
     return Execution::kDone;
