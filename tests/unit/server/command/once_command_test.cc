@@ -80,8 +80,8 @@ TEST(OnceKeys, AreThoseOfTheCarriedCommand) {
   const std::vector<std::string_view> plain = {"RAFT.ONCE", "1", "1", "MSET", "foo", "1", "b", "2"};
   const std::vector<std::string_view> acked = {"RAFT.ONCE", "1", "2", "ACK", "1", "INCR", "foo"};
   const std::vector<std::string_view> none = {"RAFT.ONCE", "1", "2", "FLUSHALL"};
-  EXPECT_EQ(server::command_slot(once, plain), server::key_slot("foo"));
-  EXPECT_EQ(server::command_slot(once, acked), server::key_slot("foo"));
+  EXPECT_EQ(server::command_slot(once, plain), key_slot("foo"));
+  EXPECT_EQ(server::command_slot(once, acked), key_slot("foo"));
   EXPECT_EQ(server::command_slot(once, none), 0);
   std::vector<std::string_view> keys;
   server::for_each_key(once, plain, [&keys](std::string_view key) { keys.push_back(key); });

@@ -25,9 +25,9 @@ struct Callable {
 };
 
 // FUNCTION RESTORE is in the log as the libraries that it loads. RAFT.IMPORT needs the token of
-// an earlier call, and has tests of its own.
+// an earlier call, and RAFT.SHARD a deployment; both have tests of their own.
 bool is_in_the_log(const CommandSpec& spec, std::string_view container) {
-  if (container == "raft.import") return false;
+  if (container == "raft.import" || container == "raft.shard") return false;
   return container != "function" || std::string_view(spec.name) != "restore";
 }
 
