@@ -84,10 +84,11 @@ void SlotSet::add(SlotRange range) {
 
 std::vector<SlotRange> SlotSet::ranges() const {
   std::vector<SlotRange> ranges;
-  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
-    if (!bits_[slot]) continue;
-    if (ranges.empty() || ranges.back().last + 1 != slot) ranges.push_back({slot, slot});
-    ranges.back().last = slot;
+  const Bits absent = ~bits_;
+  for (size_t first = bits_._Find_first(); first < kSlotCount;) {
+    const size_t end = absent._Find_next(first);
+    ranges.push_back({static_cast<uint16_t>(first), static_cast<uint16_t>(end - 1)});
+    first = bits_._Find_next(end);
   }
   return ranges;
 }

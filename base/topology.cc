@@ -55,6 +55,27 @@ bool read_fields(std::string_view words, Fields&... fields) {
   return (read(fields) && ...) && words.empty();
 }
 
+// The range of `ranges`, which are ascending, that has `slot`, or else the next one.
+auto range_from(const std::vector<SlotMap::Range>& ranges, uint16_t slot) {
+  return std::ranges::lower_bound(ranges, slot, {}, [](const auto& r) { return r.slots.last; });
+}
+
+// The owner of a slot, which all further slots up to `last` have, too.
+struct OwnerUntil {
+  SlotOwner owner;
+  uint16_t last = 0;
+};
+
+// `ranges` may have gaps, in which `rest` counts.
+OwnerUntil owner_until(const std::vector<SlotMap::Range>& ranges, uint16_t slot,
+                       const SlotMap& rest) {
+  const auto next = range_from(ranges, slot);
+  if (next != ranges.end() && next->slots.first <= slot) return {next->owner, next->slots.last};
+  const SlotMap::Range& gap = *range_from(rest.ranges(), slot);
+  const auto gap_end = static_cast<uint16_t>(next == ranges.end() ? kSlotCount : next->slots.first);
+  return {gap.owner, std::min<uint16_t>(gap.slots.last, gap_end - 1)};
+}
+
 bool is_shard_number(uint32_t number) {
   return number >= 1 && number <= kShardsMax;
 }
@@ -74,8 +95,7 @@ const ShardNode& ShardInfo::leader_node() const {
 // --- the slot map --------------------------------------------------------------------------------
 
 const SlotOwner& SlotMap::at(uint16_t slot) const {
-  return std::ranges::lower_bound(ranges_, slot, {}, [](const Range& r) { return r.slots.last; })
-      ->owner;
+  return range_from(ranges_, slot)->owner;
 }
 
 SlotSet SlotMap::slots_of(uint32_t shard) const {
@@ -96,36 +116,42 @@ SlotSet SlotMap::slots_at(uint64_t epoch) const {
 
 SlotOwner SlotMap::newest(const SlotSet& slots) const {
   SlotOwner newest;
-  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
-    if (!slots.contains(slot)) continue;
-    const SlotOwner& owner = at(slot);
-    newest.epoch = std::max(newest.epoch, owner.epoch);
-    newest.handoff_ms = std::max(newest.handoff_ms, owner.handoff_ms);
+  for (const SlotRange& wanted : slots.ranges()) {
+    for (auto range = range_from(ranges_, wanted.first);
+         range != ranges_.end() && range->slots.first <= wanted.last; ++range) {
+      newest.epoch = std::max(newest.epoch, range->owner.epoch);
+      newest.handoff_ms = std::max(newest.handoff_ms, range->owner.handoff_ms);
+    }
   }
   return newest;
 }
 
+// `owner_of` returns the OwnerUntil of a slot. A leader that waits to take slots over merges maps
+// in each turn, so the work must depend on the number of ranges, not of slots.
 template <typename OwnerOf>
 void SlotMap::rebuild(OwnerOf owner_of) {
   std::vector<Range> ranges;
-  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
-    const SlotOwner owner = owner_of(slot);
+  for (uint16_t slot = 0; slot < kSlotCount; slot = ranges.back().slots.last + 1) {
+    const auto [owner, last] = owner_of(slot);
     if (ranges.empty() || ranges.back().owner != owner) ranges.push_back({{slot, slot}, owner});
-    ranges.back().slots.last = slot;
+    ranges.back().slots.last = last;
   }
   ranges_ = std::move(ranges);
 }
 
 void SlotMap::assign(const SlotSet& slots, const SlotOwner& owner) {
-  rebuild([&](uint16_t slot) { return slots.contains(slot) ? owner : at(slot); });
+  std::vector<Range> assigned;
+  for (const SlotRange& range : slots.ranges()) assigned.push_back({range, owner});
+  rebuild([&](uint16_t slot) { return owner_until(assigned, slot, *this); });
 }
 
 void SlotMap::merge(const SlotMap& other) {
   if (*this == other) return;
   rebuild([&](uint16_t slot) {
-    const SlotOwner& theirs = other.at(slot);
-    const SlotOwner& ours = at(slot);
-    return theirs.epoch > ours.epoch ? theirs : ours;
+    const auto& [their_slots, theirs] = *range_from(other.ranges_, slot);
+    const auto& [our_slots, ours] = *range_from(ranges_, slot);
+    return OwnerUntil{theirs.epoch > ours.epoch ? theirs : ours,
+                      std::min(their_slots.last, our_slots.last)};
   });
 }
 
@@ -220,11 +246,8 @@ std::expected<Topology, std::string> Topology::decode(std::string_view text) {
   for (const auto& [number, info] : topology.shards) {
     if (info.nodes.empty()) return std::unexpected("shard " + std::to_string(number) + " is empty");
   }
-  auto next = ranges.begin();
-  topology.slots.rebuild([&](uint16_t slot) {
-    if (next != ranges.end() && next->slots.last < slot) ++next;
-    return next != ranges.end() && next->slots.first <= slot ? next->owner : SlotOwner{};
-  });
+  const SlotMap unowned;
+  topology.slots.rebuild([&](uint16_t slot) { return owner_until(ranges, slot, unowned); });
   return topology;
 }
 
