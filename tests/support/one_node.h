@@ -235,6 +235,16 @@ class OneNode final : public server::ReplicaPorts {
     }
     answers_.push_back(std::move(answer));
   }
+  void send_to_shard(const ShardNode& to, std::string envelope) override {
+    to_shards.emplace_back(to, std::move(envelope));
+  }
+  std::vector<std::pair<ShardNode, std::string>> to_shards;
+  // The client ports of shard 2 begin at 7101, and so on.
+  server::Member reached(const server::Member& logged) const override {
+    server::Member member = logged;
+    member.client_port = static_cast<uint16_t>(member.client_port + 100 * (options_.shard - 1));
+    return member;
+  }
   void persist(raft::DiskWrite persist) override {
     disk_.stage(persist);
     writing_.push_back(std::move(persist));

@@ -1,0 +1,141 @@
+// Slots, sets of slots, and topologies.
+#include "base/topology.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <random>
+#include <string>
+#include <vector>
+
+namespace raftkv {
+namespace {
+
+SlotSet slots(std::string_view text) {
+  return SlotSet::parse(text).value();
+}
+
+Topology two_shards() {
+  Topology topology{.deployment = "d"};
+  topology.shards[1] = {.cluster_id = "one", .leader = 1, .nodes = {{1, "a", 7001, "a", 17001}}};
+  topology.shards[2] = {.cluster_id = "two", .nodes = {{4, "::1", 7001, "", 17001}}};
+  topology.slots.assign(slots("0-99,16383"), {.shard = 2, .epoch = 3, .handoff_ms = 1234});
+  topology.slots.assign(slots("100-16382"), {.shard = 1, .epoch = 1});
+  return topology;
+}
+
+TEST(Slots, AreThoseOfRedisCluster) {
+  EXPECT_EQ(key_slot("123456789"), 0x31c3);
+  EXPECT_EQ(key_slot("foo"), 12182);
+  EXPECT_EQ(key_slot(""), 0);
+  EXPECT_EQ(hash_tag_or_key("x{foo}{bar}"), "foo");
+  EXPECT_EQ(hash_tag_or_key("x{{foo}}"), "{foo");
+  for (const char* whole : {"{}{foo}", "{foo", "}foo{"}) EXPECT_EQ(hash_tag_or_key(whole), whole);
+}
+
+TEST(SlotSets, AdjacentRangesEqualTheirUnion) {
+  EXPECT_EQ(slots("11-20,0-10"), slots("0-20"));
+  EXPECT_EQ(slots("16383,11-20,0-10,22").text(), "0-20,22,16383");
+  EXPECT_EQ(slots("0-16383"), SlotSet::all());
+  EXPECT_TRUE(slots("").empty());
+  EXPECT_EQ((slots("0-20") - slots("5-30")).text(), "0-4");
+}
+
+TEST(SlotSets, BadAndOverlappingRangesAreRefused) {
+  for (const char* bad : {"16384", "5-4", "-1", "1-", "1,", ",", "1-2-3", "x", " 1", "0-65536"})
+    EXPECT_FALSE(SlotSet::parse(bad).has_value()) << bad;
+  EXPECT_EQ(SlotSet::parse("0-10,10-20").error(), "the slot 10 is named twice");
+}
+
+TEST(SlotMaps, EachSlotGetsItsHighestEpochInAnyOrderOfMerges) {
+  std::mt19937 random(1);
+  std::vector<SlotMap> maps(6);
+  std::vector<SlotOwner> expected(kSlotCount);
+  for (uint64_t epoch = 1; epoch <= 60; ++epoch) {
+    const auto [first, last] = std::minmax({random() % kSlotCount, random() % kSlotCount});
+    const SlotOwner owner{.shard = static_cast<uint32_t>(1 + random() % 3), .epoch = epoch};
+    maps[random() % maps.size()].assign(
+        SlotSet({static_cast<uint16_t>(first), static_cast<uint16_t>(last)}), owner);
+    std::fill(&expected[first], &expected[last] + 1, owner);
+  }
+  std::vector<SlotMap> results(3);
+  for (SlotMap& merged : results) {
+    std::ranges::shuffle(maps, random);
+    for (const SlotMap& map : maps) merged.merge(map);
+    for (uint16_t slot = 0; slot < kSlotCount; ++slot) ASSERT_EQ(merged.at(slot), expected[slot]);
+    EXPECT_EQ(merged, results.front());
+  }
+}
+
+TEST(SlotMaps, OnATieTheOwnMapWins) {
+  SlotMap ours;
+  SlotMap theirs;
+  ours.assign(slots("5"), {.shard = 1, .epoch = 2});
+  theirs.assign(slots("5-6"), {.shard = 2, .epoch = 2});
+  ours.merge(theirs);
+  EXPECT_EQ(ours.slots_of(2).text(), "6");
+}
+
+TEST(SlotMaps, TellTheNewestEpochAndHandoffOfSomeSlots) {
+  const SlotMap map = two_shards().slots;
+  EXPECT_EQ(map.newest(slots("99-100")), (SlotOwner{.epoch = 3, .handoff_ms = 1234}));
+  EXPECT_EQ(map.newest(slots("100-16382")), (SlotOwner{.epoch = 1}));
+  EXPECT_EQ(map.newest({}), SlotOwner{});
+  EXPECT_EQ(map.slots_at(3).text(), "0-99,16383");
+}
+
+TEST(Topologies, RevisionsCountOnlyWithinOneRaftGroup) {
+  Topology ours = two_shards();
+  Topology theirs = ours;
+  theirs.shards[2].revision = 9;
+  theirs.shards[2].cluster_id = "stranger";
+  ours.merge(theirs);
+  EXPECT_EQ(ours, two_shards());
+
+  theirs.shards[2].cluster_id = "two";
+  ours.merge(theirs);
+  EXPECT_EQ(ours.shards[2].revision, 9u);
+
+  ours.shards[2].generation = 1;
+  ours.shards[2].revision = 0;
+  const Topology replaced = ours;
+  ours.merge(theirs);
+  theirs.merge(replaced);
+  EXPECT_EQ(ours, replaced);
+  EXPECT_EQ(theirs, replaced);
+}
+
+TEST(Topologies, EachSlotNeedsAnOwnerThatHasNotLeft) {
+  Topology topology = two_shards();
+  EXPECT_EQ(topology.validate(), "");
+  topology.shards[2].left = true;
+  EXPECT_EQ(topology.validate(), "no shard owns the slots 0-99");
+  topology.shards.erase(1);
+  EXPECT_EQ(topology.validate(), "it lacks shard 1");
+}
+
+TEST(Topologies, MalformedTextIsRefused) {
+  const std::string good = two_shards().encode();
+  for (const char* line : {"slots 5 6 1 1 0", "shard 2 0 x 0 0 0 0", "shard 3 0 x 0 0 0 0",
+                           "shard 33 0 x 0 0 0 0", "node 1 a\r 1 a 1", "deployment a b", "what"}) {
+    EXPECT_FALSE(Topology::decode(good + line).has_value()) << line;
+  }
+  for (const char* text : {"node 1 a 1 a 1", "slots 0 16384 1 1 0", "slots 0 1 0 1 0"})
+    EXPECT_FALSE(Topology::decode(text).has_value()) << text;
+}
+
+TEST(ShardRecords, SurviveTheirEncoding) {
+  const ShardRecord record{.number = 2,
+                           .trimming = true,
+                           .shared_version = 4,
+                           .required_version = 3,
+                           .importing = slots("200-300,400"),
+                           .import_epoch = 1,
+                           .topology = two_shards()};
+  EXPECT_EQ(ShardRecord::decode(record.encode()).value(), record);
+  EXPECT_EQ(ShardRecord::decode(ShardRecord().encode()).value(), ShardRecord());
+  EXPECT_FALSE(ShardRecord::decode("self 3 0 0 0 0 - 0\n" + two_shards().encode()).has_value());
+}
+
+}  // namespace
+}  // namespace raftkv

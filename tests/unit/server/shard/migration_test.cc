@@ -1,0 +1,664 @@
+// Slots move from s to t, with a fault or a client at each step (docs/internals/shards.md).
+#include "tests/unit/server/shard/shards_fixture.h"
+
+namespace raftkv::test {
+namespace {
+
+using Handoff = Shards;
+using SlotImport = Shards;
+using MovingClients = Shards;
+using MovingTtls = Shards;
+using Trim = Shards;
+
+constexpr char kFeedHasWrites[] = "-TRYAGAIN the change feed has writes";
+
+// --- the handoff ---------------------------------------------------------------------------------
+
+TEST_F(Handoff, KeysOfAllDatabasesMoveAndAllShardsLearnIt) {
+  Follower of_s(Shard::options_of(1));
+  Follower of_t(Shard::options_of(2));
+  for (const char* write : {"SET {b}k 1", "SET {c}k 1", "SELECT 3", "RPUSH {b}list x"})
+    ask(s, write);
+  Move moving(*this, s, t, "3000-3300,3301-3999");
+  moving.copy();
+  for (const char* write : {"RPUSH {b}list y", "SELECT 0", "INCR {b}k", "INCR {c}k"}) ask(s, write);
+  moving.finish();
+  EXPECT_EQ(ask(t, "GET {b}k"), bulk("2"));
+  EXPECT_EQ(ask(s, "GET {b}k"), kMovedToT);
+  EXPECT_EQ(ask(u, "GET {b}k"), kMovedToT);
+  EXPECT_EQ(s.keys(), 1u);
+  EXPECT_EQ(t.keys(), 2u);
+  EXPECT_FALSE(s.state().shard().has_hidden_keys() || t.state().shard().has_hidden_keys());
+  EXPECT_TRUE(of_s.agrees_with(s.node));
+  EXPECT_TRUE(of_t.agrees_with(t.node));
+}
+
+TEST_F(Handoff, DoesNotLeaveItsShardBeforeItIsCommitted) {
+  Move moving(*this, s, t);
+  moving.copy("final");
+  s.node.stop_followers_disks();
+  ASSERT_TRUE(send(moving.source, moving.handoff()));
+  ASSERT_TRUE(s.client.send("RAFT.SHARD STATE"));
+  run_ms(600);
+  EXPECT_FALSE(s.serves_b() || t.serves_b());
+  EXPECT_EQ(moving.source.take() + s.client.take(), "");
+  commit(s);
+  EXPECT_EQ(moving.source.take(), kOk);
+  EXPECT_TRUE(t.serves_b());
+}
+
+TEST_F(Handoff, IsUndoneWithItsTrimIfItsLeaderIsDeposed) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  ASSERT_TRUE(send(moving.source, moving.handoff()));
+  fail_over(s);
+  EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
+  EXPECT_FALSE(t.serves_b());
+}
+
+TEST_F(Handoff, IsRefusedAfterAWriteWhetherThatIsCommittedOrNot) {
+  Move moving(*this, s, t);
+  moving.copy("final");
+  ASSERT_TRUE(s.client.send("SET {b}k 1"));
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+  moving.finish();
+  EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
+}
+
+TEST_F(Handoff, IsRefusedAfterAnExpiryButNotAfterAPing) {
+  ask(s, "SET {b}k 1 PX 100");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  run_ms(200);
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+  moving.copy("final");
+  run_ms(2100);
+  EXPECT_EQ(moving.hand_off(), kOk);
+}
+
+TEST_F(Handoff, IsRefusedWithTheOffsetOfAnEarlierFeed) {
+  Move moving(*this, s, t);
+  moving.copy("final");
+  fail_over(s);
+  ask(s, "SET {b}k 1");
+  const SlotFeed next(s.node.replica(), s.node.host(), SlotSet::all());
+  ASSERT_EQ(next.offset(), moving.feed->offset());
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+}
+
+TEST_F(Handoff, IsRefusedAfterAnAbortOfOneOfItsSlots) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  ask(s, "RAFT.SHARD MIGRATE 3999");
+  EXPECT_EQ(t.keys(), 0u);
+  EXPECT_THAT(moving.hand_off(), StartsWith("-STALEEPOCH"));
+  EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
+}
+
+TEST_F(Handoff, EndsTheFeedBeforeTheTrimDeletesKeys) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  isolate(t);
+  moving.finish();
+  ASSERT_EQ(s.keys(), 0u);
+  EXPECT_TRUE(moving.feed->ended());
+  moving.copy();
+  mend();
+  EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
+}
+
+TEST_F(Handoff, AnOldTopologyChangesNothing) {
+  const Words old = {"RAFT.SHARD", "LEARN", s.record().topology.encode()};
+  move(s, t);
+  isolate(s);
+  EXPECT_EQ(call(s.client, old), kOk);
+  EXPECT_FALSE(s.serves_b());
+}
+
+TEST_F(Handoff, ReachesTheTargetWithoutTheMoverAndThroughAnyShard) {
+  Move moving(*this, s, t);
+  isolate(s);
+  moving.finish();
+  fail_over(s);
+  drop();
+  mend();
+  delay(s, t);
+  run_ms(600);
+  EXPECT_TRUE(t.serves_b());
+}
+
+TEST_F(Handoff, DoesNotWaitForAFullBus) {
+  Move moving(*this, s, t);
+  const Words publish = {"PUBLISH", "news", std::string(size_t{1} << 20, 'x')};
+  while (!s.node.replica().pub_sub().full()) call(s.client, publish);
+  moving.finish();
+  EXPECT_TRUE(t.serves_b());
+}
+
+TEST_F(Handoff, ThePauseHoldsWritesAndExpiryButNotReadsAndEndsWithTheHandoff) {
+  ask(s, "SET {b}k 1 PX 100");
+  Move moving(*this, s, t);
+  Client writer(s.node);
+  ASSERT_TRUE(writer.send("SET {b}n 1"));
+  const std::string offset = digits(ask(moving.source, "RAFT.SHARD PAUSE 1000"));
+  ASSERT_EQ(writer.take(), kOk);
+  ASSERT_FALSE(writer.send("INCR {c}n"));
+  moving.copy("final");
+  EXPECT_EQ(std::to_string(moving.feed->offset()), offset);
+  run_ms(200);
+  EXPECT_EQ(ask(s, "GET {b}k"), kNil);
+  EXPECT_FALSE(writer.may_resume_called());
+  const uint64_t before_ms = s.node.now_ms();
+  EXPECT_EQ(moving.hand_off(), kOk);
+  EXPECT_EQ(resume(writer, split("INCR {c}n")), ":1\r\n");
+  EXPECT_EQ(s.node.now_ms(), before_ms);
+}
+
+TEST_F(Handoff, ThePauseOfADeadMoverEndsByItself) {
+  Move moving(*this, s, t);
+  digits(ask(moving.source, "RAFT.SHARD PAUSE 100"));
+  const uint64_t before_ms = s.node.now_ms();
+  EXPECT_EQ(ask(s, "SET {b}k 1"), kOk);
+  EXPECT_EQ(s.node.now_ms(), before_ms + 100);
+}
+
+TEST_F(Handoff, OppositeMigrationsPauseNoShard) {
+  Move there(*this, s, t);
+  Move back(*this, t, s, "15495");
+  for (Move* moving : {&there, &back}) {
+    EXPECT_THAT(ask(moving->source, "RAFT.SHARD PAUSE 100"), HasSubstr("while it imports"));
+    EXPECT_THAT(moving->hand_off(), HasSubstr("while it imports"));
+  }
+  ask(t, "RAFT.SHARD MIGRATE 15495");
+  there.finish();
+}
+
+// --- the import ----------------------------------------------------------------------------------
+
+TEST_F(SlotImport, BeginsOnlyAtTheCurrentEpochAndOneAtATime) {
+  ask(s, "RAFT.SHARD MIGRATE 0-99");
+  ASSERT_EQ(ask(s, "RAFT.SHARD MIGRATE 50-199"), ":3\r\n");
+  for (const char* stale : {"0-99 2", "0-199 3", "50-199 4", "9000 1"})
+    EXPECT_THAT(ask(t, std::string("RAFT.SHARD IMPORT x ") + stale), StartsWith("-STALEEPOCH"));
+  EXPECT_EQ(ask(t, "RAFT.SHARD IMPORT x 50-199 3"), kOk);
+  EXPECT_EQ(ask(t, "RAFT.SHARD IMPORT x 50-199 3"), kOk);
+  EXPECT_THAT(ask(t, "RAFT.SHARD IMPORT y 0-49 2"), HasSubstr("importing from shard-1 already"));
+}
+
+TEST_F(SlotImport, TakesOnlyKeysOfItsSlots) {
+  Move moving(*this, s, t);
+  for (const char* command : {"SET {a}k 1", "SET {c}k 1", "MSET {b}k 1 {a}k 1", "FLUSHALL",
+                              "SWAPDB 0 1", "SORT {b}k BY {a}*"}) {
+    EXPECT_THAT(moving.apply(fmt::format("SET {{b}}x 1\n{}\n", command)), StartsWith("-REFUSED 1 "))
+        << command;
+  }
+  EXPECT_EQ(t.keys(), 0u);
+}
+
+TEST_F(SlotImport, IsNotEndedOrTakenOverByOtherCommands) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy();
+  EXPECT_THAT(ask(t, "RAFT.IMPORT END " + moving.token), HasSubstr("shards abort"));
+  EXPECT_THAT(ask(t, "RAFT.IMPORT BEGIN x old:1 " + moving.token), HasSubstr("shards abort"));
+  ask(s, "RAFT.SHARD MIGRATE 0");
+  fail_over(t);
+  moving.finish();
+  EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
+}
+
+TEST_F(SlotImport, NoFlushDeletesItsKeys) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy();
+  const std::string once = "RAFT.ONCE " + digits(ask(t, "RAFT.SESSION OPEN")) + " 1 FLUSHALL";
+  for (const std::string& flush :
+       Words{"FLUSHALL", "FLUSHDB ASYNC", once, "EVAL redis.pcall('FLUSHALL') 0"}) {
+    EXPECT_THAT(ask(t, flush), StartsWith("-TRYAGAIN this shard is importing")) << flush;
+  }
+  EXPECT_EQ(t.keys(), 1u);
+}
+
+TEST_F(SlotImport, AFlushOfTheSourceIsInTheFeed) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  ask(s, "FLUSHALL");
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+  EXPECT_EQ(moving.feed->take(), std::nullopt);
+}
+
+TEST_F(SlotImport, ABatchIsAcknowledgedAfterItsCommitAndExecutedOnce) {
+  Move moving(*this, s, t);
+  const Words batch = moving.batch("INCR {b}n\n");
+  t.node.stop_followers_disks();
+  EXPECT_EQ(call(t.client, batch), "");
+  commit(t);
+  EXPECT_EQ(t.client.take(), kOk);
+  EXPECT_EQ(call(t.client, batch), kOk);
+  EXPECT_EQ(moving.hand_off(), kOk);
+  EXPECT_EQ(ask(t, "GET {b}n"), bulk("1"));
+}
+
+TEST_F(SlotImport, AnEarlierMoverCannotWrite) {
+  Move earlier(*this, s, t);
+  Move moving(*this, s, t);
+  EXPECT_THAT(earlier.apply("SET {b}k old\n"), StartsWith("-NOIMPORT"));
+  moving.finish();
+  EXPECT_THAT(moving.apply("SET {b}k late\n"), StartsWith("-NOIMPORT"));
+}
+
+TEST_F(SlotImport, ItsKeysAreHiddenAndBreakNoWatch) {
+  ask(s, "CONFIG SET notify-keyspace-events KEA");
+  ask(s, "MSET {b}x 1 {b}y 1");
+  Client listener(t.node);
+  t.node.replica().pub_sub().subscriptions().add(listener.session(), server::ChannelKind::kPattern,
+                                                 "*");
+  ask(t, "WATCH {a}k");
+  Move moving(*this, s, t);
+  moving.copy();
+  EXPECT_EQ(ask(t, "KEYS *"), "*0\r\n");
+  EXPECT_EQ(ask(t, "SCAN 0 COUNT 100"), "*2\r\n" + bulk("0") + "*0\r\n");
+  EXPECT_EQ(ask(t, "RANDOMKEY"), kNil);
+  EXPECT_EQ(ask(t, "EVAL return(redis.call('KEYS','*')) 0"), "*0\r\n");
+  EXPECT_EQ(listener.take(), "");
+  moving.finish();
+  ask(t, "MULTI");
+  EXPECT_EQ(ask(t, "EXEC"), "*0\r\n");
+  EXPECT_THAT(ask(t, "KEYS *"), StartsWith("*2\r\n"));
+}
+
+TEST_F(SlotImport, WithoutAMoverItEndsByItself) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  run_ms(kAbandonedMs - 100);
+  moving.copy();
+  run_ms(kAbandonedMs - 100);
+  EXPECT_EQ(t.keys(), 1u);
+  run_ms(700);
+  EXPECT_EQ(t.keys(), 0u);
+  EXPECT_EQ(ask(t, "FLUSHALL"), kOk);
+  EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
+}
+
+// --- the trim ------------------------------------------------------------------------------------
+
+TEST_F(Trim, LeftoversOfAnAttemptDoNotBringADeletedKeyBack) {
+  ask(s, "SET {b}k 1");
+  Move(*this, s, t).copy();
+  ask(s, "DEL {b}k");
+  t.node.replica().pause().hold_writes(UINT64_MAX);  // and so the trim
+  const std::string epoch = digits(ask(s, "RAFT.SHARD MIGRATE 3000-3999"));
+  ASSERT_EQ(t.keys(), 1u);
+  ASSERT_THAT(ask(t, "RAFT.SHARD IMPORT x 3000-3999 " + epoch), StartsWith("-TRYAGAIN"));
+  t.node.replica().pause().end();
+  move(s, t);
+  EXPECT_EQ(ask(t, "GET {b}k"), kNil);
+}
+
+TEST_F(Trim, SlotsThatReturnWithoutAnImportWaitForIt) {
+  ask(s, "SET {b}k 1");
+  s.node.replica().pause().hold_writes(UINT64_MAX);
+  move(s, t);
+  Topology returned = s.record().topology;
+  returned.slots.assign(*SlotSet::parse(kMoving), {.shard = 1, .epoch = 9});
+  const Words learn = {"RAFT.SHARD", "LEARN", returned.encode()};
+  EXPECT_THAT(call(s.client, learn), StartsWith("-TRYAGAIN"));
+  s.node.replica().pause().end();
+  exchange();
+  EXPECT_EQ(call(s.client, learn), kOk);
+  EXPECT_EQ(ask(s, "GET {b}k"), kNil);
+  EXPECT_EQ(t.keys(), 0u);
+}
+
+class LongTrim : public Shards {
+ protected:
+  // The slots of {b} are handed off, and the trim of their keys has yet to begin.
+  void SetUp() override {
+    create();
+    call(s.client, {"EVAL",
+                    "for i = 1, 10000 do redis.call('SET', '{b}' .. i, 1) "
+                    "redis.call('SET', '{c}' .. i, 1) end",
+                    "0"});
+    ASSERT_EQ(s.keys(), 20'000u);
+    s.node.replica().pause().hold_writes(UINT64_MAX);
+    move(s, t);
+  }
+  void trim_a_part() {
+    s.node.replica().pause().end();
+    for (int i = 0; i < 12; ++i) s.node.turn();
+    ASSERT_LT(s.keys(), 20'000u);
+    ASSERT_GT(s.keys(), 10'000u);
+  }
+};
+
+TEST_F(LongTrim, BeginsAgainAfterARollback) {
+  trim_a_part();
+  fail_over(s);
+  EXPECT_FALSE(s.record().trimming);
+  EXPECT_EQ(s.keys(), 10'000u);
+}
+
+TEST_F(LongTrim, BeginsAgainAfterAnotherHandoff) {
+  trim_a_part();
+  s.node.replica().pause().hold_writes(UINT64_MAX);
+  move(s, u, "7365");
+  s.node.replica().pause().end();
+  exchange();
+  EXPECT_EQ(s.keys(), 0u);
+}
+
+// --- clients -------------------------------------------------------------------------------------
+
+TEST_F(MovingClients, AQueuedTransactionIsRedirectedAsAWhole) {
+  Client client(s.node);
+  for (const char* command : {"MULTI", "SET {b}k 1"}) ask(client, command);
+  move(s, t);
+  EXPECT_EQ(ask(client, "EXEC"), kMovedToT);
+  EXPECT_EQ(s.keys() + t.keys(), 0u);
+}
+
+TEST_F(MovingClients, OnlyTheBlockedClientsOfTheSlotsAreRedirected) {
+  Client leaves(s.node);
+  Client stays(s.node);
+  ASSERT_FALSE(leaves.send("BLPOP {b}list 0"));
+  ASSERT_FALSE(stays.send("BLPOP {c}list 0"));
+  move(s, t);
+  EXPECT_EQ(resume(leaves, split("BLPOP {b}list 0")), kMovedToT);
+  ask(s, "RPUSH {c}list x");
+  EXPECT_THAT(resume(stays, split("BLPOP {c}list 0")), StartsWith("*2\r\n"));
+}
+
+TEST_F(MovingClients, AReadThatWaitsOnAFollowerIsRedirected) {
+  ask(s, "SET {b}k 1");
+  Follower follower(Shard::options_of(1));
+  follower.catch_up(s.node);
+  Client reader(follower.node);
+  reader.call("READONLY");
+  follower.node.answer_reads(false);
+  ASSERT_FALSE(reader.send("GET {b}k"));
+  follower.node.settle();
+  move(s, t);
+  follower.node.answer_reads(true);
+  follower.node.pass_ms(110);
+  follower.catch_up(s.node);
+  EXPECT_EQ(reader.call("GET {b}k"), kMovedToT);
+}
+
+TEST_F(MovingClients, AScriptWithAnUndeclaredKeyThatHasLeftIsUndone) {
+  const Words script = {"EVAL", "redis.call('INCR', KEYS[1]) redis.pcall('INCR', '{b}n')", "1",
+                        "{c}n"};
+  ASSERT_EQ(call(s.client, script), kNil);
+  move(s, t);
+  EXPECT_THAT(call(s.client, script), HasSubstr("non local key"));
+  EXPECT_EQ(ask(s, "GET {c}n"), bulk("1"));
+  EXPECT_EQ(s.keys(), 1u);
+}
+
+TEST_F(MovingClients, AWatchIsBrokenIfItsSlotHasBeenAway) {
+  Client client(s.node);
+  ask(client, "WATCH {b}k");
+  move(s, t);
+  ask(t, "SET {b}k 1");
+  ask(t, "DEL {b}k");
+  move(t, s);
+  for (const char* command : {"MULTI", "SET {b}k 2"}) ask(client, command);
+  EXPECT_EQ(ask(client, "EXEC"), "*-1\r\n");
+}
+
+TEST_F(MovingClients, CachesAreInvalidatedAndShardChannelsEnd) {
+  Client cache(s.node);
+  ask(cache, "HELLO 3");
+  cache.session().state().tracker =
+      s.node.replica().observers().tracking().start(7, cache.session(), {}, nullptr, {});
+  ask(cache, "GET {b}k");
+  Client listener(s.node);
+  server::Subscriptions& subscriptions = s.node.replica().pub_sub().subscriptions();
+  for (const char* channel : {"b", "c"})
+    subscriptions.add(listener.session(), server::ChannelKind::kShard, channel);
+  move(s, t);
+  EXPECT_THAT(cache.take(), HasSubstr("invalidate"));
+  EXPECT_EQ(listener.take(), "*3\r\n" + bulk("sunsubscribe") + bulk("b") + ":1\r\n");
+}
+
+TEST_F(MovingClients, ARetryGetsItsFirstReplyAfterTheSlotHasLeft) {
+  const std::string once = "RAFT.ONCE " + digits(ask(s, "RAFT.SESSION OPEN"));
+  const std::string script = " EVAL return(redis.call('INCR',KEYS[1])) 1 {b}n";
+  ask(s, once + " 1 INCR {b}n");
+  ask(s, once + " 2" + script);
+  move(s, t);
+  EXPECT_EQ(ask(s, once + " 1 INCR {b}n"), ":1\r\n");
+  EXPECT_EQ(ask(s, once + " 2" + script), ":2\r\n");
+  Follower follower(Shard::options_of(1));
+  follower.catch_up(s.node);
+  EXPECT_EQ(Client(follower.node).call(once + " 1 INCR {b}n"), "-MOVED 3300 127.0.0.1:7002\r\n");
+}
+
+// The client has sent the command to the other shard by now.
+TEST_F(MovingClients, ANumberThatGotWrongShardIsNotExecutedWhenTheSlotReturns) {
+  const std::string once = "RAFT.ONCE " + digits(ask(s, "RAFT.SESSION OPEN"));
+  const Words calls = {once + " 1 INCR {b}n",
+                       once + " 2 EVAL return(redis.call('INCR',KEYS[1])) 1 {b}n"};
+  move(s, t);
+  for (const std::string& one : calls) EXPECT_THAT(ask(s, one), StartsWith("-WRONGSHARD 3300 2 "));
+  move(t, s);
+  for (const std::string& one : calls) EXPECT_THAT(ask(s, one), StartsWith("-WRONGSHARD 3300 2 "));
+  EXPECT_EQ(s.keys(), 0u);
+  EXPECT_TRUE(Follower(Shard::options_of(1)).agrees_with(s.node));
+}
+
+TEST_F(MovingClients, AReadOfAGainedSlotWaitsForTheCommitOfTheMap) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  t.node.stop_followers_disks();
+  moving.hand_off();
+  ASSERT_TRUE(t.serves_b());
+  EXPECT_EQ(ask(t, "GET {b}k"), "");
+  commit(t);
+  EXPECT_EQ(t.client.take(), bulk("1"));
+}
+
+TEST_F(MovingClients, TheTargetHoldsCommandsOnlyAfterTheFinalBatch) {
+  Move moving(*this, s, t);
+  moving.copy();
+  ASSERT_TRUE(t.client.send("INCR {b}n"));
+  EXPECT_EQ(t.client.take(), kMovedToS);
+  moving.copy("final");
+  ASSERT_FALSE(t.client.send("INCR {b}n"));
+  Client other(t.node);
+  EXPECT_EQ(ask(other, "GET {c}k"), "-MOVED 7365 127.0.0.1:7001\r\n");
+  moving.hand_off();
+  EXPECT_EQ(resume(t.client, split("INCR {b}n")), ":1\r\n");
+}
+
+TEST_F(MovingClients, TheTargetDoesNotHoldCommandsForEver) {
+  Move(*this, s, t).copy("final");
+  EXPECT_EQ(ask(t, "GET {b}k"), kMovedToS);
+}
+
+TEST_F(MovingClients, AFollowerOfTheTargetSendsThemToItsLeader) {
+  Move(*this, s, t).copy("final");
+  Follower follower(Shard::options_of(2));
+  follower.catch_up(t.node);
+  Client reader(follower.node);
+  reader.call("READONLY");
+  EXPECT_EQ(reader.call("GET {b}k"), "-MOVED 3300 127.0.0.1:7102\r\n");
+}
+
+// --- TTLs ----------------------------------------------------------------------------------------
+
+TEST_F(MovingTtls, OnlyTheSourceDecidesThatAKeyOrFieldHasExpired) {
+  ask(s, "SET {b}k 1 PX 100");
+  ask(s, "HSETEX {b}hash PX 100 FIELDS 1 f 1");
+  Move moving(*this, s, t);
+  moving.copy();
+  for (const char* write :
+       {"INCR {b}k", "PERSIST {b}k", "HINCRBY {b}hash f 1", "HPERSIST {b}hash FIELDS 1 f"}) {
+    ask(s, write);
+  }
+  run_ms(300);
+  moving.finish();
+  EXPECT_EQ(ask(t, "GET {b}k"), bulk("2"));
+  EXPECT_EQ(ask(t, "HGET {b}hash f"), bulk("2"));
+}
+
+TEST_F(MovingTtls, AWriteThatFindsItsKeyDueAtTheSourceDeletesItAtTheTarget) {
+  ask(s, "SET {b}n 5 PX 20");
+  Move moving(*this, s, t);
+  moving.copy();
+  for (Shard* shard : shards) shard->node.pass_ms(30);
+  ASSERT_EQ(ask(s, "INCR {b}n"), ":1\r\n");
+  moving.finish();
+  EXPECT_EQ(ask(t, "GET {b}n"), bulk("1"));
+}
+
+TEST_F(MovingTtls, TheTargetsOwnKeysExpireAsEverOnAllItsReplicas) {
+  Move moving(*this, s, t);
+  moving.apply("SET {b}due 1 PXAT 5\nHSETEX {b}hash PXAT 5 FIELDS 1 f 1\n");
+  for (const char* write : {"SET {a}n 5 PX 20", "SET {a}k 1 PX 200"}) ask(t, write);
+  run_ms(10);
+
+  ASSERT_EQ(t.client.call("SAVE"), kOk);
+  const raft::SnapshotMeta saved = t.node.replica().dataset().snapshots().newest();
+  Follower loaded(Shard::options_of(2));
+  ASSERT_TRUE(loaded.node.install(*t.node.read_snapshot({saved.term, saved.index})));
+  loaded.node.settle();
+
+  for (Shard* shard : shards) shard->node.pass_ms(20);
+  EXPECT_EQ(ask(t, "INCR {a}n"), ":1\r\n");
+  run_ms(300);
+  EXPECT_EQ(t.keys(), 3u);
+  moving.apply("INCR {b}due\nPERSIST {b}due\nHPERSIST {b}hash FIELDS 1 f\n");
+
+  EXPECT_TRUE(Follower(Shard::options_of(2)).agrees_with(t.node));
+  for (const raft::Entry& entry : entries_after(t.node, saved.index))
+    loaded.node.follow_entry(entry.time_us, entry.payload ? *entry.payload : "");
+  loaded.node.settle();
+  EXPECT_EQ(loaded.state().digest(), t.state().digest());
+  EXPECT_EQ(loaded.state().databases().size(), t.keys());
+}
+
+TEST_F(MovingTtls, DueKeysOfAnImportLetTheTargetSleepAndExpireAfterIt) {
+  Move moving(*this, s, t);
+  std::string commands;
+  for (int i = 0; i < 3000; ++i)
+    commands += fmt::format("SET {{b}}{0} 1 PXAT 5\nHSETEX {{b}}h{0} PXAT 5 FIELDS 1 f 1\n", i);
+  ASSERT_EQ(moving.apply(commands), kOk);
+  const raft::Index last = t.node.replica().node().last_index();
+  run_ms(200);
+  EXPECT_EQ(t.keys(), 6000u);
+  EXPECT_EQ(t.node.replica().executor().next_deadline(), UINT64_MAX);
+  EXPECT_EQ(t.node.replica().node().last_index(), last);
+  ASSERT_EQ(moving.hand_off(), kOk);
+  run_ms(500);
+  EXPECT_EQ(t.keys(), 0u);
+}
+
+TEST_F(MovingTtls, TheTrimDeletesDueKeys) {
+  Move moving(*this, s, t);
+  moving.apply("SET {b}k 1 PXAT 5\n");
+  t.node.replica().executor().set_active_expiry(false);
+  ask(s, "RAFT.SHARD MIGRATE 3300");
+  EXPECT_EQ(t.keys(), 0u);
+}
+
+TEST_F(MovingTtls, AnExpiredKeyDoesNotReturnAtATargetWhoseClockIsBehind) {
+  ask(s, "SET {b}k 1 PX 50");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  digits(ask(moving.source, "RAFT.SHARD PAUSE 1000"));
+  run_for_ms(s.node, 100);
+  ASSERT_EQ(ask(s, "GET {b}k"), kNil);
+  ASSERT_EQ(moving.hand_off(), kOk);
+  EXPECT_FALSE(t.serves_b());
+  EXPECT_THAT(call(t.client, {"RAFT.SHARD", "LEARN", s.record().topology.encode()}),
+              StartsWith("-TRYAGAIN"));
+  EXPECT_EQ(ask(t, "GET {b}k"), kNil);
+}
+
+// --- memory --------------------------------------------------------------------------------------
+
+// Each value has a fortieth of the memory, so that each choice of the evictor looks at all keys.
+class MovingCache : public Shards {
+ protected:
+  static constexpr uint64_t kLimit = 10'000'000;
+  MovingCache() : Shards(kLimit) {}
+
+  static std::string write(const char* tag, int number) {
+    return fmt::format("SETRANGE {{{}}}{} 249999 x\n", tag, number);
+  }
+  // A second later, the keys count as older.
+  void fill(Shard& shard, const char* tag, int from, int to) {
+    for (int i = from; i < to; ++i) ASSERT_EQ(ask(shard, write(tag, i)), ":250000\r\n");
+    run_ms(2000);
+  }
+  void evict_by_lru() {
+    ASSERT_EQ(ask(s, "CONFIG SET maxmemory-policy allkeys-lru maxmemory-samples 64"), kOk);
+  }
+  static size_t count(Shard& shard, const char* tag) {
+    size_t keys = 0;
+    for_each_entry_in(shard.state(), SlotSet({key_slot(tag), key_slot(tag)}),
+                      [&keys](uint32_t, const auto&) { ++keys; });
+    return keys;
+  }
+  void expect_limit_of_90_percent() {
+    Move moving(*this, s, t);
+    std::string reply = kOk;
+    for (int i = 0; i < 50 && reply == kOk; ++i) reply = moving.apply(write("b", i));
+    EXPECT_THAT(reply, StartsWith("-OOM the imported slots would fill more than 90 %"));
+    EXPECT_LE(t.node.replica().memory().used(), kLimit / 10 * 9);
+    EXPECT_EQ(ask(t, write("a", 0)), ":250000\r\n");
+  }
+};
+
+TEST_F(MovingCache, AnImportLeavesATenthOfTheMemoryToTheTargetsClients) {
+  expect_limit_of_90_percent();
+}
+
+TEST_F(MovingCache, SoItDoesIfTheTargetHasNoKeyOfItsOwnToEvict) {
+  evict_by_lru();
+  expect_limit_of_90_percent();
+}
+
+TEST_F(MovingCache, AFullTargetEvictsOnlyItsOwnKeys) {
+  evict_by_lru();
+  fill(s, "b", 0, 10);
+  fill(t, "a", 0, 40);
+  Move moving(*this, s, t);
+  moving.copy();
+  run_ms(2000);
+  fill(t, "a", 40, 80);
+  EXPECT_EQ(count(t, "b"), 10u);
+  moving.finish();
+}
+
+TEST_F(MovingCache, AnEvictionAtTheSourceReachesTheTarget) {
+  evict_by_lru();
+  fill(s, "b", 0, 10);
+  Move moving(*this, s, t);
+  moving.copy();
+  fill(s, "c", 0, 33);
+  const size_t left = count(s, "b");
+  ASSERT_LT(left, 10u);
+  moving.finish();
+  EXPECT_EQ(count(t, "b"), left);
+}
+
+TEST_F(MovingCache, TheSourceEvictsTheKeysThatAwaitTheTrimFirst) {
+  evict_by_lru();
+  fill(s, "c", 0, 20);
+  fill(s, "b", 0, 15);
+  Move moving(*this, s, t);
+  moving.copy("final");
+  ASSERT_TRUE(send(moving.source, moving.handoff()));
+  for (int i = 20; i < 30; ++i) ASSERT_TRUE(s.client.send(write("c", i)));
+  ASSERT_LT(count(s, "b"), 15u);
+  EXPECT_EQ(count(s, "c"), 30u);
+}
+
+}  // namespace
+}  // namespace raftkv::test

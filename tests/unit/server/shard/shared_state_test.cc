@@ -1,0 +1,144 @@
+// Users, libraries and cluster-wide settings are equal on all shards.
+#include "tests/unit/server/shard/shards_fixture.h"
+
+namespace raftkv::test {
+namespace {
+
+class SharedState : public Shards {
+ protected:
+  static Words load(const std::string& library, const std::string& function = "f") {
+    return {"FUNCTION", "LOAD", "REPLACE",
+            fmt::format("#!lua name={0}\nredis.register_function('{1}', function() return '{0}' "
+                        "end)",
+                        library, function)};
+  }
+  static bool has_user(Shard& shard, const std::string& name) {
+    return shard.state().users().executed().all().contains(name);
+  }
+  void expect_all_equal() {
+    for (Shard* shard : {&t, &u}) {
+      EXPECT_EQ(server::SharedState(shard->state()).encode(),
+                server::SharedState(s.state()).encode());
+    }
+  }
+};
+
+TEST_F(SharedState, AChangeAtAnyShardIsAnsweredWhenAllHaveIt) {
+  Follower of_s(Shard::options_of(1));
+  Follower of_t(Shard::options_of(2));
+  EXPECT_EQ(ask(t, "ACL SETUSER alice on >secret +@all ~*"), kOk);
+  EXPECT_EQ(ask(u, "AUTH alice secret"), kOk);
+  EXPECT_EQ(call(u.client, load("one")), bulk("one"));
+  EXPECT_EQ(ask(t, "FCALL f 0"), bulk("one"));
+  EXPECT_EQ(ask(s, "CONFIG SET notify-keyspace-events KAn"), kOk);
+  EXPECT_THAT(ask(t, "ACL SETUSER bob nonsense"), StartsWith("-ERR Error in ACL SETUSER"));
+  expect_all_equal();
+  EXPECT_EQ(ask(t, "FUNCTION FLUSH"), kOk);
+  EXPECT_EQ(ask(t, "ACL DELUSER alice"), ":1\r\n");
+  expect_all_equal();
+  EXPECT_TRUE(of_s.agrees_with(s.node));
+  EXPECT_TRUE(of_t.agrees_with(t.node));
+}
+
+TEST_F(SharedState, AShardThatMissesChangesIsNamedAndCatchesUpFromAnyOther) {
+  ask(s, "ACL SETUSER alice on nopass +@all ~*");
+  call(s.client, load("one"));
+  Client alice(u.node);
+  ASSERT_EQ(ask(alice, "AUTH alice any"), kOk);
+  isolate(u);
+  EXPECT_THAT(ask(t, "ACL DELUSER alice"), StartsWith("-UNKNOWN the change is made, but shard 3"));
+  ask(t, "ACL SETUSER alice on nopass +@all ~*");
+  ask(t, "FUNCTION DELETE one");
+  call(t.client, load("another"));
+  drop();
+  mend();
+  isolate(s);
+  run_ms(1100);
+  expect_all_equal();
+  EXPECT_EQ(ask(u, "FCALL f 0"), bulk("another"));
+  // It has logged in as an earlier user of that name.
+  EXPECT_EQ(ask(alice, "DBSIZE"), "");
+}
+
+TEST_F(SharedState, AChangeThatIsNotCommittedDoesNotLeaveShard1) {
+  s.node.stop_followers_disks();
+  const Words change = split("ACL SETUSER alice");
+  ASSERT_FALSE(send(s.client, change));
+  run_ms(600);
+  EXPECT_TRUE(has_user(s, "alice"));
+  EXPECT_FALSE(has_user(t, "alice"));
+  commit(s);
+  EXPECT_EQ(resume(s.client, change), kOk);
+  EXPECT_TRUE(has_user(t, "alice"));
+}
+
+TEST_F(SharedState, TheDelayedChangeOfADeletedUserDoesNotBringItBack) {
+  ask(s, "ACL SETUSER alice on nopass +@all ~*");
+  Client alice(t.node);
+  ask(alice, "AUTH alice any");
+  isolate(t);
+  ASSERT_FALSE(send(alice, split("ACL SETUSER alice on nopass +@all ~*")));
+  EXPECT_THAT(ask(s, "ACL DELUSER alice"), StartsWith("-UNKNOWN"));
+  mend();
+  run_ms(1100);
+  for (Shard* shard : shards) EXPECT_FALSE(has_user(*shard, "alice"));
+}
+
+TEST_F(SharedState, Shard1ChecksThePermissionAgain) {
+  ask(s, "ACL SETUSER alice on nopass +@all ~*");
+  Client alice(t.node);
+  ask(alice, "AUTH alice any");
+  delay(s, t);
+  delay(u, t);
+  EXPECT_THAT(ask(s, "ACL SETUSER alice -acl"), StartsWith("-UNKNOWN"));
+  const Words change = split("ACL SETUSER mallory on nopass +@all");
+  ASSERT_FALSE(send(alice, change));
+  exchange();
+  mend();
+  EXPECT_THAT(resume(alice, change), StartsWith("-NOPERM"));
+  EXPECT_FALSE(has_user(s, "mallory"));
+}
+
+TEST_F(SharedState, AUserThatDeletesItselfIsToldThatItHas) {
+  ask(s, "ACL SETUSER alice on nopass +@all ~*");
+  ask(t, "AUTH alice any");
+  EXPECT_EQ(ask(t, "ACL DELUSER alice"), ":1\r\n");
+}
+
+TEST_F(SharedState, WhileShard1IsDownOnlyWhatChangesNothingSucceeds) {
+  call(s.client, load("one"));
+  ask(s, "CONFIG SET notify-keyspace-events Ex");
+  ask(s, "ACL SETUSER alice");
+  isolate(s);
+  EXPECT_EQ(call(t.client, load("one")), bulk("one"));
+  EXPECT_EQ(ask(t, "CONFIG SET notify-keyspace-events Ex"), kOk);
+  EXPECT_EQ(ask(t, "FUNCTION DELETE absent"), kOk);
+  EXPECT_THAT(call(t.client, load("one", "g")), StartsWith("-UNKNOWN shard 1"));
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-UNKNOWN shard 1"));
+  EXPECT_EQ(ask(t, "SET {a}k 1"), kOk);
+}
+
+TEST_F(SharedState, AChangeWaitsForShard1sNextLeader) {
+  s.node.depose();
+  EXPECT_EQ(ask(t, "ACL SETUSER alice"), kOk);
+}
+
+TEST_F(SharedState, ARestoredShard1OrdersNoChange) {
+  s.node.replica().set_cluster_id("restored");
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-UNKNOWN"));
+  EXPECT_FALSE(has_user(s, "alice"));
+}
+
+TEST_F(SharedState, ARestoredShardRefusesAChangeThatItWouldLose) {
+  t.node.replica().set_cluster_id("restored");
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-CLUSTERDOWN shard 2 was restored"));
+}
+
+TEST_F(SharedState, ATransactionCannotChangeIt) {
+  ask(t, "MULTI");
+  EXPECT_THAT(call(t.client, load("one")), HasSubstr("a transaction can't change them"));
+  EXPECT_THAT(ask(t, "EXEC"), StartsWith("-EXECABORT"));
+}
+
+}  // namespace
+}  // namespace raftkv::test
