@@ -63,10 +63,15 @@ add_library(raftkv_sim STATIC ${sim_sources})
 target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_memory_stores raftkv_check)
 raftkv_use_profile(raftkv_sim plain)
 raftkv_unite(raftkv_sim 15)
-raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim
-  LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds*)
+file(GLOB sim_shards_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/shards/*.cc)
+add_library(raftkv_sim_shards STATIC ${sim_shards_sources})
+target_link_libraries(raftkv_sim_shards PUBLIC raftkv_sim)
+raftkv_use_profile(raftkv_sim_shards plain)
+raftkv_unite(raftkv_sim_shards 15)
+raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
+  LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds* ShardSim.Many*)
 add_executable(raftkv-sim sim/tool/sim_main.cc)
-target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim)
+target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim_shards)
 raftkv_use_profile(raftkv-sim plain)
 set_target_properties(raftkv-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 

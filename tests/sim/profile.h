@@ -78,7 +78,8 @@ struct Profile {
   double false_down_reports = 0;  // the leader is reported down although it runs
 
   // --- clocks
-  double clock_jumps = 0;  // of the wall clock
+  double clock_jumps = 0;                  // of the wall clock
+  uint64_t wall_error_us_max = 5'000'000;  // of each wall clock, before it jumps
   // The most by which the rate of a node's monotonic clock may differ from the simulated time.
   int32_t clock_drift_ppm_max = 20'000;
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -17,6 +18,11 @@ bool is_refusal(const Reply& reply) {
     if (reply.text.starts_with(code)) return true;
   }
   return false;
+}
+
+// Tells the nodes of all shards apart: 203 is node 3 of shard 2.
+uint64_t label(const SimNode& node) {
+  return node.profile().host.empty() ? node.id() : node.shard() * 100 + node.id();
 }
 
 }  // namespace
@@ -50,14 +56,14 @@ SimClient::Character SimClient::Character::draw(Random& random, const Profile& p
 
 SimClient::SimClient(World& world, const Trace& trace, uint64_t number, std::vector<SimNode*> nodes,
                      std::vector<std::unique_ptr<Workload>> workloads, Character character,
-                     const Safety& safety, std::function<void(std::string)> fail)
+                     std::vector<const Safety*> safety, std::function<void(std::string)> fail)
     : world_(world),
       trace_(trace),
       number_(number),
       nodes_(std::move(nodes)),
       workloads_(std::move(workloads)),
       character_(character),
-      safety_(safety),
+      safety_(std::move(safety)),
       fail_(std::move(fail)),
       preferred_(world.random().below(nodes_.size())) {}
 
@@ -83,10 +89,11 @@ Workload* SimClient::unfinished() const {
 
 void SimClient::act() {
   if (finished()) return;
-  if (pending_.empty()) {
+  if (pending_.empty() && !workloads_.front()->sleeps()) {
     if (world_.random().chance(character_.wanders)) {
       preferred_ = world_.random().below(nodes_.size());
     }
+    if (const uint32_t shard = workloads_.front()->shard()) choose_node_of(shard);
     if (!nodes_[preferred_]->up()) {
       preferred_ = world_.random().below(nodes_.size());
     } else {
@@ -95,6 +102,33 @@ void SimClient::act() {
     }
   }
   think();
+}
+
+void SimClient::choose_node_of(uint32_t shard) {
+  Random& random = world_.random();
+  while (nodes_[preferred_]->shard() != shard) {
+    const bool remembers = last_preferred_.contains(shard) && random.chance(0.7);
+    preferred_ = remembers ? last_preferred_[shard] : random.below(nodes_.size());
+  }
+  last_preferred_[shard] = preferred_;
+}
+
+// Goes to the node of another shard that the error names, or else to the leader of this shard.
+void SimClient::follow(const Reply& error) {
+  const auto is_named = [&error](const SimNode* node) {
+    const server::Member member = node->reached(node->as_member());
+    return error.text.ends_with(fmt::format(" {}:{}", member.client_host, member.client_port));
+  };
+  const auto is_leader = [this, leader = node_->raft_status().leader](const SimNode* node) {
+    return node->shard() == node_->shard() && node->id() == leader;
+  };
+  auto next = safety_.size() > 1 ? std::ranges::find_if(nodes_, is_named) : nodes_.end();
+  if (next == nodes_.end()) next = std::ranges::find_if(nodes_, is_leader);
+  // A shard that does not serve yet names no other.
+  const bool lost = next == nodes_.end() || (*next == node_ && safety_.size() > 1 &&
+                                             error.text.starts_with("CLUSTERDOWN "));
+  preferred_ =
+      lost ? world_.random().below(nodes_.size()) : static_cast<size_t>(next - nodes_.begin());
 }
 
 void SimClient::connect() {
@@ -114,9 +148,10 @@ void SimClient::issue_pipeline() {
   }
   std::vector<Request> requests;
   for (Step& step : playing_->next(world_.random())) {
-    trace_.say("client {} to node {}: {}", number_, node_->id(), fmt::join(step.args, " "));
-    requests.push_back({step.args, step.waits});
-    pending_.push_back({std::move(step), safety_.committed(), ++commands_sent_});
+    trace_.say("client {} to node {}: {}", number_, label(*node_), fmt::join(step.args, " "));
+    requests.push_back({step.args, step.waits, step.before});
+    pending_.push_back(
+        {std::move(step), safety_[node_->shard() - 1]->committed(), ++commands_sent_});
   }
   in_next_turn([this, requests = std::move(requests)] { receive(requests); });
   world_.after(character_.patience_us, [this, patience = ++patience_] {
@@ -145,6 +180,7 @@ void SimClient::receive(const std::vector<Request>& requests) {
 void SimClient::execute_input() {
   while (!blocked_ && !input_.empty() && !session_->state().close_after_reply) {
     resume_ = false;
+    if (input_.front().before) input_.front().before(*node_);
     if (node_->execute(*session_, input_.front().args) == server::Execution::kDone) {
       input_.pop_front();
       continue;
@@ -162,7 +198,7 @@ void SimClient::may_resume() {
 void SimClient::set_asleep(bool asleep) {
   asleep_ = asleep;
   trace_.say("client {} {}", number_, asleep ? "waits for an element" : "waits no more");
-  input_.front().waits(node_->id(), asleep);
+  input_.front().waits(label(*node_), asleep);
 }
 
 void SimClient::node_turned(const SimNode& node) {
@@ -198,22 +234,20 @@ void SimClient::on_reply(const Reply& reply) {
   pending_.pop_front();
   if (pending_.empty()) ++patience_;
   if (trace_.on()) {
-    trace_.say("client {} from node {}: {} -> {}", number_, node_->id(), fmt::join(step.args, " "),
-               to_text(reply));
+    trace_.say("client {} from node {}: {} -> {}", number_, label(*node_),
+               fmt::join(step.args, " "), to_text(reply));
   }
-  if (reply.is_error()) {
+  const bool unknown = reply.text.starts_with("UNKNOWN ");
+  if (reply.is_error() && (!step.takes_errors || unknown || is_refusal(reply))) {
     const std::string code = reply.text.substr(0, reply.text.find(' '));
     if (step.may_fail && (code == "ERR" || code == "NOPERM" || code == "WRONGPASS"))
       return lose(step, false);
-    const bool unknown = reply.text.starts_with("UNKNOWN ");
     if (!unknown && !is_refusal(reply)) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
     }
     if (reply.text.starts_with("UNKNOWN no quorum")) ++totals_.stalled;
     lose(step, unknown);
-    if (character_.stays_anywhere) return;
-    const uint64_t leader = node_->raft_status().leader;
-    preferred_ = leader != 0 ? leader - 1 : world_.random().below(nodes_.size());
+    if (!character_.stays_anywhere) follow(reply);
     return;
   }
   ++totals_.acknowledged;
@@ -250,7 +284,7 @@ void SimClient::disconnect() {
   input_.clear();
   output_ready_ = resume_ = blocked_ = asleep_ = false;
   if (!pending_.empty()) {
-    trace_.say("client {} loses node {} with {} commands open", number_, node_->id(),
+    trace_.say("client {} loses node {} with {} commands open", number_, label(*node_),
                pending_.size());
   }
   for (const Pending& pending : pending_) lose(pending.step, pending.number <= begun);

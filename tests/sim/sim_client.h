@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -45,9 +46,10 @@ class SimClient final : public server::SessionOwner {
     static Character draw(Random& random, const Profile& profile);
   };
 
+  // `nodes`: of all shards. `safety`: of each shard, in their order.
   SimClient(World& world, const Trace& trace, uint64_t number, std::vector<SimNode*> nodes,
             std::vector<std::unique_ptr<Workload>> workloads, Character character,
-            const Safety& safety, std::function<void(std::string)> fail);
+            std::vector<const Safety*> safety, std::function<void(std::string)> fail);
   ~SimClient() override;
 
   void start() { think(); }
@@ -74,11 +76,14 @@ class SimClient final : public server::SessionOwner {
   struct Request {
     Words args;
     decltype(Step::waits) waits;
+    decltype(Step::before) before;
   };
 
   Workload* unfinished() const;
   void think();
   void act();
+  void choose_node_of(uint32_t shard);
+  void follow(const Reply& error);
   void connect();
   void issue_pipeline();
   void in_next_turn(std::function<void()> input);
@@ -106,7 +111,7 @@ class SimClient final : public server::SessionOwner {
   std::vector<std::unique_ptr<Workload>> workloads_;
   Workload* playing_ = nullptr;
   Character character_;
-  const Safety& safety_;
+  std::vector<const Safety*> safety_;
   std::function<void(std::string)> fail_;
   Totals totals_;
   bool stopped_ = false;
@@ -117,6 +122,7 @@ class SimClient final : public server::SessionOwner {
   uint64_t connection_ = 0;
   uint64_t commands_sent_ = 0;
   size_t preferred_ = 0;
+  std::map<uint32_t, size_t> last_preferred_;  // by shard
   uint64_t patience_ = 0;  // changes when a pipeline ends, so that its timeout does nothing
   std::deque<Pending> pending_;
 

@@ -31,7 +31,14 @@ std::vector<server::Member> make_members(size_t count) {
 }  // namespace
 
 SimCluster::SimCluster(uint64_t seed, Profile profile)
-    : world_(seed),
+    : SimCluster(std::make_unique<World>(seed), nullptr, profile) {}
+
+SimCluster::SimCluster(World& world, Profile profile) : SimCluster(nullptr, &world, profile) {}
+
+SimCluster::SimCluster(std::unique_ptr<World> own, World* shared, Profile profile)
+    : own_world_(std::move(own)),
+      world_(shared != nullptr ? *shared : *own_world_),
+      trace_(world_, shared != nullptr ? profile.node.host + ": " : ""),
       profile_(profile),
       deadlines_(world_, !profile.disturbs_clocks()),
       safety_(
@@ -70,8 +77,8 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
       character.stays_anywhere = character.only_reads = character.only_watches = false;
     }
     clients_.push_back(std::make_unique<SimClient>(
-        world_, trace_, i, nodes, draw_workloads(i, character), character, safety_,
-        [this](std::string what) { fail(std::move(what)); }));
+        world_, trace_, i, nodes, draw_workloads(i, character), character,
+        std::vector{&std::as_const(safety_)}, [this](std::string what) { fail(std::move(what)); }));
   }
   if (profile_.users) add_users_clients(nodes);
 }
@@ -87,9 +94,9 @@ void SimCluster::add_users_clients(const std::vector<SimNode*>& nodes) {
       workloads.push_back(std::make_unique<UserCalls>(users_, linearizable));
     }
     const SimClient::Character character{.stays_anywhere = i > 1, .wanders = 0.02};
-    clients_.push_back(std::make_unique<SimClient>(world_, trace_, clients_.size(), nodes,
-                                                   std::move(workloads), character, safety_,
-                                                   std::bind_front(&SimCluster::fail, this)));
+    clients_.push_back(std::make_unique<SimClient>(
+        world_, trace_, clients_.size(), nodes, std::move(workloads), character,
+        std::vector{&std::as_const(safety_)}, std::bind_front(&SimCluster::fail, this)));
   }
 }
 
@@ -106,7 +113,8 @@ void SimCluster::add_node(const std::vector<server::Member>& members, const serv
     node.turn_us_max *= world_.random().between(2, 50);
     node.turn_us_max = std::min(node.turn_us_max, kSlowTurnUsMax);
   }
-  node.wall_offset_us = static_cast<int64_t>(world_.random().below(10'000'000)) - 5'000'000;
+  node.wall_offset_us = static_cast<int64_t>(world_.random().below(2 * profile_.wall_error_us_max) -
+                                             profile_.wall_error_us_max);
   if (profile_.upgrades > 0 && !joins) {
     node.options.cluster_version_max = data::newest_cluster_version() - 1;
     never_new_.insert(member.id);
@@ -132,6 +140,7 @@ void SimCluster::watch(SimNode& node) {
     safety_.after_turn(turned);
     if (std::string wrong = leader_clocks_.after_turn(turned); !wrong.empty()) fail(wrong);
     for (auto& client : clients_) client->node_turned(turned);
+    if (after_turn) after_turn(turned);
     if (!applications_) return;
     if (std::string wrong = applications_->after_turn(turned); !wrong.empty()) fail(wrong);
   };
@@ -143,6 +152,7 @@ void SimCluster::watch(SimNode& node) {
   node.before_end = [this](SimNode& ending) {
     totals_.once_duplicates += ending.stats().once_duplicates;
     for (auto& client : clients_) client->connection_lost(ending);
+    if (before_end) before_end(ending);
     if (applications_) applications_->ends(ending);
     if (peers_) peers_->ends(ending.id());
     report_down(ending);
@@ -317,10 +327,13 @@ void SimCluster::check_progress() {
   const uint64_t latest = world_.now_us() + kAgreementUs;
   do {
     world_.run_until(world_.now_us() + 2'000'000);
-    follow_membership();
-  } while (!(agreed() && finished() && unbounded_log().empty() && missing_connection().empty()) &&
-           world_.now_us() < latest);
+  } while (!settled() && world_.now_us() < latest);
   check_agreement();
+}
+
+bool SimCluster::settled() {
+  follow_membership();
+  return agreed() && finished() && unbounded_log().empty() && missing_connection().empty();
 }
 
 bool SimCluster::finished() const {
@@ -396,7 +409,7 @@ std::string SimCluster::check_values(SimNode& node) {
   return wrong;
 }
 
-void SimCluster::play() {
+void SimCluster::start() {
   trace_.say(
       "{} nodes, {} clients, reads by {}; node {} comes back (chance {}), {} us away; late {}; "
       "bankers {}",
@@ -408,6 +421,10 @@ void SimCluster::play() {
   fault_tick();
   return_tick();
   if (peers_) dial_tick();
+}
+
+void SimCluster::play() {
+  start();
   const uint64_t end = world_.now_us() + profile_.duration_us;
   while (failure_.empty() && world_.step(end)) {
   }
@@ -423,6 +440,12 @@ std::string SimCluster::run() {
   } catch (const std::exception& error) {
     fail(error.what());
   }
+  sum_up();
+  totals_.simulated_us = world_.now_us() - began_us;
+  return failure_;
+}
+
+void SimCluster::sum_up() {
   for (auto& client : clients_) {
     totals_.acknowledged += client->totals().acknowledged;
     totals_.unknown += client->totals().unknown;
@@ -452,13 +475,11 @@ std::string SimCluster::run() {
     totals_.failed_syncs += counts.failed_syncs;
     totals_.stopped_commands += counts.stopped_commands;
   }
-  totals_.simulated_us = world_.now_us() - began_us;
   totals_.states = safety_.states();
   totals_.leaders = safety_.leaders();
   totals_.judged = registers_.operations();
   totals_.undecided = registers_.undecided();
   trace_.say("the end:{}", states());
-  return failure_;
 }
 
 }  // namespace raftkv::sim

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -36,6 +37,8 @@ namespace raftkv::sim {
 class SimCluster {
  public:
   SimCluster(uint64_t seed, Profile profile);
+  // One of several clusters in `world`, whose owner calls the steps of run() itself.
+  SimCluster(World& world, Profile profile);
   ~SimCluster();
 
   // Runs clients and faults for the profile's duration. Then the faults end, and a majority must
@@ -105,12 +108,39 @@ class SimCluster {
     uint64_t edited_flags = 0;
     uint64_t relocations = 0;
     uint64_t refused_peers = 0;
+    // What shards did.
+    uint64_t shard_messages = 0;
+    uint64_t handoffs = 0;           // acknowledged ones
+    uint64_t compared_handoffs = 0;  // of these, with the keys of source and target compared
+    uint64_t refused_handoffs = 0;
+    uint64_t dead_movers = 0;
+    uint64_t added_shards = 0;
+    uint64_t removed_shards = 0;
+    uint64_t wrong_shards = 0;  // commands in sessions that went on to another shard
   };
   const Totals& totals() const { return totals_; }
   // Prints each event.
   void set_verbose() { trace_.turn_on(); }
 
+  // --- the steps of run(), and what a world of shards looks at
+  void start();
+  // Ends the faults.
+  void heal();
+  // True if the members agree, and nothing is left to do.
+  bool settled();
+  void check_agreement();
+  void sum_up();
+  const std::string& failure() const { return failure_; }
+  std::string states() const;
+  const std::vector<std::unique_ptr<SimNode>>& nodes() const { return nodes_; }
+  SimNode* leader();
+  const raft::Membership& membership() const { return members_.membership; }
+  const Safety& safety() const { return safety_; }
+  std::function<void(SimNode&)> after_turn;
+  std::function<void(SimNode&)> before_end;
+
  private:
+  SimCluster(std::unique_ptr<World> own, World* shared, Profile profile);
   void add_users_clients(const std::vector<SimNode*>& nodes);
   void add_node(const std::vector<server::Member>& members, const server::Member& member,
                 bool joins);
@@ -132,7 +162,6 @@ class SimCluster {
   bool may_damage(const SimNode& next) const;
   bool is_lost(const SimNode& node) const { return lost_.contains(node.id()); }
   bool all_sound() const;
-  std::string states() const;
   std::string unbounded_log() const;
 
   // --- sim_cluster_peers.cc
@@ -163,7 +192,6 @@ class SimCluster {
   void wipe(SimNode& node);
   void disk_faults(SimNode& node);
   bool is_leader(uint64_t id);
-  SimNode* leader();
   void partition();
   void isolate(const SimNode& node);
   void hunt_leader();
@@ -182,16 +210,15 @@ class SimCluster {
   std::vector<std::unique_ptr<Workload>> draw_workloads(uint64_t client,
                                                         const SimClient::Character& character);
   void fail(std::string what);
-  void heal();
   void check_progress();
   bool agreed() const;
   bool counts(const SimNode& node) const;  // it is up, and a member
   bool finished() const;
-  void check_agreement();
   std::string check_values(SimNode& node);
 
-  World world_;
-  Trace trace_{world_};
+  const std::unique_ptr<World> own_world_;  // null if the world is shared
+  World& world_;
+  Trace trace_;
   Profile profile_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::vector<std::unique_ptr<SimClient>> clients_;

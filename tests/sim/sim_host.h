@@ -22,8 +22,12 @@ class SimHost final : private server::ReplicaClusterState,
  public:
   // The references must outlive this object.
   SimHost(const World& world, const server::ReplicaSlot& replica, const std::string& cluster_id,
-          server::Stats& stats)
-      : ReplicaClusterState(replica), world_(world), cluster_id_(cluster_id), stats_(stats) {}
+          const std::string& run_id, server::Stats& stats)
+      : ReplicaClusterState(replica),
+        world_(world),
+        cluster_id_(cluster_id),
+        run_id_(run_id),
+        stats_(stats) {}
   SimHost(const SimHost&) = delete;
   SimHost& operator=(const SimHost&) = delete;
 
@@ -49,7 +53,7 @@ class SimHost final : private server::ReplicaClusterState,
   }
 
   // NodeControl
-  const std::string& run_id() const override { return cluster_id_; }
+  const std::string& run_id() const override { return run_id_; }
   uint64_t wall_us() const override { return world_.now_us(); }
   uint64_t monotonic_us() const override { return world_.now_us(); }
   uint64_t started_monotonic_us() const override { return 0; }
@@ -59,6 +63,7 @@ class SimHost final : private server::ReplicaClusterState,
 
   const World& world_;
   const std::string& cluster_id_;
+  const std::string& run_id_;
   server::Stats& stats_;
   server::EventLog events_;
   server::ReplicaDatasetView dataset_{replica_};

@@ -47,6 +47,7 @@ SimNode::SimNode(World& world, const Trace& trace, uint64_t id, std::vector<serv
 
 // A session that the replica keeps alive uses host_.
 SimNode::~SimNode() {
+  forwarded_.reset();
   replica_.reset();
 }
 
@@ -106,6 +107,8 @@ void SimNode::start() {
   };
   replica_ = std::make_unique<server::Replica>(options, std::move(*restored), disk_, snapshots_,
                                                stats_, *this);
+  forwarded_.emplace(*replica_, host_.get());
+  run_id_ = fmt::format("{:08x}{:016x}{:016x}", id_, life_, 0);
   paused_ = false;
   timer_at_us_ = 0;
   schedule_turn();
@@ -118,6 +121,7 @@ void SimNode::crash() {
   // Clients leave their sessions while the replica still exists. The commands in flight end with
   // the replica.
   if (before_end) before_end(*this);
+  forwarded_.reset();
   ++life_;
   counts_ = counts();
   // From now on the snapshot writers of this life can't change the disk, even if they end later.
@@ -148,6 +152,12 @@ void SimNode::replace() {
 server::Member SimNode::as_member() const {
   server::Member member = describe(id_, incarnation_);
   member.peer_port = peer_port_;
+  return member;
+}
+
+server::Member SimNode::reached(const server::Member& logged) const {
+  server::Member member = logged;
+  if (!profile_.host.empty()) member.client_host = member.peer_host = profile_.host;
   return member;
 }
 
@@ -335,8 +345,9 @@ void SimNode::finish_turn() {
 void SimNode::end_turn(bool had_input) {
   disk_.reads.clear();
   const raft::Index applied = applied_index();
-  const bool has_work = replica_->end_turn();
+  bool has_work = replica_->end_turn();
   interleaves_ = false;
+  has_work |= forwarded_->advance();
   if (has_work) schedule_turn();
   check_turn(!had_input && !has_work && disk_.reads.empty(), applied);
   notice_repair();

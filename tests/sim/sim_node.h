@@ -17,6 +17,7 @@
 #include "server/cluster/cluster_identity.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
+#include "server/session/shared_change.h"
 #include "tests/sim/sim_host.h"
 #include "tests/sim/trace.h"
 #include "tests/sim/workload.h"
@@ -83,6 +84,7 @@ struct NodeProfile {
   double wrong_at_start = 0;
   server::ReplicaOptions options;  // the limits only; SimNode sets the rest
   uint64_t hash_seed = 0;
+  std::string host{};  // at which others reach it; empty: as in the log
 };
 
 // The node as the log names it as a member. A later node with the same id has another mark.
@@ -217,7 +219,9 @@ class SimNode final : public server::ReplicaPorts {
 
   server::Replica& replica() { return *replica_; }
   server::SharedCore& core() { return replica_->consensus().shared(); }
+  server::Host& host() { return host_.get(); }
   uint64_t id() const { return id_; }
+  uint32_t shard() const { return profile_.options.shard; }
   const std::string& cluster_id() const { return cluster_id_; }
   server::Stats& stats() { return stats_; }
   // These need a process that is up.
@@ -241,12 +245,17 @@ class SimNode final : public server::ReplicaPorts {
   std::function<void(SimNode&)> too_old;
   // Called before the process ends, for those that keep a pointer into it.
   std::function<void(SimNode&)> before_end;
+  std::function<void(const ShardNode& to, std::string envelope)> to_shard;
   NodeCounts counts() const;
   const storage::MemoryLogStore& log_store() const { return disk_; }
 
   // --- ReplicaPorts
   std::mutex& consensus_lock() const override;
   void send(raft::Message message) override;
+  void send_to_shard(const ShardNode& to, std::string envelope) override {
+    to_shard(to, std::move(envelope));
+  }
+  server::Member reached(const server::Member& logged) const override;
   void persist(raft::DiskWrite persist) override;
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
@@ -307,7 +316,8 @@ class SimNode final : public server::ReplicaPorts {
   NodeProfile profile_;
   Send send_;
   SendSnapshot send_snapshot_;
-  std::string cluster_id_ = std::string(40, 'c');
+  std::string cluster_id_ = std::string(40, static_cast<char>('b' + shard()));
+  std::string run_id_;
   server::ClusterFlags flags_;
   storage::Identity identity_{.node_id = id_, .incarnation = 1};
   server::Stats stats_;
@@ -330,7 +340,8 @@ class SimNode final : public server::ReplicaPorts {
   bool faults_ended_ = false;
   NodeCounts told_;  // what the trace has reported of this life
   server::ReplicaSlot replica_;
-  SimHost host_{world_, replica_, cluster_id_, stats_};
+  SimHost host_{world_, replica_, cluster_id_, run_id_, stats_};
+  std::optional<server::ForwardedChanges> forwarded_;
   uint64_t life_ = 0;
   uint64_t connections_ = 0;
   uint64_t incarnation_ = 0;  // how many nodes had this id before

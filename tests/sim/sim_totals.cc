@@ -83,6 +83,16 @@ constexpr Count kDisks[] = {
     {&Totals::wipes, "disks gone for good"},
     {&Totals::reused_ids, "new nodes under old ids"},
 };
+constexpr Count kShards[] = {
+    {&Totals::shard_messages, "messages between shards"},
+    {&Totals::handoffs, "handoffs"},
+    {&Totals::compared_handoffs, "with their keys compared"},
+    {&Totals::refused_handoffs, "refused"},
+    {&Totals::dead_movers, "movers that died"},
+    {&Totals::added_shards, "shards added"},
+    {&Totals::removed_shards, "removed"},
+    {&Totals::wrong_shards, "replies WRONGSHARD"},
+};
 
 template <typename Do>
 void for_each_count(Do&& act) {
@@ -91,11 +101,12 @@ void for_each_count(Do&& act) {
   for (const auto& count : kMessages) act(count);
   for (const auto& count : kProcesses) act(count);
   for (const auto& count : kDisks) act(count);
+  for (const auto& count : kShards) act(count);
 }
 
 constexpr size_t kTimes = 2;  // the fields that are no counts: simulated_us and states
 static_assert((std::size(kClients) + std::size(kCluster) + std::size(kMessages) +
-               std::size(kProcesses) + std::size(kDisks) + kTimes) *
+               std::size(kProcesses) + std::size(kDisks) + std::size(kShards) + kTimes) *
                       sizeof(uint64_t) ==
                   sizeof(Totals),
               "a count is missing");
@@ -123,7 +134,8 @@ std::string to_text(const SimCluster::Totals& totals) {
                      static_cast<double>(totals.simulated_us) / 3.6e9, totals.states) +
          line("clients", kClients, totals) + line("cluster", kCluster, totals) +
          line("network", kMessages, totals) + line("processes", kProcesses, totals) +
-         line("disks", kDisks, totals);
+         line("disks", kDisks, totals) +
+         (totals.shard_messages != 0 ? line("shards", kShards, totals) : "");
 }
 
 }  // namespace raftkv::sim

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <string>
 #include <utility>
 
 #include "tests/sim/world.h"
@@ -12,7 +13,9 @@ namespace raftkv::sim {
 
 class Trace {
  public:
-  explicit Trace(const World& world) : world_(world) {}
+  // Each line begins with `prefix`, after the time.
+  explicit Trace(const World& world, std::string prefix = "")
+      : world_(world), prefix_(std::move(prefix)) {}
 
   void turn_on() { on_ = true; }
   bool on() const { return on_; }
@@ -20,12 +23,13 @@ class Trace {
   template <typename... Args>
   void say(fmt::format_string<Args...> text, Args&&... args) const {
     if (!on_) return;
-    fmt::print("{:>10.6f} s  {}\n", static_cast<double>(world_.now_us()) / 1e6,
+    fmt::print("{:>10.6f} s  {}{}\n", static_cast<double>(world_.now_us()) / 1e6, prefix_,
                fmt::format(text, std::forward<Args>(args)...));
   }
 
  private:
   const World& world_;
+  const std::string prefix_;
   bool on_ = false;
 };
 

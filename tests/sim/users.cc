@@ -23,6 +23,11 @@ Pipeline UserAdmin::next(Random& random) {
   if (!created_) {
     return {{.args = {"ACL", "SETUSER", name, "on", "nopass", "~users:*", "+@all"},
              .replied = [this](const Reply&) { return created_ = true, std::string(); },
+             .lost =
+                 [this](bool maybe) {
+                   if (maybe && history_.creations_may_be_late)
+                     history_.may_return.insert(history_.newest);
+                 },
              .may_fail = true}};
   }
   if (random.chance(0.7)) return {plain({"GET", "users:count"})};
@@ -51,7 +56,7 @@ Pipeline UserCalls::next(Random& random) {
 }
 
 Step UserCalls::call(Random& random) const {
-  const bool late = *user_ <= history_.removed;
+  const bool late = *user_ <= history_.removed && !history_.may_return.contains(*user_);
   Words args = {random.chance(0.4) ? "INCR" : "GET", late ? kLateKey : "users:count"};
   const std::string wrong =
       late ? fmt::format("{} of {} was answered after the reply to its removal", args[0],

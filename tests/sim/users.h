@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "tests/sim/workload.h"
@@ -14,6 +15,10 @@ namespace raftkv::sim {
 struct UserHistory {
   uint64_t newest = 1;
   uint64_t removed = 0;  // the removals up to this one were acknowledged
+  // With shards, a creation of unknown outcome may still be on its way to shard 1, and may arrive
+  // after the removal.
+  bool creations_may_be_late = false;
+  std::set<uint64_t> may_return;
 
   // Writes that were sent too late have a key of their own, because their replies may be lost.
   static std::string check_final(const FinalValue& value_of);

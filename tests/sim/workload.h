@@ -12,6 +12,8 @@
 
 namespace raftkv::sim {
 
+class SimNode;
+
 using Words = std::vector<std::string>;
 
 // One command. Either `replied` or `lost` is called, once. Each function may be empty.
@@ -27,6 +29,10 @@ struct Step {
   std::function<void(uint64_t node, bool asleep)> waits{};
   bool local = false;     // any node answers, without the log
   bool may_fail = false;  // ERR, NOPERM and WRONGPASS count as refusals
+  // `replied` also gets the errors that are neither refusals nor UNKNOWN.
+  bool takes_errors = false;
+  // Called in the node's turn, right before each attempt to execute the command.
+  std::function<void(SimNode&)> before{};
 };
 
 using Pipeline = std::vector<Step>;
@@ -44,6 +50,10 @@ class Workload {
   virtual Pipeline next(Random& random) = 0;
   // True if the next pipeline continues the one before, so that no other workload may come between.
   virtual bool in_conversation() const { return false; }
+  // These two count only for a client's first workload. The shard that must get the next pipeline,
+  // 0 for any; and whether that pipeline is due yet.
+  virtual uint32_t shard() const { return 0; }
+  virtual bool sleeps() const { return false; }
   // From now on the workload begins nothing new. next() is called only while unfinished() is true.
   virtual void stop() {}
   virtual bool unfinished() const { return false; }

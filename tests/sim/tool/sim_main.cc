@@ -4,6 +4,7 @@
 //                                                    with --verbose each event in a line
 //   raftkv-sim --seeds N [--start S] [--jobs J]      many, on all cores
 //              [--enough K]                          stop after K failures
+//   raftkv-sim --shards ...                          several shards, between which slots move
 //
 // Exit code 0: all went well; 1: a seed failed; 2: the command line can't be read.
 #include <fmt/format.h>
@@ -24,6 +25,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/sim/shards/shard_world.h"
 #include "tests/sim/sim_totals.h"
 
 namespace raftkv::sim {
@@ -35,14 +37,15 @@ struct Request {
   uint64_t jobs = std::max(1U, std::thread::hardware_concurrency());
   uint64_t enough = 0;  // 0: all seeds run, however many fail
   bool verbose = false;
+  bool shards = false;
 };
 
 std::optional<Request> parse(int argc, char** argv) {
   Request request;
   for (int i = 1; i < argc; ++i) {
     const std::string_view flag = argv[i];
-    if (flag == "--verbose") {
-      request.verbose = true;
+    if (flag == "--verbose" || flag == "--shards") {
+      (flag == "--shards" ? request.shards : request.verbose) = true;
       continue;
     }
     if (++i == argc) return std::nullopt;
@@ -72,13 +75,14 @@ std::optional<Request> parse(int argc, char** argv) {
 constexpr unsigned kPatienceS = 120;
 
 // A failed check ends the process, so each seed runs in one of its own.
+template <typename Simulation, typename ItsProfile>
 [[noreturn]] void run_seed(uint64_t seed, bool verbose, SimCluster::Totals& totals) {
   alarm(kPatienceS);
-  SimCluster cluster(seed, Profile::of_seed(seed));
-  if (verbose) cluster.set_verbose();
-  const std::string failure = cluster.run();
+  Simulation simulation(seed, ItsProfile::of_seed(seed));
+  if (verbose) simulation.set_verbose();
+  const std::string failure = simulation.run();
   if (!failure.empty()) fmt::print("seed {}: {}\n", seed, failure);
-  totals = cluster.totals();
+  totals = simulation.totals();
   std::fflush(stdout);
   _exit(failure.empty() ? 0 : 1);
 }
@@ -97,12 +101,14 @@ class Runners {
   bool idle() const { return running_.empty(); }
   bool full() const { return free_.empty(); }
 
-  void start(uint64_t seed, bool verbose) {
+  void start(uint64_t seed, const Request& request) {
     const size_t place = free_.back();
     shared_[place] = {};
     std::fflush(stdout);  // or each child would print the buffered text again
     const pid_t child = fork();
-    if (child == 0) run_seed(seed, verbose, shared_[place]);
+    if (child == 0 && request.shards)
+      run_seed<ShardWorld, ShardProfile>(seed, request.verbose, shared_[place]);
+    if (child == 0) run_seed<SimCluster, Profile>(seed, request.verbose, shared_[place]);
     if (child < 0) {
       throw std::runtime_error(
           fmt::format("no process for seed {}: {}", seed, std::strerror(errno)));
@@ -146,7 +152,7 @@ int run(const Request& request) {
   const auto enough = [&] { return request.enough != 0 && failed.size() >= request.enough; };
   while ((next < end && !enough()) || !runners.idle()) {
     if (next < end && !enough() && !runners.full()) {
-      runners.start(next++, request.verbose);
+      runners.start(next++, request);
     } else if (const auto seed = runners.finish()) {
       failed.push_back(*seed);
     }
@@ -154,7 +160,8 @@ int run(const Request& request) {
   std::ranges::sort(failed);
   fmt::print("{} seeds, {} failed\n{}", next - request.start, failed.size(),
              to_text(runners.totals_sum));
-  for (uint64_t seed : failed) fmt::print("  raftkv-sim --seed {} --verbose\n", seed);
+  for (uint64_t seed : failed)
+    fmt::print("  raftkv-sim --seed {} --verbose{}\n", seed, request.shards ? " --shards" : "");
   return failed.empty() ? 0 : 1;
 }
 
@@ -165,8 +172,8 @@ int main(int argc, char** argv) {
   const auto request = raftkv::sim::parse(argc, argv);
   if (!request) {
     fmt::print(stderr,
-               "usage: raftkv-sim --seed S [--verbose]\n"
-               "       raftkv-sim --seeds N [--start S] [--jobs J] [--enough K]\n");
+               "usage: raftkv-sim [--shards] --seed S [--verbose]\n"
+               "       raftkv-sim [--shards] --seeds N [--start S] [--jobs J] [--enough K]\n");
     return 2;
   }
   try {

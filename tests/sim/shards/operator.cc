@@ -1,0 +1,91 @@
+#include "tests/sim/shards/operator.h"
+
+#include <string>
+
+#include "server/command/cluster/member_context.h"
+
+namespace raftkv::sim {
+
+Operator::Operator(Deployment& deployment, uint32_t founders, bool removes)
+    : deployment_(deployment), founders_(founders), removes_(removes) {
+  for (uint32_t number = 1; number <= founders; ++number)
+    topology_.shards[number] = describe_shard(number);
+  for (uint16_t slot = 0; slot < kSlotCount; slot += kBlockSlots) {
+    topology_.slots.assign(SlotSet({slot, static_cast<uint16_t>(slot + kBlockSlots - 1)}),
+                           {.shard = 1 + slot * founders / kSlotCount, .epoch = 1});
+  }
+}
+
+ShardInfo Operator::describe_shard(uint32_t number) const {
+  const SimCluster& cluster = deployment_.at(number);
+  const SimNode& any = *cluster.nodes().front();
+  ShardInfo info{.cluster_id = any.cluster_id()};
+  for (const server::Member& member : server::members_of(cluster.membership()))
+    info.nodes.push_back(server::shard_node_of(any.reached(member)));
+  return info;
+}
+
+uint32_t Operator::shard() const {
+  if (stage_ == Stage::kRemove) return deployment_.leaving;
+  return stage_ == Stage::kJoin ? deployment_.joined + 1 : 1;
+}
+
+bool Operator::sleeps() const {
+  return deployment_.world.now_us() < wake_us_ || shard() == 0;
+}
+
+void Operator::rest(uint64_t us_max) {
+  wake_us_ = deployment_.world.now_us() + deployment_.world.random().below(us_max);
+}
+
+Pipeline Operator::next(Random&) {
+  if (stage_ == Stage::kRemove) return {remove()};
+  if (stage_ == Stage::kList) {
+    return {{.args = {"RAFT.SHARD", "LEARN", topology_.encode()}, .replied = [this](const Reply&) {
+               stage_ = Stage::kReadVersion;
+               return std::string();
+             }}};
+  }
+  if (stage_ != Stage::kJoin) return {read_state()};
+  return {{.args = {"RAFT.SHARD", "JOIN", std::to_string(shard()), topology_.encode(),
+                    std::to_string(shared_version_)},
+           .replied = [this](const Reply&) { return joined(), std::string(); }}};
+}
+
+Step Operator::read_state() {
+  return {.args = {"RAFT.SHARD", "STATE"}, .replied = [this](const Reply& reply) {
+            const ShardRecord record = record_in(reply);
+            const uint32_t added = deployment_.joined + 1;
+            topology_ = record.topology;
+            shared_version_ = record.shared_version;
+            topology_.shards.try_emplace(added, describe_shard(added));
+            stage_ = stage_ == Stage::kReadTopology ? Stage::kList : Stage::kJoin;
+            return std::string();
+          }};
+}
+
+void Operator::joined() {
+  const uint32_t count = ++deployment_.joined;
+  deployment_.totals.added_shards += count > founders_;
+  shared_version_ = 1;
+  if (count < founders_) return;
+  stage_ = count < deployment_.size() ? Stage::kReadTopology : Stage::kRemove;
+  if (stage_ == Stage::kRemove && removes_) deployment_.leaving = count;
+  rest(1'000'000);
+}
+
+// It asks whether or not the movers are done: only the shard can tell.
+Step Operator::remove() {
+  return {.args = {"RAFT.SHARD", "LEAVE"},
+          .replied =
+              [this](const Reply& reply) {
+                rest(200'000);
+                if (reply.is_error()) return std::string();
+                ++deployment_.totals.removed_shards;
+                if (--deployment_.leaving == 1) deployment_.leaving = 0;
+                return std::string();
+              },
+          .takes_errors = true};
+}
+
+}  // namespace raftkv::sim

@@ -1,0 +1,39 @@
+// Creates a simulated deployment, adds the other shards one by one, and then removes some.
+#pragma once
+
+#include <cstdint>
+
+#include "tests/sim/shards/deployment.h"
+
+namespace raftkv::sim {
+
+class Operator final : public Workload {
+ public:
+  // The first `founders` shards begin with equal shares of the slots.
+  Operator(Deployment& deployment, uint32_t founders, bool removes);
+
+  Pipeline next(Random& random) override;
+  uint32_t shard() const override;
+  bool sleeps() const override;
+  // A shard that is listed but has not joined would hold up all changes of the shared state.
+  bool unfinished() const override { return deployment_.joined < deployment_.size(); }
+
+ private:
+  enum class Stage : uint8_t { kReadTopology, kList, kReadVersion, kJoin, kRemove };
+
+  ShardInfo describe_shard(uint32_t number) const;
+  void joined();
+  Step read_state();
+  Step remove();
+  void rest(uint64_t us_max);
+
+  Deployment& deployment_;
+  const uint32_t founders_;
+  const bool removes_;
+  Stage stage_ = Stage::kJoin;
+  uint64_t wake_us_ = 0;
+  Topology topology_{.deployment = "simulated"};
+  uint64_t shared_version_ = 0;
+};
+
+}  // namespace raftkv::sim
