@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
+#include "base/topology.h"
 #include "client/cli/commands.h"
 #include "client/cli/local_node.h"
 #include "client/cli/password.h"
@@ -85,6 +86,38 @@ constexpr std::array kCommands = {
         "All nodes must run the new release. After this, none can go back to the older one.\n"
         "Repeating the command is safe.",
         make_upgrade_finish_command},
+    CliCommandSpec{
+        "shards create", "join empty or restored clusters as shards",
+        "Each has its number from its setting `shard`, or from its restored data. One restored\n"
+        "shard alone becomes an ordinary cluster. Repeating the command is safe.",
+        make_shards_create_command},
+    CliCommandSpec{
+        "shards add", "add an empty cluster as a shard",
+        "Start it first, with a free number as its setting `shard`, and with the same secret. It\n"
+        "gets slots by shards rebalance. Repeating the command is safe.",
+        make_shards_add_command},
+    CliCommandSpec{
+        "shards rebalance", "give all shards equally many slots",
+        "Clients go on. Each move pauses the writes of its source for some milliseconds. After an\n"
+        "interruption, run it again.",
+        make_shards_rebalance_command},
+    CliCommandSpec{"shards move", "move slots to a shard",
+                   "As shards rebalance, for the slots that are named.", make_shards_move_command},
+    CliCommandSpec{
+        "shards remove", "move all slots of a shard away, and remove it",
+        "Stop its nodes only when this has succeeded. After an interruption, run it again.",
+        make_shards_remove_command},
+    CliCommandSpec{"shards abort", "end the running or interrupted move",
+                   "Its slots stay at their source, and the target deletes its copy.",
+                   make_shards_abort_command},
+    CliCommandSpec{
+        "shards replace", "let restored or empty clusters stand for lost shards",
+        "--nodes names a shard that is not lost. All of those must answer. Repeating the command\n"
+        "is safe.",
+        make_shards_replace_command},
+    // After "shards ...", which it would match, too.
+    CliCommandSpec{"shards", "the slots, keys and state of each shard",
+                   "Exits with 1 if a shard does not serve.", make_shards_command},
     CliCommandSpec{"snapshot", "take a snapshot on a node",
                    "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
                    make_snapshot_command},
@@ -120,7 +153,7 @@ constexpr std::array kCommands = {
         "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
         make_export_command},
     CliCommandSpec{
-        "import", "import the keys of an RDB file",
+        "import", "import the keys of RDB files",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
@@ -152,6 +185,7 @@ constexpr std::pair<std::string_view, std::string_view> kCommandHeadings[] = {
     {"status", "Look at the cluster"},
     {"put", "Read and write keys"},
     {"members list", "Change members and releases"},
+    {"shards create", "Spread the data over several clusters"},
     {"snapshot", "Back up and move data"}};
 
 constexpr std::string_view kOverviewEnd = R"(
@@ -177,7 +211,8 @@ Environment:
 
 constexpr std::string_view kExitCodes =
     "Exit codes:\n"
-    "  0 done, 1 failed (only import and migrate may have done a part) or no such key, 2 wrong\n"
+    "  0 done, 1 failed (only import, migrate and shards may have done a part) or no such key, 2 "
+    "wrong\n"
     "  command line, 3 outcome unknown: the write may or may not have happened, 74 done, but the\n"
     "  output can't be written.\n";
 
@@ -274,6 +309,10 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   CommonFlags common;
   Flags flags;
   command->declare(flags);
+  if (command->takes_shard()) {
+    flags.number("shard", &common.shard, 0, kShardsMax,
+                 "if there are several shards: only the one with this number");
+  }
   common.declare(flags);
   for (const std::string& arg : args) {
     if (arg == "--help" || arg == "-h") {
@@ -287,6 +326,9 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   }
   const LocalNode local =
       common.nodes.empty() ? default_nodes(console) : LocalNode{.nodes = common.nodes};
+  const char* from_environment = std::getenv("RAFTKV_NODES");
+  common.names_nodes =
+      !common.nodes.empty() || (from_environment != nullptr && local.nodes == from_environment);
   common.tls.complete_from(local);
   const auto urls = common.tls.read_urls(local.nodes);
   const auto nodes = urls ? parse_addresses(urls->addresses) : std::unexpected(urls.error());
