@@ -33,6 +33,13 @@ void SharedChange::forward() {
 
 bool SharedChange::over(Replica& replica) {
   if (!reply_.empty() || !error_.empty()) return true;
+  // The JOIN may be undone, and then this node knows no other shard.
+  if (!replica.state().shard().is_connected()) {
+    error_ =
+        "UNKNOWN this node has lost its place among the shards; the change may or may not take "
+        "effect";
+    return true;
+  }
   const uint64_t now_us = replica.monotonic_us();
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   const bool failed = reply != nullptr && reply->bytes.starts_with('-');

@@ -127,6 +127,8 @@ class Runners {
     free_.push_back(place);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
       fmt::print("seed {}: has not ended after {} s\n", seed, kPatienceS);
+    } else if (WIFSIGNALED(status)) {
+      fmt::print("seed {}: has ended with signal {}\n", seed, WTERMSIG(status));
     }
     return status == 0 ? std::nullopt : std::optional(seed);
   }

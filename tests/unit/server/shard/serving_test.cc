@@ -32,6 +32,18 @@ TEST_F(ShardJoin, AJoiningShardDoesNotJudgeAChangeByItsOwnState) {
               StartsWith("-UNKNOWN"));
 }
 
+TEST_F(ShardJoin, AChangeThatWaitsIsNotConfirmedIfTheJoinIsUndone) {
+  ASSERT_EQ(join(s, topology()), kOk);
+  t.node.stop_followers_disks();
+  ASSERT_EQ(join(t, topology()), "");
+  Client client(t.node);
+  const Words change = split("ACL SETUSER alice");
+  ASSERT_FALSE(send(client, change));
+  exchange();
+  t.node.depose();
+  EXPECT_THAT(resume(client, change), StartsWith("-UNKNOWN this node has lost its place"));
+}
+
 TEST_F(ShardJoin, AShardServesOnlyOnceItHasTheUsers) {
   ask(s, "ACL SETUSER alice on nopass +@all ~*");
   isolate(t);
