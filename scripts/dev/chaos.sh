@@ -2,7 +2,7 @@
 # Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
 #
 #   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
-#                    [--eviction] [--secure] [--backup] [--keep] [-- server flags]
+#                    [--eviction] [--secure] [--backup] [--shards] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
 #   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
@@ -14,6 +14,8 @@
 #   --eviction      a small maxmemory, so that keys are evicted all the time; locks are not checked then
 #   --secure        clients need TLS, and a user with key patterns
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
+#   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
+#                   kill,pause,partition,slow,transfer,rolling,mover,apart
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease

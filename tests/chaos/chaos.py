@@ -23,7 +23,7 @@ from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
 from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
-from tests.chaos import login, schedule
+from tests.chaos import login, schedule, shards
 from tests.harness.archiver import Archiver, Digests, wrong_restores
 
 KINDS = {
@@ -79,6 +79,8 @@ class Run:
 
     def go(self):
         options = self.options
+        if options.shards:
+            return self.go_with_shards()
         disks = "disk" in options.faults and can_mount(self.folder) is None
         clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
         flags = [f"--cluster_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
@@ -104,14 +106,26 @@ class Run:
                 kinds = self.available(arena)
                 with self.archived(cluster) if options.backup else contextlib.nullcontext():
                     self.run_load(arena, kinds)
-            except Exception as error:  # the run ends, and what is known is judged
-                self.fail("the run ended early", f"{type(error).__name__}: {error}")
-                self.report_file.write(traceback.format_exc())
+            except Exception as error:
+                self.ended_early(error)
             finally:
                 monitor.stop()
             self.say(f"between the nodes: {cluster.network.stats()}")
             self.changes = monitor.changes()
             self.look_at_logs(cluster)
+
+    def go_with_shards(self):
+        flags = [f"--digest_interval_s={DIGEST_INTERVAL_S}", *self.options.server_flags]
+        with contextlib.closing(shards.Shards(self, flags)) as deployment:
+            try:
+                deployment.go()
+            except Exception as error:
+                self.ended_early(error)
+
+    def ended_early(self, error):
+        """The run ends, and what is known is judged."""
+        self.fail("the run ended early", f"{type(error).__name__}: {error}")
+        self.report_file.write(traceback.format_exc())
 
     @contextlib.contextmanager
     def archived(self, cluster):
@@ -203,11 +217,11 @@ class Run:
                     fault.tick()
                 time.sleep(TICK_S)
         finally:
-            self.heal(arena, begun, began_ns)
+            self.heal(begun, began_ns)
         self.look_at_processes(arena.cluster, load)
         time.sleep(max(0.0, min(step.rest, end - time.monotonic())))
 
-    def heal(self, arena, faults, began_ns):
+    def heal(self, faults, began_ns):
         for fault in sorted(faults, key=lambda fault: fault.HEALED):
             fault.heal()
             self.filled_disks |= isinstance(fault, Disk)
@@ -292,8 +306,9 @@ def parse(arguments):
         arguments, flags = arguments[:at], arguments[at + 1 :]
     parser = argparse.ArgumentParser(prog="scripts/dev/chaos.sh", description=__doc__)
     parser.add_argument("--minutes", type=float, default=2.0, help="of load, default 2")
-    parser.add_argument("--nodes", type=int, default=5, help="3 to 9, default 5")
-    parser.add_argument("--faults", default=",".join(KINDS), help="of these, separated by commas: %(default)s")
+    parser.add_argument("--nodes", type=int, help="3 to 9; default 5, with --shards 3 in each")
+    parser.add_argument("--faults", help=f"separated by commas; default: {','.join(KINDS)}")
+    parser.add_argument("--shards", action="store_true", help="shards are added, rebalanced and removed meanwhile")
     parser.add_argument("--seed", type=int, help="of all draws; default: drawn anew")
     parser.add_argument("--dir", help="where everything goes; default: a new folder in the build folder")
     parser.add_argument("--netns", action="store_true", help="each node in a network namespace, real packets")
@@ -307,10 +322,16 @@ def parse(arguments):
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
     options.server_flags = flags
-    options.faults = [name for name in options.faults.split(",") if name]
-    unknown = [name for name in options.faults if name not in KINDS]
+    kinds = shards.KINDS if options.shards else KINDS
+    options.faults = list(kinds) if options.faults is None else [name for name in options.faults.split(",") if name]
+    if options.nodes is None:
+        options.nodes = 3 if options.shards else 5
+    unknown = [name for name in options.faults if name not in kinds]
     if unknown:
-        parser.error(f"no fault '{unknown[0]}': {', '.join(KINDS)}")
+        parser.error(f"no fault '{unknown[0]}': {', '.join(kinds)}")
+    for name in ("netns", "one_address", "eviction", "secure", "backup", "upgrade_from"):
+        if options.shards and getattr(options, name):
+            parser.error(f"--shards does not work with --{name}")
     if options.secure and (options.netns or options.upgrade_from):
         parser.error("--secure works neither with --netns nor with --upgrade_from")
     if options.backup and options.upgrade_from:
@@ -343,6 +364,8 @@ def prepare_folder(options):
 def command_line(options):
     words = ["scripts/dev/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
     words += ["--nodes", str(options.nodes), "--faults", ",".join(options.faults)]
+    if options.shards:
+        words.append("--shards")
     if options.netns:
         words.append("--netns")
     if options.one_address:

@@ -241,14 +241,14 @@ class ChaosCluster(Cluster):
     """Nodes that reach each other through a network that can be disturbed. All of them get the same list of
     addresses, which belong to the network."""
 
-    def __init__(self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None):
+    def __init__(self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None, first_id=1):
         super().__init__(nodes, flags, home, single=True)
         self.shifts_clocks = shifts_clocks
         self.old_server = old_server  # the program with which the first nodes begin
         self.own_disks = own_disks
         self.network = network
         self.learner = None  # made by add_learner()
-        self.nodes = [ChaosNode(self, n.id, n.port, n.home) for n in self.nodes]
+        self.nodes = [ChaosNode(self, first_id + n.id - 1, n.port, n.home) for n in self.nodes]
         for node in self.nodes:
             self._place(node)
         self.members = ",".join(

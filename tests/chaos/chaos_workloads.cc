@@ -37,6 +37,11 @@ int64_t balance_of(const Reply& reply) {
   return reply.is_nil() ? kOpeningBalance : std::stoll(reply.text);
 }
 
+// A command whose first argument is its key.
+client::Command on_key(std::vector<std::string> args, Retry retry) {
+  return {.args = std::move(args), .retry = retry, .key_at = 1};
+}
+
 json micro(const char* op, const std::string& key, json value) {
   return {{"op", op}, {"key", key}, {"value", std::move(value)}};
 }
@@ -115,7 +120,7 @@ std::string Load::unique() {
 
 void Load::get(const std::string& name) {
   const int64_t call = now_ns();
-  const Result result = client_.command({"GET", name}, Retry::kRead);
+  const Result result = client_.command(on_key({"GET", name}, Retry::kRead));
   json fields = {{"client", id_}, {"op", "get"}, {"key", name}};
   fields["value"] = result ? text_or_null(*result) : json(nullptr);
   history_.record(std::move(fields), call, outcome_of(result), error_of(result));
@@ -123,7 +128,7 @@ void Load::get(const std::string& name) {
 
 json Load::read_elements(const std::string& op, const std::vector<std::string>& args) {
   const int64_t call = now_ns();
-  const Result result = client_.command(args, Retry::kRead);
+  const Result result = client_.command(on_key(args, Retry::kRead));
   const bool scored = op == "zrange";
   json elements = json::array();
   for (size_t i = 0; result && i < result->elements.size(); i += scored ? 2 : 1) {
@@ -139,7 +144,7 @@ Result Load::write(json fields, std::vector<std::string> args) {
   fields["client"] = id_;
   const int64_t call = now_ns();
   // The command is never sent twice, because that would be a second operation.
-  Result result = client_.command(std::move(args), Retry::kUnsafe);
+  Result result = client_.command(on_key(std::move(args), Retry::kUnsafe));
   if (result) {
     const std::string op = fields["op"];
     if (op == "cas") {
@@ -223,10 +228,11 @@ void Load::sorted_sets() {
 void Load::other_types() {
   const std::string stream = key("stream");
   const client::Command commands[] = {
-      {.args = {"HSET", key("hash"), std::to_string(draw(0, 9)), unique()}},
-      {.args = {"XGROUP", "CREATE", stream, "group", "0", "MKSTREAM"}},
-      {.args = {"XADD", stream, "MAXLEN", "10", "*", "token", unique()}},
-      {.args = {"XREADGROUP", "GROUP", "group", std::to_string(id_), "STREAMS", stream, ">"}}};
+      {.args = {"HSET", key("hash"), std::to_string(draw(0, 9)), unique()}, .key_at = 1},
+      {.args = {"XGROUP", "CREATE", stream, "group", "0", "MKSTREAM"}, .key_at = 2},
+      {.args = {"XADD", stream, "MAXLEN", "10", "*", "token", unique()}, .key_at = 1},
+      {.args = {"XREADGROUP", "GROUP", "group", std::to_string(id_), "STREAMS", stream, ">"},
+       .key_at = 5}};
   client_.pipeline(commands);
 }
 
@@ -253,7 +259,9 @@ std::optional<Reply> Load::watch_and_read(const std::vector<std::string>& keys,
   }
   std::vector<std::string> watch = {"WATCH"};
   watch.insert(watch.end(), keys.begin(), keys.end());
-  const auto watched = session_.ask(std::move(watch));
+  auto watched = session_.ask(watch);
+  // With shards, most keys are not where the last transaction ran.
+  if (watched && watched->is_error() && session_.connect()) watched = session_.ask(watch);
   if (!watched || watched->is_error()) return std::nullopt;
   auto seen = session_.ask(std::move(read));
   if (!seen || seen->is_error()) {
@@ -343,8 +351,8 @@ void Load::lock() {
   const std::string name = fmt::format("lock:{}:{}", age, number);
   const std::string token = unique();
   const int64_t call = now_ns();
-  const Result taken =
-      client_.command({"SET", name, token, "NX", "PX", std::to_string(kLockMs)}, Retry::kUnsafe);
+  const Result taken = client_.command(
+      on_key({"SET", name, token, "NX", "PX", std::to_string(kLockMs)}, Retry::kUnsafe));
   if (!taken || taken->is_nil()) return;
   json fields = {{"client", id_}, {"op", "lock"}, {"key", name}, {"ttl_ms", kLockMs}};
   fields["held_from"] = now_ns();

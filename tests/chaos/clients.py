@@ -21,7 +21,7 @@ FOLLOWING_CLIENTS = 2  # in addition to those with one address
 
 
 class Load:
-    def __init__(self, cluster, folder, seed, seconds, eviction):
+    def __init__(self, cluster, folder, seed, seconds, eviction, shards=False):
         """Starts clients of all kinds. If the cluster has a learner, most clients know only its address."""
         os.makedirs(folder, exist_ok=True)
         self.folder = folder
@@ -34,7 +34,9 @@ class Load:
         self.nodes = cluster.node_list
         self.single_ports = ",".join(f"{node.host}:{node.single_port}" for node in cluster.nodes)
         self.next_id = 1
-        if cluster.learner is None:
+        if shards:
+            self._for_shards(len(cluster.nodes))
+        elif cluster.learner is None:
             self._of_all_kinds(len(cluster.nodes))
         else:
             self._with_one_address(f"{cluster.learner.host}:{cluster.learner.single_port}")
@@ -47,6 +49,14 @@ class Load:
         self._redis_py("cluster")
         self._node("ioredis-cluster", 3)
         self._askers(nodes)
+
+    def _for_shards(self, nodes):
+        """Fewer clients, because there are more servers."""
+        self._bundled(BUNDLED_CLIENTS // 2)
+        for mode in ("plain", "plain", "cluster"):
+            self._redis_py(mode)
+        self._node("ioredis-cluster", 2)
+        self._askers(nodes, "--readonly", pause_us=SLOWER_PAUSE_US)
 
     def _with_one_address(self, address):
         """The first few clients follow the leader by themselves. They show when there is a leader."""
@@ -99,9 +109,9 @@ class Load:
         settings.update(clients=count, library=library, nodes=nodes or settings["nodes"])
         self._run(library, ["node", os.path.join(home, "load_node.js"), json.dumps(settings)], cwd=home)
 
-    def _askers(self, count):
-        arguments = [f"--{name}={value}" for name, value in self._common("asker", count, PAUSE_US).items()]
-        self._run("asker", [PYTHON, "-B", "-m", "tests.chaos.load_asker", *arguments])
+    def _askers(self, count, *flags, pause_us=PAUSE_US):
+        arguments = [f"--{name}={value}" for name, value in self._common("asker", count, pause_us).items()]
+        self._run("asker", [PYTHON, "-B", "-m", "tests.chaos.load_asker", *flags, *arguments])
 
     def fault(self):
         """The first program that has failed, as text, or None."""

@@ -162,8 +162,8 @@ def compare_digests(cluster, problems):
         # Only a write brings a new check, and a node skips a check while it is busy with the one before.
         if (skipped_now := [state["raft_digest_skipped"] for state in states]) != skipped:
             skipped = skipped_now
-            reply = cluster.call("SET", "digests", "compared")
-            if reply != "OK":
+            reply = cluster.call("RAFT.SESSION", "OPEN")  # a write that a shard without slots accepts, too
+            if isinstance(reply, ErrorReply):
                 raise AssertionError(f"a write after all faults are healed: {reply}")
         for node, state in zip(cluster.serving, states):
             if int(state["raft_digest_mismatches"]) > 0:

@@ -35,9 +35,12 @@ class Asker:
             if len(self.waiting) >= CONNECTIONS_MAX:
                 return
             try:
-                self.idle.append(login.connect(self.address, 0.25))
+                fresh = login.connect(self.address, 0.25)
+                if self.arguments.readonly:
+                    fresh.call("READONLY")
             except (ConnectionLost, OSError):
                 return
+            self.idle.append(fresh)
         connection = self.idle.pop()
         epoch = (time.monotonic_ns() - self.arguments.start_ns) // (self.arguments.epoch_ms * 1_000_000)
         key = f"reg:{epoch}:{self.random.randrange(self.arguments.keys)}"
@@ -79,6 +82,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", required=True)
     parser.add_argument("--history", required=True)
+    parser.add_argument("--readonly", action="store_true", help="followers answer, too")
     for name in ("first_id", "seed", "seconds", "start_ns", "epoch_ms", "keys", "pause_us"):
         parser.add_argument(f"--{name}", type=int, required=True)
     arguments = parser.parse_args()

@@ -60,6 +60,11 @@ def reply_in(error):
     return str(error).rpartition("of pipeline caused error: ")[2]
 
 
+def is_moved(error):
+    """redis.Redis has no class for this error."""
+    return isinstance(error, ResponseError) and reply_in(error).startswith("MOVED ")
+
+
 def outcome_of(error):
     if isinstance(error, DEFINITE):
         return NOT_DONE
@@ -69,7 +74,7 @@ def outcome_of(error):
 
 
 class Plain:
-    """redis.Redis, connected to the leader. It sends nothing twice."""
+    """redis.Redis, connected to the leader. It sends a command again only after MOVED."""
 
     def __init__(self, addresses):
         self.addresses = addresses
@@ -106,13 +111,12 @@ class Plain:
     def failed(self, error):
         """Returns the outcome that this error means. Sets the address for the next connection."""
         self.drop()
-        words = reply_in(error).split()
-        if isinstance(error, ResponseError) and words[:1] == ["MOVED"]:  # redis-py has no class for it here
-            host, port = words[2].rsplit(":", 1)
+        if is_moved(error):
+            host, port = reply_in(error).split()[2].rsplit(":", 1)
             self.connect((host, int(port)))
         return outcome_of(error)
 
-    def run(self, *args):
+    def run(self, *args, redirects=2):
         """Returns (outcome, reply or error, number of other attempts whose outcome is unknown)."""
         if not self.connect():
             time.sleep(0.02)
@@ -120,7 +124,10 @@ class Plain:
         try:
             return DONE, self.client.execute_command(*args), 0
         except RedisError as error:
-            return self.failed(error), f"{type(error).__name__}: {error}", 0
+            outcome = self.failed(error)
+            if redirects and is_moved(error):
+                return self.run(*args, redirects=redirects - 1)
+            return outcome, f"{type(error).__name__}: {error}", 0
 
 
 class StandaloneClient:
@@ -206,7 +213,7 @@ class Tracking:
                 self.connection = login.connect(self.leader or random.choice(self.addresses), TIMEOUT_S)
                 self.connection.call("HELLO", 3)
                 self.ask("CLIENT", "TRACKING", "ON")
-            self.ask("GET", "never written")
+            self.ask("GET", f"{{{key}}} never written")  # in the same slot
             if key not in self.cache:
                 value = self.ask("GET", key)
                 self.cache[key] = value and value.decode()
@@ -399,7 +406,7 @@ class Load:
             result = {"result": True} if outcome is DONE else {}
             self.recorder.record(call, outcome, error, op="cas", key=key, expect=seen, value=value, **result)
 
-    def transaction(self, watched, read, write):
+    def transaction(self, watched, read, write, redirects=2):
         """Returns (what was read, when EXEC was sent or None, outcome, error, replies)."""
         if not self.driver.connect():
             time.sleep(0.02)
@@ -422,6 +429,8 @@ class Load:
             return seen, call, UNKNOWN, str(error), None
         except RedisError as error:
             outcome = self.driver.failed(error)
+            if redirects and call is None and is_moved(error):
+                return self.transaction(watched, read, write, redirects - 1)
             return seen, call, outcome, f"{type(error).__name__}: {reply_in(error)}", None
 
     def transfer(self):

@@ -1,0 +1,323 @@
+"""A chaos run with several shards. They are added, rebalanced and removed all the time, while each step of the
+schedule disturbs one of them, the links between them, or the mover."""
+
+import binascii
+import collections
+import math
+import os
+import random
+import shutil
+import signal
+import subprocess
+import time
+
+from tests.chaos import schedule
+from tests.chaos.chaos_cluster import CLI, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
+from tests.chaos.checks import longest_write_gap
+from tests.chaos.clients import Load
+from tests.chaos.faults import Arena, Fault, Kill, Partition, Pause, Rolling, Slow, Transfer, between
+from tests.chaos.finale import PROGRESS_S, compare_digests, compare_replicas, read_everything
+from tests.chaos.monitor import Monitor
+from tests.harness.shards import SLOTS, shard_state
+
+FOUNDERS = 2  # these shards stay, and the clients know only their addresses
+SHARDS_MAX = 32  # a number is used once
+TICK_S = 0.02
+WARM_UP_S = 1.5
+LAST_S = 2.0
+CHANGE_S = 180  # limit for one change, with all its repetitions
+
+
+def slot_of(key):
+    tag, closed, _ = key.partition("{")[2].partition("}")
+    return binascii.crc_hqx((tag if closed and tag else key).encode(), 0) % SLOTS
+
+
+class Record:
+    """What RAFT.SHARD STATE says of a shard's slots."""
+
+    def __init__(self, cluster):
+        own, *lines = (line.split() for line in shard_state(cluster)["record"].splitlines())
+        self.has_hidden_keys = own[3] != "0" or own[7] != "0"  # it trims, or imports
+        self.ranges = [tuple(map(int, words[1:5])) for words in lines if words[0] == "slots"]
+
+    def owner_of(self, key):
+        slot = slot_of(key)
+        return next(shard for first, last, shard, _ in self.ranges if first <= slot <= last)
+
+
+class Operator:
+    """Runs raftkv-cli shards, one change after the other. It repeats each until that has succeeded."""
+
+    def __init__(self, shards, seed):
+        self.shards = shards
+        self.random = random.Random(seed)
+        self.log_path = os.path.join(shards.run.folder, "mover.log")
+        self.changes = collections.deque()
+        self.process = None
+        self.began = None  # when the first of the changes was first tried
+        self.aborts = False  # the process ends what a failed one has left
+        self.done = collections.Counter()
+        self.failed = 0
+
+    def plan(self, added, moves):
+        """`added`: the number of a shard that has just started, or None."""
+        if added:
+            address = "%s:%d" % self.shards.arenas[added].cluster.nodes[0].address
+            self.changes += [("add", address, "--force"), ("rebalance",)]
+        for _ in range(moves):
+            first = self.random.randrange(SLOTS // 2)
+            slots = f"{first}-{first + self.random.randrange(SLOTS // 4, SLOTS // 2)}"
+            self.changes.append(("move", slots, "--to", str(self.random.choice(list(self.shards.arenas)))))
+        if added:
+            self.changes.append(("remove", str(added)))
+
+    def start(self, *words):
+        with open(self.log_path, "ab", buffering=0) as log:
+            log.write(f"--- {time.monotonic_ns()} ns: shards {' '.join(words)}\n".encode())
+            self.process = subprocess.Popen(
+                [CLI, "shards", *words, "--nodes", self.shards.node_list, f"--timeout_ms={5000 * TIME_FACTOR:.0f}"],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                preexec_fn=die_with_parent,
+            )
+        return self.process
+
+    def tick(self):
+        if self.process is not None and self.process.poll() is not None:
+            self.ended(self.process.returncode)
+        if self.process is None and self.changes:
+            self.began = self.began or time.monotonic()
+            self.start(*(["abort"] if self.aborts else self.changes[0]))
+
+    def ended(self, code):
+        self.process = None
+        change = " ".join(self.changes[0])
+        if code < 0 and code != -signal.SIGKILL:
+            raise AssertionError(f"shards {change} ended with signal {-code}; see {self.log_path}")
+        if code == 0 and not self.aborts:
+            self.shards.run.log_fault(f"  done: shards {change}")
+            self.done[self.changes.popleft()[0]] += 1
+            self.began = None
+        elif time.monotonic() - self.began > CHANGE_S * TIME_FACTOR:
+            raise AssertionError(f"shards {change} does not succeed; see {self.log_path}")
+        else:
+            self.failed += not self.aborts
+            self.aborts = not self.aborts
+
+    def kill(self):
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+
+
+class Mover(Fault):
+    """The mover is killed several times, or is stopped. To the nodes a stopped mover is one behind a partition."""
+
+    HOLD_S = (0.5, 3.0)
+
+    @classmethod
+    def draw(cls, source):
+        return {"kill": source.random() < 0.5, "after_s": [source.uniform(0, 0.8) for _ in range(4)]}
+
+    def begin(self):
+        self.arena.log("killing the mover" if self.parameters["kill"] else "pausing the mover")
+        self.waits = list(self.parameters["after_s"])
+        self.since = time.monotonic()
+        self.stopped = None
+
+    def tick(self):
+        process = self.arena.shards.operator.process
+        if process is None or self.stopped or not self.waits or time.monotonic() < self.since + self.waits[0]:
+            return
+        self.since += self.waits.pop(0)
+        if self.parameters["kill"]:
+            process.kill()
+        else:
+            process.send_signal(signal.SIGSTOP)
+            self.stopped = process
+
+    def heal(self):
+        if self.stopped:
+            self.stopped.send_signal(signal.SIGCONT)
+
+
+class Apart(Fault):
+    """A shard is cut off from the others, in one direction or in both. Clients and the mover still reach it."""
+
+    HOLD_S = (0.8, 4.0)
+
+    @classmethod
+    def draw(cls, source):
+        return {"form": source.choice(["deaf", "mute", "deaf and mute"])}
+
+    def begin(self):
+        form, own = self.parameters["form"], self.cluster.nodes
+        self.arena.log(f"it is {form} to the other shards")
+        others = [node for arena in self.arena.shards.arenas.values() for node in arena.cluster.nodes if node not in own]
+        self.links = [link for link in between(own, others) if ("mute" if link[0] in own else "deaf") in form]
+        for source, target in self.links:
+            target.cluster.network.set(source, target, blocked=1)
+
+    def heal(self):
+        for source, target in self.links:
+            target.cluster.network.set(source, target)
+
+
+KINDS = {
+    "kill": Kill,
+    "pause": Pause,
+    "partition": Partition,
+    "slow": Slow,
+    "transfer": Transfer,
+    "rolling": Rolling,
+    "mover": Mover,
+    "apart": Apart,
+}
+
+
+class ShardArena(Arena):
+    def __init__(self, shards, number, cluster):
+        super().__init__(cluster, Monitor(cluster), lambda text: shards.run.log_fault(f"shard {number}: {text}"))
+        self.shards = shards
+
+
+class Shards:
+    """The part of a run (chaos.Run) that differs if there are several shards."""
+
+    def __init__(self, run, flags):
+        self.run = run
+        self.options = run.options
+        self.flags = flags
+        self.random = random.Random(self.options.seed)
+        self.arenas = {}  # of the running shards, by number
+        self.last_number = 0
+        self.operator = Operator(self, self.options.seed + 1)
+        run.changes = 0
+
+    @property
+    def nodes(self):
+        """Those that the clients know."""
+        return [node for number in range(1, FOUNDERS + 1) for node in self.arenas[number].cluster.nodes]
+
+    @property
+    def node_list(self):
+        return ",".join("%s:%d" % node.address for node in self.nodes)
+
+    def start_shard(self):
+        number = self.last_number = self.last_number + 1
+        home = os.path.join(self.run.folder, "nodes", f"shard-{number}")
+        flags = [*self.flags, f"--shard={number}"]
+        # A proxy knows a node only by its id, so ids differ between shards.
+        cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), first_id=10 * number + 1)
+        cluster.probe = ("RAFT.SHARD", "STATE")
+        if number != 1:
+            shutil.copyfile(self.arenas[1].cluster.secret_file, cluster.secret_file)
+        arena = self.arenas[number] = ShardArena(self, number, cluster.__enter__())
+        Transfer.unavailable(arena)  # finds out how leadership is handed over
+        return number
+
+    def stop_shard(self, number):
+        arena = self.arenas.pop(number)
+        arena.monitor.stop()
+        self.run.changes += arena.monitor.changes()
+        self.run.look_at_logs(arena.cluster)
+        arena.cluster.close()
+
+    def close(self):
+        self.operator.kill()
+        for number in list(self.arenas):
+            self.stop_shard(number)
+
+    def change(self, *words):
+        if self.operator.start(*words).wait(timeout=CHANGE_S * TIME_FACTOR) != 0:
+            raise AssertionError(f"shards {words[0]} has failed without any fault; see {self.operator.log_path}")
+        self.operator.process = None
+
+    def next_cycle(self):
+        """Stops the shard that was removed, and starts the next one."""
+        for number in [number for number in self.arenas if number > FOUNDERS]:
+            cluster = self.arenas[number].cluster
+            until(lambda: shard_state(cluster)["keys"] == 0, PROGRESS_S, f"shard {number} has deleted all keys")
+            self.stop_shard(number)
+        added = self.start_shard() if self.last_number < SHARDS_MAX else None
+        # So the numbers last for most of a long run.
+        self.operator.plan(added, moves=2 + int(self.options.minutes / 2))
+
+    def go(self):
+        for _ in range(FOUNDERS):
+            self.start_shard()
+        self.change("create", *("%s:%d" % arena.cluster.nodes[0].address for arena in self.arenas.values()))
+        seconds = math.ceil(self.options.minutes * 60)
+        kinds = {name: KINDS[name] for name in self.options.faults}
+        steps = schedule.draw(self.options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
+        load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
+        begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
+        try:
+            time.sleep(WARM_UP_S)
+            while time.monotonic() < end - LAST_S:
+                if not self.operator.changes:
+                    self.next_cycle()
+                self.run_step(steps.pop(0) if steps else schedule.Step([], 0, 0.5), end - LAST_S, load)
+            self.operator.kill()
+            load.finish(30 * TIME_FACTOR)
+        finally:
+            load.kill()
+            self.run.operations = load.operations()
+        self.run.gap = longest_write_gap(self.run.operations, begin_ns, int(end * 1e9))
+        self.finish()
+
+    def run_step(self, step, end, load):
+        arenas = list(self.arenas.values())
+        faults = [KINDS[kind](self.random.choice(arenas), parameters) for kind, parameters in step.faults]
+        self.run.note(step=step.described())
+        begun = []
+        try:
+            for fault in faults:
+                begun.append(fault)
+                fault.begin()
+            self.tick_until(min(end, time.monotonic() + step.hold), faults)
+        finally:
+            self.run.heal(begun, 0)
+        for arena in arenas:
+            self.run.look_at_processes(arena.cluster, load)
+        self.tick_until(min(end, time.monotonic() + step.rest), [])
+
+    def tick_until(self, end, faults):
+        while time.monotonic() < end:
+            for ticking in (self.operator, *faults):
+                ticking.tick()
+            time.sleep(TICK_S)
+
+    def finish(self):
+        run, done = self.run, self.operator.done
+        counts = ", ".join(f"{done[name]} {name}" for name in ("add", "rebalance", "move", "remove"))
+        run.say(f"changes of the shards: {counts}; {self.operator.failed} runs failed or were killed")
+        if not done["rebalance"]:
+            run.fail("nothing was measured", "no rebalance has ended: give more --minutes")
+        for arena in self.arenas.values():
+            arena.cluster.wait_leader(PROGRESS_S, agreed=True)
+        self.change("abort")
+        record = until(self.settled, PROGRESS_S, "all shards have the same slot map, and none imports or trims")
+        time.sleep(1.0)  # until all locks have expired
+        by_owner = collections.defaultdict(list)
+        for op in run.operations:
+            by_owner[record.owner_of(op["ops"][0]["key"] if op["op"] == "txn" else op["key"])].append(op)
+        for number, operations in by_owner.items():
+            run.operations += read_everything(self.arenas[number].cluster, operations)
+        for number in self.members():
+            cluster = self.arenas[number].cluster
+            # This fails if a node has a key that it does not serve.
+            index, types = compare_replicas(cluster, run.problems)
+            compare_digests(cluster, run.problems)
+            run.say(f"shard {number}: all members have the same {types.total()} keys at index {index}, and no hidden one")
+
+    def members(self):
+        """Not the shard that the last mover was adding or removing."""
+        return [number for number, arena in self.arenas.items() if shard_state(arena.cluster)["phase"] == "serving"]
+
+    def settled(self):
+        records = [Record(self.arenas[number].cluster) for number in self.members()]
+        same = all(record.ranges == records[0].ranges and not record.has_hidden_keys for record in records)
+        return records[0] if same else None
