@@ -136,6 +136,7 @@ std::string_view truncate_report_text(const std::string& text) {
 
 }  // namespace
 
+// The tags must ascend, or the receiver rejects the whole report.
 std::string encode_node_report(const NodeReport& report) {
   std::string message(1, kNodeReportType);
   put_field(message, kRelease, std::string_view(report.release));
@@ -158,8 +159,6 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.tls_error.empty())
     put_field(message, kTlsError, truncate_report_text(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
-  if (!report.replica_problem.empty())
-    put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
   if (!report.reload_error.empty())
     put_field(message, kReloadError, truncate_report_text(report.reload_error));
   if (report.flush_index != 0) {
@@ -171,6 +170,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.rolled_back) put_field(message, kRolledBack, uint8_t{1});
   put_field(message, kTlsExpiringAuthority, truncate_report_text(report.tls_expiring_authority));
   put_field(message, kTlsMissingHost, truncate_report_text(report.tls_missing_host));
+  if (!report.replica_problem.empty())
+    put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;

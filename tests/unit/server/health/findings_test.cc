@@ -564,6 +564,7 @@ TEST(NodeReport, SurviveTheirJourney) {
                          .long_script = true,
                          .unreachable_peers = {24, 25},
                          .disk_wait_us = 26,
+                         .replica_problem = "it lags",
                          .rolled_back = true,
                          .tls_expiring_authority = "CN=ca",
                          .tls_missing_host = "n1",
