@@ -167,3 +167,49 @@ tests:
         exp_samples:
           - {labels: '{instance="n1", alertname="RaftkvCertificateExpires"}', value: 1}
           - {labels: '{instance="n3", alertname="RaftkvTlsFilesUnusable"}', value: 1}
+
+  - name: a cluster gets shards, a new node of shard 1 knows nothing yet, and shard 3 is removed
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_raft_has_leader{job="j", instance="a1"}', values: "1x10 stale"}
+      - {series: 'raftkv_raft_has_leader{job="j", instance="a1", shard="1"}', values: "_x11 1x50"}
+      - {series: 'raftkv_raft_has_leader{job="j", instance="a2"}', values: "_x20 0x40"}
+      - {series: 'raftkv_raft_has_leader{job="j", instance="c1", shard="3"}', values: "_x11 1x10 stale"}
+      - {series: 'raftkv_shard_shared_version{job="j", instance="a1", shard="1"}', values: "1+1x60"}
+      - {series: 'raftkv_shard_shared_version{job="j", instance="b1", shard="2"}', values: "0+1x60"}
+      - {series: 'raftkv_shard_phase{job="j", instance="b1", shard="2", phase="serving"}', values: "1x60"}
+      - {series: 'raftkv_shard_phase{job="j", instance="b2", shard="2", phase="waiting"}', values: "1x60"}
+      - {series: 'raftkv_raft_is_leader{job="j", instance="b2", shard="2"}', values: "0x60"}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
+
+  - name: a shard that is well hides no problem of another one with the same node ids
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_raft_has_leader{job="j", instance="a1", shard="1"}', values: "1x30"}
+      - {series: 'raftkv_raft_has_leader{job="j", instance="b1", shard="2"}', values: "0x30"}
+      - {series: 'raftkv_raft_peer_active{job="j", instance="a1", shard="1", peer="3"}', values: "1x30"}
+      - {series: 'raftkv_raft_peer_connected{job="j", instance="b1", shard="2", peer="3"}', values: "0x30"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="j", instance="a1", shard="1"}', values: "9x30"}
+      - {series: 'raftkv_backups_failing{job="j", instance="a1", shard="1"}', values: "0x30"}
+      - {series: 'raftkv_backup_first_timestamp_seconds{job="j", instance="b1", shard="2"}', values: "9x30"}
+      - {series: 'raftkv_backups_failing{job="j", instance="b1", shard="2"}', values: "1x30"}
+      - {series: 'raftkv_shard_silent_seconds{job="j", instance="a1", shard="1", other="2"}', values: "0+60x30"}
+      - {series: 'raftkv_shard_silent_seconds{job="j", instance="a1", shard="1", other="3"}', values: "0.4x30"}
+      - {series: 'raftkv_shard_shared_version{job="j", instance="a1", shard="1"}', values: "8x30"}
+      - {series: 'raftkv_shard_shared_version{job="j", instance="c1", shard="3"}', values: "7x30"}
+      - {series: 'raftkv_shard_phase{job="j", instance="c1", shard="3", phase="serving"}', values: "1x30"}
+      - {series: 'raftkv_shard_import_idle_seconds{job="j", instance="c1", shard="3"}', values: "0+60x30"}
+      - {series: 'raftkv_shard_shared_version{job="j", instance="d1", shard="4"}', values: "0x30"}
+      - {series: 'raftkv_shard_phase{job="j", instance="d1", shard="4", phase="waiting"}', values: "1x30"}
+      - {series: 'raftkv_raft_is_leader{job="j", instance="d1", shard="4"}', values: "1x30"}
+    promql_expr_test:
+      - expr: count by (shard, alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{shard="2", alertname="RaftkvNoLeader"}', value: 1}
+          - {labels: '{shard="2", alertname="RaftkvBackupIsFailing"}', value: 1}
+          - {labels: '{shard="2", alertname="RaftkvShardSilent"}', value: 1}
+          - {labels: '{shard="3", alertname="RaftkvShardOutdated"}', value: 1}
+          - {labels: '{shard="3", alertname="RaftkvImportStalled"}', value: 1}
+          - {labels: '{shard="4", alertname="RaftkvShardHasNotJoined"}', value: 1}

@@ -1,14 +1,18 @@
 # Prometheus alerts, as recommended in docs/operating/monitoring.md. Scrape each node's /metrics.
+# With several shards, each metric has the label `shard`. Scrape all of them in one job.
 groups:
   - name: raftkv
     rules:
       - alert: RaftkvNoLeader
-        # If all nodes are down, only their past samples remain.
-        expr: (max by (job) (raftkv_raft_has_leader) or 0 * max by (job) (last_over_time(raftkv_raft_has_leader[1d]))) == 0
+        # If all nodes are down, only their past samples remain. RaftkvShardSilent covers a single shard whose nodes are
+        # all down. A node of shard 1 lacks the label until it has learned of the other shards.
+        expr: >-
+          (max by (job, shard) (raftkv_raft_has_leader) or on (job) 0 * max by (job) (last_over_time(raftkv_raft_has_leader[1d]))) == 0
+          unless on (job, shard) label_replace(raftkv_raft_has_leader{shard="1"} == 1, "shard", "", "shard", "1")
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}: no reachable node has a leader, so writes are unavailable"
+          summary: "{{ $labels.job }}{{ with $labels.shard }}, shard {{ . }}{{ end }}: no reachable node has a leader, so writes are unavailable"
           description: "A quorum of voters must be up and connected. The status page of any node shows which are missing."
 
       - alert: RaftkvWritesWait
@@ -24,12 +28,12 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "node {{ $labels.peer }} does not respond to the leader {{ $labels.instance }}"
+          summary: "node {{ $labels.peer }}{{ with $labels.shard }} of shard {{ . }}{{ end }} does not respond to the leader {{ $labels.instance }}"
           description: "Restart it, and take no other node down meanwhile. If it is permanently lost, run raftkv-cli members replace."
 
       - alert: RaftkvLinkDown
         # RaftkvNodeDown covers a node that the leader cannot reach either.
-        expr: raftkv_raft_peer_connected == 0 and on (job, peer) raftkv_raft_peer_active == 1
+        expr: raftkv_raft_peer_connected == 0 and on (job, shard, peer) raftkv_raft_peer_active == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -48,7 +52,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "node {{ $labels.peer }} is {{ $value }} log entries behind"
+          summary: "node {{ $labels.peer }}{{ with $labels.shard }} of shard {{ . }}{{ end }} is {{ $value }} log entries behind"
           description: "It cannot keep up with the write rate. Check its disk and CPU."
 
       - alert: RaftkvClockSkew
@@ -87,7 +91,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the dataset uses over 90% of the lowest maxmemory in the cluster"
+          summary: "the dataset uses over 90% of the lowest maxmemory in {{ with $labels.shard }}shard {{ . }}{{ else }}the cluster{{ end }}"
           description: "At the limit, writes fail with OOM. Delete data, or raise --maxmemory on all nodes."
 
       - alert: RaftkvWritesRefused
@@ -114,33 +118,33 @@ groups:
 
       # Each backup has told the cluster how old it may get. A node that is behind does not count.
       - alert: RaftkvBackupIsFailing
-        expr: min by (job) (raftkv_backups_failing and raftkv_backup_first_timestamp_seconds > 0) > 0
+        expr: min by (job, shard) (raftkv_backups_failing and raftkv_backup_first_timestamp_seconds > 0) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "a backup of {{ $labels.job }} is too old, or does not restore"
+          summary: "a backup of {{ with $labels.shard }}shard {{ . }} of {{ end }}{{ $labels.job }} is too old, or does not restore"
           description: "raftkv-cli doctor says which, and why. If it was ended on purpose: raftkv-cli backup end."
 
       - alert: RaftkvBackupIsNotVerified
         expr: >-
-          max by (job) (raftkv_backups_expected) > 0
-          unless min by (job) (raftkv_backup_verified_age_seconds >= 0) < 86400
+          max by (job, shard) (raftkv_backups_expected) > 0
+          unless min by (job, shard) (raftkv_backup_verified_age_seconds >= 0) < 86400
         for: 2d
         labels: {severity: warning}
         annotations:
-          summary: "no backup of {{ $labels.job }} has passed a trial restore for days"
+          summary: "no backup of {{ with $labels.shard }}shard {{ . }} of {{ end }}{{ $labels.job }} has passed a trial restore for days"
           description: "Check that raftkv-cli backup verify runs daily: journalctl -u raftkv-backup-verify."
 
       - alert: RaftkvNoBackup
-        expr: max by (job) (raftkv_backup_first_timestamp_seconds) == 0
+        expr: max by (job, shard) (raftkv_backup_first_timestamp_seconds) == 0
         for: 26h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has never had a backup"
+          summary: "{{ with $labels.shard }}shard {{ . }} of {{ end }}{{ $labels.job }} has never had a backup"
           description: "Start raftkv-backup.service, or remove this rule if the data need no backup."
 
       - alert: RaftkvClientsWait
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(raftkv_request_duration_seconds_bucket[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (instance, shard, le) (rate(raftkv_request_duration_seconds_bucket[5m]))) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -161,3 +165,39 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't load its TLS files, and would fail to restart"
           description: "raftkv-cli doctor shows why. The previously loaded files stay in use."
+
+  - name: raftkv-shards
+    rules:
+      - alert: RaftkvShardSilent
+        expr: max by (job, shard) (label_replace(raftkv_shard_silent_seconds, "shard", "$1", "other", "(.*)")) > 10
+        for: 20s
+        labels: {severity: critical}
+        annotations:
+          summary: "shard {{ $labels.shard }} of {{ $labels.job }} does not answer another shard, so its slots may be unavailable"
+          description: "It has no leader, was restored, or can't be reached at its peer ports. Run raftkv-cli doctor."
+
+      - alert: RaftkvShardHasNotJoined
+        expr: max by (job, shard, phase) (raftkv_shard_phase{phase=~"waiting|detached|joining"} and on (job, instance) raftkv_raft_is_leader == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "shard {{ $labels.shard }} of {{ $labels.job }} is {{ $labels.phase }}, and serves no keys"
+          description: "raftkv-cli doctor says which command of raftkv-cli shards it waits for."
+
+      - alert: RaftkvShardOutdated
+        # Compares with an earlier version, because the shards are not scraped at the same moment.
+        expr: >-
+          max by (job, shard) (raftkv_shard_shared_version and on (job, instance) raftkv_shard_phase{phase="serving"})
+          < on (job) group_left max by (job) (raftkv_shard_shared_version offset 2m)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "shard {{ $labels.shard }} of {{ $labels.job }} lacks a change of users, functions or settings"
+          description: "A deleted user may still work there. Check that the shard can write, and reaches another shard."
+
+      - alert: RaftkvImportStalled
+        expr: min by (job, shard) (raftkv_shard_import_idle_seconds) > 120
+        labels: {severity: warning}
+        annotations:
+          summary: "shard {{ $labels.shard }} of {{ $labels.job }} imports slots, but gets no keys"
+          description: "The raftkv-cli shards that moves them has ended or hangs. Run it again, or run raftkv-cli shards abort."

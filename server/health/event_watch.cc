@@ -6,6 +6,7 @@
 
 #include "server/command/info/info.h"
 #include "server/health/membership_text.h"
+#include "server/health/rules.h"
 
 namespace raftkv::server {
 
@@ -172,6 +173,49 @@ void EventWatch::on_members(const ClusterStatus& cluster) {
                 "events say how the data differed. Look for the cause: memory, disk, or a "
                 "defect of this program.",
                 member.id));
+  }
+}
+
+void EventWatch::on_shards(const ClusterStatus& cluster) {
+  const ShardStatus& now = cluster.shard;
+  const std::optional<ShardStatus> before = std::exchange(shard_, now);
+  if (!before) return;
+  // A cluster that waits to join, or has never had another shard, has no slots to compare.
+  if (before->record.number != 0) report_slots(before->record, now.record);
+  if (before->phase != now.phase) {
+    report_(now.phase == ShardPhase::kDetached ? Severity::kError : Severity::kNote, "shards",
+            shard_phase_text(now));
+  }
+  for (const NodeReport::ShardLink& link : cluster.shard_links) {
+    if (link.silent_us >= kSilentShardUs) {
+      if (silent_shards_.insert(link.shard).second)
+        report_(Severity::kWarning, "shards", fmt::format("Shard {} does not answer.", link.shard));
+    } else if (link.heard && silent_shards_.erase(link.shard) != 0) {
+      report_(Severity::kGood, "shards", fmt::format("Shard {} answers again.", link.shard));
+    }
+  }
+}
+
+void EventWatch::report_slots(const ShardRecord& before, const ShardRecord& now) {
+  const auto report = [&](const std::string& text) {
+    report_(Severity::kNote, "shards", fmt::format("Shard {} {}.", before.number, text));
+  };
+  const SlotSet gained = now.owned() - before.owned();
+  const SlotSet lost = before.owned() - now.owned();
+  for (const auto& [other, info] : now.topology.shards) {
+    if (const SlotSet slots = gained & before.topology.slots.slots_of(other); !slots.empty())
+      report(fmt::format("has taken over {} from shard {}", slots_text(slots), other));
+    if (const SlotSet slots = lost & now.topology.slots.slots_of(other); !slots.empty())
+      report(fmt::format("has handed off {} to shard {}", slots_text(slots), other));
+  }
+  if (before.import_epoch != now.import_epoch || before.importing != now.importing) {
+    if (const SlotSet aborted = before.importing - gained; !aborted.empty())
+      report("has aborted the import of " + slots_text(aborted));
+    if (!now.importing.empty()) report("imports " + slots_text(now.importing));
+  }
+  if (before.trimming != now.trimming) {
+    report(fmt::format("{} the keys of slots that it does not own",
+                       now.trimming ? "deletes" : "has deleted"));
   }
 }
 

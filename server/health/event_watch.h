@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -48,6 +50,9 @@ class EventWatch {
                      uint64_t now_us);
   // Reports the members whose data have diverged.
   void on_members(const ClusterStatus& cluster);
+  // Reports what has happened to this shard and its slots, and which other shards fall silent. Call
+  // it only once the node has caught up, because the replay of the log is no news.
+  void on_shards(const ClusterStatus& cluster);
   // Records the duration of the slowest sync since the last call. Call it before tick().
   void record_slowest_sync(uint64_t us) { slowest_sync_us_ = std::max(slowest_sync_us_, us); }
   // Reports snapshots, slow syncs and flushes. Call this twice a second.
@@ -65,6 +70,7 @@ class EventWatch {
   void report_snapshots(const SnapshotStatus& snapshots);
   void report_slow_syncs(const DiskStats& disk, uint64_t now_us);
   void report_flushes(uint64_t now_us);
+  void report_slots(const ShardRecord& before, const ShardRecord& now);
 
   const Report report_;
 
@@ -86,6 +92,8 @@ class EventWatch {
   uint64_t flush_count_ = 0;      // unreported flushes
   uint64_t flush_reported_us_ = 0;
   std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeReport::differed_s
+  std::optional<ShardStatus> shard_;
+  std::set<uint32_t> silent_shards_;
 };
 
 }  // namespace raftkv::server

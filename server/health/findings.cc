@@ -325,6 +325,7 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   for (const MemberStatus& member : cluster.members) diagnose_member(cluster, member, all);
   compare_members(cluster, all);
   if (!cluster.import_source.empty()) all.push_back(import_mode_finding(cluster));
+  diagnose_shards(cluster, all);
   const Quorum quorum(cluster);
   const size_t spare = tolerable_failure_count(cluster, quorum, all);
   const std::optional<Finding> lack = diagnose_outage(cluster, quorum, all);

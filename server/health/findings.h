@@ -30,6 +30,9 @@ struct MemberStatus {
   std::optional<NodeReport> report{};  // its newest report about itself
 };
 
+// Another shard counts as silent after this time, which is longer than its failover.
+inline constexpr uint64_t kSilentShardUs = 5'000'000;
+
 // The cluster as one node sees it.
 struct ClusterStatus {
   uint64_t self = 0;
@@ -47,6 +50,8 @@ struct ClusterStatus {
   VersionStatus versions{};
   BackupsStatus backups{};
   std::string import_source{};  // empty unless the cluster is in import mode
+  ShardStatus shard{};
+  std::vector<NodeReport::ShardLink> shard_links{};  // from the leader's report; else empty
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

@@ -125,6 +125,7 @@ void Monitor::tick(uint64_t now_us) {
   if (!again) own_ = build_own_report();
   update_followers();
   update_unreachable();
+  update_shard_links();
   update_disk_wait();
   broadcast_report();
   if (again) return;
@@ -253,6 +254,27 @@ void Monitor::update_unreachable() {
     const uint64_t since_us = known == before.end() ? now_us_ : known->second;
     unreachable_since_us_[follower.id] = since_us;
     if (now_us_ - since_us >= kPeerUnreachableUs) own_.unreachable_peers.push_back(follower.id);
+  }
+}
+
+void Monitor::update_shard_links() {
+  own_.shard_links.clear();
+  const auto before = std::exchange(awaited_versions_, {});
+  ShardStatus shard = host_.dataset.shard();
+  if (shard.contacts.empty()) return;
+  shard.contacts.push_back({.shard = shard.number, .shared_version = shard.record.shared_version});
+  const uint64_t newest =
+      std::ranges::max(shard.contacts, {}, &ShardContact::shared_version).shared_version;
+  for (const ShardContact& contact : shard.contacts) {
+    // Times one version, because a shard may always lag a little while the changes go on.
+    const auto known = before.find(contact.shard);
+    const bool lacks = known != before.end() && contact.shared_version < known->second.version;
+    const AwaitedVersion awaited = lacks ? known->second : AwaitedVersion{newest, now_us_};
+    awaited_versions_[contact.shard] = awaited;
+    own_.shard_links.push_back({.shard = contact.shard,
+                                .heard = contact.shared_version != 0,
+                                .silent_us = contact.silent_us,
+                                .outdated_us = now_us_ - awaited.since_us});
   }
 }
 
@@ -436,6 +458,8 @@ ClusterStatus Monitor::cluster() const {
   result.versions = host_.cluster.versions();
   result.backups = host_.persistence.backups();
   result.import_source = host_.dataset.import_source();
+  result.shard = host_.dataset.shard();
+  if (const NodeReport* leader = report_of(status.leader)) result.shard_links = leader->shard_links;
   for (const Member& member : host_.cluster.members()) {
     result.members.push_back(member_status(member, status));
   }

@@ -45,11 +45,18 @@ class Monitor {
     std::deque<int64_t> clock_us;  // recent estimates of its clock offset
   };
 
+  // A version of the shared state that a shard lacks.
+  struct AwaitedVersion {
+    uint64_t version = 0;
+    uint64_t since_us = 0;
+  };
+
   NodeReport build_own_report();
   uint64_t rate_since_previous(uint64_t counter, uint64_t& previous) const;
   void update_members(uint64_t since_us);
   void update_followers();
   void update_unreachable();
+  void update_shard_links();
   void update_disk_wait();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
@@ -75,7 +82,8 @@ class Monitor {
   std::map<uint64_t, uint64_t> member_since_us_;
   // By member: since when the member has been reachable for the leader, but not for this node.
   std::map<uint64_t, uint64_t> unreachable_since_us_;
-  uint64_t measured_unix_second_ = 0;  // the Unix time of the last measurement
+  std::map<uint32_t, AwaitedVersion> awaited_versions_;  // by shard
+  uint64_t measured_unix_second_ = 0;                    // the Unix time of the last measurement
   bool caught_up_ = false;
   uint64_t catch_up_index_ = 0;  // the commit index that caught_up() waits for; 0: not known
   uint64_t now_us_ = 0;

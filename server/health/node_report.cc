@@ -40,6 +40,7 @@ enum NodeReportTag : uint8_t {
   kTlsExpiringAuthority,
   kTlsMissingHost,
   kReplicaProblem,
+  kShardLinks,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -94,6 +95,30 @@ std::vector<NodeReport::Follower> decode_followers(std::string_view bytes) {
     follower.behind = load_fixed<uint64_t>(bytes.data() + sizeof(uint64_t));
   }
   return followers;
+}
+
+std::string encode_shard_links(const std::vector<NodeReport::ShardLink>& links) {
+  std::string bytes;
+  for (const NodeReport::ShardLink& link : links) {
+    put_fixed(bytes, link.shard);
+    put_fixed(bytes, uint32_t{link.heard});
+    put_fixed(bytes, link.silent_us);
+    put_fixed(bytes, link.outdated_us);
+  }
+  return bytes;
+}
+
+std::vector<NodeReport::ShardLink> decode_shard_links(std::string_view bytes) {
+  std::vector<NodeReport::ShardLink> links;
+  constexpr size_t kBytes = 3 * sizeof(uint64_t);
+  for (; bytes.size() >= kBytes; bytes.remove_prefix(kBytes)) {
+    NodeReport::ShardLink& link = links.emplace_back();
+    link.shard = load_fixed<uint32_t>(bytes.data());
+    link.heard = load_fixed<uint32_t>(bytes.data() + sizeof(uint32_t)) != 0;
+    link.silent_us = load_fixed<uint64_t>(bytes.data() + sizeof(uint64_t));
+    link.outdated_us = load_fixed<uint64_t>(bytes.data() + 2 * sizeof(uint64_t));
+  }
+  return links;
 }
 
 std::string encode_ids(const std::vector<uint64_t>& ids) {
@@ -172,6 +197,8 @@ std::string encode_node_report(const NodeReport& report) {
   put_field(message, kTlsMissingHost, truncate_report_text(report.tls_missing_host));
   if (!report.replica_problem.empty())
     put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
+  if (!report.shard_links.empty())
+    put_field(message, kShardLinks, encode_shard_links(report.shard_links));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -208,6 +235,9 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   std::string unreachable_peers;
   fields->get(kUnreachablePeers, kFollowersBytesMax, unreachable_peers);
   report.unreachable_peers = decode_ids(unreachable_peers);
+  std::string shard_links;
+  fields->get(kShardLinks, kFollowersBytesMax, shard_links);
+  report.shard_links = decode_shard_links(shard_links);
   fields->get(kMachine, kTextMax, report.machine);
   fields->get(kSnapshotError, kTextMax, report.snapshot_error);
   fields->get(kProxyError, kTextMax, report.proxy_error);

@@ -18,6 +18,14 @@ struct NodeReport {
     uint64_t behind = 0;  // entries
     friend bool operator==(const Follower&, const Follower&) = default;
   };
+  // What a leader knows of a shard that has not left. That may be its own, which is never silent.
+  struct ShardLink {
+    uint32_t shard = 0;
+    bool heard = false;  // by this leader, and with the shared state
+    uint64_t silent_us = 0;
+    uint64_t outdated_us = 0;  // for how long it has lacked a change of the shared state
+    friend bool operator==(const ShardLink&, const ShardLink&) = default;
+  };
   // By name, as CONFIG GET shows them.
   using Settings = std::map<std::string, std::string, std::less<>>;
 
@@ -81,8 +89,9 @@ struct NodeReport {
   uint64_t hangs_for_us = 0;
   uint64_t fragmented_bytes = 0;  // free, but in pages that are partly used
   // These are empty if the sender's release does not have them, because 0 would mislead.
-  std::optional<uint64_t> keys{};    // in all databases
-  std::optional<uint64_t> errors{};  // error replies per second, without redirects
+  std::optional<uint64_t> keys{};        // in all databases
+  std::optional<uint64_t> errors{};      // error replies per second, without redirects
+  std::vector<ShardLink> shard_links{};  // on the leader of one of several shards
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

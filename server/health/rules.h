@@ -15,6 +15,8 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all);
 // Adds the findings that follow from comparing the members.
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
+// Adds the findings about this shard and the others. There are none if it is the only one.
+void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
 
 // The finding for a member that reports that its disk finishes no write; else nullopt.
 std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member);
@@ -33,6 +35,11 @@ Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& 
 
 // Returns the node's maxclients; 0 if that is not known.
 uint64_t clients_max(const NodeReport& report);
+
+// A sentence that says what the shard's phase means.
+std::string shard_phase_text(const ShardStatus& shard);
+// "100 slots (0-99)". Many ranges are left out.
+std::string slots_text(const SlotSet& slots);
 
 // "n3"
 std::string node_name(uint64_t id);

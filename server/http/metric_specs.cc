@@ -140,6 +140,13 @@ constexpr MetricSpec kSpecs[] = {
      "Snapshots that came from the leader."},
     {"raft_snapshot_bytes", "raft_snapshot_bytes", kGauge,
      "Size of the last snapshot written here."},
+    // Only with several shards
+    {"raft_shard_slots", "shard_slots", kGauge, "Slots that this shard owns."},
+    {"raft_shard_importing_slots", "shard_importing_slots", kGauge, "Slots that it imports."},
+    {"raft_shard_trimming", "shard_trimming", kGauge,
+     "1 while it deletes the keys of slots that it does not own."},
+    {"raft_shard_shared_version", "shard_shared_version", kGauge,
+     "The version of its users, functions and cluster-wide settings."},
     // Consensus
     {"raft_members", "raft_members", kGauge, "Members of the cluster."},
     {"raft_voters", "raft_voters", kGauge, "Members that vote."},
@@ -275,6 +282,7 @@ constexpr auto kWithoutMetric = std::to_array<std::string_view>({
     "used_cpu_sys_children",
     "used_cpu_user_children",
     "raft_node_id",
+    "raft_shard",
     "raft_membership_index",
     "raft_snapshot_in_progress",
     "raft_digest_in_progress",

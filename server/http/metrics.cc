@@ -19,19 +19,22 @@ constexpr uint64_t kLastBoundUs = uint64_t{64} << 18;
 
 class MetricsText {
  public:
+  explicit MetricsText(uint32_t shard)
+      : common_labels_(shard == 0 ? "" : fmt::format("shard=\"{}\"", shard)) {}
+
   void begin(std::string_view name, std::string_view type, std::string_view help) {
     fmt::format_to(out(), "# HELP raftkv_{} {}\n# TYPE raftkv_{} {}\n", name, help, name, type);
   }
   void value(std::string_view name, std::string_view labels, double value) {
-    fmt::format_to(out(), "raftkv_{}{}{}{} {}\n", name, labels.empty() ? "" : "{", labels,
-                   labels.empty() ? "" : "}", value);
+    fmt::format_to(out(), "raftkv_{}{} {}\n", name, in_braces(labels), value);
   }
   void single_gauge(std::string_view name, std::string_view help, double number) {
     begin(name, "gauge", help);
     value(name, {}, number);
   }
   void bucket(std::string_view name, std::string_view bound, uint64_t count) {
-    fmt::format_to(out(), "raftkv_{}_bucket{{le=\"{}\"}} {}\n", name, bound, count);
+    fmt::format_to(out(), "raftkv_{}_bucket{} {}\n", name,
+                   in_braces(fmt::format("le=\"{}\"", bound)), count);
   }
   // Writes the lines that end a histogram: the +Inf bucket, _sum and _count.
   void total(std::string_view name, uint64_t count, uint64_t sum_us) {
@@ -51,7 +54,13 @@ class MetricsText {
 
  private:
   std::back_insert_iterator<std::string> out() { return std::back_inserter(text_); }
+  std::string in_braces(std::string_view labels) const {
+    if (labels.empty() && common_labels_.empty()) return "";
+    const bool both = !labels.empty() && !common_labels_.empty();
+    return fmt::format("{{{}{}{}}}", labels, both ? "," : "", common_labels_);
+  }
 
+  const std::string common_labels_;
   std::string text_;
 };
 
@@ -122,6 +131,24 @@ void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.value(kFailures, "", static_cast<double>(tls.failures));
 }
 
+void write_shard(const ShardStatus& shard, MetricsText& text) {
+  if (shard.phase == ShardPhase::kSingle) return;
+  text.begin("shard_phase", "gauge", "The phase of this shard, as a label.");
+  text.value("shard_phase", label("phase", name_of(shard.phase)), 1);
+  const uint64_t idle_ms = shard.record.importing.empty() ? 0 : shard.import_idle_ms;
+  text.single_gauge("shard_import_idle_seconds",
+                    "Time since the last keys of the slots that it imports; 0: there are none.",
+                    static_cast<double>(idle_ms) / 1e3);
+  if (shard.phase == ShardPhase::kLeft || shard.contacts.empty()) return;
+  constexpr std::string_view kSilent = "shard_silent_seconds";
+  text.begin(kSilent, "gauge",
+             "Time since another shard was heard. Only a leader has this metric.");
+  for (const ShardContact& contact : shard.contacts) {
+    text.value(kSilent, label("other", std::to_string(contact.shard)),
+               static_cast<double>(contact.silent_us) / 1e6);
+  }
+}
+
 void write_role(const raft::Status& status, uint64_t away_us, MetricsText& text) {
   text.begin("info", "gauge", "The versions and the id of this node, as labels.");
   text.value("info",
@@ -143,15 +170,21 @@ void write_role(const raft::Status& status, uint64_t away_us, MetricsText& text)
 
 }  // namespace
 
-std::string busy_metrics_text(const raft::Status& status, uint64_t away_us) {
-  MetricsText text;
+uint32_t shard_label(const ShardStatus& shard) {
+  return shard.phase == ShardPhase::kSingle ? 0 : shard.number;
+}
+
+std::string busy_metrics_text(const raft::Status& status, uint32_t shard, uint64_t away_us) {
+  MetricsText text(shard);
   write_role(status, away_us, text);
   return text.take();
 }
 
 std::string metrics_text(Host& host, const ProcessStatus& process) {
-  MetricsText text;
+  const ShardStatus shard = host.dataset.shard();
+  MetricsText text(shard_label(shard));
   write_role(host.cluster.raft_status(), 0, text);
+  write_shard(shard, text);
   text.single_gauge("disk_free_bytes", "Free space on the disk of the data directory.",
                     static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);

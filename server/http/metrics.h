@@ -28,9 +28,12 @@ std::span<const MetricSpec> metric_specs();
 // The numeric INFO fields that are deliberately not exported as metrics.
 std::span<const std::string_view> info_fields_without_metric();
 
+// The value of the label `shard`, which all metrics have. 0: there is one shard, and no such label.
+uint32_t shard_label(const ShardStatus& shard);
+
 std::string metrics_text(Host& host, const ProcessStatus& process);
 // Returns the few metrics that the standby thread can serve while the main thread is blocked.
 // `away_us`: how long it has been blocked.
-std::string busy_metrics_text(const raft::Status& status, uint64_t away_us);
+std::string busy_metrics_text(const raft::Status& status, uint32_t shard, uint64_t away_us);
 
 }  // namespace raftkv::server

@@ -48,7 +48,7 @@ const Routes::Route Routes::kRoutes[] = {
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
                                      const Monitor& monitor) {
   const MembershipState self = host.cluster.membership().self;
-  return {
+  std::vector<ReadyCheck> checks{
       {"member",
        self != MembershipState::kWaiting && self != MembershipState::kRemoved &&
            process.awaited_founders.empty(),
@@ -60,6 +60,12 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
       {"proxy", !process.proxy_error, "it can't connect to the leader to proxy clients"},
       {"running", !process.stopping, "it is shutting down"},
   };
+  if (const ShardPhase phase = host.dataset.shard().phase; phase != ShardPhase::kSingle) {
+    checks.push_back({"shard", phase == ShardPhase::kServing,
+                      phase == ShardPhase::kLeft ? "its shard has left"
+                                                 : "its shard has not joined the others"});
+  }
+  return checks;
 }
 
 std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
@@ -77,7 +83,8 @@ std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;
   if (auto refusal = http_refusal(cluster, busy.access, request)) return refusal;
-  return HttpResponse{.type = kMetricsType, .body = busy_metrics_text(status, busy.away_us)};
+  return HttpResponse{.type = kMetricsType,
+                      .body = busy_metrics_text(status, busy.shard, busy.away_us)};
 }
 
 HttpResponse Routes::answer(const HttpRequest& request) {
@@ -98,7 +105,10 @@ HttpResponse Routes::alive(const HttpRequest&) {
 }
 
 HttpResponse Routes::ready(const HttpRequest& request) {
-  const std::vector<ReadyCheck> checks = ready_checks(host_, process_, monitor_);
+  std::vector<ReadyCheck> checks = ready_checks(host_, process_, monitor_);
+  std::erase_if(checks, [&request](const ReadyCheck& check) {
+    return check.name == request.parameter("exclude");
+  });
   const bool ready = std::ranges::all_of(checks, &ReadyCheck::passed);
   HttpResponse response{.status = ready ? 200 : 503, .body = ready ? "ok\n" : "not ready\n"};
   if (!request.has_parameter("verbose")) return response;

@@ -30,6 +30,7 @@ struct BusyStatus {
   bool hangs = false;      // blocked long enough to give up leadership
   bool stuck = false;      // see SharedCore::main_thread_is_stuck()
   bool was_ready = false;  // by ready_checks(), shortly before
+  uint32_t shard = 0;      // shard_label(), shortly before
   StandbyAccess access{};
 };
 // Answers health checks and /metrics in the standby thread while the main thread is blocked;

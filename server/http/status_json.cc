@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "server/command/cluster/cluster_view.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/core/local_text.h"
 #include "server/health/findings.h"
@@ -34,19 +35,66 @@ std::string cluster_name(const NodeReport::Settings& settings, const std::string
   return cluster_id.substr(0, 8);
 }
 
-// Returns the URL of a member's own status page; empty if the browser may be unable to reach it.
+// Returns the URL of a node's own status page; empty if the browser may be unable to reach it.
 // Behind port forwarding the browser may not know the containers' names, so the URL then has the
 // host `forwarded_by` and the member's own port.
+std::string status_page_url(const Endpoint& http, const std::string& client_host,
+                            const std::string& forwarded_by) {
+  const bool everywhere = http.host == "0.0.0.0" || http.host == "::";
+  if (is_loopback_name(http.host) && !is_loopback_name(client_host)) return "";
+  const std::string& reachable = forwarded_by.empty() ? client_host : forwarded_by;
+  return fmt::format("http://{}/", format_host_port(everywhere ? reachable : http.host, http.port));
+}
+
 std::string status_page_url(const MemberStatus& member, const std::string& forwarded_by) {
   if (!member.report) return "";
   const auto http = parse_endpoint(member.report->http);
   const auto client = parse_endpoint(member.address);
+  return http && client ? status_page_url(*http, client->host, forwarded_by) : "";
+}
+
+// Shards do not tell each other their HTTP ports. So this assumes that `node` is set up like
+// `self`, with the same distance between its two ports.
+std::string status_page_url(const ShardNode& node, const MemberStatus& self,
+                            const std::string& forwarded_by) {
+  auto http = parse_endpoint(self.report ? self.report->http : "");
+  const auto client = parse_endpoint(self.address);
   if (!http || !client) return "";
-  const bool everywhere = http->host == "0.0.0.0" || http->host == "::";
-  if (is_loopback_name(http->host) && !is_loopback_name(client->host)) return "";
-  const std::string& reachable = forwarded_by.empty() ? client->host : forwarded_by;
-  return fmt::format("http://{}/",
-                     format_host_port(everywhere ? reachable : http->host, http->port));
+  http->port = static_cast<uint16_t>(node.client_port + http->port - client->port);
+  if (!is_wildcard_host(http->host) && !is_loopback_name(http->host)) http->host = node.client_host;
+  return status_page_url(*http, node.client_host, forwarded_by);
+}
+
+// Empty if this is the only shard, or if it has not joined.
+Json shards_json(const ClusterStatus& cluster, const std::string& forwarded_by) {
+  Json array = Json::array();
+  const ShardPhase phase = cluster.shard.phase;
+  const auto self = std::ranges::find(cluster.members, cluster.self, &MemberStatus::id);
+  if (phase == ShardPhase::kSingle || phase == ShardPhase::kWaiting ||
+      phase == ShardPhase::kDetached || self == cluster.members.end()) {
+    return array;
+  }
+  const Topology& topology = cluster.shard.record.topology;
+  for (const uint32_t number : topology.live_shards()) {
+    const ShardInfo& shard = *topology.find(number);
+    Json nodes = Json::array();
+    for (const ShardNode& node : shard.nodes) {
+      nodes.push_back({{"id", node.id},
+                       {"address", format_host_port(node.client_host, node.client_port)},
+                       {"page", status_page_url(node, *self, forwarded_by)}});
+    }
+    const auto link = std::ranges::find(cluster.shard_links, number, &NodeReport::ShardLink::shard);
+    const bool known = link != cluster.shard_links.end();
+    const SlotSet slots = topology.slots.slots_of(number);
+    array.push_back({{"number", number},
+                     {"slots", slots.size()},
+                     {"ranges", slots.text()},
+                     {"leader", number == cluster.shard.number ? cluster.leader : shard.leader},
+                     {"answers", known ? Json(link->silent_us < kSilentShardUs) : Json()},
+                     {"silent_s", known ? link->silent_us / 1'000'000 : 0},
+                     {"nodes", std::move(nodes)}});
+  }
+  return array;
 }
 
 Json json_of(const MemberStatus& member, const std::string& forwarded_by) {
@@ -115,20 +163,22 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
     members.push_back(json_of(member, forwarded_by));
   }
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
-  return serialize_status_json(
-      {{"self", cluster.self},
-       {"cluster_id", host.cluster.cluster_id()},
-       {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
-       {"time_ms", host.node.wall_us() / 1000},
-       {"leader", cluster.leader},
-       {"term", host.cluster.raft_status().term},
-       {"backup_age_s", number_or_null(cluster.backups.newest(&BackupStatus::age_s))},
-       {"backup_verified_age_s",
-        number_or_null(cluster.backups.newest(&BackupStatus::verified_age_s))},
-       {"findings", std::move(found)},
-       {"members", std::move(members)},
-       {"samples", json_of(monitor.history(), since_s)},
-       {"events", json_of(events, since_us)}});
+  Json json = {{"self", cluster.self},
+               {"cluster_id", host.cluster.cluster_id()},
+               {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
+               {"time_ms", host.node.wall_us() / 1000},
+               {"leader", cluster.leader},
+               {"term", host.cluster.raft_status().term},
+               {"backup_age_s", number_or_null(cluster.backups.newest(&BackupStatus::age_s))},
+               {"backup_verified_age_s",
+                number_or_null(cluster.backups.newest(&BackupStatus::verified_age_s))},
+               {"findings", std::move(found)},
+               {"members", std::move(members)},
+               {"samples", json_of(monitor.history(), since_s)},
+               {"events", json_of(events, since_us)}};
+  if (cluster.shard.phase != ShardPhase::kSingle)
+    json.update({{"shard", cluster.shard.number}, {"shards", shards_json(cluster, forwarded_by)}});
+  return serialize_status_json(json);
 }
 
 std::string events_json(const EventLog& events, uint64_t since_us) {

@@ -88,7 +88,11 @@ void ClientPorts::stop(const std::function<void()>& done) {
 
 void ClientPorts::propagate_leader_change() {
   const StandalonePort::Leader leader = current_leader();
-  standalone_->follow(leader);
+  // With several shards each node serves that port itself, as a client port (Session::open()). So
+  // cluster clients get the map of slots there, even if this shard has no leader.
+  const bool is_seed = replica_->state().shard().checks_slots();
+  standalone_->follow(is_seed ? StandalonePort::Leader{.id = config_.node_id, .here = true}
+                              : leader);
   if (sentinel_) sentinel_->follow(leader.id, leader.term);
 }
 

@@ -225,6 +225,7 @@ void Server::tick() {
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);
   const ClusterStatus cluster = status_.monitor().cluster();
   watch_.on_members(cluster);
+  if (status_.monitor().caught_up()) watch_.on_shards(cluster);
   yield_to_preferred_leader(cluster, now_us);
   status_.tick(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);

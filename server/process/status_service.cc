@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
+#include "server/http/metrics.h"
 #include "server/net/sockets.h"
-
 #include "server/node/system_clocks.h"
 
 namespace raftkv::server {
@@ -75,8 +75,10 @@ void StatusService::set_tls(const TlsPortConfig& terms) {
 void StatusService::tick(const Host& host) {
   const bool ready =
       std::ranges::all_of(ready_checks(host, process_, *monitor_), &ReadyCheck::passed);
+  const uint32_t shard = shard_label(host.dataset.shard());
   std::unique_lock lock(peer_loop_.lock());
   was_ready_ = ready;
+  shard_label_ = shard;
   last_report_ = monitor_->own();
   const FailedLogins failed = std::exchange(failed_logins_, {});
   lock.unlock();
@@ -123,6 +125,7 @@ void StatusService::answer_as_standby() {
                         .hangs = core.main_thread_hangs(),
                         .stuck = core.main_thread_is_stuck(),
                         .was_ready = was_ready_,
+                        .shard = shard_label_,
                         .access = {.accounts = authentication_.standby_accounts(),
                                    .protected_mode = config_.clients.protected_mode,
                                    .failed_logins = &failed_logins_}};

@@ -67,6 +67,7 @@ class StatusService {
 
   // Under the consensus lock.
   bool was_ready_ = false;
+  uint32_t shard_label_ = 0;
   FailedLogins failed_logins_;
   NodeReport last_report_;
   uint64_t hang_reported_us_ = 0;

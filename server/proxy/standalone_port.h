@@ -1,7 +1,8 @@
 // The standalone port (--standalone_listen), for clients that know only one address. There the
 // cluster looks like one Redis, whichever node leads.
 //
-// The unix socket (--unixsocket) is a second way to the same port.
+// The unix socket (--unixsocket) is a second way to the same port. With several shards nothing is
+// proxied: each node is given itself as the leader, and serves cluster clients here.
 //
 // On the leader, a connection to this port is an ordinary session that says
 // `redis_mode:standalone`. Any other node proxies the connection to the leader

@@ -44,6 +44,11 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       (flags & kNoAuth) != 0 ||
       (state_.password_optional && command.needs != SentinelCommand::Needs::kPassword);
   if (!state_.authenticated && !is_open) return kNoAuthError;
+  if (command.needs != SentinelCommand::Needs::kNothing &&
+      host_.dataset.shard().phase != ShardPhase::kSingle) {
+    return "ERR this cluster has several shards, so no node is the master of all keys; use a "
+           "client for Redis Cluster, with the client port of any node";
+  }
   if (command.needs == SentinelCommand::Needs::kPassword) {
     constexpr std::string_view kTransfer[] = {"raft.transfer"};
     const CommandSpec& transfer = *CommandTable::instance().resolve(kTransfer);

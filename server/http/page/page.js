@@ -176,6 +176,26 @@ const memberRow = (member) => {
   return row;
 };
 
+const shardRow = (shard) => {
+  // Only a leader hears the other shards. Without one, nothing is known about them.
+  const row = element("li", { true: "", false: "silent", null: "unknown" }[shard.answers], "");
+  const name = element("span", "name", `shard ${shard.number}`);
+  if (shard.number === status.shard) name.append(element("span", "role leads", "shown here"));
+  const slots = element("span", "slots", `${count(shard.slots)} slot${shard.slots === 1 ? "" : "s"} `);
+  slots.append(element("small", "", shard.ranges.replaceAll(",", ", ")));
+  slots.title = shard.ranges;
+  const nodes = element("span", "nodes", "");
+  if (shard.answers === false) nodes.append(element("span", "bad", `silent for ${since(shard.silent_s)}`));
+  for (const node of shard.nodes) {
+    const label = `n${node.id}${node.id === shard.leader && shard.answers ? " leads" : ""}`;
+    const made = node.page ? link(node.page, label) : element("span", "", label);
+    made.title = node.address;
+    nodes.append(made);
+  }
+  row.append(name, slots, nodes);
+  return row;
+};
+
 // Events about slowness often repeat. One row shows the newest one, how many there were, and since when.
 const grouped = (all) => {
   const groups = [];
@@ -238,12 +258,15 @@ const drawCharts = () => {
 
 const show = (hasNews) => {
   showFindings(status.findings);
-  document.title = `${status.findings[0].severity === "good" ? "" : "⚠ "}RaftKV ${status.cluster_name} n${status.self}`;
-  $("cluster").textContent = status.cluster_name && `cluster ${status.cluster_name}`;
+  const shard = status.shard ? `, shard ${status.shard}` : "";
+  document.title = `${status.findings[0].severity === "good" ? "" : "⚠ "}RaftKV ${status.cluster_name}${shard} n${status.self}`;
+  $("cluster").textContent = (status.cluster_name && `cluster ${status.cluster_name}`) + shard;
   $("cluster").title = status.cluster_id;
   $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
   $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
   $("backup").title = status.backup_verified_age_s === null ? "never verified" : `verified ${since(status.backup_verified_age_s)} ago`;
+  $("shards-card").hidden = !status.shards?.length;
+  $("shards").replaceChildren(...(status.shards ?? []).map(shardRow));
   // Silent nodes come first.
   const members = [...status.members].sort((a, b) => a.answers - b.answers || a.id - b.id);
   $("members").replaceChildren(...members.map(memberRow));

@@ -13,6 +13,7 @@ from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
 
 RULES = os.path.join(ROOT, "packaging", "prometheus", "raftkv.rules.yml")
+ONE_SHARD_METRIC = r"raftkv_(?!shard_)\w+"  # tests/integration/shards/monitoring_test.py looks for the others
 
 
 def read(path):
@@ -118,7 +119,7 @@ class Prometheus(ClusterTestCase):
 
         for query in (target["expr"] for panel in panels for target in panel["targets"]):
             until(lambda query=query: has_result(query), 30, query, pause=0.1)
-            for metric in re.findall(r"raftkv_\w+", query):
+            for metric in re.findall(ONE_SHARD_METRIC, query):
                 self.assertTrue(has_result(metric), metric)
 
     def test_it_scrapes_all_nodes_and_alerts_when_they_fail(self):
@@ -127,12 +128,12 @@ class Prometheus(ClusterTestCase):
 
         until(scraped, 60, "all nodes are scraped")
         self.cluster.nodes[0].call("NONSENSE")  # errors have a metric once there was one
-        named = set(re.findall(r"raftkv_\w+", " ".join(re.findall(r"expr: (.*)", read(RULES)))))
+        named = set(re.findall(ONE_SHARD_METRIC, read(RULES)))
         self.assertGreater(len(named), 10)
         until(lambda: named <= set(self.ask("label/__name__/values")), 30, "the nodes have all metrics of the alerts")
 
         def judged():
-            rules = self.ask("rules")["groups"][0]["rules"]
+            rules = [rule for group in self.ask("rules")["groups"] for rule in group["rules"]]
             self.assertEqual([rule["lastError"] for rule in rules if rule.get("lastError")], [])
             return all(rule["health"] == "ok" for rule in rules)
 

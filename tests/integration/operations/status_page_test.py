@@ -18,6 +18,7 @@ from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, TIME_FACTOR, Clust
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
+from tests.harness.shards import Deployment
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 DOCS = os.path.join(ROOT, "docs", "pictures")
@@ -351,6 +352,27 @@ class Page(PageTestCase):
                 come_back()
             self.cluster.wait_all()
             self.await_sentence("good", "All is well")
+
+
+class PageWithShards(PageTestCase):
+    NODES = 1
+
+    def test_it_lists_the_shards_only_if_there_are_several(self):
+        self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
+        self.assertNotIn("shard", self.browser.find_element(By.TAG_NAME, "body").text.lower())
+        with Deployment(3, flags=self.FLAGS) as deployment:
+            self.open(deployment.shards[2].followers()[0])
+            until(lambda: len(self.texts("#shards li")) == 3, 10, "all shards are listed")
+            self.assertEqual(self.texts("#cluster"), ["cluster orders, shard 2"])
+            self.assertEqual(self.texts("#shards .slots")[0], "5,461 slots 0-5460")
+            for node in deployment.shards[3].nodes:
+                node.kill()
+            until(lambda: self.texts("#shards .silent .name") == ["shard 3"], 30, "the silent shard is marked")
+            self.assertIn("Shard 3 has not answered", self.texts("#what")[0])
+            self.picture("shards")
+            self.picture("shards-phone", PHONE, "dark")
+            self.browser.execute_script("document.querySelector('#shards a').click()")
+            until(lambda: self.texts("#cluster") == ["cluster orders, shard 1"], 10, "the link leads to shard 1")
 
 
 class PageWithPassword(PageTestCase):

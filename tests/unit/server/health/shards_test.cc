@@ -1,0 +1,152 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "server/health/event_watch.h"
+#include "server/health/monitor.h"
+#include "tests/support/fake_host.h"
+
+namespace raftkv::server {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+// Shard 2 of three. It has the slots 100 to 199, and shard 3 has none.
+struct ShardHost : test::FakeHost {
+  ShardHost() {
+    own.record.number = 2;
+    own.record.shared_version = 7;
+    for (const uint32_t number : {1, 2, 3}) own.record.topology.shards[number] = {};
+    own.record.topology.slots.assign(SlotSet::all(), {.shard = 1});
+    own.record.topology.slots.assign(SlotSet({100, 199}), {.shard = 2});
+  }
+  ShardStatus shard() const override { return own; }
+
+  ShardStatus own{
+      .phase = ShardPhase::kServing,
+      .number = 2,
+      .contacts = {{.shard = 1, .shared_version = 7}, {.shard = 3, .shared_version = 7}}};
+};
+
+struct ShardHealth : testing::Test {
+  void SetUp() override { pass(1); }
+  void pass(int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      host.monotonic_us_field += 1'000'000;
+      host.wall_us_field += 1'000'000;
+      monitor.tick(host.monotonic_us_field);
+      watch.on_shards(monitor.cluster());
+    }
+  }
+  // The findings if the other members were well.
+  std::vector<Finding> found() const {
+    ClusterStatus cluster = monitor.cluster();
+    cluster.members = {{.id = cluster.self, .behind = behind, .report = NodeReport{}}};
+    return findings(cluster);
+  }
+  Finding first() const { return found().front(); }
+  std::vector<std::string> new_events() {
+    pass(1);
+    return std::exchange(events, {});
+  }
+
+  ShardHost host;
+  ShardRecord& record = host.own.record;
+  ShardContact& third = host.own.contacts.back();
+  uint64_t behind = 0;
+  ProcessStatus process;
+  Monitor monitor{host, process, "", [](uint64_t, const std::string&) {}};
+  std::vector<std::string> events;
+  EventWatch watch{
+      [this](Severity, std::string_view, std::string text) { events.push_back(text); }};
+};
+
+TEST_F(ShardHealth, AShardThatServesNoKeysIsNotWell) {
+  EXPECT_EQ(found().size(), 1);
+  for (const auto& [phase, rule] : {std::pair(ShardPhase::kWaiting, Rule::kShardWaiting),
+                                    std::pair(ShardPhase::kDetached, Rule::kShardDetached),
+                                    std::pair(ShardPhase::kJoining, Rule::kShardJoining)}) {
+    host.own.phase = phase;
+    EXPECT_EQ(first().rule, rule);
+    EXPECT_THAT(new_events(), ElementsAre(HasSubstr("serves no keys")));
+  }
+  behind = 1000;
+  EXPECT_NE(first().rule, Rule::kShardJoining) << "the shard may have joined long ago";
+}
+
+TEST_F(ShardHealth, AShardThatHasLeftMissesNobody) {
+  host.own.phase = ShardPhase::kLeft;
+  third.silent_us = 60'000'000;
+  pass(1);
+  EXPECT_EQ(first().rule, Rule::kWell);
+  EXPECT_EQ(found().back().rule, Rule::kShardLeft);
+}
+
+TEST_F(ShardHealth, ASilentShardIsAnErrorIfItHasSlots) {
+  third.silent_us = 2'000'000;
+  EXPECT_THAT(new_events(), IsEmpty()) << "a failover";
+  third.silent_us = 12'000'000;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 3 does not answer."));
+  EXPECT_EQ(first().severity, Severity::kWarning);
+  record.topology.slots.assign(SlotSet({0, 9}), {.shard = 3});
+  EXPECT_EQ(first().severity, Severity::kError);
+  EXPECT_EQ(first().what,
+            "Shard 3 has not answered shard 2 for 12 s. Its 10 slots may be unavailable.");
+  third = {.shard = 3};
+  EXPECT_THAT(new_events(), IsEmpty()) << "a new leader has not heard it either";
+  third.shared_version = 7;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 3 answers again."));
+}
+
+TEST_F(ShardHealth, AFollowerKnowsWhatItsLeaderHears) {
+  host.lead(2);
+  host.own.contacts.clear();
+  const NodeReport report{.leader = 2, .shard_links = {{3, true, 9'000'000, 8'000'000}}};
+  monitor.on_side_message(2, encode_node_report(report));
+  EXPECT_EQ(monitor.cluster().shard_links, report.shard_links);
+  EXPECT_THAT(first().what, HasSubstr("9 s. It may lack the latest changes of users"));
+}
+
+TEST_F(ShardHealth, AShardIsOutdatedOnlyIfItLacksOneChangeForLong) {
+  for (int i = 0; i < 10; ++i) {
+    third.shared_version = record.shared_version++;
+    host.own.contacts.front().shared_version = record.shared_version;
+    pass(1);
+    EXPECT_EQ(first().rule, Rule::kWell);
+  }
+  pass(5);
+  EXPECT_THAT(first().what, HasSubstr("Shard 3 has lacked a change"));
+  third.shared_version = host.own.contacts.front().shared_version = record.shared_version + 1;
+  pass(6);
+  EXPECT_THAT(first().what, HasSubstr("Shard 2 has lacked a change"));
+}
+
+TEST_F(ShardHealth, AnImportWithoutAMoverIsAWarning) {
+  record.importing = SlotSet({0, 9});
+  EXPECT_EQ(first().rule, Rule::kWell);
+  EXPECT_EQ(found().back().what, "Shard 2 imports 10 slots (0-9).");
+  host.own.import_idle_ms = 61'000;
+  EXPECT_EQ(first().rule, Rule::kStalledImport);
+}
+
+TEST_F(ShardHealth, EachStepOfAMigrationIsAnEvent) {
+  record.importing = SlotSet({0, 9});
+  record.import_epoch = 1;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 imports 10 slots (0-9)."));
+  record.import_epoch = 2;
+  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("has aborted"), HasSubstr("imports")));
+  record.topology.slots.assign(std::exchange(record.importing, {}), {.shard = 2});
+  record.import_epoch = 0;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 has taken over 10 slots (0-9) from shard 1."));
+  record.topology.slots.assign(SlotSet({100, 100}), {.shard = 3});
+  record.trimming = true;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 has handed off 1 slot (100) to shard 3.",
+                                        HasSubstr("deletes the keys")));
+  EXPECT_EQ(found().back().rule, Rule::kTrim);
+  record.trimming = false;
+  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("has deleted the keys")));
+}
+
+}  // namespace
+}  // namespace raftkv::server
