@@ -215,6 +215,14 @@ node_dirs() {
   done | sort -V
 }
 
+# shard_dirs DIR: prints the folders of its shards, shard-1, shard-2, ...; nothing if it has a cluster with one shard.
+shard_dirs() {
+  local dir
+  for dir in "$1"/shard-[0-9]*; do
+    if [[ -d "$dir" ]]; then printf '%s\n' "$dir"; fi
+  done | sort -V
+}
+
 # cluster_runs DIR: does any of its nodes run?
 cluster_runs() {
   local dir

@@ -39,6 +39,13 @@ need_number --timeout "$timeout_s" 1 3600
 dir="$(absolute "$dir")"
 [[ -d "$dir" ]] || die "no cluster was ever started in $dir"
 
+mapfile -t shards < <(shard_dirs "$dir")
+for shard in "${shards[@]}"; do
+  say "$(basename "$shard"):"
+  "$0" --dir "$shard" --timeout "$timeout_s" -- "${more_flags[@]}"
+done
+((${#shards[@]} == 0)) || exit 0
+
 declare -A port_of=() # by folder
 homes=()
 while IFS= read -r home; do

@@ -2,7 +2,7 @@
 # Starts a cluster on this machine and waits until it serves clients. Nodes that run already are left alone.
 #
 #   scripts/start_cluster.sh [--nodes 5] [--port 7001] [--standalone 6379] [--sentinel 26379] [--dir run]
-#                            [--tls] [-- server flags]
+#                            [--shards 1] [--tls] [-- server flags]
 #
 #   --nodes N   how many nodes a new cluster has, 1 to 9
 #   --port P    client port of its first node; node i listens on P+i-1 for clients and, 10000 above
@@ -13,6 +13,8 @@
 #               node with a standalone port has one
 #   --dir DIR   the folder for data, logs and pid files: DIR/n1 ... DIR/nN. It also has DIR/cluster.secret, by
 #               which the nodes recognize each other
+#   --shards S  so many clusters share the keys, and programs need a cluster client. Each has 3 nodes by default, and
+#               its folder DIR/shard-K. Its ports are 10 above those of the one before. A higher S later adds shards
 #   --tls       clients need TLS. Test certificates are made in DIR/tls
 #   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/reference/settings.md lists them)
 #
@@ -33,12 +35,13 @@ port=""
 standalone=6379
 sentinel=26379
 dir=run
+shards=""
 tls=0
 server_flags=()
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
-    --nodes | --port | --standalone | --single | --sentinel | --dir)
+    --nodes | --port | --standalone | --single | --sentinel | --dir | --shards)
       (($# >= 2)) || die "$1 needs a value"
       case "$1" in
         --nodes) nodes="$2" ;;
@@ -46,6 +49,7 @@ while (($#)); do
         --standalone | --single) standalone="$2" ;; # --single is its former name
         --sentinel) sentinel="$2" ;;
         --dir) dir="$2" ;;
+        --shards) shards="$2" ;;
       esac
       shift 2
       ;;
@@ -55,11 +59,13 @@ while (($#)); do
     --standalone=* | --single=*) standalone="${1#*=}"; shift ;;
     --sentinel=*) sentinel="${1#*=}"; shift ;;
     --dir=*) dir="${1#*=}"; shift ;;
+    --shards=*) shards="${1#*=}"; shift ;;
     --) shift; server_flags=("$@"); break ;;
     *) die "unknown argument '$1' (server flags come after --); see --help" ;;
   esac
 done
 [[ -z "$nodes" ]] || need_number --nodes "$nodes" 1 9
+[[ -z "$shards" ]] || need_number --shards "$shards" 1 32
 [[ -z "$port" ]] || need_number --port "$port" 1024 55000
 [[ "$standalone" == 0 ]] || need_number --standalone "$standalone" 1024 65000
 [[ "$sentinel" == 0 ]] || need_number --sentinel "$sentinel" 1024 65000
@@ -75,6 +81,22 @@ has_data() {
   return 1
 }
 
+# founder_count DIR and first_port DIR: the --nodes and --port with which that cluster was founded.
+founder_count() { tr ',' '\n' <"$1/cluster" | wc -l; }
+first_port() { sed -E 's/^[^@]*@[^@]*:([0-9]+)@.*/\1/' "$1/cluster"; }
+
+# say_next_steps CLIENT_COMMAND DIR_OF_NODES
+say_next_steps() {
+  local talks="$1" stop="scripts/stop_cluster.sh" page
+  [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $dir"
+  [[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
+  say ""
+  say "$talks talks to it; $stop stops it."
+  # The address of the status page is in the log, because its usual port may have been in use.
+  page="$(grep -ho 'https\?://[0-9.:]*/' "$2"/n*/server.log | head -n 1 || true)"
+  [[ -z "$page" ]] || say "$page shows its state."
+}
+
 # make_certificates DIR: an authority, and one certificate for all nodes. The key of the authority is not kept.
 make_certificates() (
   umask 077
@@ -86,6 +108,70 @@ make_certificates() (
     rm ca.key
 )
 
+# --- several shards
+
+all_run() {
+  local home
+  while IFS= read -r home; do server_of "$home" >/dev/null || return 1; done < <(node_dirs "$1")
+}
+
+# Runs this script for each shard, and joins those that are new.
+start_shards() {
+  local home number started=0 options flags=("${server_flags[@]}") new=() all=()
+  ! has_data "$dir" || die "$dir holds a cluster that was started without --shards: give another --dir, or remove that folder"
+  for ((number = 1; number <= ${shards:-0}; number++)); do homes+=("$dir/shard-$number"); done
+  mapfile -t homes < <(printf '%s\n' "${homes[@]}" | sort -Vu)
+  ((${#homes[@]} == ${shards:-${#homes[@]}})) ||
+    die "$dir has more shards: run raftkv-cli shards remove, stop that shard, and delete its folder"
+  if has_data "$dir/shard-1"; then
+    nodes="${nodes:-$(founder_count "$dir/shard-1")}"
+    port="${port:-$(first_port "$dir/shard-1")}"
+    # New shards get the flags with which the others run.
+    if cluster_runs "$dir/shard-1" && ((${#flags[@]} == 0)); then mapfile -d '' -t flags <"$dir/shard-1/flags"; fi
+  fi
+  ensure_binaries
+  mkdir -p "$dir"
+  printf '%s\n' "${#homes[@]}" >"$dir/shards"
+  for home in "${homes[@]}"; do
+    number="${home##*-}"
+    if cluster_runs "$home" && all_run "$home"; then continue; fi
+    options=(--nodes "${nodes:-3}" --port $((${port:-7001} + 10 * (number - 1))) --sentinel 0)
+    options+=(--standalone $((number == 1 ? standalone : 0)))
+    ((tls == 0)) || options+=(--tls)
+    RAFTKV_SKIP_BUILD=1 "$0" --dir "$home" "${options[@]}" -- "${flags[@]}"
+    started=1
+  done
+  mapfile -d '' -t flags <"$dir/shard-1/flags"
+  use_password "${flags[@]}"
+  use_tls "${flags[@]}"
+  for home in "${homes[@]}"; do
+    all+=("$(<"$home/addresses")")
+    [[ -e "$home/joined" ]] || new+=("${all[-1]}")
+  done
+  ((started || ${#new[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $dir stops it"
+  if [[ ! -e "$dir/shard-1/joined" ]]; then
+    "$(build_dir)/raftkv-cli" shards create "${all[@]}"
+  else
+    for home in "${new[@]}"; do "$(build_dir)/raftkv-cli" shards add "$home" --nodes "${all[0]}"; done
+  fi
+  touch "${homes[@]/%//joined}"
+  "$(build_dir)/raftkv-cli" shards --nodes "${all[0]}"
+  port="${all[0]%%,*}"
+  say_next_steps "redis-cli -c -p ${port##*:}" "$dir/shard-1"
+}
+
+mapfile -t homes < <(shard_dirs "$dir")
+if ((${shards:-1} > 1 || ${#homes[@]})); then
+  start_shards
+  exit
+fi
+
+# If this cluster is a shard, it shares the secret, the certificates and the machine's memory with the others.
+shard="" shared="$dir" shard_count=1
+if [[ "${dir##*/}" =~ ^shard-([0-9]+)$ && -s "${dir%/*}/shards" ]]; then
+  shard="${BASH_REMATCH[1]}" shared="${dir%/*}" shard_count="$(<"${dir%/*}/shards")"
+fi
+
 # --- the members
 
 # The first members of the cluster, in the form of the flag --cluster.
@@ -94,8 +180,8 @@ if [[ -r "$dir/cluster" ]] && has_data "$dir"; then
   founders="$(<"$dir/cluster")"
 fi
 if [[ -n "$founders" ]]; then
-  old_nodes="$(tr ',' '\n' <<<"$founders" | wc -l)"
-  old_port="$(sed -E 's/^[^@]*@[^@]*:([0-9]+)@.*/\1/' <<<"$founders")"
+  old_nodes="$(founder_count "$dir")"
+  old_port="$(first_port "$dir")"
   [[ "${nodes:-$old_nodes}" == "$old_nodes" && "${port:-$old_port}" == "$old_port" ]] ||
     die "$dir holds the data of another cluster, of $old_nodes node(s) from port $old_port on: leave out --nodes and --port, give another --dir, or remove that folder"
 else
@@ -146,15 +232,15 @@ server="$(build_dir)/raftkv-server"
 mkdir -p "$dir"
 printf '%s\n' "$founders" >"$dir/cluster"
 # By this secret the nodes recognize each other. A node that is added by hand needs it, too.
-secret="$dir/cluster.secret"
+secret="$shared/cluster.secret"
 [[ -s "$secret" ]] || (umask 077 && head -c 32 /dev/urandom | base64 >"$secret")
 earlier_flags=()
 if [[ -s "$dir/flags" ]] && has_data "$dir"; then mapfile -d '' -t earlier_flags <"$dir/flags"; fi
 if cluster_runs "$dir" && ((${#server_flags[@]} == 0)); then server_flags=("${earlier_flags[@]}"); fi
 if ((tls)) && [[ " ${server_flags[*]}" != *" --tls_cert_file"* ]]; then
-  [[ -s "$dir/tls/node.crt" ]] || problem="$(make_certificates "$dir/tls" 2>&1)" || die "no certificates: $problem"
-  server_flags=(--tls=require --tls_auth_clients=optional --tls_ca_cert_file="$dir/tls/ca.crt"
-    --tls_cert_file="$dir/tls/node.crt" --tls_key_file="$dir/tls/node.key" "${server_flags[@]}")
+  [[ -s "$shared/tls/node.crt" ]] || problem="$(make_certificates "$shared/tls" 2>&1)" || die "no certificates: $problem"
+  server_flags=(--tls=require --tls_auth_clients=optional --tls_ca_cert_file="$shared/tls/ca.crt"
+    --tls_cert_file="$shared/tls/node.crt" --tls_key_file="$shared/tls/node.key" "${server_flags[@]}")
 fi
 dropped=()
 for flag in "${earlier_flags[@]}"; do
@@ -181,11 +267,15 @@ is_available() {
 }
 
 start_node() {
-  local id="$1" home="$dir/n$1" who
+  local id="$1" home="$dir/n$1" who percent=$((40 / ${#client_of[@]} / shard_count))
   if [[ ",$founders" == *",$id@"* ]]; then
     who=(--cluster="$founders")
   else
     who=(--join --cluster_id="$(<"$dir/cluster.id")")
+  fi
+  if [[ -n "$shard" ]]; then
+    # Shard k prefers node k, so that the leaders would be on different machines.
+    who+=(--shard="$shard" --leader_priority=$(((id - shard) % ${#client_of[@]} == 0 ? 100 : 10)))
   fi
   mkdir -p "$home"
   if is_available --standalone "$standalone" "$id"; then
@@ -196,7 +286,7 @@ start_node() {
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.
   setsid nohup "$server" --node_id="$id" --listen="${client_of[$id]}" --peer_listen="${peer_of[$id]}" \
     "${who[@]}" --cluster_secret_file="$secret" --data_dir="$home/data" \
-    --maxmemory="$((40 / ${#client_of[@]}))%" "${server_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
+    --maxmemory="$((percent > 0 ? percent : 1))%" "${server_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   pid_of[$id]=$!
   printf '%s\n' "$!" >"$home/server.pid"
 }
@@ -273,23 +363,17 @@ done
 
 addresses="$(for i in $(ids); do printf '%s\n' "${client_of[$i]}"; done | paste -sd ,)"
 printf '%s\n' "$addresses" >"$dir/addresses"
-"$(build_dir)/raftkv-cli" status --nodes "$addresses"
-say ""
-port="${addresses%%,*}"
-stop="scripts/stop_cluster.sh"
-[[ "$dir" == "$PWD/run" ]] || stop+=" --dir $dir"
-talks="redis-cli -c -p ${port##*:}"
-for i in $(ids); do
-  [[ -n "${standalone_of[$i]:-}" ]] || continue
-  talks="redis-cli -p ${standalone_of[$i]}"
-  break
-done
-talks="${talks% -p 6379}"
-[[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
-say "$talks talks to it; $stop stops it."
-# The address of the status page is in the log, because its usual port may have been in use.
-page="$(grep -ho 'https\?://[0-9.:]*/' "$dir"/n*/server.log | head -n 1 || true)"
-[[ -z "$page" ]] || say "$page shows its state."
+if [[ -z "$shard" ]]; then
+  "$(build_dir)/raftkv-cli" status --nodes "$addresses"
+  port="${addresses%%,*}"
+  talks="redis-cli -c -p ${port##*:}"
+  for i in $(ids); do
+    [[ -n "${standalone_of[$i]:-}" ]] || continue
+    talks="redis-cli -p ${standalone_of[$i]}"
+    break
+  done
+  say_next_steps "${talks% -p 6379}" "$dir"
+fi
 if ((${#silent[@]} || ${#dead[@]})); then
   die "these nodes do not serve: ${silent[*]} ${!dead[*]}; the logs are in $dir/n*/server.log"
 fi

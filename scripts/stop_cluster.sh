@@ -3,7 +3,7 @@
 #
 #   scripts/stop_cluster.sh [--dir run] [--timeout 20]
 #
-#   --dir DIR      the folder of the cluster
+#   --dir DIR      the folder of the cluster, or of one of its shards
 #   --timeout S    a node that has not exited after this many seconds is killed
 #
 # A node that was started by hand with the data in DIR/nN/data is stopped, too. Other processes are left alone.
@@ -32,6 +32,13 @@ done
 need_number --timeout "$timeout_s" 1 3600
 dir="$(absolute "$dir")"
 [[ -d "$dir" ]] || die "no cluster was ever started in $dir"
+
+mapfile -t shards < <(shard_dirs "$dir")
+if ((${#shards[@]})); then
+  code=0
+  for shard in "${shards[@]}"; do "$0" --dir "$shard" --timeout "$timeout_s" || code=1; done
+  exit "$code"
+fi
 
 declare -A running=()
 ports=()

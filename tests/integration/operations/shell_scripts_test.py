@@ -115,6 +115,29 @@ class Scripts(unittest.TestCase):
             with Connection((HOST, port)) as client:
                 self.assertEqual(client.call("INCR", "one"), 1 if port == single else 2)
 
+    def test_shards_start_grow_and_keep_their_data(self):
+        def cli(*words):
+            command = [CLI, *words, "--nodes", f"{HOST}:{self.port}", "--cacert", f"{self.dir}/tls/ca.crt"]
+            return subprocess.run(command, capture_output=True, text=True, timeout=60 * TIME_FACTOR).stdout
+
+        def shards():
+            return [(shard["slot_count"], shard["leader"]) for shard in json.loads(cli("shards", "--json"))["shards"]]
+
+        self.port = free_port_base(23)
+        code, out, err = self.start("--shards", 2, "--nodes", 2, "--standalone", 0, "--tls")
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertIn(f"redis-cli -c -p {self.port} --tls", out)
+        spread = [(8192, f"{HOST}:{self.port}"), (8192, f"{HOST}:{self.port + 11}")]
+        until(lambda: shards() == spread, 60, "shard k is led by its node k", pause=0.2)
+        self.assertIn("already runs", self.start()[2])
+        self.assertIn("shards remove", self.start("--shards", 1)[2])
+        code, out, err = self.start("--shards", 3, "--standalone", 0)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertEqual(self.stop()[1].count("Stopped 2 node(s)"), 3)
+        code, out, err = self.start("--standalone", 0, "--tls")
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertEqual([slots for slots, _ in shards()], [8192, 8192, 0])
+
     def test_server_flags_are_passed_on(self):
         code, out, err = self.start("--nodes", 1, "--", "--maxclients=123")
         self.assertEqual((code, err), (0, ""), out)
