@@ -58,8 +58,8 @@ bool BatchWriter::is_full() const {
   return commands_.size() >= kImportBatchBytes;
 }
 
-void BatchWriter::send(const Progress& progress) {
-  Batch batch{progress.encode(), std::exchange(commands_, {})};
+void BatchWriter::send(std::string progress) {
+  Batch batch{std::move(progress), std::exchange(commands_, {})};
   command_count_ = 0;
   database_ = 0;
   std::unique_lock lock(mutex_);
@@ -84,6 +84,7 @@ std::vector<size_t> BatchWriter::take_refused() {
 
 OrError<> BatchWriter::status() const {
   const std::lock_guard lock(mutex_);
+  if (target_.is_stopped()) return std::unexpected("stopped, because another shard has failed");
   if (!error_) return {};
   return std::unexpected(
       fmt::format("the cluster has not taken a batch: {}{}", *error_,
@@ -93,6 +94,11 @@ OrError<> BatchWriter::status() const {
 bool BatchWriter::may_have_hit_a_limit() const {
   const std::lock_guard lock(mutex_);
   return error_ && (error_->starts_with("OOM ") || error_->starts_with("ERR "));
+}
+
+bool BatchWriter::is_out_of_memory() const {
+  const std::lock_guard lock(mutex_);
+  return error_ && error_->starts_with("OOM ");
 }
 
 bool BatchWriter::was_taken_over() const {
