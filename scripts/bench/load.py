@@ -76,7 +76,8 @@ def result_of(process):
     out, errors = process.communicate()
     if process.returncode != 0 or "rror" in errors:
         raise RuntimeError(f"{' '.join(process.args)}: {out}{errors}")
-    row = list(csv.DictReader(out.splitlines()))[-1]
+    # With --cluster, a list of the nodes comes first.
+    row = list(csv.DictReader(line for line in out.splitlines() if line.startswith('"')))[-1]
     return {"rate": float(row["rps"]), "p50_ms": float(row["p50_latency_ms"]), "p99_ms": float(row["p99_latency_ms"])}
 
 

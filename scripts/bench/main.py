@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, cost, disk, features, hit_rate, round_trips, snapshot, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, round_trips, shards, snapshot, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
@@ -25,6 +25,7 @@ COMMANDS = {
     "waits": waits.run,
     "hit_rate": hit_rate.run,
     "disk": disk.run,
+    "shards": shards.run,
 }
 
 

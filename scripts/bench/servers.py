@@ -24,13 +24,17 @@ def temporary_folder():
     return tempfile.TemporaryDirectory(dir=os.environ["RAFTKV_TEST_DIR"])
 
 
+def preload_environment(folder, name, **macros):
+    """Builds the library of that name in `folder`, and returns the variables that preload it."""
+    source, library = os.path.join(os.path.dirname(__file__), f"{name}.c"), os.path.join(folder, f"{name}.so")
+    definitions = (f"-D{macro}={value}" for macro, value in macros.items())
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", *definitions, "-o", library, source], check=True)
+    return {"LD_PRELOAD": library}
+
+
 def slow_sync_environment(folder, delay_ms):
     """The variables with which each sync of a program takes so much longer. Builds the library in `folder`."""
-    if not delay_ms:
-        return {}
-    source, library = os.path.join(os.path.dirname(__file__), "slow_sync.c"), os.path.join(folder, "slow_sync.so")
-    subprocess.run(["cc", "-O2", "-shared", "-fPIC", f"-DDELAY_US={round(delay_ms * 1000)}", "-o", library, source], check=True)
-    return {"LD_PRELOAD": library}
+    return preload_environment(folder, "slow_sync", DELAY_US=round(delay_ms * 1000)) if delay_ms else {}
 
 
 def default_peer():

@@ -13,6 +13,7 @@ from xml.etree import ElementTree
 from scripts.bench.load import GET, Load, Target, measure
 from scripts.bench.main import COMMANDS
 from scripts.bench.servers import Peer, RaftKV, fill_strings, info, slow_sync_environment
+from scripts.bench.shards import DISK_BYTES_PER_S, writes_per_s
 from tests.harness.cluster import BUILD_DIR, SCRIPTS, SERVER, TIME_FACTOR, main
 
 TIME_OF_SYNCS = """
@@ -78,6 +79,9 @@ class Bench(unittest.TestCase):
         command = [sys.executable, "-c", TIME_OF_SYNCS, self.folder / "file"]
         printed = subprocess.check_output(command, env=slow_sync_environment(self.folder, 100))
         self.assertGreaterEqual(min(map(float, printed.split())), 0.1)
+
+    def test_no_shard_writes_faster_than_its_slow_disk(self):
+        self.assertLess(writes_per_s(2, 1, [], 0.5, 4096), 2 * DISK_BYTES_PER_S / 4096)
 
 
 if __name__ == "__main__":
