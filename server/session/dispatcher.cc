@@ -130,6 +130,9 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
 std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const ShardState& shard = replica.state().shard();
+  // To join a restored shard needs a login, so the operator must be able to set a password before.
+  if (!shard.shares_state() && context_.client.login.user_id == acl::kOperatorId)
+    return std::nullopt;
   if (context_.multi.active()) return context_.refuse(kSharedChangeInMultiError, &spec);
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);

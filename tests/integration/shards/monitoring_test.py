@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 import unittest
 import urllib.error
 import urllib.request
@@ -111,6 +112,16 @@ class SecondShard(unittest.TestCase):
         with at_standalone_port(survivor) as client:
             ports = set(map(int, re.findall(r":(\d+)@", client.call("CLUSTER", "NODES").decode())))
         self.assertEqual(ports, {node.port for node in self.deployment.nodes})
+
+    def test_only_the_operator_changes_users_before_the_join(self):
+        change = ("ACL", "SETUSER", "admin", "on", ">secret", "+@all")
+        self.assertEqual(self.second.call(*change).code, "CLUSTERDOWN")
+        Path(self.second.data_dir, "operator_password").write_text("s" * 32)
+        self.second.process.send_signal(signal.SIGHUP)
+        with self.second.connect() as client:
+            until(lambda: client.call("AUTH", "operator", "s" * 32) == "OK", 10, "the operator logs in")
+            self.assertEqual(client.call(*change), "OK")
+        self.assertEqual(self.second.call("AUTH", "admin", "secret"), "OK")
 
     def test_the_ports_are_as_before_once_the_second_shard_is_removed(self):
         self.add()
