@@ -12,10 +12,9 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
 
-from tests.harness.cluster import BUILD_DIR, HOST, ROOT, TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, main, until
 from tests.harness.node_clients import install_newest_node_clients, install_node_clients
-
-NEWEST_REDIS_PY = "redis-py=7.4.0"
+from tests.harness.redis_py import install_newest_redis_py
 
 # Names for redis-benchmark's -t, and the commands that each one sends.
 BENCHMARK_TESTS = {
@@ -353,11 +352,7 @@ class NewestNodeJs(NodeJs):
 @unittest.skipUnless(shutil.which("micromamba"), "micromamba installs the newest redis-py from conda-forge")
 class NewestRedisPy(unittest.TestCase):
     def test_it_passes_the_tests_of_the_old_release(self):
-        home = os.path.join(BUILD_DIR, "integration", NEWEST_REDIS_PY)
-        python = os.path.join(home, "bin", "python")
-        if not os.path.exists(python):
-            installed = run("micromamba", "create", "-y", "-p", home, "-c", "conda-forge", NEWEST_REDIS_PY, seconds=300)
-            self.assertEqual(installed.returncode, 0, installed.stderr.decode())
+        python = install_newest_redis_py()
         for module, case in (("clients_test", "RedisPy"), ("sentinel_test", "NodeFailures")):
             result = run(python, "-B", "-m", f"tests.integration.clients.{module}", case, cwd=ROOT, seconds=200)
             self.assertEqual(result.returncode, 0, result.stderr.decode())
