@@ -116,7 +116,9 @@ class SecondShard(unittest.TestCase):
     def test_only_the_operator_changes_users_before_the_join(self):
         change = ("ACL", "SETUSER", "admin", "on", ">secret", "+@all")
         self.assertEqual(self.second.call(*change).code, "CLUSTERDOWN")
-        Path(self.second.data_dir, "operator_password").write_text("s" * 32)
+        password = Path(self.second.data_dir, "operator_password")
+        password.touch(0o600)
+        password.write_text("s" * 32)
         self.second.process.send_signal(signal.SIGHUP)
         with self.second.connect() as client:
             until(lambda: client.call("AUTH", "operator", "s" * 32) == "OK", 10, "the operator logs in")
