@@ -10,12 +10,14 @@
 #include <vector>
 
 #include "base/settings_text.h"
+#include "base/topology.h"
 #include "client/address.h"
 
 namespace raftkv::client {
 namespace {
 
 constexpr char kPackagedSettings[] = "/etc/raftkv/raftkv.conf";
+constexpr char kPackagedData[] = "/var/lib/raftkv";  // made when raftkv.service first starts
 
 using SettingLines = std::vector<settings_text::Line>;
 
@@ -76,12 +78,22 @@ LocalNode local_node_of(const SettingLines& lines) {
   return node;
 }
 
+// The package always installs raftkv.conf, also on a machine that runs only raftkv@N.service.
+std::string packaged_settings() {
+  if (access(kPackagedData, F_OK) == 0) return kPackagedSettings;
+  for (uint32_t shard = 1; shard <= kShardsMax; ++shard) {
+    const std::string path = fmt::format("/etc/raftkv/shard-{}.conf", shard);
+    if (access(path.c_str(), F_OK) == 0) return path;
+  }
+  return kPackagedSettings;
+}
+
 }  // namespace
 
 std::expected<std::optional<LocalNode>, std::string> find_local_node() {
   const char* const variable = std::getenv("RAFTKV_CONFIG");
   const bool named = variable != nullptr && *variable != '\0';
-  const std::string path = named ? variable : kPackagedSettings;
+  const std::string path = named ? variable : packaged_settings();
   if (!named && access(path.c_str(), F_OK) != 0 && errno == ENOENT) return std::nullopt;
   const auto text = settings_text::read(path);
   if (!text) return std::unexpected(fmt::format("{}: {}", path, text.error()));

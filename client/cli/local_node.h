@@ -20,7 +20,8 @@ struct LocalNode {
   std::string key{};
 };
 
-// Reads the file that RAFTKV_CONFIG names, or else /etc/raftkv/raftkv.conf. Nothing if the variable
+// Reads the file that RAFTKV_CONFIG names, or else /etc/raftkv/raftkv.conf, or the first
+// /etc/raftkv/shard-N.conf if only raftkv@N.service is used. Nothing if the variable
 // is not set and that file does not exist. The error begins with the name of the file.
 [[nodiscard]] std::expected<std::optional<LocalNode>, std::string> find_local_node();
 

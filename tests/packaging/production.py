@@ -207,11 +207,28 @@ class Trial:
         self.wait_well()
         self.write_and_check(new)
 
+    def add_shard(self):
+        """On the machines of shard 1, whose settings it copies."""
+        settings, start, session = step("More shards")
+        for node in self.nodes:
+            node.shell(settings + start)
+        until(lambda: self.nodes[0].try_shell("curl -sf '127.0.0.1:8002/readyz?exclude=shard'")[0] == 0, 60, "the shard has a leader", 0.5)
+        expect(self.nodes[0].shell(commands_in(session)), "Shard 2 serves")
+        for node in self.nodes:
+            node.shell("systemctl reload raftkv@2 && test -S /run/raftkv-shard-2/raftkv.sock")
+        self.wait_well()
+        self.write_and_check(self.nodes[1])
+        # As on a machine that has only this shard.
+        hidden = "mount -t tmpfs none /var/lib && raftkv-cli status"
+        expect(self.nodes[0].shell(f"unshare --mount sh -c 'mount --bind /dev/null /{SETTINGS} && {hidden}'"), "10.0.0.1:7002")
+        self.nodes[0].shell("raftkv-cli shards remove 2")
+
     def purge(self):
         print("== the package is purged", flush=True)
         node = self.nodes[1]
         expect(node.shell("apt-get purge --yes raftkv"), "are kept")
         assert node.shell(MAIN_PID) == "0\n"
+        expect(node.try_shell("systemctl is-active raftkv@2")[1], "inactive")
         assert any((node.root / "var/lib/raftkv").iterdir())
         self.write_and_check(self.nodes[0])
 
@@ -228,6 +245,7 @@ class Trial:
         self.try_watchdog()
         self.try_power_cut()
         self.upgrade()
+        self.add_shard()
         self.replace_machine()
         self.purge()
         self.check_archive(archive)
