@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the Helm chart on a real Kubernetes of one machine, with a writer running: lost pods and volumes, scaling,
-# upgrades, new secrets, a lost quorum, restores. It takes about twenty minutes.
+# upgrades, new secrets, a lost quorum, restores, shards. It takes about half an hour.
 #
 #   scripts/dev/kubernetes.sh [--ipv6] [COMMAND ...]
 #
@@ -39,7 +39,7 @@ make_image() {
   install -s "$(build_dir)"/raftkv-{server,cli} "$root/usr/local/bin"
   install "$ROOT/docker/entrypoint.sh" "$root/usr/local/bin/raftkv-entrypoint"
   cp -L /bin/{sh,sleep,cat,date,grep,ls,mkdir,mv,cp,rm,sed,sync} "$root/bin"
-  cp -L /usr/bin/{curl,cut,getent,head,od,openssl,rclone,redis-cli,seq,sha256sum,sort,tail,tr} "$root/bin"
+  cp -L /usr/bin/{curl,cut,getent,head,od,openssl,rclone,redis-cli,seq,sha256sum,sort,tail,timeout,tr} "$root/bin"
   ldd "$root"/bin/* "$root"/usr/local/bin/raftkv-{server,cli} | grep -o '[[:space:]]/[^ ]*' | sort -u | xargs cp -L --parents -t "$root"
   echo "raftkv:x:10001:10001::/data:/bin/sh" >"$root/etc/passwd"
   tar -C "$root" -cf "$work/layer.tar" .

@@ -18,7 +18,7 @@ from tests.harness.certificates import Authority
 from tests.harness.cluster import ROOT, until
 from tests.harness.pages import blocks_of, filled
 from tests.harness.s3 import S3Server
-from tests.harness.wire import Connection, ConnectionLost
+from tests.harness.wire import Connection, ConnectionLost, moved_to
 
 CHART = os.path.join(ROOT, "packaging", "helm", "raftkv")
 PODS = "raftkv-pods.default.svc.cluster.local"
@@ -124,6 +124,11 @@ class Writer(threading.Thread):
         except (OSError, ConnectionLost):
             return None
 
+    def acknowledge(self, number):
+        self.acknowledged.append(number)
+        self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - self.last)
+        self.last = time.monotonic()
+
     def pause(self):
         """Until `wanted` is set again."""
         self.wanted.clear()
@@ -136,9 +141,7 @@ class Writer(threading.Thread):
             try:
                 with self.writing, self.connect("app", self.PASSWORD) as connection:
                     while self.wanted.is_set() and connection.call("SADD", "written", number := number + 1) == 1:
-                        self.acknowledged.append(number)
-                        self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - self.last)
-                        self.last = time.monotonic()
+                        self.acknowledge(number)
                         time.sleep(0.05)  # leaves the processor to Kubernetes
             except (OSError, ConnectionLost):
                 pass
@@ -150,21 +153,43 @@ class Writer(threading.Thread):
         self.wanted.set()
 
 
+class ClusterWriter(Writer):
+    """The same with many sets, which are in all shards. It follows redirects."""
+
+    SETS = 24
+
+    def call(self, *command, address=None, login=None):
+        reply = super().call(*command, address=address, login=login)
+        target = moved_to(reply)
+        return super().call(*command, address=target, login=login) if target else reply
+
+    def run(self):
+        number = 0
+        while self.wanted.wait() and not self.ended:
+            number += 1
+            with self.writing:
+                if self.wanted.is_set() and self.call("SADD", f"written{number % self.SETS}", number, login=("app", self.PASSWORD)) == 1:
+                    self.acknowledge(number)
+            time.sleep(0.1)  # leaves the processor to Kubernetes
+
+
 class ChartTest(unittest.TestCase):
     """Each test begins with a new release."""
+
+    VALUES, WRITER = VALUES, Writer
 
     def setUp(self):
         self.home = self.enterContext(tempfile.TemporaryDirectory())
         self.values = pathlib.Path(self.home, "values.yaml")
-        self.values.write_text(json.dumps(VALUES))
+        self.values.write_text(json.dumps(self.VALUES))
         self.began = time.monotonic()
         delete_everything()
         self.addCleanup(lambda: print(run("kubectl", "get", "pods", check=False)))
         run("helm", "install", "raftkv", CHART, "--values", self.values)
         self.wait_healed(3)
-        self.writer = Writer(self.home)
+        self.writer = self.WRITER(self.home)
         self.writer.find_release()
-        for rules in (["app", "on", f">{Writer.PASSWORD}", "~written", "+sadd"], ["default", "off"]):
+        for rules in (["app", "on", f">{Writer.PASSWORD}", "~written*", "+sadd"], ["default", "off"]):
             until(lambda rules=rules: self.writer.call("ACL", "SETUSER", *rules) == "OK", PATIENCE_S, "the user is set", pause=1)
         self.writer.start()
         self.addCleanup(self.writer.end)
@@ -206,16 +231,26 @@ class ChartTest(unittest.TestCase):
         print(f"{step}: all {count} writes are there after {took_s:.0f} s; the longest pause was {pause_s:.1f} s", flush=True)
         self.writer.longest_pause_s, self.began = 0, time.monotonic()
 
-    def stored(self):
+    def stored(self, key="written"):
         def read():
-            reply = self.writer.call("SMEMBERS", "written")
+            reply = self.writer.call("SMEMBERS", key)
             return isinstance(reply, list) and [reply]
 
         return set(map(int, until(read, PATIENCE_S, "the set is read", pause=0.5)[0]))
 
-    def info(self, number):
-        text = self.writer.call("INFO", "raft", address=(f"raftkv-{number}.{PODS}", 7001))
+    def info(self, number, shard="raftkv"):
+        text = self.writer.call("INFO", "raft", address=(f"{shard}-{number}.{PODS}", 7001))
         return dict(re.findall(r"(\w+):(.*)\r", text.decode())) if isinstance(text, bytes) else {}
+
+    def pause_until_backed_up(self, shards=("raftkv",)):
+        self.writer.pause()
+        paused = time.monotonic()
+
+        def backed_up(shard):
+            age = self.info(0, shard).get("raft_backup_age_seconds", "-1")
+            return 0 <= float(age) < time.monotonic() - paused - 2
+
+        until(lambda: all(map(backed_up, shards)), PATIENCE_S, "the backup has all writes", pause=1)
 
 
 class Operation(ChartTest):
@@ -317,16 +352,6 @@ class Operation(ChartTest):
 
 
 class Recovery(ChartTest):
-    def pause_until_backed_up(self):
-        self.writer.pause()
-        paused = time.monotonic()
-
-        def backed_up():
-            age = self.info(0).get("raft_backup_age_seconds", "-1")
-            return 0 <= float(age) < time.monotonic() - paused - 2
-
-        until(backed_up, PATIENCE_S, "the backup has all writes", pause=1)
-
     def pause_until_replicated(self):
         self.writer.pause()
         end = max(int(self.info(number)["raft_last_index"]) for number in range(3))
@@ -424,6 +449,56 @@ class Recovery(ChartTest):
         self.check("a lost site")
         self.assertEqual(self.writer.call("PING", login=("default", self.writer.admin_password)), None)
         self.verify_backup()
+
+
+class Shards(ChartTest):
+    VALUES, WRITER = VALUES | {"shards": 2}, ClusterWriter
+
+    def shard_names(self):
+        return run("kubectl", "get", "statefulsets", "-o", "jsonpath={.items[*].metadata.name}").split()
+
+    def wait_healed(self, replicas):
+        """All pods are ready, and each shard has its share of the slots."""
+
+        def healed():
+            sets = json.loads(run("kubectl", "get", "statefulsets", "-o", "json"))["items"]
+            if any(each["status"].get("readyReplicas") != replicas for each in sets):
+                return False
+            slots = [shard["slot_count"] for shard in self.shards()]
+            return len(slots) == len(sets) and min(slots) == 16384 // len(sets)
+
+        until(healed, PATIENCE_S, "all shards are well", pause=2)
+
+    def shards(self):
+        with contextlib.suppress(ValueError, KeyError):
+            return json.loads(cli("raftkv-0", "shards", "--json"))["shards"]
+        return []
+
+    def stored(self):
+        return set().union(*(ChartTest.stored(self, f"written{number}") for number in range(ClusterWriter.SETS)))
+
+    def test_shards_are_added_healed_restored_and_removed(self):
+        grow, shrink = (filled(block, {"./raftkv-*.tgz": CHART, "1h": f"{PATIENCE_S}s"}) for block in blocks_of("kubernetes.md", "Shards"))
+        before = set(node_pods().split())
+        run("bash", "-ec", grow)
+        self.check("three shards")
+        self.assertLessEqual(before, set(node_pods().split()))
+        self.assertTrue(all(shard["keys"] for shard in self.shards()))
+        self.assertIn("shards remove 3", upgrade("shards=2", check=False))
+
+        delete_with_volumes("s2-1")
+        self.check("a pod deleted with its volume")
+
+        self.pause_until_backed_up(self.shard_names())
+        self.values.write_text(run("helm", "get", "values", "raftkv", "-o", "yaml"))
+        uninstall()
+        run("kubectl", "delete", "pvc,secrets", "--selector", NODES)
+        self.follow_page("Restore", {"restore.from=s3://bucket/raftkv": "restore.claim=raftkv-backup"})
+        self.check("all shards lost and restored")
+
+        run("bash", "-ec", shrink)
+        run("kubectl", "wait", "--for=delete", "pod", "--selector=raftkv/shard=3", f"--timeout={PATIENCE_S}s")
+        self.check("two shards")
 
 
 if __name__ == "__main__":

@@ -82,6 +82,10 @@ class Template(unittest.TestCase):
             ({"restore.from": "dump.rdb", "restore.beforeIndex": 5}, "need an archive"),
             ({"bootstrap": in_hours(1), "restore.claim": "c", "recovery": {"survivor": "raftkv-0", "oldCluster": "a" * 40}}, "not with both"),
             (EVERYTHING | {"tls.existingClientSecret": ""}, "set tls.existingClientSecret"),
+            ({"shards": 2, "recovery": {"survivor": "raftkv-0 raftkv-s2-1", "oldCluster": "a" * 40}}, "needs the cluster's id"),
+            ({"recovery": {"survivor": "raftkv-0 raftkv-1", "oldCluster": f"{'a' * 40} {'b' * 40}"}}, "two pods of one shard"),
+            ({"shards": 2, "bootstrap": in_hours(1), "restore.from": "dump.rdb"}, "only one shard"),
+            ({"settings.shard": 2}, "set shards"),
             ({"auth.user": "backup"}, "/auth/user|auth.user"),
             ({"backup.to": "/a/directory/in/the/pod"}, "/backup/to|backup.to"),
         ):
@@ -119,7 +123,7 @@ class Template(unittest.TestCase):
         objects = render({"networkPolicy.clients": [app]})
         rules = objects["NetworkPolicy", "raftkv"]["spec"]["ingress"]
         allowed = {port["port"]: rule.get("from") for rule in rules for port in rule["ports"]}
-        self.assertEqual(allowed[17001], [{"podSelector": objects["StatefulSet", "raftkv"]["spec"]["selector"]}])
+        self.assertEqual(allowed[17001], [{"podSelector": {"matchLabels": objects["Service", "raftkv-pods"]["spec"]["selector"]}}])
         self.assertEqual(allowed[6379][0], app)
         self.assertEqual(set(allowed), {port["containerPort"] for port in pods(objects)["node"]["containers"][0]["ports"]})
 
@@ -129,6 +133,28 @@ class Template(unittest.TestCase):
         self.assertEqual(pod(scaled), pod(before))
         self.assertEqual(changed["ConfigMap", "raftkv"], before["ConfigMap", "raftkv"])
         self.assertIn("maxclients = 5000000\n", pod(changed)["metadata"]["annotations"]["raftkv/raftkv.conf"])
+
+    def test_each_shard_has_its_own_objects_and_more_shards_restart_no_node(self):
+        before, objects = render(EVERYTHING), render(EVERYTHING | {"shards": 3})
+        for kind in ("StatefulSet", "ConfigMap", "PodDisruptionBudget"):
+            self.assertEqual(objects[kind, "raftkv"], before[kind, "raftkv"])
+        self.assertNotIn("join", pods(before))
+        self.assertIn("join", pods(objects))
+        names = ["raftkv", "raftkv-s2", "raftkv-s3"]
+        templates = {name: objects["StatefulSet", name]["spec"]["template"] for name in names}
+
+        def selected(selector):
+            return [name for name in names if selector.items() <= templates[name]["metadata"]["labels"].items()]
+
+        for name in names:
+            (apart,) = templates[name]["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+            for selector in (apart["labelSelector"], *(objects[kind, name]["spec"]["selector"] for kind in ("StatefulSet", "PodDisruptionBudget"))):
+                self.assertEqual(selected(selector["matchLabels"]), [name])
+            self.assertIn(f"PEERS={name}-0.raftkv-pods.", objects["ConfigMap", name]["data"]["cluster.env"])
+        self.assertIn("\nshard = 3\n", templates["raftkv-s3"]["metadata"]["annotations"]["raftkv/raftkv.conf"])
+        for service in ("raftkv", "raftkv-cluster", "raftkv-pods"):
+            self.assertEqual(selected(objects["Service", service]["spec"]["selector"]), names)
+        self.assertEqual([each["args"] for each in pods(objects)["backup"]["containers"]], [["--shard=1"], ["--shard=2"], ["--shard=3"]])
 
     def test_a_wrong_setting_fails_the_hook_that_runs_before_the_rollout(self):
         for settings, code, message in (({"maxclients": 5000}, 0, "valid"), ({"maxclient": 5000}, 78, "did you mean maxclients")):
@@ -144,7 +170,7 @@ class Template(unittest.TestCase):
             self.assertIn(message, done.stdout + done.stderr)
 
     def test_the_longest_release_name_fits_all_objects(self):
-        for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old"}, "r" * 53):
+        for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):
             self.assertLessEqual(len(name), 52 if kind in ("CronJob", "StatefulSet") else 63, name)
 
 

@@ -3,6 +3,10 @@
 # Three nodes survive the loss of one, and five the loss of two. Change it with helm upgrade, not with kubectl scale.
 replicas: 3
 
+# Each shard has `replicas` nodes, and a share of the keys. With more than one, programs need a cluster client. A job
+# moves keys to new shards. Before you lower it, run raftkv-cli shards remove for the highest ones.
+shards: 1
+
 image:
   repository: raftkv
   tag: "" # empty: the chart's appVersion
@@ -23,6 +27,7 @@ restore:
 
 recovery:
   # The id of a cluster that must never run again. Its nodes set their data aside when its successor is there.
+  # Each shard is a cluster, so both values may have several words.
   oldCluster: ""
   # After a lost quorum: the pod whose data of that cluster become the successor, such as raftkv-2.
   survivor: ""
@@ -31,7 +36,7 @@ recovery:
 # The chart itself sets the names, addresses, secrets and files for TLS.
 settings: {}
 
-# The leader_priority of each pod, by its number: [100, 100, 10].
+# The leader_priority of each pod, by its number in its shard: [100, 100, 10].
 leaderPriorities: []
 
 auth:
@@ -66,7 +71,7 @@ resources:
   # The nodes derive maxmemory from this limit. A limit on cpu would delay heartbeats.
   limits: {memory: 2Gi}
 
-# `required`: at most one pod on a machine. `preferred` is for a trial on fewer machines.
+# `required`: at most one pod of a shard on a machine. `preferred` is for a trial on fewer machines.
 spreadOverMachines: required
 # Whether pods are spread evenly over the zones, if the machines have the label topology.kubernetes.io/zone.
 spreadOverZones: preferred

@@ -15,26 +15,34 @@ echo "$SETTINGS" | sed 's|= /etc/raftkv/auth/.*|= /tmp/secret|; s|= /etc/raftkv/
 raftkv-server --config=settings --check_config --node_name="$NAME-0" --announce="$host" --peers="$host:17001" \
   --listen=0.0.0.0:7001 --http_listen=0.0.0.0:8001 --standalone_listen=0.0.0.0:6379 --sentinel_listen=0.0.0.0:26379
 
-# cluster_of NODES: the id of the cluster whose data those nodes have; nothing if they do not answer.
+# cluster_of POD: the id of the cluster whose data that node has; nothing if it does not answer.
 cluster_of() {
-  raftkv-cli status --long --nodes "$1" 2>/dev/null | sed -n 's/^ *raft_cluster_id: //p' | sort -u
+  info_of "$1" | sed -n 's/^raft_cluster_id://p'
+}
+
+check_recovery() {
+  for pod in $(pods); do
+    is_ready "$pod" || continue
+    running="$(cluster_of "$pod")"
+    if [ -z "$running" ]; then
+      echo "$pod serves clients, and can't be asked for its cluster, so that may be $OLD_CLUSTER. Correct the login" \
+        "in auth, or clear the values under recovery." >&2
+      exit 1
+    fi
+    in_list "$running" "$OLD_CLUSTER" || return 0
+    echo "Cluster $running has a quorum, so it needs no recovery. To replace it by a backup, uninstall the release first." >&2
+    exit 1
+  done
+  for pod in $(pods); do
+    if in_list "$pod" "$SURVIVOR" && probe "$pod" /livez && ! in_list "$(cluster_of "$pod")" "$OLD_CLUSTER"; then
+      echo "$pod does not have the data of cluster $OLD_CLUSTER. Correct recovery.survivor and recovery.oldCluster, or clear them." >&2
+      exit 1
+    fi
+  done
 }
 
 [ -n "$OLD_CLUSTER" ] || exit 0
-for number in $(seq 0 $((REPLICAS - 1))); do
-  probe "$NAME-$number" /readyz || continue
-  running="$(cluster_of "$NAME-$number.$PODS_DOMAIN:7001")"
-  if [ -z "$running" ]; then
-    echo "$NAME-$number serves clients, and can't be asked for its cluster, so that may be $OLD_CLUSTER. Correct the login" \
-      "in auth, or clear the values under recovery." >&2
-    exit 1
-  fi
-  echo "$running" | grep -qx "$OLD_CLUSTER" || exit 0
-  echo "Cluster $OLD_CLUSTER has a quorum, so it needs no recovery. To replace it by a backup, uninstall the release first." >&2
-  exit 1
+for shard in $(seq "$SHARDS"); do
+  use_shard "$shard"
+  check_recovery
 done
-[ -n "$SURVIVOR" ] && probe "$SURVIVOR" /livez || exit 0
-if ! cluster_of "$SURVIVOR.$PODS_DOMAIN:7001" | grep -qx "$OLD_CLUSTER"; then
-  echo "$SURVIVOR does not have the data of cluster $OLD_CLUSTER. Correct recovery.survivor and recovery.oldCluster, or clear them." >&2
-  exit 1
-fi

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# The restore job: makes one RDB file, and serves it to the nodes, which found a cluster with it. The archive's volume
-# may be in another zone than theirs, so the file goes over the network.
+# The restore job: makes an RDB file for each shard, and serves it to the nodes, which found a cluster with it. The
+# archive's volume may be in another zone than theirs, so the files go over the network.
 set -e
 
 cluster_runs() {
@@ -9,7 +9,16 @@ cluster_runs() {
   exit 1
 }
 
-[ "$(count_ready '')" = 0 ] || cluster_runs
+count_ready_in_all_shards() {
+  total=0
+  for shard in $(seq "$SHARDS"); do
+    use_shard "$shard"
+    total=$((total + $(count_ready '')))
+  done
+  echo "$total"
+}
+
+[ "$(count_ready_in_all_shards)" = 0 ] || cluster_runs
 case "$FROM" in
   s3://*.rdb)
     rclone copyto --s3-env-auth --s3-region="${AWS_REGION:-}" --s3-endpoint="${AWS_ENDPOINT_URL:-}" ":s3:${FROM#s3://}" /tmp/dump.rdb
@@ -17,13 +26,21 @@ case "$FROM" in
   *.rdb) rclone copyto "$FROM" /tmp/dump.rdb ;;
   *) raftkv-cli restore --from "$FROM" --out /tmp/dump.rdb "$@" ;;
 esac
-transfer /tmp/served moveto /tmp/dump.rdb :crypt:dump.rdb
+[ ! -e /tmp/dump.rdb ] || mv /tmp/dump.rdb /tmp/dump.shard-1.rdb
+set -- /tmp/dump.shard-*.rdb
+for shard in $(seq "$SHARDS"); do
+  if [ $# != "$SHARDS" ] || [ ! -e "/tmp/dump.shard-$shard.rdb" ]; then
+    echo "The backup has $# shard(s), and the value shards must match them: $*" >&2
+    exit 1
+  fi
+  transfer /tmp/served moveto "/tmp/dump.shard-$shard.rdb" ":crypt:$shard.rdb"
+done
 RCLONE_PASS="$(restore_key login)" rclone serve webdav /tmp/served --config=/dev/null --addr=:8080 --user=node &
 
 echo "Waiting until all nodes have fetched the file and are ready. One whose volume has data needs recovery.oldCluster."
-until [ "$(count_ready '')" = "$REPLICAS" ]; do
+until [ "$(count_ready_in_all_shards)" = $((SHARDS * REPLICAS)) ]; do
   kill -0 $!
   sleep 2
 done
-[ "$(transfer /tmp/served lsf :crypt: | grep -c ^fetched-)" = "$REPLICAS" ] || cluster_runs
+[ "$(transfer /tmp/served lsf :crypt: | grep -c ^fetched-)" = $((SHARDS * REPLICAS)) ] || cluster_runs
 echo "The restored cluster runs."

@@ -24,7 +24,7 @@ stored_cluster() {
 }
 
 has_old_cluster() {
-  [ -n "$OLD_CLUSTER" ] && [ "$(stored_cluster)" = "$OLD_CLUSTER" ]
+  in_list "$(stored_cluster)" "$OLD_CLUSTER"
 }
 
 # Becomes the server. It must be the last command of a subshell.
@@ -42,9 +42,9 @@ exec_server() {
 
 # Succeeds once this node has the file of the restore job.
 fetch_dump() {
-  [ -n "$RESTORE" ] && getent hosts "job.$NAME-restore.${PODS_DOMAIN#*.}" >/dev/null || return 1
+  [ -n "$RESTORE" ] && getent hosts "job.$RELEASE-restore.${PODS_DOMAIN#*.}" >/dev/null || return 1
   echo "Fetching the restored data."
-  mkdir -p "$data" && transfer :webdav: copyto :crypt:dump.rdb "$dump.part" && sync "$dump.part" &&
+  mkdir -p "$data" && transfer :webdav: copyto ":crypt:$SHARD.rdb" "$dump.part" && sync "$dump.part" &&
     transfer :webdav: touch ":crypt:fetched-$POD_NAME" && echo "$RESTORE" >"$dump.id" && mv "$dump.part" "$dump"
 }
 
@@ -56,9 +56,9 @@ drop_outdated_dump() {
 
 # The cluster in recovery.oldCluster never runs again. Its data stay in place until there is something to replace them.
 leave_old_cluster() {
-  ! has_old_cluster || echo "Cluster $OLD_CLUSTER is in recovery.oldCluster. This node waits for its successor."
+  ! has_old_cluster || echo "Cluster $(stored_cluster) is in recovery.oldCluster. This node waits for its successor."
   while has_old_cluster; do
-    if [ "$SURVIVOR" = "$POD_NAME" ]; then
+    if in_list "$POD_NAME" "$SURVIVOR"; then
       (exec_server --force_new_cluster --yes_i_accept_data_loss) || return
     elif [ -e "$dump" ] || fetch_dump || [ "$(count_ready "$POD_NAME")" -gt 0 ]; then
       (exec_server --set_data_aside) || return
@@ -104,9 +104,14 @@ send_users_as_operator() {
 
 # $users: due, refused (only the leader can go on), or set.
 set_users() {
+  # A shard that has joined gets them from shard 1.
+  if [ "$users" != set ] && [ "$SHARD" != 1 ] && probe "$POD_NAME" /readyz; then users="set"; fi
   case "$users" in
     due)
-      probe "$POD_NAME" /readyz || return 0
+      # A shard that has yet to join takes no users, except from the operator. The join job only needs its login.
+      if ! probe "$POD_NAME" /readyz; then
+        is_ready "$POD_NAME" && ! info_of "$POD_NAME" >/dev/null || return 0
+      fi
       if send_users "$RAFTKV_USER" "$auth/password"; then users="set"; else users=refused; fi
       ;;
     refused)
@@ -121,9 +126,9 @@ set_users() {
 # An archiver that can't start or log in can't tell the cluster about itself, and the doctor would miss no backup.
 announce_backup() {
   [ "$users" = set ] && [ "$BACKUP" != "$announced" ] || return 0
-  [ -z "$announced" ] || raftkv-cli backup end "$announced"
+  [ -z "$announced" ] || raftkv-cli backup end "$announced" --shard "$SHARD"
   announced=
-  [ -z "$BACKUP" ] || raftkv-cli backup expect "$BACKUP" || return 0
+  [ -z "$BACKUP" ] || raftkv-cli backup expect "$BACKUP" --shard "$SHARD" || return 0
   announced="$BACKUP"
 }
 

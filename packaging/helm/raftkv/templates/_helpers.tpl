@@ -2,6 +2,11 @@
 {{ contains "raftkv" .Release.Name | ternary .Release.Name (printf "%s-raftkv" .Release.Name) | trunc 48 | trimSuffix "-" }}
 {{- end }}
 
+{{/* The name of a shard's objects, as in common.sh. Takes (list $ SHARD). */}}
+{{- define "raftkv.shardName" -}}
+{{ include "raftkv.name" (first .) }}{{ if gt (last .) 1 }}-s{{ last . }}{{ end }}
+{{- end }}
+
 {{- define "raftkv.podsDomain" -}}
 {{ include "raftkv.name" . }}-pods.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
@@ -39,6 +44,21 @@
 {{- end }}
 {{- end }}
 
+{{/*
+The same for the nodes of one shard. Takes (list $ SHARD). A shard that an upgrade adds may always be founded, because it
+serves nothing until it has joined.
+*/}}
+{{- define "raftkv.shardFoundingEnd" -}}
+{{- $root := first . }}{{ $sets := lookup "apps/v1" "StatefulSet" $root.Release.Namespace "" }}
+{{- $names := list }}{{ range $sets.items }}{{ $names = append $names .metadata.name }}{{ end }}
+{{- if and (gt (last .) 1) (has (include "raftkv.name" $root) $names) (not (has (include "raftkv.shardName" .) $names)) }}
+{{- now | dateModify "15m" | unixEpoch }}
+{{- else if not (or $root.Values.restore.from $root.Values.restore.claim) }}
+{{- /* With a backup to restore, no cluster may begin empty. */}}
+{{- include "raftkv.foundingEnd" $root }}
+{{- end }}
+{{- end }}
+
 {{/* What tells this restore from earlier attempts; empty if there is none. A restore is a kind of founding. */}}
 {{- define "raftkv.restoreId" -}}
 {{- $end := include "raftkv.foundingEnd" . }}
@@ -47,11 +67,16 @@
 {{- end }}
 {{- end }}
 
-{{/* The addresses of all pods at a port. Takes (list $ PORT). */}}
+{{/* A Job can't be changed, so other values need another one. */}}
+{{- define "raftkv.joinId" -}}
+{{ print .Chart.Version (toJson .Values) | sha256sum | trunc 6 }}
+{{- end }}
+
+{{/* The addresses of a shard's pods at a port. Takes (list $ SHARD PORT). */}}
 {{- define "raftkv.addresses" -}}
-{{- $root := first . }}{{ $port := last . }}
+{{- $root := first . }}{{ $name := include "raftkv.shardName" (initial .) }}{{ $port := last . }}
 {{- range $i := until (int $root.Values.replicas) -}}
-{{ if $i }},{{ end }}{{ include "raftkv.name" $root }}-{{ $i }}.{{ include "raftkv.podsDomain" $root }}:{{ $port }}
+{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ include "raftkv.podsDomain" $root }}:{{ $port }}
 {{- end }}
 {{- end }}
 
@@ -68,9 +93,18 @@ app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 {{- end }}
 
-{{/* The settings whose change needs a restart. */}}
+{{/* The nodes of one shard. Takes (list $ SHARD). */}}
+{{- define "raftkv.shardSelector" -}}
+{{ include "raftkv.selector" (list (first .) "node") }}
+raftkv/shard: "{{ last . }}"
+{{- end }}
+
+{{/* The settings whose change needs a restart. Takes (list $ SHARD). */}}
 {{- define "raftkv.settings" -}}
-cluster_name = {{ .Release.Namespace }}/{{ .Release.Name }}
+{{- $shard := last . }}{{ with first . -}}
+cluster_name = {{ .Release.Namespace }}/{{ .Release.Name }}{{ if gt $shard 1 }}/{{ $shard }}
+shard = {{ $shard }}
+{{- end }}
 data_dir = /data/raftkv
 unixsocket = /tmp/raftkv.sock
 aclfile = /tmp/users.acl
@@ -86,6 +120,7 @@ tls_auth_clients = {{ .Values.tls.clientCertificates }}
 {{- range $name, $value := .Values.settings }}
 {{- /* Helm reads numbers as floats, and would print a million as 1e+06. */}}
 {{ $name }} = {{ kindIs "string" $value | ternary $value (toJson $value) }}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -129,10 +164,10 @@ securityContext:
 {{ (first .).Files.Get (print "files/" (last .)) }}
 {{- end }}
 
-{{/* For the scripts and raftkv-cli. These three take (list $ USER), where USER is auth.user or "backup". */}}
+{{/* For the scripts and raftkv-cli. These two take (list $ USER), where USER is auth.user or "backup". */}}
 {{- define "raftkv.env" -}}
 {{- $root := first . -}}
-- {name: NAME, value: {{ include "raftkv.name" $root }}}
+- {name: RELEASE, value: {{ include "raftkv.name" $root }}}
 - {name: PODS_DOMAIN, value: {{ include "raftkv.podsDomain" $root }}}
 - {name: RAFTKV_USER, value: {{ last . | quote }}}
 - {name: RAFTKV_PASSWORD_FILE, value: /etc/raftkv/auth/password}
@@ -143,14 +178,6 @@ securityContext:
 - {name: RAFTKV_CERT, value: /etc/raftkv/tls/tls.crt}
 - {name: RAFTKV_KEY, value: /etc/raftkv/tls/tls.key}
 {{- end }}
-{{- end }}
-
-{{- define "raftkv.clientEnv" -}}
-{{ include "raftkv.env" . }}
-- {name: REPLICAS, value: "{{ (first .).Values.replicas }}"}
-- {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list (first .) 7001) }}"}
-- {name: HOME, value: /tmp}
-- {name: TMPDIR, value: /tmp}
 {{- end }}
 
 {{/* The Secrets are optional for the hooks, which may run before they exist. */}}
@@ -183,6 +210,7 @@ securityContext:
 The spec of a pod that is no node. Takes a dict:
   root, user, resources
   command, or script (a file) and its args
+  eachShard    whether each shard has a container, whose command gets --shard
   env          further variables
   secret       a Secret with the variables for rclone
   claim        a volume for /backup; readOnly
@@ -201,7 +229,9 @@ affinity:
         labelSelector: {matchLabels: {{ include "raftkv.selector" (list $root "backup") | fromYaml | toJson }}}
 {{- end }}
 containers:
-  - name: cli
+  {{- $split := and .eachShard (gt (int $root.Values.shards) 1) }}{{ $pod := . }}
+  {{- range $index := until (ternary (int $root.Values.shards) 1 (not (not $split))) }}{{ $shard := add1 $index }}{{ with $pod }}
+  - name: {{ if $split }}shard-{{ $shard }}{{ else }}cli{{ end }}
     {{- include "raftkv.container" $root | nindent 4 }}
     {{- if .script }}
     command: [sh, -c, {{ include "raftkv.script" (list $root .script) | replace "$" "$$" | toJson }}, {{ .script }}]
@@ -209,8 +239,16 @@ containers:
     {{- else }}
     command: {{ toJson .command }}
     {{- end }}
+    {{- if $split }}
+    args: [--shard={{ $shard }}]
+    {{- end }}
     env:
-      {{- include "raftkv.clientEnv" $login | nindent 6 }}
+      {{- include "raftkv.env" $login | nindent 6 }}
+      - {name: SHARDS, value: "{{ $root.Values.shards }}"}
+      - {name: REPLICAS, value: "{{ $root.Values.replicas }}"}
+      - {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list $root $shard 7001) }}"}
+      - {name: HOME, value: /tmp}
+      - {name: TMPDIR, value: /tmp}
       {{- range $name, $value := .env }}
       - {name: {{ $name }}, value: {{ replace "$" "$$" $value | toJson }}}
       {{- end }}
@@ -227,6 +265,7 @@ containers:
       {{- if .claim }}
       - {name: backup, mountPath: /backup, readOnly: {{ .readOnly | default false }}}
       {{- end }}
+  {{- end }}{{ end }}
 volumes:
   {{- include "raftkv.clientVolumes" $login | nindent 2 }}
   {{- with .claim }}

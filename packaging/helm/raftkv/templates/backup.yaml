@@ -32,7 +32,7 @@ spec:
       labels: {{- include "raftkv.labels" (list . "backup") | nindent 8 }}
     spec:
       {{- $command := list "raftkv-cli" "backup" "--follow" "--to" $location "--keep" .Values.backup.keep }}
-      {{- include "raftkv.clientPod" (merge (dict "command" $command "resources" .Values.backup.resources) $pod) | nindent 6 }}
+      {{- include "raftkv.clientPod" (merge (dict "command" $command "eachShard" true "resources" .Values.backup.resources) $pod) | nindent 6 }}
 {{- if .Values.backup.verifySchedule }}
 ---
 apiVersion: batch/v1

@@ -36,16 +36,26 @@
 {{- end }}
 
 {{- $pods := list }}
-{{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
-{{- with $recovery.survivor }}
+{{- range $index := until (int .Values.shards) }}
+{{- $shard := include "raftkv.shardName" (list $ (add1 $index)) }}
+{{- range until (int $.Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $shard .) }}{{ end }}
+{{- end }}
+{{- $survivors := splitList " " $recovery.survivor | compact }}
+{{- $shardsOfSurvivors := list }}
+{{- range $survivors }}
 {{- if not (has . $pods) }}{{ fail (printf "recovery.survivor is one of %s, not %s." (join ", " $pods) .) }}{{ end }}
-{{- if ne (len $recovery.oldCluster) 40 }}
+{{- $shardsOfSurvivors = append $shardsOfSurvivors (regexReplaceAll "-[0-9]+$" . "") }}
+{{- if ne (len (uniq $shardsOfSurvivors)) (len $shardsOfSurvivors) }}{{ fail "recovery.survivor names two pods of one shard." }}{{ end }}
+{{- if lt (len (regexFindAll "[0-9a-f]{40}" $recovery.oldCluster -1)) (len $survivors) }}
 {{- fail (printf "recovery.survivor needs the cluster's id in recovery.oldCluster. To see it: kubectl exec %s -- grep -am1 cluster_id /data/raftkv/IDENTITY" .) }}
 {{- end }}
 {{- if $restores }}{{ fail "The new cluster begins either with recovery.survivor or with restore, not with both." }}{{ end }}
 {{- end }}
 
 {{- with .Values.restore }}
+{{- if and $restores (gt (int $.Values.shards) 1) (or .beforeIndex (hasSuffix ".rdb" .from)) }}
+{{- fail "A file, or restore.beforeIndex, can restore only one shard. Use an archive and restore.until, or install with shards=1 and upgrade." }}
+{{- end }}
 {{- $moment := or .until .beforeIndex }}
 {{- if and $moment (or (not (or .from .claim)) (hasSuffix ".rdb" .from)) }}
 {{- fail "restore.until and restore.beforeIndex need an archive in restore.from or restore.claim." }}
@@ -58,6 +68,8 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- if hasKey .Values.settings "shard" }}{{ fail "The chart sets settings.shard itself. For several shards, set shards." }}{{ end }}
 
 {{- range (dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
 {{- /* Kubernetes stores 1024Gi as 1Ti. */}}

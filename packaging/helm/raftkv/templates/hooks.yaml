@@ -17,7 +17,7 @@ spec:
       restartPolicy: Never
       {{- /* Defaults and limits of settings depend on the memory limit. */}}
       {{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (pick .Values.resources.limits "memory") }}
-      {{- $env := dict "SETTINGS" (include "raftkv.settings" .) "OLD_CLUSTER" .Values.recovery.oldCluster "SURVIVOR" .Values.recovery.survivor }}
+      {{- $env := dict "SETTINGS" (include "raftkv.settings" (list . 1)) "OLD_CLUSTER" .Values.recovery.oldCluster "SURVIVOR" .Values.recovery.survivor }}
       {{- include "raftkv.clientPod" (dict "root" . "script" "check.sh" "env" $env "resources" $resources) | nindent 6 }}
 ---
 # It runs once more afterwards, because a removed node that restarts before its pod is deleted joins again.

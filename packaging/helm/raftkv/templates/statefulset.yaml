@@ -1,28 +1,32 @@
+{{- range $shard := untilStep 1 (int (add1 .Values.shards)) 1 }}{{ with $ }}
+{{- $name := include "raftkv.shardName" (list . $shard) }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "raftkv.name" . }}
+  name: {{ $name }}
   labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "raftkv.name" . }}-pods
   podManagementPolicy: Parallel # no pod is ready before a quorum runs
   selector:
-    matchLabels: {{- include "raftkv.selector" (list . "node") | nindent 6 }}
-  # Nothing in here depends on the number of pods, so that scaling restarts none.
+    matchLabels: {{- include "raftkv.shardSelector" (list . $shard) | nindent 6 }}
+  # Nothing in here depends on the number of pods or shards, so that scaling restarts none.
   template:
     metadata:
       labels: {{- include "raftkv.labels" (list . "node") | nindent 8 }}
+        raftkv/shard: "{{ $shard }}"
       annotations:
         # The pod's files. In a ConfigMap, a change would also reach the pods that the rolling update has yet to replace.
-        raftkv/raftkv.conf: {{ include "raftkv.settings" . | printf "%s\n" | toJson }}
+        raftkv/raftkv.conf: {{ include "raftkv.settings" (list . $shard) | printf "%s\n" | toJson }}
         raftkv/users: {{ .Files.Get "files/users" | toJson }}
         raftkv/run.sh: {{ include "raftkv.script" (list . "run.sh") | toJson }}
         raftkv/stop.sh: {{ include "raftkv.script" (list . "stop.sh") | toJson }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "raftkv.pod" . | nindent 6 }}
-      {{- $nodes := dict "matchLabels" (include "raftkv.selector" (list . "node") | fromYaml) }}
+      {{- $nodes := dict "matchLabels" (include "raftkv.shardSelector" (list . $shard) | fromYaml) }}
       {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $nodes }}
       affinity:
         podAntiAffinity:
@@ -44,6 +48,7 @@ spec:
           lifecycle: {preStop: {exec: {command: [sh, /etc/raftkv/stop.sh]}}}
           env:
             {{- include "raftkv.env" (list . .Values.auth.user) | nindent 12 }}
+            - {name: SHARD, value: "{{ $shard }}"}
             - {name: POD_IPS, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: RAFTKV_NODES, value: "$(POD_NAME).$(PODS_DOMAIN):7001"}
@@ -71,7 +76,7 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - configMap: {name: {{ include "raftkv.name" . }}}
+              - configMap: {name: {{ $name }}}
               - downwardAPI:
                   items:
                     {{- range list "raftkv.conf" "users" "run.sh" "stop.sh" }}
@@ -102,10 +107,11 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "raftkv.name" . }}
+  name: {{ $name }}
   labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "raftkv.selector" (list . "node") | nindent 6 }}
+    matchLabels: {{- include "raftkv.shardSelector" (list . $shard) | nindent 6 }}
 {{- end }}
+{{- end }}{{ end }}

@@ -1,0 +1,50 @@
+# shellcheck shell=sh
+# The join job: makes the shards one deployment, and moves keys to those that have none.
+
+# Sets lists of the leaders' addresses: $all, $new (to be added), and $recovered (from recovery.survivor).
+# Sets $founds if all are empty or restored. Fails unless each shard answers.
+survey() {
+  all='' new='' recovered='' founds=''
+  for shard in $(seq "$SHARDS"); do
+    use_shard "$shard"
+    if ! pod="$(leader)" || ! info="$(info_of "$pod")"; then
+      echo "Shard $shard has no leader yet, or refuses the login."
+      return 1
+    fi
+    address="$pod.$PODS_DOMAIN:7001"
+    all="$all $address"
+    case "$shard $(echo "$info" | sed -n 's/^raft_shard_phase://p')" in
+      "1 ") echo "$info" | grep -q ^db || founds=yes ;;
+      *" serving") export RAFTKV_NODES="$address" ;;
+      *" detached") if has_survivor; then recovered="$recovered $address"; else founds=yes; fi ;;
+      *) new="$new $address" ;;
+    esac
+  done
+  [ "$recovered" != "$all" ] || founds=yes
+}
+
+has_survivor() {
+  for one in $(pods); do
+    if in_list "$one" "$SURVIVOR"; then return; fi
+  done
+  return 1
+}
+
+# shellcheck disable=SC2086 # the lists are split into words
+join_shards() {
+  survey || return
+  if [ -n "$founds" ]; then
+    raftkv-cli shards create $all || return
+  elif [ -n "$recovered" ]; then
+    raftkv-cli shards replace $recovered --yes_i_accept_data_loss || return
+  fi
+  [ -n "$founds" ] || for address in $new; do raftkv-cli shards add "$address" || return; done
+  # Slots that an operator has placed by hand stay where they are, until a shard is added.
+  if raftkv-cli shards --json | grep -qE '"slot_count": 0|"importing": "[0-9]'; then unbalanced=yes; fi
+  [ -z "$unbalanced" ] || raftkv-cli shards rebalance --spool_dir /tmp || return
+  raftkv-cli shards
+}
+
+unbalanced=
+# Pods may take long to start, and each step is safe to repeat.
+until join_shards; do sleep 5; done
