@@ -40,6 +40,7 @@ enum NodeReportTag : uint8_t {
   kTlsExpiringAuthority,
   kTlsMissingHost,
   kReplicaProblem,
+  kShardLinks,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -96,6 +97,30 @@ std::vector<NodeReport::Follower> decode_followers(std::string_view bytes) {
   return followers;
 }
 
+std::string encode_shard_links(const std::vector<NodeReport::ShardLink>& links) {
+  std::string bytes;
+  for (const NodeReport::ShardLink& link : links) {
+    put_fixed(bytes, link.shard);
+    put_fixed(bytes, uint32_t{link.heard});
+    put_fixed(bytes, link.silent_us);
+    put_fixed(bytes, link.outdated_us);
+  }
+  return bytes;
+}
+
+std::vector<NodeReport::ShardLink> decode_shard_links(std::string_view bytes) {
+  std::vector<NodeReport::ShardLink> links;
+  constexpr size_t kBytes = 3 * sizeof(uint64_t);
+  for (; bytes.size() >= kBytes; bytes.remove_prefix(kBytes)) {
+    NodeReport::ShardLink& link = links.emplace_back();
+    link.shard = load_fixed<uint32_t>(bytes.data());
+    link.heard = load_fixed<uint32_t>(bytes.data() + sizeof(uint32_t)) != 0;
+    link.silent_us = load_fixed<uint64_t>(bytes.data() + sizeof(uint64_t));
+    link.outdated_us = load_fixed<uint64_t>(bytes.data() + 2 * sizeof(uint64_t));
+  }
+  return links;
+}
+
 std::string encode_ids(const std::vector<uint64_t>& ids) {
   std::string bytes;
   for (const uint64_t id : ids) put_fixed(bytes, id);
@@ -136,6 +161,7 @@ std::string_view truncate_report_text(const std::string& text) {
 
 }  // namespace
 
+// The tags must ascend, or the receiver rejects the whole report.
 std::string encode_node_report(const NodeReport& report) {
   std::string message(1, kNodeReportType);
   put_field(message, kRelease, std::string_view(report.release));
@@ -158,8 +184,6 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.tls_error.empty())
     put_field(message, kTlsError, truncate_report_text(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
-  if (!report.replica_problem.empty())
-    put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
   if (!report.reload_error.empty())
     put_field(message, kReloadError, truncate_report_text(report.reload_error));
   if (report.flush_index != 0) {
@@ -171,6 +195,10 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.rolled_back) put_field(message, kRolledBack, uint8_t{1});
   put_field(message, kTlsExpiringAuthority, truncate_report_text(report.tls_expiring_authority));
   put_field(message, kTlsMissingHost, truncate_report_text(report.tls_missing_host));
+  if (!report.replica_problem.empty())
+    put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
+  if (!report.shard_links.empty())
+    put_field(message, kShardLinks, encode_shard_links(report.shard_links));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -207,6 +235,9 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   std::string unreachable_peers;
   fields->get(kUnreachablePeers, kFollowersBytesMax, unreachable_peers);
   report.unreachable_peers = decode_ids(unreachable_peers);
+  std::string shard_links;
+  fields->get(kShardLinks, kFollowersBytesMax, shard_links);
+  report.shard_links = decode_shard_links(shard_links);
   fields->get(kMachine, kTextMax, report.machine);
   fields->get(kSnapshotError, kTextMax, report.snapshot_error);
   fields->get(kProxyError, kTextMax, report.proxy_error);
