@@ -484,7 +484,6 @@ class Shards(ChartTest):
         self.check("three shards")
         self.assertLessEqual(before, set(node_pods().split()))
         self.assertTrue(all(shard["keys"] for shard in self.shards()))
-        self.assertIn("shards remove 3", upgrade("shards=2", check=False))
 
         delete_with_volumes("s2-1")
         self.check("a pod deleted with its volume")
@@ -496,6 +495,7 @@ class Shards(ChartTest):
         self.follow_page("Restore", {"restore.from=s3://bucket/raftkv": "restore.claim=raftkv-backup"})
         self.check("all shards lost and restored")
 
+        self.assertIn("shards remove 3", upgrade("shards=2", check=False))
         run("bash", "-ec", shrink)
         run("kubectl", "wait", "--for=delete", "pod", "--selector=raftkv/shard=3", f"--timeout={PATIENCE_S}s")
         self.check("two shards")
