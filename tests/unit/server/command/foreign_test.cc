@@ -60,7 +60,7 @@ TEST(ClusterCountFailureReports, KnowsWhomTheLeaderMisses) {
 
 TEST(Refused, CommandsSayWhy) {
   LocalWorld world;
-  EXPECT_THAT(world.run({"CLUSTER", "ADDSLOTS", "1"}), HasSubstr("one shard"));
+  EXPECT_THAT(world.run({"CLUSTER", "ADDSLOTS", "1"}), HasSubstr("has an owner"));
   EXPECT_THAT(world.run({"CLUSTER", "BUMPEPOCH"}), HasSubstr("elections"));
   EXPECT_THAT(world.run({"CLUSTER", "RESET", "HARD"}), HasSubstr("RAFT.MEMBERS REMOVE"));
   EXPECT_THAT(world.run({"MODULE", "LOAD", "x.so"}), HasSubstr("no modules"));
