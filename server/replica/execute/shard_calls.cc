@@ -30,6 +30,9 @@ bool Item::admits_by_slot(const CommandSpec& spec, Args args, resp::ReplyWriter&
     return true;
   if (const std::string down = shard.down_error(); !down.empty()) {
     stop(down);
+  } else if (spec.may_cross_slots && crosses_slots(spec, args)) {
+    // It was queued, or has blocked, while there was only one shard.
+    stop(kCrossSlotError);
   } else if (const auto slot = foreign_slot(spec, args); slot && spec.wrapped_at == nullptr) {
     // RAFT.ONCE looks for an earlier attempt first.
     ++state_.counter().stats().moved_replies;

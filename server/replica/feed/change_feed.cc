@@ -301,8 +301,10 @@ void ChangeFeed::record_item(BatchNumber batch) {
     return recorder_.out().discard();
   }
   UncommittedRecording item{batch, recorder_.out().take(), recorder_.moving_out().take()};
-  // A write that only a shard can hold must stop a handoff, too, so it needs an offset.
-  if (item.recording.bytes.empty() && !item.moving.bytes.empty()) item.recording.bytes = kFeedPing;
+  // A write that only a shard can hold must stop a handoff, too, so it needs an offset. Also after
+  // the mover's link has ended: its HANDOFF may still arrive.
+  if (item.recording.bytes.empty() && state_.shard().checks_slots())
+    item.recording.bytes = kFeedPing;
   uncommitted_bytes_ += item.recording.bytes.size() + item.moving.bytes.size();
   limit_recordings();
   if (uncommitted_.empty() || uncommitted_.back().batch != batch || !item.moving.bytes.empty() ||

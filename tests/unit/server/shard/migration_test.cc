@@ -67,6 +67,16 @@ TEST_F(Handoff, IsRefusedAfterAWriteWhetherThatIsCommittedOrNot) {
   EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
 }
 
+TEST_F(Handoff, IsRefusedAfterAWriteThatOrdinaryReplicasDoNotGet) {
+  ask(s, "XGROUP CREATE {b}k g 0 MKSTREAM");
+  ask(s, "XGROUP CREATECONSUMER {b}k g c");
+  Move moving(*this, s, t);
+  moving.copy("final");
+  run_ms(10);
+  ask(s, "XREADGROUP GROUP g c STREAMS {b}k 0");  // changes the consumer's seen-time
+  EXPECT_THAT(moving.hand_off(), StartsWith(kFeedHasWrites));
+}
+
 TEST_F(Handoff, IsRefusedAfterAnExpiryButNotAfterAPing) {
   ask(s, "SET {b}k 1 PX 100");
   Move moving(*this, s, t);

@@ -150,6 +150,16 @@ TEST_F(ShardRules, AllRulesEndWhenShard1IsAloneAgain) {
   EXPECT_EQ(ask(s, "SWAPDB 0 1"), kOk);
 }
 
+using Growth = Clusters;
+
+TEST_F(Growth, ATransactionThatWasQueuedBeforeMayNotCrossSlots) {
+  Client early{s.node};
+  for (const char* command : {"MULTI", "MSET {b}k 1 {c}k 2"}) ask(early, command);
+  create();
+  EXPECT_THAT(ask(early, "EXEC"), testing::HasSubstr("CROSSSLOT"));
+  EXPECT_EQ(s.keys(), 0u);
+}
+
 TEST_F(ShardRules, KeysOfSeveralSlotsAreRefused) {
   for (const char* command : {"MGET {b}k {c}k", "RENAME {b}k {a}k", "EVAL return(1) 2 {b}k {c}k",
                               "WATCH {b}k {c}k", "BLPOP {b}k {c}k 0", "SORT {b}k STORE {c}k"}) {
