@@ -46,6 +46,7 @@ class SimHost final : private server::ReplicaClusterState,
 
   // Settings
   std::vector<server::Setting> matching(const server::SettingFilter&) const override { return {}; }
+  server::NumericSettings numbers() const override { return {}; }
   std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     if (changes.empty()) return {};
