@@ -104,6 +104,7 @@ TEST_F(Handoff, IsRefusedAfterAnAbortOfOneOfItsSlots) {
   moving.copy("final");
   ask(s, "RAFT.SHARD MIGRATE 3999");
   EXPECT_EQ(t.keys(), 0u);
+  moving.feed->take();  // the abort has an offset, too
   EXPECT_THAT(moving.hand_off(), StartsWith("-STALEEPOCH"));
   EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
 }

@@ -101,8 +101,16 @@ TEST_F(ShardJoin, ATransactionIsCheckedAgainWhenItIsExecuted) {
   Client client(s.node);
   for (const char* command : {"MULTI", "SET {c}k 1", "MSET {c}x 1 {a}x 1"}) ask(client, command);
   create();
-  EXPECT_EQ(ask(client, "EXEC"), "-MOVED 15495 127.0.0.1:7101\r\n");
+  EXPECT_THAT(ask(client, "EXEC"), HasSubstr("CROSSSLOT"));
   EXPECT_EQ(s.keys(), 0u);
+}
+
+// Admission does not see the keys of these commands.
+TEST_F(ShardRules, AnImportFromRedisWritesNoKeyOfAnotherShard) {
+  ASSERT_EQ(ask(t, "RAFT.IMPORT BEGIN token source"), kOk);
+  EXPECT_EQ(call(t.client, {"RAFT.IMPORT", "APPLY", "token", "1", "progress", "SET {b}k 1\n"}),
+            kMovedToS);
+  EXPECT_EQ(t.keys(), 0u);
 }
 
 TEST_F(ShardRules, AShardWithANewClusterIdServesNothing) {
