@@ -109,7 +109,7 @@ TimeMs Databases::earliest_expiry() const {
 size_t Databases::expire_due(TimeMs now, size_t limit, const OnExpired& on_expired,
                              const Keyspace::Spared& spared) {
   size_t expired = 0;
-  for (uint32_t number = 0; number < all_.size() && expired < limit; ++number) {
+  for (uint32_t number = 0; number < all_.size(); ++number) {
     if (all_[number] == nullptr || !is_due(all_[number]->earliest_expiry(), now)) continue;
     expired += all_[number]->expire_due(
         now, limit - expired,
@@ -117,6 +117,8 @@ size_t Databases::expire_due(TimeMs now, size_t limit, const OnExpired& on_expir
           if (on_expired) on_expired(number, key);
         },
         spared);
+    // The order of the deletions must not depend on how many keys were set aside before.
+    if (is_due(all_[number]->earliest_expiry(), now)) break;
   }
   return expired;
 }
@@ -127,6 +129,7 @@ void Databases::expire_due_fields(TimeMs now, size_t limit, const OnExpiredField
     if (all_[number] == nullptr) continue;
     limit -= all_[number]->expire_due_fields(
         now, limit, [&](const auto& fields) { on_expired(number, fields); }, spared);
+    if (is_due(all_[number]->earliest_field_expiry(), now)) break;
   }
 }
 

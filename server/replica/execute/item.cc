@@ -271,13 +271,17 @@ void Item::add_record(Args args, uint32_t database) {
 }
 
 void Item::expire(size_t limit) {
+  size_t steps = 0;
   if (recorder_.this_if_recording() != nullptr) {
-    state_.expire(limit, recorder_.begin(Propagation::kExpiration, observers_.listener()));
+    steps = state_.expire(limit, recorder_.begin(Propagation::kExpiration, observers_.listener()));
     recorder_.end(nullptr);
   } else {
-    state_.expire(limit, observers_.listener());
+    steps = state_.expire(limit, observers_.listener());
   }
-  if (state_.databases().undo().position() != savepoint_) append_expiry(records_, limit);
+  data::UndoLog& undo = state_.databases().undo();
+  // Also a pass that only sets importing keys aside is logged, so that the followers keep pace.
+  if (state_.shard().imports_slots()) undo.add([] {}, 0);
+  if (undo.position() != savepoint_) append_expiry(records_, steps);
 }
 
 bool Item::exists(const DatabaseKeyView& key) {

@@ -186,24 +186,32 @@ size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   data::Keyspace::Spared importing;
   if (shard_.imports_slots())
     importing = [this](std::string_view key) { return shard_.imports(key); };
-  const size_t keys = databases_.expire_due(
-      replay_inputs_.time_ms(), limit,
-      [&](uint32_t database, std::string_view key) {
-        if (listener) listener->on_key_event(database, EventClass::kExpired, "expired", key);
-      },
-      importing);
-  counter_.stats().expired_keys += keys;
-  databases_.expire_due_fields(
-      replay_inputs_.time_ms(), limit - keys,
-      [&](uint32_t database, const auto& fields) {
-        counter_.stats().expired_fields += fields.count;
-        if (listener == nullptr) return;
-        listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
-        if (fields.key_gone)
-          listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
-      },
-      importing);
-  return keys;
+  const data::TimeMs now = replay_inputs_.time_ms();
+  size_t steps = 0;
+  const auto on_key = [&](uint32_t database, std::string_view key) {
+    ++steps;
+    ++counter_.stats().expired_keys;
+    if (listener) listener->on_key_event(database, EventClass::kExpired, "expired", key);
+  };
+  const auto on_fields = [&](uint32_t database, const data::Keyspace::ExpiredFields& fields) {
+    steps += fields.key_gone ? 1 : fields.count;
+    counter_.stats().expired_fields += fields.count;
+    if (listener == nullptr) return;
+    listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
+    if (fields.key_gone) listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
+  };
+  // The leader stops when it has set a slice of importing keys aside. A replay takes all the steps
+  // that the leader has taken, however many such keys come before them here.
+  const bool replays = !databases_.undo().recording();
+  do {
+    databases_.expire_due(now, limit - steps, on_key, importing);
+    bool keys_due = false;
+    databases_.for_each([&](uint32_t, const data::Keyspace& keyspace) {
+      keys_due |= data::is_due(keyspace.earliest_expiry(), now);
+    });
+    if (!keys_due) databases_.expire_due_fields(now, limit - steps, on_fields, importing);
+  } while (replays && steps < limit && data::is_due(next_expiry(), now));
+  return steps;
 }
 
 bool StateMachine::run_recorded(const CommandSpec& spec, DataContext& context,

@@ -56,7 +56,10 @@ class ExpiryIndex {
   // Keeps an entry out of first(), due(), after() and earliest() until it changes, or until
   // unpark_all().
   void park(TimeMs expiry, Entry* entry, uint64_t hash);
-  void unpark_all() { set_.merge(parked_); }
+  void unpark_all() {
+    if (parked_.size() > set_.size()) set_.swap(parked_);  // the smaller tree is moved
+    set_.merge(parked_);
+  }
 
   // Calls move(), which returns a new address of `entry`, and indexes that instead. To remove and
   // add the entry would take longer, and split full nodes.

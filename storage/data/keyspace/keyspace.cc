@@ -14,7 +14,8 @@
 namespace raftkv::data {
 namespace {
 
-constexpr size_t kPrefetchBatch = 16;  // about as many lines as a core can wait for at once
+constexpr size_t kPrefetchBatch = 16;   // about as many lines as a core can wait for at once
+constexpr size_t kParkedAtOnce = 2000;  // about half a millisecond
 
 }  // namespace
 
@@ -309,9 +310,9 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
   std::array<Entry*, kPrefetchBatch> entries;
   std::array<std::string_view, kPrefetchBatch> keys;
   size_t expired = 0;
-  while (expired < limit) {
+  for (size_t parked = 0; (expired < limit || spared) && parked < kParkedAtOnce;) {
     const auto due = impl_->depend_on_all_keys().expiry.due(
-        now, std::span(entries).first(std::min(entries.size(), limit - expired)));
+        now, std::span(entries).first(std::clamp<size_t>(limit - expired, 1, entries.size())));
     if (due.empty()) break;
     for (const Entry* entry : due) raftkv::prefetch(entry);
     std::ranges::transform(due, keys.begin(), &Entry::key);
@@ -320,8 +321,10 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
       const std::string_view key = entry->key();
       if (spared && spared(key)) {
         impl_->live->expiry.park(entry->expiry(), entry, impl_->live->table.hash(key));
+        ++parked;
         continue;
       }
+      if (expired == limit) return expired;
       if (on_expired) on_expired(key);
       RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
       ++expired;
@@ -342,14 +345,16 @@ size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
                                    const std::function<void(const ExpiredFields&)>& on_expired,
                                    const Spared& spared) {
   size_t steps = 0;
-  while (steps < limit && is_due(earliest_field_expiry(), now)) {
+  for (size_t parked = 0; parked < kParkedAtOnce && is_due(earliest_field_expiry(), now);) {
     Entry& entry = *impl_->live->field_expiry.first();
     const std::string key(entry.key());
     const Hash all(entry.trees());
     if (spared && spared(key)) {
       impl_->live->field_expiry.park(all.earliest_expiry(), &entry, impl_->live->table.hash(key));
+      ++parked;
       continue;
     }
+    if (steps == limit) break;
     ExpiredFields expired{.key = key, .count = all.count_due(now)};
     expired.key_gone = expired.count == all.size();
     if (expired.key_gone) {

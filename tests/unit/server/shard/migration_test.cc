@@ -559,6 +559,7 @@ TEST_F(MovingTtls, DueKeysOfAnImportLetTheTargetSleepAndExpireAfterIt) {
   for (int i = 0; i < 3000; ++i)
     commands += fmt::format("SET {{b}}{0} 1 PXAT 5\nHSETEX {{b}}h{0} PXAT 5 FIELDS 1 f 1\n", i);
   ASSERT_EQ(moving.apply(commands), kOk);
+  run_ms(200);
   const raft::Index last = t.node.replica().node().last_index();
   run_ms(200);
   EXPECT_EQ(t.keys(), 6000u);
@@ -567,6 +568,40 @@ TEST_F(MovingTtls, DueKeysOfAnImportLetTheTargetSleepAndExpireAfterIt) {
   ASSERT_EQ(moving.hand_off(), kOk);
   run_ms(500);
   EXPECT_EQ(t.keys(), 0u);
+}
+
+TEST_F(MovingTtls, ManyDueKeysOfAnImportAreSetAsideInSlicesAndAllReplicasDeleteTheSame) {
+  Move moving(*this, s, t);
+  std::string commands;
+  for (int i = 0; i < 5000; ++i)
+    commands += fmt::format("SET {{b}}{0} 1 PX 100\nHSETEX {{b}}h{0} PX 100 FIELDS 1 f 1\n", i);
+  ASSERT_EQ(moving.apply(commands), kOk);
+  for (const char* database : {"SELECT 1", "SELECT 0"}) {
+    for (const char* write : {database, "SET {a}among 1 PX 100", "SET {a}behind 1 PX 1000",
+                              "HSETEX {a}hash PX 1000 FIELDS 2 f 1 g 1", "HSET {a}hash stays 1"})
+      ask(t, write);
+  }
+  const raft::Index before = t.node.replica().node().last_index();
+  run_ms(500);
+  EXPECT_GE(t.node.replica().node().last_index() - before, 5u);
+  EXPECT_EQ(t.keys(), 10'004u);
+  Follower follower(Shard::options_of(2));
+  EXPECT_TRUE(follower.agrees_with(t.node));
+  EXPECT_EQ(follower.state().next_expiry(), t.state().next_expiry());
+
+  ASSERT_EQ(t.client.call("SAVE"), kOk);
+  const raft::SnapshotMeta saved = t.node.replica().dataset().snapshots().newest();
+  Follower loaded(Shard::options_of(2));
+  ASSERT_TRUE(loaded.node.install(*t.node.read_snapshot({saved.term, saved.index})));
+  loaded.node.settle();
+  run_ms(1000);
+  EXPECT_EQ(t.keys(), 10'002u);
+  EXPECT_TRUE(follower.agrees_with(t.node));
+  for (const raft::Entry& entry : entries_after(t.node, saved.index))
+    loaded.node.follow_entry(entry.time_us, entry.payload ? *entry.payload : "");
+  loaded.node.settle();
+  EXPECT_EQ(loaded.state().databases().size(), t.keys());
+  EXPECT_EQ(loaded.state().databases().fields_with_expiry(), 5000u);
 }
 
 TEST_F(MovingTtls, TheTrimDeletesDueKeys) {
