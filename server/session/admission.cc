@@ -147,6 +147,8 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
 // Redirects early, and on followers, too. The check that counts is that of the item, because a slot
 // may leave while the command waits.
 void Admission::check_slots(const CommandSpec& spec, Args args, Verdict& verdict) const {
+  // A client may end subscriptions of any slots, as in Redis: one may just have moved.
+  if ((spec.flags & (kAllowSubscribed | kSubscribesToChannels)) == kAllowSubscribed) return;
   const bool crosses = spec.may_cross_slots && args.size() > 2 && crosses_slots(spec, args);
   if (!replica_.state().shard().checks_slots()) {
     // raftkv-cli warns of these calls before it adds a shard.

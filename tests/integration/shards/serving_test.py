@@ -62,6 +62,14 @@ class ThreeShards(unittest.TestCase):
         for subscriber in subscribers:
             self.assertEqual(subscriber.read(), [b"message", b"news", b"x" * 1_000_000])
 
+    def test_a_client_may_unsubscribe_from_channels_of_any_slots(self):
+        own, foreign = (self.deployment.key_of(number).encode() for number in (1, 2))
+        with self.leader(1).connect() as client:
+            self.assertEqual(client.call("SSUBSCRIBE", foreign).code, "MOVED")
+            self.assertEqual(client.call("SSUBSCRIBE", own), [b"ssubscribe", own, 1])
+            self.assertEqual(client.call("SUNSUBSCRIBE", foreign, own), [b"sunsubscribe", foreign, 1])
+            self.assertEqual(client.read(), [b"sunsubscribe", own, 0])
+
     def test_a_shard_serves_nothing_until_it_has_joined(self):
         waiting = Deployment(0, nodes=1)
         with waiting:
