@@ -157,6 +157,10 @@ void Admission::check_slots(const CommandSpec& spec, Args args, Verdict& verdict
     verdict.error = transient_error(spec, kCrossSlotError);
   } else if (const std::optional<uint16_t> slot = first_key_slot(spec, args)) {
     check_slot(*slot, spec.wrapped_at != nullptr, verdict);
+  } else if (uses_pubsub_bus(spec)) {
+    // The other shards send no messages here.
+    const ShardPhase phase = replica_.state().shard().phase();
+    if (phase == ShardPhase::kLeft || phase == ShardPhase::kDetached) check_slot(0, false, verdict);
   }
 }
 

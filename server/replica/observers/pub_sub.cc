@@ -61,8 +61,10 @@ void PubSub::end_turn() {
     bus->sender.send();
   }
   subscriptions_.limit_matching(matching_ns_max_);
-  // A node that was removed gets no messages any more.
-  const bool is_member = members_.belongs();
+  // A node that was removed, or whose shard was removed or replaced, gets no messages any more.
+  const ShardPhase phase = shard_route_.shard.phase();
+  const bool is_member =
+      members_.belongs() && phase != ShardPhase::kLeft && phase != ShardPhase::kDetached;
   if (std::exchange(is_member_, is_member) && !is_member) subscriptions_.disconnect_all();
 }
 

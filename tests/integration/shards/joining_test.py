@@ -106,6 +106,15 @@ class Add(JoiningTestCase):
         self.deployment.change("remove", 2)
         self.assertEqual(shard_state(self.shards[1])["phase"], "single")
 
+    def test_subscribers_of_a_removed_shard_are_disconnected_and_redirected(self):
+        self.start(1)
+        node = self.deployment.add(2).wait_leader()
+        with node.connect() as subscriber:
+            subscriber.call("SUBSCRIBE", "news")
+            self.deployment.change("remove", 2)
+            self.assertTrue(subscriber.closed_within(10))
+        self.assertEqual(node.call("SUBSCRIBE", "news").code, "MOVED")
+
     def test_a_lost_shard_without_slots_is_removed_by_force(self):
         self.start(1)
         self.deployment.add(2).nodes[0].kill()
