@@ -168,8 +168,8 @@ class Keyspace {
 
   // --- expiry ----------------------------------------------------------------------------------
 
-  // True for the keys that must not expire yet. Such keys are set aside when they are due, so that
-  // earliest_expiry() and later calls ignore them, until resume_expiry(). May be empty.
+  // True for the keys that must not expire yet; may be empty. Due ones are set aside, and ignored
+  // until resume_expiry(). A call ends early when it has set aside some thousands.
   using Spared = std::function<bool(std::string_view key)>;
   void resume_expiry();
 

@@ -106,7 +106,7 @@ class StateMachine {
   RunResult run_read(const CommandSpec& spec, Args args, uint32_t database, data::Clock clock,
                      resp::ReplyWriter& reply, const Caller& caller = {});
   // Deletes up to `limit` keys and fields that have expired at the stamp, and some expired
-  // sessions. Returns the number of keys.
+  // sessions. Returns the limit with which a replay deletes the same.
   size_t expire(size_t limit, KeyListener* listener = nullptr);
   // True if RAFT.ONCE would execute the command that it carries. The undo log must be recording.
   bool would_execute_once(const OnceCall& call);
