@@ -147,6 +147,8 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
 // Redirects early, and on followers, too. The check that counts is that of the item, because a slot
 // may leave while the command waits.
 void Admission::check_slots(const CommandSpec& spec, Args args, Verdict& verdict) const {
+  // A client may end subscriptions of any slots, as in Redis: one may just have moved.
+  if ((spec.flags & (kAllowSubscribed | kSubscribesToChannels)) == kAllowSubscribed) return;
   const bool crosses = spec.may_cross_slots && args.size() > 2 && crosses_slots(spec, args);
   if (!replica_.state().shard().checks_slots()) {
     // raftkv-cli warns of these calls before it adds a shard.
@@ -155,6 +157,10 @@ void Admission::check_slots(const CommandSpec& spec, Args args, Verdict& verdict
     verdict.error = transient_error(spec, kCrossSlotError);
   } else if (const std::optional<uint16_t> slot = first_key_slot(spec, args)) {
     check_slot(*slot, spec.wrapped_at != nullptr, verdict);
+  } else if (uses_pubsub_bus(spec)) {
+    // The other shards send no messages here.
+    const ShardPhase phase = replica_.state().shard().phase();
+    if (phase == ShardPhase::kLeft || phase == ShardPhase::kDetached) check_slot(0, false, verdict);
   }
 }
 
