@@ -214,13 +214,7 @@ OrError<> Mover::retire(uint32_t number) {
     if (!done) return done;
     topology.merge(shard.record().topology);
   } else if (ShardInfo& lost = topology.shards.at(number); !lost.left) {
-    // Its log can't tell that it imports nothing. So any migration to it is ended at its source.
-    for (auto& [other, shard] : deployment_.shards()) {
-      if (other == number || !shard || shard->record().owned().empty()) continue;
-      const auto raised = shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()});
-      if (!raised) return without_value(raised);
-    }
-    if (auto read = deployment_.refresh(); !read) return read;
+    if (auto ended = deployment_.end_all_migrations(); !ended) return ended;
     if (!deployment_.topology().slots.slots_of(number).empty())
       return std::unexpected("the shard has got slots meanwhile; run the command again");
     ++lost.generation;

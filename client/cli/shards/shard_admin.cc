@@ -198,6 +198,16 @@ OrError<> DeploymentAdmin::teach(const Topology& topology) {
   return {};
 }
 
+OrError<> DeploymentAdmin::end_all_migrations() {
+  if (auto read = refresh(); !read) return read;
+  for (auto& [number, shard] : shards_) {
+    if (!serving(number) || !shard->is_connected() || shard->record().owned().empty()) continue;
+    const auto raised = shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()});
+    if (!raised) return without_value(raised);
+  }
+  return refresh();
+}
+
 // --- texts ---------------------------------------------------------------------------------------
 
 std::string slots_text(const SlotSet& slots) {

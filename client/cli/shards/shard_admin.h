@@ -76,6 +76,9 @@ class DeploymentAdmin {
   OrError<> refresh();
   // Sends `topology` to all shards that could be asked and are connected, shard 1 first.
   OrError<> teach(const Topology& topology);
+  // Raises the epochs of all shards that serve, and refreshes. The log of a lost shard can't tell
+  // what it imports, so only this keeps a mover from handing slots off to its number.
+  OrError<> end_all_migrations();
 
  private:
   explicit DeploymentAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}

@@ -367,7 +367,8 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
   }
   // From now on the others ignore the old groups. So the maps that are read next are final.
   if (auto taught = deployment.teach(topology); !taught) return std::unexpected(taught.error());
-  if (auto read = deployment.refresh(); !read) return std::unexpected(read.error());
+  if (auto ended = lost.empty() ? OrError<>() : deployment.end_all_migrations(); !ended)
+    return std::unexpected(ended.error());
   topology.merge(deployment.topology());
   // A salvaged log may end with a handoff that was undone, so the others win a tie.
   for (const ShardAdmin& cluster : clusters) {

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import signal
 import subprocess
 import time
 import unittest
@@ -10,6 +11,7 @@ from unittest import mock
 from tests.harness.cluster import TIME_FACTOR, main, until
 from tests.harness.shards import SLOTS, Mover, shard_state
 from tests.integration.cluster.clock_test import NodeWithClock
+from tests.integration.shards.joining_test import SHORT_TIMEOUT
 from tests.integration.shards.resharding_test import LOWER, ReshardingTestCase, slot_of
 
 SLOW_SYNC = b"""#include <sys/syscall.h>
@@ -63,6 +65,21 @@ class Failures(ReshardingTestCase):
         self.assertEqual(mover.exit_code(), 1)
         self.assertIn("has ended the migration", mover.output())
         self.deployment.change("abort")
+        self.assertEqual((self.facts("keys"), self.facts("slot_count")), ([100, 0], [SLOTS, 0]))
+
+    def test_no_slot_is_handed_off_to_a_target_that_was_replaced_meanwhile(self):
+        self.start()
+        self.fill("{b}", 100)
+        mover = self.held_mover("move", LOWER, "--to", 2)
+        old = self.target.nodes[0]
+        mover.process.send_signal(signal.SIGSTOP)
+        self.release()
+        old.process.send_signal(signal.SIGSTOP)
+        self.deployment.start_shard(2)
+        replaced = self.deployment.run_cli("shards", "replace", self.deployment.address_of(2), "--yes_i_accept_data_loss", SHORT_TIMEOUT)
+        old.process.send_signal(signal.SIGCONT)
+        mover.process.send_signal(signal.SIGCONT)
+        self.assertEqual((replaced.returncode, mover.exit_code()), (0, 1), replaced.stderr)
         self.assertEqual((self.facts("keys"), self.facts("slot_count")), ([100, 0], [SLOTS, 0]))
 
     def test_a_second_mover_is_refused_while_the_first_waits_for_its_snapshot(self):
