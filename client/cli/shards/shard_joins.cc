@@ -382,9 +382,17 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
     owner.shard = cluster.number();
     owner.epoch += kReplacedEpochStep;
     topology.slots.assign(slots, owner);
-    const SlotSet lacking = is_restored(cluster) ? slots - cluster.record().owned() : slots;
+    // These keys stay, because they may be the only copy.
+    const SlotSet partial = slots & cluster.record().importing;
+    const SlotSet lacking =
+        is_restored(cluster) ? slots - cluster.record().owned() - partial : slots;
     report += fmt::format("Shard {} is replaced. Its slots: {}; of those not in its data: {}.\n",
                           cluster.number(), slots_text(slots), slots_text(lacking));
+    if (partial.empty()) continue;
+    report += fmt::format(
+        "Its data are from the middle of a move of the slots {}. Their keys may be missing or "
+        "outdated, and a large value may lack its end and its TTL.\n",
+        slots_text(partial));
   }
   OrError<> done = deployment.teach(topology);
   if (done) done = join_all(clusters, topology, (*survivor)->record().shared_version);

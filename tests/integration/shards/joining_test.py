@@ -158,6 +158,18 @@ class AfterALoss(JoiningTestCase):
         self.deployment.change("move", "0-5460", "--to", 1)
         self.assertEqual([self.deployment.call("GET", key) for key in self.keys.values()], [None, b"old", b"old"])
 
+    def test_a_replacement_with_half_of_an_import_says_so(self):
+        source, target = self.shards[1], self.shards[2]
+        epoch = source.call("RAFT.SHARD", "MIGRATE", "0-99")
+        self.assertEqual(target.call("RAFT.SHARD", "LEARN", shard_state(source)["record"].split("\n", 1)[1]), "OK")
+        self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", "0-99", epoch), "OK")
+        self.back_up(2)
+        self.deployment.change("abort")
+        self.deployment.change("move", "0-199", "--to", 2)
+        self.lose(2)
+        report = self.deployment.change("replace", self.addresses[1], "--yes_i_accept_data_loss")
+        self.assertIn("not in its data: 100-199.\nIts data are from the middle of a move of the slots 0-99.", report)
+
     def test_restored_shards_are_joined_only_with_all_slots(self):
         self.back_up(2)
         self.deployment.change("move", "5461-10921", "--to", 3)
