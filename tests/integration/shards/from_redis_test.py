@@ -71,7 +71,15 @@ class IntoTwoShards(unittest.TestCase):
         self.assertEqual([cluster.call("RAFT.IMPORT", "STATE") for cluster in (self.first, self.second)], [None, None])
         self.migrate(source)
         self.assertEqual(self.first.call("RAFT.IMPORT", "END", self.first.call("RAFT.IMPORT", "STATE")[0]), 1)
+        # So it also looks after the first shard was replaced by an empty one.
+        refused = self.first.run_cli("migrate", "cutover")
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("is not fenced", refused.stderr)
+        for server in source.servers:
+            server.call("CONFIG", "SET", "min-replicas-to-write", 1_000_000)
         self.assertIn("interrupted cutover", cli(self.first, "migrate", "cutover"))
+        for server in source.servers:
+            self.assertIn(b"cmdstat_config|rewrite", server.call("INFO", "commandstats"))
         self.assertEqual(self.second.call("SET", "{a}", 1), "OK")
 
     def test_a_single_redis_is_refused_with_the_way_out(self):

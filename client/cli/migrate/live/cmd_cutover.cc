@@ -132,6 +132,11 @@ class CutoverPart {
 };
 using CutoverParts = std::list<CutoverPart>;
 
+void persist_fence(Fence& fence, Reporter& reporter) {
+  if (const auto done = fence.persist(); !done)
+    reporter.warn(done.error() + "\nSo it takes writes again after a restart.");
+}
+
 // The first shard has left import mode, and that is the decision. So the source stays fenced.
 int end_other_imports(std::span<Target> others, Reporter& reporter) {
   for (Target& target : others) {
@@ -173,7 +178,7 @@ class Cutover {
     reporter_.result(fmt::format(
         "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
         fence_.undo_command()));
-    persist();
+    persist_fence(fence_, reporter_);
     return kExitOk;
   }
 
@@ -225,7 +230,9 @@ class Cutover {
         std::vector<Target> others;
         for (CutoverPart& part : parts_ | std::views::drop(1))
           others.push_back(part.target().clone());
-        return end_other_imports(others, reporter_);
+        const int exit_code = end_other_imports(others, reporter_);
+        if (exit_code != kExitOk && fenced_) persist_fence(fence_, reporter_);
+        return exit_code;
       }
       if (ended.error().kind == ClientError::Kind::kOutcomeUnknown) {
         return reporter_.fail(
@@ -320,19 +327,13 @@ class Cutover {
     for (Shard& shard : shards_) static_cast<void>(shard.server.call(command));
   }
 
-  void persist() {
-    if (const auto done = fence_.persist(); !done) {
-      reporter_.warn(done.error() + "\nSo it takes writes again after a restart.");
-    }
-  }
-
   // Makes the source a replica of the cluster, and removes its fence: a replica refuses writes
   // anyway, and REPLICAOF NO ONE is then enough to go back.
   int reverse() {
     RedisSource& server = shards_[0].server;
     OrError<> done = plan_.reverse.start(server);
     if (done && fenced_) done = fence_.lower();
-    persist();
+    persist_fence(fence_, reporter_);
     if (done) done = plan_.reverse.wait_for_link(server);
     if (!done) return reporter_.fail("the cutover is done, but not --reverse: " + done.error());
     reporter_.result(
@@ -406,16 +407,41 @@ class CutoverCommand : public CliCommand {
   }
 
  private:
-  static int finish_interrupted(std::vector<Target>& targets, Reporter& reporter) {
-    const auto has_ended = [](Target& target) {
+  int finish_interrupted(std::vector<Target>& targets, Reporter& reporter) {
+    std::string source;
+    for (Target& target : targets) {
       const auto import = target.import();
-      return import && !*import;
-    };
-    if (std::ranges::all_of(targets, has_ended)) return reporter.fail(kNoMigrationError);
+      if (!import) return reporter.fail(target.labeled(import.error()));
+      if (*import) source = (*import)->source;
+    }
+    if (source.empty()) return reporter.fail(kNoMigrationError);
+    if (const auto kept = plan_.writers_stopped ? OrError<>() : keep_fence(source, reporter);
+        !kept) {
+      return reporter.fail(fmt::format(
+          "{}\nShard {} has left the migration, and others have not. Nothing was changed. If a "
+          "cutover was interrupted, stop all programs that write to the source, and add "
+          "--writers_stopped. If that shard was replaced, it lacks keys: run raftkv-cli migrate "
+          "abort, and begin again.",
+          kept.error(), targets.front().shard()));
+    }
     const int exit_code = end_other_imports(targets, reporter);
     if (exit_code == kExitOk)
       reporter.result("An interrupted cutover is complete now: all shards take writes.");
     return exit_code;
+  }
+
+  // Only the fence proves that a cutover has begun, and that the source has no newer writes.
+  OrError<> keep_fence(const std::string& name, Reporter& reporter) {
+    const auto source = source_flags_.options(name);
+    if (!source) return without_value(source);
+    auto shards = open_primaries(*source);
+    if (!shards) return without_value(shards);
+    for (Shard& shard : *shards) {
+      if (!is_fenced(shard.server)) return shard.server.error("is not fenced");
+    }
+    Fence fence(*shards);
+    persist_fence(fence, reporter);
+    return {};
   }
 
   SourceFlags source_flags_;
