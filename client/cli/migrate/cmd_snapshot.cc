@@ -127,8 +127,11 @@ class ExportCommand : public SnapshotCommandBase {
     const auto outcome = write(console, run_export);
     if (!outcome) return report_error(console, common.json, "export", outcome.error());
     if (common.shard == 0 && !outcome->shard.is_alone()) {
-      console.err(
-          fmt::format("warning: the file has only the keys of shard {}.\n", outcome->shard.number));
+      return report_error(
+          console, common.json, "export",
+          fmt::format("{} has only the keys of shard {}, because the node did not name the other "
+                      "shards in time. Export again, or give --shard",
+                      file_, outcome->shard.number));
     }
     return report(console, common.json, file_, *outcome);
   }

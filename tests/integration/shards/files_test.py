@@ -7,8 +7,10 @@ import glob
 import json
 import os
 import re
+import signal
 import subprocess
 import tempfile
+import threading
 import unittest
 
 from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
@@ -111,6 +113,14 @@ class FixedSlots(FilesTestCase):
             self.assertIn("both of shard 1", target.run_cli("import", files[0], files[0]).stderr)
             self.assertEqual(self.cli("import", *files, deployment=target)["libraries"], 1)
             self.assertEqual(contents(target), self.data)
+
+    def test_an_export_from_a_slow_node_does_not_succeed_with_one_shard(self):
+        self.start(2)
+        process = self.shards[1].nodes[0].process
+        process.send_signal(signal.SIGSTOP)
+        threading.Timer(1.5, process.send_signal, [signal.SIGCONT]).start()  # just after the question for other shards has timed out
+        done = self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.assertEqual(done.returncode == 0, len(self.files("dump")) == 2, done.stderr)
 
     def test_a_restored_shard_serves_nothing_also_with_its_old_cluster_id(self):
         old_id = "ab" * 20
