@@ -273,6 +273,14 @@ RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t>
     return Failure(replayed.error());
   if (call.shard == 1 && single.record.number > 1)
     return Failure(fmt::format("{} is of shard {}", history->path(), single.record.number));
+  // Who names the folder of one shard wants only that.
+  if (call.shard == 0 && single.file.shard != 0 &&
+      history->path() != storage::Location::parse(call.from)->text()) {
+    return Failure(
+        fmt::format("{0} has only the archive of shard {1}, and the other shards are missing. "
+                    "--shard {1} restores that one",
+                    call.from, single.file.shard));
+  }
   if (auto named = single.output.publish(call.out); !named) return Failure(named.error());
   return std::vector{single.file};
 }
