@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/topology.h"
 #include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
@@ -66,6 +67,14 @@ uint64_t gained_time_ms(const ProbedShard& shard) {
   return leader == nullptr ? 0 : leader->info.number("raft_shard_gained_time_ms").value_or(0);
 }
 
+// True if the cluster at the shard's addresses waits for raftkv-cli shards replace.
+bool is_stand_in(const ProbedShard& shard) {
+  const NodeStatus* leader = shard.status.leader();
+  if (leader == nullptr || shard.slots.empty()) return false;
+  const auto phase = parse_shard_phase(leader->info.text("raft_shard_phase"));
+  return !phase || phase == ShardPhase::kWaiting || phase == ShardPhase::kDetached;
+}
+
 // Stops the archivers that `shards` make obsolete, and forgets those that have ended.
 void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
                       const std::vector<ProbedShard>& shards) {
@@ -121,6 +130,13 @@ std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, 
     shards = ask_listed_shards(probe);
     if (was_single && shards.size() == 1) return backups;
     backups.erase(0);
+    const auto stand_in = std::ranges::find_if(shards, is_stand_in);
+    if (shards.size() > 1 && stand_in != shards.end()) {
+      return std::unexpected(fmt::format(
+          "the cluster at the addresses of shard {} has not joined the others, so this backup "
+          "lacks {} slots. See raftkv-cli doctor, and repeat the backup",
+          stand_in->number, stand_in->slots.size()));
+    }
     SlotSet missing = SlotSet::all();
     for (const ProbedShard& shard : shards) {
       SlotSet& kept = archived[shard.number];

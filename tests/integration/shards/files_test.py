@@ -165,6 +165,26 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(self.files("no"), [])
 
 
+class RecoveredShards(FilesTestCase):
+    def recover(self, number):
+        node = self.shards[number].nodes[0]
+        node.kill()
+        subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+        self.shards[number].start()
+
+    def test_a_backup_fails_until_the_shard_is_replaced(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.recover(2)
+        refused = self.deployment.run_cli("backup", "--to", self.archive)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("shard 2 has not joined", refused.stderr)
+        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(20)})
+        self.cli("backup", "--to", self.archive)
+        self.assertEqual(self.imported(self.restore("dump")), self.data)
+
+
 class MovingSlots(FilesTestCase):
     def test_a_following_backup_restores_the_times_before_and_after_a_shard(self):
         self.start(1)
