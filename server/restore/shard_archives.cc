@@ -79,6 +79,12 @@ ArchivedShard identify_shard(const History& history) {
         });
     break;
   }
+  // The only shard was recovered. It serves without joining, so it is a cluster of its own.
+  const ShardInfo* first = shard.topology.find(1);
+  if (shard.number == 1 && shard.topology.live_shards().size() == 1 && first != nullptr &&
+      first->cluster_id != history.cluster_id()) {
+    return {.history = &history};
+  }
   return shard;
 }
 
@@ -95,7 +101,7 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
   std::vector<ShardRecord> present;
   for (size_t i = 0; i < states.size(); ++i) {
     const ShardRecord& record = states[i].record;
-    if (known.deployment.empty() && record.number == 0 && states[i].archive->number == 1) {
+    if (known.deployment.empty() && record.is_alone() && states[i].archive->number == 1) {
       // The cluster had no shards yet.
       division.records[i] = record;
       division.missing = {};

@@ -183,7 +183,8 @@ OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
   OrError<ShardAdmin>& shard = found->second;
   if (!shard) return std::unexpected(shard.error());
   const ShardPhase phase = shard->report().phase;
-  const bool listed = topology_.find(number) == nullptr ||
+  // The only shard may have been recovered: it then has a new id, and nobody to tell of it.
+  const bool listed = topology_.find(number) == nullptr || topology_.live_shards().size() == 1 ||
                       topology_.find(number)->cluster_id == shard->report().self.cluster_id;
   if (listed && (phase == ShardPhase::kServing || phase == ShardPhase::kSingle)) return &*shard;
   return shard->error(

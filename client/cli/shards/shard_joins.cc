@@ -327,7 +327,7 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
     const bool has_left = cluster.report().phase == ShardPhase::kLeft;
     if (may && !force && !has_left) may = check_nothing_overwritten(cluster, first);
     if (may && !force && first.record().is_alone()) may = check_clients_ready(first);
-    if (may && first.record().number == 0) {
+    if (may && !lists(topology, first)) {
       topology = {.deployment = random_id(kDeploymentIdDigits)};
       list_cluster(topology, first);
       topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});

@@ -184,6 +184,18 @@ class RecoveredShards(FilesTestCase):
         self.cli("backup", "--to", self.archive)
         self.assertEqual(self.imported(self.restore("dump")), self.data)
 
+    def test_the_last_shard_is_a_cluster_of_its_own_and_can_grow_again(self):
+        self.start(2)
+        self.deployment.change("remove", 2)
+        self.cli("backup", "--to", self.archive)
+        self.recover(1)
+        self.write({b"key:1": b"second"})
+        self.cli("backup", "--to", self.archive)
+        self.assertIn("archives of 2 clusters", offline("restore", self.archive, "--out", f"{self.folder}/old.rdb").stderr)
+        self.deployment.add(3)
+        self.deployment.change("rebalance")
+        self.assertEqual(contents(self.deployment), self.data)
+
 
 class MovingSlots(FilesTestCase):
     def test_a_following_backup_restores_the_times_before_and_after_a_shard(self):
