@@ -183,7 +183,8 @@ OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
   OrError<ShardAdmin>& shard = found->second;
   if (!shard) return std::unexpected(shard.error());
   const ShardPhase phase = shard->report().phase;
-  const bool listed = topology_.find(number) == nullptr ||
+  // The only shard may have been recovered: it then has a new id, and nobody to tell of it.
+  const bool listed = topology_.find(number) == nullptr || topology_.live_shards().size() == 1 ||
                       topology_.find(number)->cluster_id == shard->report().self.cluster_id;
   if (listed && (phase == ShardPhase::kServing || phase == ShardPhase::kSingle)) return &*shard;
   return shard->error(
@@ -196,6 +197,16 @@ OrError<> DeploymentAdmin::teach(const Topology& topology) {
     if (auto learned = shard->learn(topology); !learned) return learned;
   }
   return {};
+}
+
+OrError<> DeploymentAdmin::end_all_migrations() {
+  if (auto read = refresh(); !read) return read;
+  for (auto& [number, shard] : shards_) {
+    if (!serving(number) || !shard->is_connected() || shard->record().owned().empty()) continue;
+    const auto raised = shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()});
+    if (!raised) return without_value(raised);
+  }
+  return refresh();
 }
 
 // --- texts ---------------------------------------------------------------------------------------

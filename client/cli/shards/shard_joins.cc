@@ -327,7 +327,7 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
     const bool has_left = cluster.report().phase == ShardPhase::kLeft;
     if (may && !force && !has_left) may = check_nothing_overwritten(cluster, first);
     if (may && !force && first.record().is_alone()) may = check_clients_ready(first);
-    if (may && first.record().number == 0) {
+    if (may && !lists(topology, first)) {
       topology = {.deployment = random_id(kDeploymentIdDigits)};
       list_cluster(topology, first);
       topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
@@ -367,7 +367,8 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
   }
   // From now on the others ignore the old groups. So the maps that are read next are final.
   if (auto taught = deployment.teach(topology); !taught) return std::unexpected(taught.error());
-  if (auto read = deployment.refresh(); !read) return std::unexpected(read.error());
+  if (auto ended = lost.empty() ? OrError<>() : deployment.end_all_migrations(); !ended)
+    return std::unexpected(ended.error());
   topology.merge(deployment.topology());
   // A salvaged log may end with a handoff that was undone, so the others win a tie.
   for (const ShardAdmin& cluster : clusters) {
@@ -381,9 +382,17 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
     owner.shard = cluster.number();
     owner.epoch += kReplacedEpochStep;
     topology.slots.assign(slots, owner);
-    const SlotSet lacking = is_restored(cluster) ? slots - cluster.record().owned() : slots;
+    // These keys stay, because they may be the only copy.
+    const SlotSet partial = slots & cluster.record().importing;
+    const SlotSet lacking =
+        is_restored(cluster) ? slots - cluster.record().owned() - partial : slots;
     report += fmt::format("Shard {} is replaced. Its slots: {}; of those not in its data: {}.\n",
                           cluster.number(), slots_text(slots), slots_text(lacking));
+    if (partial.empty()) continue;
+    report += fmt::format(
+        "Its data are from the middle of a move of the slots {}. Their keys may be missing or "
+        "outdated, and a large value may lack its end and its TTL.\n",
+        slots_text(partial));
   }
   OrError<> done = deployment.teach(topology);
   if (done) done = join_all(clusters, topology, (*survivor)->record().shared_version);

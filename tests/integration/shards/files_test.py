@@ -7,8 +7,10 @@ import glob
 import json
 import os
 import re
+import signal
 import subprocess
 import tempfile
+import threading
 import unittest
 
 from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
@@ -112,6 +114,14 @@ class FixedSlots(FilesTestCase):
             self.assertEqual(self.cli("import", *files, deployment=target)["libraries"], 1)
             self.assertEqual(contents(target), self.data)
 
+    def test_an_export_from_a_slow_node_does_not_succeed_with_one_shard(self):
+        self.start(2)
+        process = self.shards[1].nodes[0].process
+        process.send_signal(signal.SIGSTOP)
+        threading.Timer(1.5, process.send_signal, [signal.SIGCONT]).start()  # just after the question for other shards has timed out
+        done = self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.assertEqual(done.returncode == 0, len(self.files("dump")) == 2, done.stderr)
+
     def test_a_restored_shard_serves_nothing_also_with_its_old_cluster_id(self):
         old_id = "ab" * 20
         with Deployment(0, nodes=1) as old:
@@ -143,12 +153,48 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(self.restore("second", "--shard=2"), [f"{self.folder}/second.rdb"])
         self.assertEqual(len(self.cli("backup", "end", self.archive)["shards"]), 2)
         self.assertEqual(len(self.cli("backup", "expect", self.archive)["shards"]), 2)
+        os.rename(archives[1], f"{self.folder}/lost")
+        self.assertIn("the other shards are missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
+        self.assertEqual(offline("restore", archives[0] + "/", "--out", f"{self.folder}/first.rdb").returncode, 0)
+        os.rename(f"{self.folder}/lost", archives[1])
         self.deployment.add(3)
         self.cli("backup", "--to", self.archive)
         os.rename(archives[1], f"{self.folder}/lost")
         self.assertEqual(offline("backup", "list", self.archive).returncode, 1)
         self.assertIn("shard 2 has 8192 slots, and is missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
         self.assertEqual(self.files("no"), [])
+
+
+class RecoveredShards(FilesTestCase):
+    def recover(self, number):
+        node = self.shards[number].nodes[0]
+        node.kill()
+        subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+        self.shards[number].start()
+
+    def test_a_backup_fails_until_the_shard_is_replaced(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.recover(2)
+        refused = self.deployment.run_cli("backup", "--to", self.archive)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("shard 2 has not joined", refused.stderr)
+        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(20)})
+        self.cli("backup", "--to", self.archive)
+        self.assertEqual(self.imported(self.restore("dump")), self.data)
+
+    def test_the_last_shard_is_a_cluster_of_its_own_and_can_grow_again(self):
+        self.start(2)
+        self.deployment.change("remove", 2)
+        self.cli("backup", "--to", self.archive)
+        self.recover(1)
+        self.write({b"key:1": b"second"})
+        self.cli("backup", "--to", self.archive)
+        self.assertIn("archives of 2 clusters", offline("restore", self.archive, "--out", f"{self.folder}/old.rdb").stderr)
+        self.deployment.add(3)
+        self.deployment.change("rebalance")
+        self.assertEqual(contents(self.deployment), self.data)
 
 
 class MovingSlots(FilesTestCase):
