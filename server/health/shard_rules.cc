@@ -25,9 +25,10 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   const std::string what = shard_phase_text(shard);
   switch (shard.phase) {
     case ShardPhase::kWaiting:
-      return Finding{Severity::kWarning, Rule::kShardWaiting, 0, what,
-                     "Run raftkv-cli shards add with its address, or shards create if all shards "
-                     "are new (docs/operating/shards.md)."};
+      return Finding{
+          Severity::kWarning, Rule::kShardWaiting, 0, what,
+          "Run raftkv-cli shards add with its address; shards create if all shards "
+          "are new, or shards replace if it stands for a lost shard (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
                      "If all shards were restored, run raftkv-cli shards create. If the others "

@@ -20,6 +20,7 @@ constexpr size_t kForwardedChangesMax = 256;
 SharedChange::SharedChange(Replica& replica, const ClientState& client, Args args)
     : changes_(replica.shared_changes()),
       client_(client),
+      password_required_(replica.access().password_required()),
       args_(args.begin(), args.end()),
       timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs) {
   forward();
@@ -28,7 +29,8 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
 void SharedChange::forward() {
   changes_.forget(id_);
   retry_us_.reset();
-  id_ = changes_.forward(client_, std::vector<std::string_view>(args_.begin(), args_.end()));
+  id_ = changes_.forward(client_, password_required_,
+                         std::vector<std::string_view>(args_.begin(), args_.end()));
 }
 
 bool SharedChange::over(Replica& replica) {
@@ -103,6 +105,10 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
              replica_.state().shard().checks_slots()) {
     // A restored shard 1 would reuse the versions that the others have.
     error = "CLUSTERDOWN shard 1 does not serve";
+  } else if (replica_.access().password_required() && !request.password_required &&
+             request.client.login.user == acl::kDefaultUser) {
+    // Each node has its own requirepass and aclfile. One open node must not open all shards.
+    error = "NOPERM shard 1 requires a password, and this node does not; give it the same one";
   } else if (changes_.size() == kForwardedChangesMax) {
     error = "CLUSTERDOWN too many changes wait";
   }

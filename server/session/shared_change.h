@@ -34,6 +34,7 @@ class SharedChange final : public PendingOperation {
 
   SharedChanges& changes_;
   const ClientState& client_;
+  const bool password_required_;
   const std::vector<std::string> args_;
   const uint64_t timeout_us_;
   uint64_t id_ = 0;

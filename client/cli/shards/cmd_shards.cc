@@ -1,6 +1,7 @@
 // shards, shards create, shards add, shards replace.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -101,6 +102,19 @@ class ShardsListCommand : public CliCommand {
   nlohmann::json objects_ = nlohmann::json::array();
 };
 
+// A list with commas names nodes of one cluster, unlike that of --nodes. Nodes that are down pass.
+OrError<> check_one_cluster(const std::vector<Address>& addresses, const ShardAdmin& cluster) {
+  for (const Address& address : addresses) {
+    if (addresses.size() == 1 || std::ranges::count(cluster.nodes(), address) != 0) continue;
+    ClusterClient node({address}, {.command_timeout = cluster.timeout()});
+    const auto report = read_shard_report(node);
+    if (!report || report->self.cluster_id == cluster.report().self.cluster_id) continue;
+    return std::unexpected(
+        "these addresses belong to different clusters; separate clusters by spaces, not by commas");
+  }
+  return {};
+}
+
 // A command that is given one address of each of some clusters.
 class ShardsJoinCommand : public CliCommand {
  public:
@@ -120,7 +134,7 @@ class ShardsJoinCommand : public CliCommand {
       flags.toggle("force", &force_,
                    kind_ == Kind::kAdd
                        ? "although programs would break, or the new shard has users or libraries"
-                       : "although a cluster has users or libraries that shard 1 lacks");
+                       : "although users or libraries would be overwritten, or slots are missing");
     }
   }
 
@@ -144,6 +158,8 @@ class ShardsJoinCommand : public CliCommand {
       if (!addresses) return finish(std::unexpected(addresses.error()), kExitUsage);
       auto cluster = ShardAdmin::open(*addresses, timeout);
       if (!cluster) return finish(std::unexpected(cluster.error()), kExitFailed);
+      if (auto one = check_one_cluster(*addresses, *cluster); !one)
+        return finish(std::unexpected(one.error()), kExitUsage);
       clusters.push_back(*std::move(cluster));
     }
     if (kind_ == Kind::kCreate)

@@ -103,6 +103,11 @@ OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
         "finish there",
         cluster.report().cluster_version, model.number(), model.report().cluster_version));
   }
+  if (model.report().has_own_password && !cluster.report().requires_password) {
+    return cluster.error(fmt::format(
+        "requires no password, and shard {} does; give it the same requirepass_file or aclfile",
+        model.number()));
+  }
   const auto theirs = cluster.setting("databases");
   const auto ours = model.setting("databases");
   if (!theirs || !ours) return without_value(theirs ? ours : theirs);

@@ -130,8 +130,7 @@ OrError<> join_all(Clusters& clusters, const Topology& topology, uint64_t shared
         [](const ShardReport& report) { return report.phase == ShardPhase::kServing; },
         cluster.timeout(),
         "has joined, but hears nothing from the other shards. All nodes need the same cluster "
-        "secret, and must reach each other's peer ports. It serves once they do; raftkv-cli "
-        "shards remove takes it out again");
+        "secret, and must reach each other's peer ports. It serves once they do");
     if (!serves) return serves;
   }
   return {};
@@ -199,7 +198,7 @@ OrError<SlotMap> restored_slots(const Clusters& clusters) {
   return slots;
 }
 
-OrError<std::string> make_ordinary(ShardAdmin& cluster) {
+OrError<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
   if (cluster.report().phase == ShardPhase::kSingle) return "The cluster serves all slots.";
   if (!is_restored(cluster)) return cluster.error("needs other shards: give an address of each");
   if (!cluster.record().importing.empty()) {
@@ -208,6 +207,12 @@ OrError<std::string> make_ordinary(ShardAdmin& cluster) {
         "the shard's own keys");
   }
   const SlotSet lacking = SlotSet::all() - cluster.record().owned();
+  if (!force && !lacking.empty()) {
+    return cluster.error(fmt::format(
+        "lacks the keys of the slots {}. Give an address of each restored shard; or --force, to "
+        "make this one an ordinary cluster for good",
+        slots_text(lacking)));
+  }
   Topology topology{.deployment = random_id(kDeploymentIdDigits)};
   topology.shards[1] = cluster.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
@@ -285,7 +290,7 @@ OrError<std::string> create_deployment(Clusters clusters, bool force) {
   const auto joined = std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
     return has_joined(cluster) ? cluster.record().shared_version + 1 : 0;
   });
-  if (clusters.size() == 1 && !has_joined(*joined)) return make_ordinary(clusters[0]);
+  if (clusters.size() == 1 && !has_joined(*joined)) return make_ordinary(clusters[0], force);
   const auto source = has_joined(*joined) ? &*joined : found_deployment(clusters, force);
   if (!source) return std::unexpected(source.error());
   const ShardRecord record = (*source)->record();
@@ -302,7 +307,7 @@ OrError<std::string> create_deployment(Clusters clusters, bool force) {
   const uint64_t version = std::max(record.shared_version, record.required_version);
   if (auto all = join_all(clusters, record.topology, version); !all)
     return std::unexpected(all.error());
-  return fmt::format("{} shards serve.{}", clusters.size(),
+  return fmt::format("The deployment has {} shards.{}", record.topology.live_shards().size(),
                      note_on_other_users(clusters, **source));
 }
 
@@ -341,8 +346,12 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
   }
   Clusters joining;
   joining.push_back(std::move(cluster));
-  if (auto all = join_all(joining, topology, first.record().shared_version); !all)
-    return std::unexpected(all.error());
+  if (auto all = join_all(joining, topology, first.record().shared_version); !all) {
+    return std::unexpected(fmt::format(
+        "{}. The shard is listed, so changes of users wait for it: repeat this command, or run "
+        "raftkv-cli shards remove {} --force",
+        all.error(), number));
+  }
   const size_t slots = topology.slots.slots_of(number).size();
   return fmt::format("Shard {} serves, and has {} slots.{}{}", number, slots,
                      slots == 0 ? " Next: raftkv-cli shards rebalance" : "",

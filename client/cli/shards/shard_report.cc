@@ -31,7 +31,9 @@ std::expected<ShardReport, ClientError> read_shard_report(ClusterClient& shard) 
                      .time_ms = fields["time_ms"].integer,
                      .cluster_version = fields["cluster_version"].integer,
                      .cross_slot_calls = fields["cross_slot_calls"].integer,
-                     .plain_clients = fields["plain_clients"].integer};
+                     .plain_clients = fields["plain_clients"].integer,
+                     .requires_password = fields["password"].text != "none",
+                     .has_own_password = fields["password"].text == "own"};
 }
 
 std::vector<Address> client_addresses(const ShardInfo& shard) {

@@ -24,6 +24,8 @@ struct ShardReport {
   // Of the node that has answered.
   int64_t cross_slot_calls = 0;
   int64_t plain_clients = 0;  // at its standalone or Sentinel port
+  bool requires_password = false;
+  bool has_own_password = false;  // from its settings, so other shards do not get it
 };
 
 // A linearizable read, which any member answers. Needs the permission for RAFT.SHARD.

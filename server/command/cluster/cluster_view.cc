@@ -55,11 +55,11 @@ void put_master_first(std::vector<ClusterViewNode>& nodes) {
   nodes.front().master = true;
 }
 
-ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots) {
+ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots, bool silent) {
   ClusterView view;
   view.slots = slots;
   view.term = shard.term;
-  view.has_leader = true;
+  view.has_leader = !silent;
   for (const ShardNode& listed : shard.nodes) {
     ClusterViewNode& node = view.nodes.emplace_back();
     node.id = listed.id;
@@ -68,6 +68,7 @@ ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots) {
     node.port = listed.client_port;
     node.peer_port = listed.peer_port;
     node.leader = listed.id == shard.leader;
+    node.reachable = !(silent && node.leader);
   }
   put_master_first(view.nodes);
   return view;
@@ -151,7 +152,11 @@ std::vector<ClusterView> view_shards(const Host& host, const ClientState& client
     if (number == status.number) {
       shards.push_back(own);
     } else if (!shard.left) {
-      shards.push_back(view_other_shard(shard, topology.slots.slots_of(number)));
+      // Only a leader hears from other shards. A failover takes far less time than this.
+      constexpr uint64_t kSilentUs = 5'000'000;
+      const auto contact = std::ranges::find(status.contacts, number, &ShardContact::shard);
+      const bool silent = contact != status.contacts.end() && contact->silent_us >= kSilentUs;
+      shards.push_back(view_other_shard(shard, topology.slots.slots_of(number), silent));
     }
   }
   return shards;

@@ -116,7 +116,10 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
     reply.bulk(name);
     reply.bulk(value);
   };
-  reply.map(12);
+  const acl::UserSet& users = state_.users().executed();
+  const bool password_required = host.services.access().password_required();
+  const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
+  reply.map(13);
   number_field(reply, "number", shard.number());
   text_field("phase", name_of(shard.phase()));
   text_field("record", shard.record().encode());
@@ -129,6 +132,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "cluster_version", state_.cluster_version());
   number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);
   number_field(reply, "plain_clients", plain_clients);
+  text_field("password", !password_required ? "none" : password_in_log ? "shared" : "own");
 }
 
 }  // namespace raftkv::server

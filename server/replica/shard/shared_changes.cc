@@ -5,7 +5,7 @@
 
 namespace raftkv::server {
 
-uint64_t SharedChanges::forward(const ClientState& client, Args args) {
+uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args) {
   const uint64_t id = ++last_id_;
   replies_.emplace(id, std::nullopt);
   std::string message(1, static_cast<char>(SideMessageType::kSharedChange));
@@ -13,7 +13,7 @@ uint64_t SharedChanges::forward(const ClientState& client, Args args) {
   put_text(message, client.login.user);
   put_varint(message, client.login.user_id);
   put_text(message, client.address);
-  put_flags(message, client.protocol == resp::Protocol::kResp3, false);
+  put_flags(message, client.protocol == resp::Protocol::kResp3, password_required);
   for (const std::string_view word : args) put_text(message, word);
   if (shard_.number() == 1) {
     on_request({1, node_}, std::string_view(message).substr(1));
@@ -30,7 +30,9 @@ void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
   client.login.user = in.text("user");
   client.login.user_id = in.varint("user id");
   client.address = in.text("address");
-  if (in.flags(1, "protocol") != 0) client.protocol = resp::Protocol::kResp3;
+  const uint8_t flags = in.flags(2, "flags");
+  if ((flags & 1) != 0) client.protocol = resp::Protocol::kResp3;
+  request.password_required = (flags & 2) != 0;
   client.forwarded = true;
   while (!in.rest().empty()) request.args.emplace_back(in.text("argument"));
   if (!in.failed() && !request.args.empty() && shard_.number() == 1)

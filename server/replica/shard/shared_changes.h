@@ -23,6 +23,7 @@ class SharedChanges {
     ShardPeer from{};
     uint64_t id = 0;
     ClientState client{};  // with the user, the address and the protocol of the real client
+    bool password_required = false;  // at the client's node
     std::vector<std::string> args{};
   };
   struct Reply {
@@ -37,7 +38,7 @@ class SharedChanges {
   // --- where the client is
 
   // Sends the command once, and returns the id of the request. Requires ShardState::shares_state().
-  uint64_t forward(const ClientState& client, Args args);
+  uint64_t forward(const ClientState& client, bool password_required, Args args);
   // Null until the reply has arrived. Valid until forget().
   const Reply* reply_to(uint64_t id) const;
   void forget(uint64_t id) { replies_.erase(id); }

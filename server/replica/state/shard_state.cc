@@ -60,7 +60,7 @@ void ShardState::refresh() {
 std::string ShardState::down_error() const {
   switch (phase_) {
     case ShardPhase::kWaiting:
-      return fmt::format("CLUSTERDOWN shard {} waits for raftkv-cli shards create, or shards add",
+      return fmt::format("CLUSTERDOWN shard {} waits for raftkv-cli shards create, add or replace",
                          configured_number_);
     case ShardPhase::kDetached:
       return fmt::format(

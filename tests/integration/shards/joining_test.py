@@ -48,6 +48,7 @@ class Create(JoiningTestCase):
         a, b, c = self.start(1, 2, 3)
         self.assert_refused("shard 1 is missing", "create", b, c)
         self.assert_refused("is given twice", "create", a, b, b)
+        self.assert_refused("by spaces, not by commas", "create", f"{a},{b}")
         self.shards[1].call("SET", "k", "v")
         self.assert_refused("has 1 keys", "create", a, b)
         self.shards[1].call("DEL", "k")
@@ -95,6 +96,23 @@ class Add(JoiningTestCase):
         other.change("add", other.address_of(2))
         self.assert_refused("belongs to another deployment", "add", other.address_of(2))
 
+    def test_a_shard_without_the_password_is_refused_and_opens_no_other(self):
+        self.start(1, 2, password="secret")
+        second = self.shards[2]
+
+        def restart(flags):
+            second.nodes[0].terminate()
+            second.nodes[0].flags, second.password = flags, None if flags else "secret"
+            second.start()
+
+        restart(["--requirepass_file="])
+        self.assert_refused("requires no password", "add", self.deployment.address_of(2))
+        restart([])
+        self.deployment.change("add", self.deployment.address_of(2))
+        restart(["--requirepass_file="])
+        self.assertEqual(second.call("ACL", "SETUSER", "intruder", "on").code, "NOPERM")
+        self.assert_refused("requires no password", "rebalance")
+
     def test_a_shard_with_another_secret_does_not_serve_and_can_be_removed(self):
         self.start(1)
         stranger = self.enterContext(Deployment(0, nodes=1))
@@ -118,6 +136,7 @@ class Add(JoiningTestCase):
     def test_a_lost_shard_without_slots_is_removed_by_force(self):
         self.start(1)
         self.deployment.add(2).nodes[0].kill()
+        until(lambda: b"master,fail?" in self.shards[1].call("CLUSTER", "NODES"), 20, "the lost shard is shown")
         self.assert_refused("give --force", "remove", 2, SHORT_TIMEOUT)
         self.assertEqual(self.deployment.run_cli("shards", "remove", 2, "--force", SHORT_TIMEOUT).returncode, 0)
         self.assertEqual(shard_state(self.shards[1])["phase"], "single")
@@ -190,7 +209,8 @@ class AfterALoss(JoiningTestCase):
         self.assertEqual([self.deployment.call("GET", key) for key in self.keys.values()], [b"old", b"new", b"old"])
         until(lambda: self.shards[2].call("DBSIZE") == 0, 10, "the shard with the lower epoch has deleted its copy")
         self.lose(1, restores=False)
-        self.assertIn("5461-16383", self.deployment.change("create", self.addresses[0]))
+        self.assert_refused("lacks the keys of the slots 5461-16383", "create", self.addresses[0])
+        self.assertIn("5461-16383", self.deployment.change("create", self.addresses[0], "--force"))
         self.assertEqual(self.shards[1].call("MGET", self.keys[1], self.keys[2]), [b"old", None])
 
 

@@ -145,7 +145,9 @@ TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
       " acl|getuser acl|users acl|list acl|dryrun client|list config|get lastsave latency|latest"
       " latency|history latency|graph latency|doctor latency|histogram slowlog|get slowlog|len"
       " pfselftest replicaof slaveof raft.events raft.findings raft.import|state raft.members|list"
-      " raft.session|list raft.snapshot|info raft.upgrade|status"
+      " raft.session|list raft.snapshot|info raft.upgrade|status raft.shard|state"
+      // No client can run these.
+      " raft.shard|trimmed raft.shard|adopted"
       // Routine work, or writes of keys.
       " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
       " raft.import|apply raft.backup|digest raft.backup|verified"
