@@ -80,13 +80,15 @@ class LargeValues(OneNode):
             return int(self.node.info("memory")["used_memory"])
 
         self.grow("big", MB)
+        # Each I/O thread keeps up to six buffers of 128 KiB for its batches, however many connections it has.
+        allowed = 2 * MB + 6 * 2**17 * (int(self.node.call("CONFIG", "GET", "io-threads")[1]) - 1)
         before = used()
         connections = [self.node.connect(30) for _ in range(20)]
         try:
             for connection in connections:
                 connection.pipeline([("MULTI",)] + [("PING",)] * 20_000 + [("DISCARD",)])
                 self.assertEqual(len(connection.call("ECHO", "e" * MB)), MB)
-            until(lambda: used() - before < 2 * MB, 15, "idle connections are small again", pause=0.5)
+            until(lambda: used() - before < allowed, 15, "idle connections are small again", pause=0.5)
         finally:
             for connection in connections:
                 connection.close()
