@@ -24,14 +24,14 @@ void EventReporter::report(Severity severity, std::string_view kind, const std::
   events_.add(wall_clock_us(), severity, kind, text);
 }
 
-void EventReporter::audit(Severity severity, const std::string& text) {
+void EventReporter::audit(Severity severity, const std::string& text, const std::string& summary) {
   const google::LogSeverity level =
       std::clamp(FLAGS_minloglevel, log_severity(severity), google::GLOG_ERROR);
   for (size_t at = 0; at < text.size(); at += kAuditLineBytesMax) {
     google::LogMessage("audit", 1, level).stream()
         << (at == 0 ? "" : "... ") << std::string_view(text).substr(at, kAuditLineBytesMax);
   }
-  events_.add(wall_clock_us(), severity, "security", text);
+  events_.add(wall_clock_us(), severity, "security", summary);
 }
 
 }  // namespace raftkv::server

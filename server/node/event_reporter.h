@@ -16,8 +16,10 @@ class EventReporter {
 
   void report(Severity severity, std::string_view kind, const std::string& text);
   // Reports an event of the kind "security". Its log line has the source "audit", which no
-  // other line has, and a severity that `loglevel` lets through.
-  void audit(Severity severity, const std::string& text);
+  // other line has, and a severity that `loglevel` lets through. The log gets `text`, and the list
+  // of events `summary`.
+  void audit(Severity severity, const std::string& text, const std::string& summary);
+  void audit(Severity severity, const std::string& text) { audit(severity, text, text); }
 
  private:
   EventLog& events_;

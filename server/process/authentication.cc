@@ -138,8 +138,9 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
   }
   replica_->access().set_passwords(passwords_);
   replica_->access().denials().set_length_max(config_.acl_log_length);
-  replica_->access().audit().set_sink(
-      [this](Severity severity, const std::string& text) { events_.audit(severity, text); });
+  replica_->access().audit().set_sink([this](Severity severity, const acl::Audit::Record& record) {
+    events_.audit(severity, record.text, record.summary);
+  });
   if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
     LOG(INFO) << "the cluster has users of its own, so --aclfile is used only by ACL LOAD";
   }

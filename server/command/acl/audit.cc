@@ -1,8 +1,10 @@
 #include "server/command/acl/audit.h"
 
+#include <fmt/args.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -31,9 +33,64 @@ std::string user_change_text(const User* before, const User& after) {
                      printable(after.permissions_text(), User::kBytesMax));
 }
 
+// Tools send the RAFT.* commands, and operators rarely know them. So events say what they mean.
+struct Paraphrase {
+  std::string_view command;
+  std::string_view subcommand;
+  size_t words;           // how many words `text` covers; further ones, such as FORCE, are appended
+  std::string_view text;  // {n} is the command's word n
+};
+
+// The first match counts. Most commands are recorded before their outcome is known: hence "asked".
+constexpr Paraphrase kParaphrases[] = {
+    {"raft.snapshot", "read", 6, "read snapshot {2} for a backup"},
+    {"raft.backup", "log", 4, "read the log from index {2} for a backup"},
+    {"raft.backup", "expect", 4, "asked to monitor the backup at {2}"},
+    {"raft.backup", "end", 3, "asked to stop monitoring the backup at {2}"},
+    {"raft.import", "begin", 5, "asked to resume the import from {3}"},
+    {"raft.import", "begin", 4, "asked to begin an import from {3}"},
+    {"raft.import", "end", 3, "asked to end the import"},
+    {"raft.members", "add", 5, "asked to add node {2} at {3} and {4}"},
+    {"raft.members", "update", 5, "asked to move node {2} to {3} and {4}"},
+    {"raft.members", "promote", 3, "asked to make node {2} a voter"},
+    {"raft.members", "remove", 3, "asked to remove node {2}"},
+    {"raft.resetclock", "", 1, "asked to reset the cluster's clock"},
+    {"raft.setting", "", 3, "asked to set {1} to '{2}'"},
+    {"raft.shard", "join", 2, "asked this cluster to become a shard"},
+    {"raft.shard", "learn", 2, "sent a topology update"},
+    {"raft.shard", "migrate", 3, "asked to begin a new migration epoch for slots {2}"},
+    {"raft.shard", "import", 5, "asked to import slots {3}"},
+    {"raft.shard", "pause", 3, "asked to pause writes for up to {2} ms to hand off slots"},
+    {"raft.shard", "handoff", 7, "asked to hand off slots {2} to shard {4}"},
+    {"raft.shard", "leave", 2, "asked this shard to leave its deployment"},
+    {"raft.transfer", "", 2, "asked to transfer leadership to node {1}"},
+    {"raft.transfer", "", 1, "asked to transfer leadership"},
+    {"raft.upgrade", "finish", 2, "asked to finish the upgrade"},
+};
+
+std::string printable_words(Args words) {
+  std::string text;
+  for (const std::string_view word : words) text += printable(word) + " ";
+  if (!text.empty()) text.pop_back();
+  return text;
+}
+
+std::optional<std::string> paraphrase(Args words) {
+  for (const Paraphrase& row : kParaphrases) {
+    if (words.size() < row.words || !same_word(words[0], row.command)) continue;
+    if (!row.subcommand.empty() && !same_word(words[1], row.subcommand)) continue;
+    fmt::dynamic_format_arg_store<fmt::format_context> values;
+    for (const std::string_view word : words.first(row.words)) values.push_back(printable(word));
+    std::string text = fmt::vformat(row.text, values);
+    if (words.size() > row.words) text += " (" + printable_words(words.subspan(row.words)) + ")";
+    return text;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
-std::string Audit::describe(const ClientState& client, const CommandSpec& spec, Args args) {
+Audit::Record Audit::describe(const ClientState& client, const CommandSpec& spec, Args args) {
   std::vector<std::string_view> words;
   for (size_t i = 0; i < args.size(); ++i) {
     words.push_back(is_secret(spec, args, i) ? kRedacted : args[i]);
@@ -41,12 +98,14 @@ std::string Audit::describe(const ClientState& client, const CommandSpec& spec, 
   return describe(client, words);
 }
 
-// No word is left out, or a client could hide the important ones behind others.
-std::string Audit::describe(const ClientState& client, Args words) {
-  std::string text =
-      fmt::format("The user {} at {} has sent:", printable(client.login.user), client.address);
-  for (const std::string_view word : words) text += " " + printable(word);
-  return text;
+// The log gets every word, or a client could hide the important ones behind others.
+Audit::Record Audit::describe(const ClientState& client, Args words) {
+  const std::string who =
+      fmt::format("The user {} at {}", printable(client.login.user), client.address);
+  Record record{fmt::format("{} has sent: {}", who, printable_words(words))};
+  if (const auto action = paraphrase(words))
+    record.summary = fmt::format("{} has {}.", who, *action);
+  return record;
 }
 
 std::string Audit::client_label(const ClientState& client) {
@@ -84,7 +143,7 @@ bool Audit::record_route(const ClientState& client, std::string_view route, Args
 
 void Audit::operator_logged_in(const ClientState& client) const {
   sink_(Severity::kWarning,
-        fmt::format("The client {} has logged in with the operator's password.", client.address));
+        {fmt::format("The client {} has logged in with the operator's password.", client.address)});
 }
 
 void Audit::login_failed(const std::string& address, const User* user, uint64_t now_us,
@@ -98,10 +157,10 @@ void Audit::login_failed(const std::string& address, const User* user, uint64_t 
 void Audit::tick(uint64_t now_us) {
   if (failures_ == 0 || now_us < quiet_until_us_) return;
   quiet_until_us_ = now_us + kFailureIntervalUs;
-  sink_(Severity::kWarning, failures_ == 1
-                                ? last_failure_ + "."
-                                : fmt::format("{}, the last of {} failed logins; see ACL LOG.",
-                                              last_failure_, failures_));
+  sink_(Severity::kWarning,
+        {failures_ == 1 ? last_failure_ + "."
+                        : fmt::format("{}, the last of {} failed logins; see ACL LOG.",
+                                      last_failure_, failures_)});
   failures_ = 0;
 }
 
@@ -109,11 +168,11 @@ void Audit::users_changed(const UserSet& before, const UserSet& after) const {
   for (const auto& [name, user] : after.all()) {
     const UserRef old = before.find(name);
     if (old == user || (old != nullptr && old->encode() == user->encode())) continue;
-    sink_(Severity::kNote, user_change_text(old.get(), *user));
+    sink_(Severity::kNote, {user_change_text(old.get(), *user)});
   }
   for (const auto& [name, user] : before.all()) {
     if (after.find(name) != nullptr) continue;
-    sink_(Severity::kNote, fmt::format("The user {} is deleted.", printable(name)));
+    sink_(Severity::kNote, {fmt::format("The user {} is deleted.", printable(name))});
   }
 }
 

@@ -27,16 +27,21 @@ class Audit {
   static constexpr uint64_t kCopyIntervalUs = 60'000'000;
   static constexpr size_t kRoutesMax = 128;
 
-  using Sink = std::function<void(Severity, const std::string&)>;
+  struct Record {
+    std::string text;            // for the log, with a command as it was sent
+    std::string summary = text;  // for RAFT.EVENTS and the status page
+  };
+
+  using Sink = std::function<void(Severity, const Record&)>;
   void set_sink(Sink sink) { sink_ = std::move(sink); }
 
   // The event for a command with CommandSpec::audited, without the arguments that are secret.
-  static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
+  static Record describe(const ClientState& client, const CommandSpec& spec, Args args);
   // The event for a command whose `words` contain no secret.
-  static std::string describe(const ClientState& client, Args words);
+  static Record describe(const ClientState& client, Args words);
   // The client's address, followed by its user's name unless that is `default`.
   static std::string client_label(const ClientState& client);
-  void command(const std::string& description) const { sink_(Severity::kNote, description); }
+  void command(const Record& record) const { sink_(Severity::kNote, record); }
 
   // Records a valid call of MIGRATE. False if it must be refused, because its user has too many
   // routes. `now_us` is monotonic.
@@ -57,7 +62,7 @@ class Audit {
  private:
   bool record_route(const ClientState& client, std::string_view route, Args words, uint64_t now_us);
 
-  Sink sink_ = [](Severity, const std::string&) {};
+  Sink sink_ = [](Severity, const Record&) {};
   std::string last_failure_;
   uint64_t failures_ = 0;  // failed logins that no event has reported yet
   uint64_t quiet_until_us_ = 0;

@@ -187,9 +187,9 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   run_write(spec, logged, 0, unanswered, caller);
 }
 
-void Item::audit(std::string description) {
-  observers_.defer([this, text = std::move(description)] {
-    requester_->host.services.access().audit().command(text);
+void Item::audit(acl::Audit::Record record) {
+  observers_.defer([this, record = std::move(record)] {
+    requester_->host.services.access().audit().command(record);
   });
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/memory_ceiling.h"
 #include "resp/reply_writer.h"
+#include "server/command/acl/audit.h"
 #include "server/command/acl/authorize.h"
 #include "server/command/core/client_state.h"
 #include "server/command/core/host.h"
@@ -177,7 +178,7 @@ class Item {
   uint64_t session_owner() const;
   bool user_is_unrestricted() const;
   bool rejects_excess_session(resp::ReplyWriter& reply);
-  void audit(std::string description);
+  void audit(acl::Audit::Record record);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void stop_at_ceiling();
   void add_record(Args args, uint32_t database);

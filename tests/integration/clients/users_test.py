@@ -149,8 +149,9 @@ class AccessControl(ClusterTestCase):
             while '"end"' not in shown[-1]:
                 shown.append(monitor.read())
         events = str(self.leader.call("RAFT.EVENTS"))
-        for sent in ("ACL LOG RESET", "ACL SETUSER bob", "ACL SETUSER default", "raft.setting maxmemory-samples 7", "CONFIG SET acllog-max-len 99"):
+        for sent in ("ACL LOG RESET", "ACL SETUSER bob", "ACL SETUSER default", "CONFIG SET acllog-max-len 99"):
             self.assertIn(f"The user eve at {address} has sent: {sent}", events)
+        self.assertIn(f"The user eve at {address} has asked to set maxmemory-samples to '7'.", events)
         self.cluster.wait_caught_up(self.follower)
         self.assertIn("The user bob is created", str(self.follower.call("RAFT.EVENTS")))
         self.assertNotIn("sesame", f"{shown} {events} {self.leader.call('SLOWLOG', 'GET', '-1')} {self.leader.call('ACL', 'LOG')}")
@@ -177,6 +178,9 @@ class AccessControl(ClusterTestCase):
                 for command in commands:
                     self.assertNotIsInstance(connection.call(*command.split()), ErrorReply)
                 self.assertEqual(re.findall(rf"The user {user} at \S+ has sent: (.*)", audit_trail(self.leader)), list(dict.fromkeys(commands)))
+        events = str(self.leader.call("RAFT.EVENTS"))
+        self.assertRegex(events, rf"The user first at \S+ has read snapshot {snapshot[3]} for a backup\.")
+        self.assertNotIn("RAFT.", events)
 
     def test_padding_hides_nothing_from_the_audit_trail(self):
         self.set_user("padded", *(f"~padding:{i}:{'x' * 90}" for i in range(400)), "+flushall")
@@ -289,7 +293,7 @@ class DocumentedUsers(unittest.TestCase):
                     self.assertEqual(permitted_commands(admin, user), set(needed.split()), user)
             for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}", "app doctor", "backup events"):
                 self.assertIn("NOPERM", run(*call.split())[1])
-            self.assertRegex(run("monitoring", "events")[1], r"The user backup at \S+ has sent: RAFT.SNAPSHOT READ")
+            self.assertRegex(run("monitoring", "events")[1], r"The user backup at \S+ has read snapshot \d+ for a backup")
             with login(node.address, "admin", "p@ss") as admin:
                 admin.call("FLUSHALL")
             until(lambda: re.search(r"FLUSHALL by the client \S+ \(user admin\)", node.log_tail()), 20, "the event names the user")

@@ -114,7 +114,7 @@ class Continuous(Case):
         with Cluster(1, SHORT_LOG) as cluster, Archiver(cluster, self.archive) as archiver:
             node = cluster.nodes[0]
             self.assertIn("another backup is writing", self.backup(cluster)["error"])
-            self.assertRegex(cluster.run_cli("events").stdout, r"The user default at \S+ has sent: RAFT.BACKUP LOG")
+            self.assertRegex(cluster.run_cli("events").stdout, r"The user default at \S+ has read the log from index \d+")
             archiver.process.send_signal(signal.SIGSTOP)
             cut_log(node)
             archiver.process.send_signal(signal.SIGCONT)

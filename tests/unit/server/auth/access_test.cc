@@ -128,7 +128,8 @@ TEST_F(Logins, AConnectionThatRepeatsAWrongPasswordIsPaused) {
 
 TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
   std::vector<std::string> events;
-  access.audit().set_sink([&](Severity, const std::string& text) { events.push_back(text); });
+  access.audit().set_sink(
+      [&](Severity, const Audit::Record& record) { events.push_back(record.text); });
   set_user("app", "on >right");
   logs_in("a password in the wrong place", "x");
   for (int i = 0; i < 5; ++i) logs_in("app", "wrong");
@@ -136,6 +137,24 @@ TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
   EXPECT_THAT(events,
               ElementsAre("The client 127.0.0.1:50007 has failed to log in as an unknown user.",
                           HasSubstr("as app, the last of 5 failed logins")));
+}
+
+TEST_F(Logins, EveryAuditedRaftCommandIsASentenceInTheEventsAndVerbatimInTheLog) {
+  const CommandTable& table = CommandTable::instance();
+  for (const CommandSpec& spec : table.by_id()) {
+    const std::string_view name = table.full_name(spec);
+    if (!spec.audited || !name.starts_with("raft.")) continue;
+    std::vector<std::string_view> words = {name.substr(0, name.find('|'))};
+    if (name.contains('|')) words.emplace_back(spec.name);
+    words.resize(static_cast<size_t>(std::abs(spec.arity)), "{9}\n");
+    for (int options = 0; options < 3; ++options, words.emplace_back("FORCE")) {
+      const Audit::Record record = Audit::describe(world.client, words);
+      EXPECT_TRUE(record.text.contains(words[0])) << record.text;
+      EXPECT_FALSE(record.summary.contains("raft.") || record.summary.contains('\n'))
+          << record.summary;
+      EXPECT_TRUE(options < 2 || record.summary.ends_with("FORCE).")) << record.summary;
+    }
+  }
 }
 
 // A new administrative command must be audited, or be added here.
