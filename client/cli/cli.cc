@@ -28,7 +28,7 @@ struct CliCommandSpec {
 constexpr std::array kCommands = {
     CliCommandSpec{
         "status", "the leader, and each node's role and lag",
-        "Asks every node for itself. Exits with 0 if a leader is known and a majority is up.\n"
+        "Queries each node directly. Exits with 0 if a leader is known and a majority is up.\n"
         "--watch shows what happens as it happens.",
         make_status_command},
     CliCommandSpec{
@@ -63,29 +63,29 @@ constexpr std::array kCommands = {
         make_members_add_command},
     CliCommandSpec{
         "members remove", "remove a node",
-        "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
+        "A leader transfers leadership first. Repeat the command only if the outcome is unknown.",
         make_members_remove_command},
     CliCommandSpec{"members promote", "promote a learner to voter",
                    "Needed only after add --no_promote.", make_members_promote_command},
     CliCommandSpec{
         "members replace", "replace a member with a new node",
-        "Adds the new one, waits until it votes, then removes the old one; with the old one's\n"
-        "addresses the other way round. Repeating the command is safe.",
+        "Adds the new node, waits until it votes, then removes the old one. With the same\n"
+        "addresses, the order is reversed. Repeating the command is safe.",
         make_members_replace_command},
     CliCommandSpec{"members update", "change the addresses of a member",
-                   "Do so before it is started there.", make_members_update_command},
+                   "Run this before starting the node at its new addresses.",
+                   make_members_update_command},
     CliCommandSpec{"transfer", "transfer leadership to another node",
-                   "Clients wait for some milliseconds, and no command fails.",
+                   "Clients wait for a few milliseconds, and no command fails.",
                    make_transfer_command},
     CliCommandSpec{
         "upgrade status", "the cluster version, and what each node supports",
         "An upgrade is unfinished while a node supports a newer version than the cluster has.",
         make_upgrade_status_command},
-    CliCommandSpec{
-        "upgrade finish", "let the cluster use what the new release has added",
-        "All nodes must run the new release. After this, none can go back to the older one.\n"
-        "Repeating the command is safe.",
-        make_upgrade_finish_command},
+    CliCommandSpec{"upgrade finish", "let the cluster use what the new release has added",
+                   "All nodes must run the new release. After this, no node can roll back.\n"
+                   "Repeating the command is safe.",
+                   make_upgrade_finish_command},
     CliCommandSpec{
         "shards create", "join empty or restored clusters as shards",
         "Each has its number from its setting `shard`, or from its restored data. One restored\n"
@@ -97,12 +97,12 @@ constexpr std::array kCommands = {
         "gets slots by shards rebalance. Repeating the command is safe.",
         make_shards_add_command},
     CliCommandSpec{
-        "shards rebalance", "give all shards equally many slots",
-        "Clients go on. Each move pauses the writes of its source for some milliseconds. After an\n"
+        "shards rebalance", "spread the slots evenly over the shards",
+        "No downtime: each move pauses writes at its source for a few milliseconds. After an\n"
         "interruption, run it again.",
         make_shards_rebalance_command},
     CliCommandSpec{"shards move", "move slots to a shard",
-                   "As shards rebalance, for the slots that are named.", make_shards_move_command},
+                   "Like shards rebalance, but for the given slots.", make_shards_move_command},
     CliCommandSpec{
         "shards remove", "move all slots of a shard away, and remove it",
         "Stop its nodes only when this has succeeded. After an interruption, run it again.",
@@ -111,16 +111,17 @@ constexpr std::array kCommands = {
                    "Its slots stay at their source, and the target deletes its copy.",
                    make_shards_abort_command},
     CliCommandSpec{
-        "shards replace", "let restored or empty clusters stand for lost shards",
-        "--nodes names a shard that is not lost. All of those must answer. Repeating the command\n"
+        "shards replace", "replace lost shards with restored or empty clusters",
+        "--nodes names a surviving shard. All survivors must answer. Repeating the command\n"
         "is safe.",
         make_shards_replace_command},
     // After "shards ...", which it would match, too.
     CliCommandSpec{"shards", "the slots, keys and state of each shard",
                    "Exits with 1 if a shard does not serve.", make_shards_command},
-    CliCommandSpec{"snapshot", "take a snapshot on a node",
-                   "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
-                   make_snapshot_command},
+    CliCommandSpec{
+        "snapshot", "take a snapshot on a node",
+        "Waits until the snapshot is on the node's disk. Costs nothing if there is nothing new.",
+        make_snapshot_command},
     // Before "backup", which would match, too.
     CliCommandSpec{
         "backup list", "what an archive or a data directory can restore",
@@ -136,12 +137,12 @@ constexpr std::array kCommands = {
                    "raftkv-cli backup does this itself, but only once it can log in.",
                    make_backup_expect_command},
     CliCommandSpec{"backup end", "tell the cluster that a backup was ended on purpose",
-                   "Ends the warning about it. Stop raftkv-cli backup first. No file is removed.",
+                   "Clears the backup's warning. Stop raftkv-cli backup first. No file is removed.",
                    make_backup_end_command},
     CliCommandSpec{"backup", "add a snapshot and the log to an archive",
-                   "Each cluster gets a folder of its own. With --follow it goes on with every "
+                   "Each cluster gets a folder of its own. With --follow it keeps copying every "
                    "committed write,\n"
-                   "so that any moment can be restored, and it checks and mends the archive.",
+                   "so that any moment can be restored, and it checks and repairs the archive.",
                    make_backup_command},
     CliCommandSpec{
         "restore", "write the data of an earlier moment to an RDB file",
@@ -155,7 +156,7 @@ constexpr std::array kCommands = {
     CliCommandSpec{
         "import", "import the keys of RDB files",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
-        "Keys that the cluster has already are left alone and counted, unless --replace is given.",
+        "Existing keys are left alone and counted, unless --replace is given.",
         make_import_command},
     CliCommandSpec{"migrate status", "the progress of a migration",
                    "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
@@ -163,7 +164,7 @@ constexpr std::array kCommands = {
     CliCommandSpec{
         "migrate cutover", "move the writes from the source to the cluster",
         "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
-        "import mode. If it fails, the source takes the writes again.",
+        "import mode. If it fails, the source accepts writes again.",
         make_migrate_cutover_command},
     CliCommandSpec{"migrate abort", "end a migration without a cutover",
                    "Changes nothing at the source. The cluster keeps the keys that it has.",
@@ -175,7 +176,7 @@ constexpr std::array kCommands = {
         make_migrate_command},
     CliCommandSpec{
         "compare", "compare the keys of a Redis with the cluster's",
-        "Compares the type, value and TTL of every key, also during a migration. Exits with 1 and\n"
+        "Compares the type, value and TTL of every key, even during a migration. Exits with 1 and\n"
         "names the first differences, if there are any.",
         make_compare_command},
 };

@@ -42,10 +42,10 @@ constexpr std::pair<ConnectionFailure, KnownError> kErrorsByFailure[] = {
     {ConnectionFailure::kNoAnswer,
      {Rule::kHangs,
       "It accepts connections but does not answer: a long command blocks it, or its process is "
-      "stopped. Look at its log, and with ps at its process."}},
+      "stopped. Check its log, and its process state with ps."}},
     {ConnectionFailure::kSpeaksTls, {Rule::kPort, "Something there speaks TLS: give --tls."}},
     {ConnectionFailure::kSpeaksHttp,
-     {Rule::kPort, "That port speaks HTTP: give the one for clients, which is 1000 below."}},
+     {Rule::kPort, "That port speaks HTTP: give the client port, which is 1000 lower."}},
     {ConnectionFailure::kUntrustedCertificate, {Rule::kTls, "Give its authority with --cacert."}},
     {ConnectionFailure::kOutdatedCertificate,
      {Rule::kTls,

@@ -29,7 +29,7 @@ void TlsFlags::declare(Flags& flags) {
   flags.text(key_flag_, &key_, or_variable("its private key", "RAFTKV_KEY"));
   flags.text(prefix_ + "sni", &sni_,
              "the name that a server's certificate must have, instead of the host in its address");
-  flags.toggle(prefix_ + "insecure", &insecure_, "accept any certificate of a server");
+  flags.toggle(prefix_ + "insecure", &insecure_, "accept any server certificate");
 }
 
 std::expected<Urls, std::string> TlsFlags::read_urls(std::string_view addresses) {

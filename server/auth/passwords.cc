@@ -31,7 +31,7 @@ std::expected<Passwords, std::string> Passwords::read(const std::string& file,
   stream.read(text.data(), static_cast<std::streamsize>(text.size()));
   text.resize(static_cast<size_t>(stream.gcount()));
   if (text.size() > kPasswordFileBytesMax)
-    return wrong("this is not a file of passwords: it is too large");
+    return wrong("this is not a password file: it is too large");
   Passwords passwords;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {

@@ -91,7 +91,7 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   if (cluster.changing) {
     // After a start, only a leader can tell that the last change was committed.
     if (cluster.leader == 0) return;
-    all.push_back({Severity::kNote, Rule::kChanging, 0, "The members are being changed.", ""});
+    all.push_back({Severity::kNote, Rule::kChanging, 0, "A membership change is in progress.", ""});
     return;
   }
   if (cluster.members.size() == 1 && cluster.listed_nodes > 1) {
@@ -175,10 +175,10 @@ void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) 
   all.push_back(
       {Severity::kNote, Rule::kUpgrade, 0,
        fmt::format("An upgrade is unfinished: the cluster has version {}, and {} could use a newer "
-                   "one. New commands are refused, and each node can still go back.",
+                   "one. New commands are refused, and each node can still roll back.",
                    versions.cluster, others.empty() ? "all nodes" : node_names(newer)),
        fmt::format("{}: raftkv-cli upgrade finish",
-                   others.empty() ? "If the new release is to stay"
+                   others.empty() ? "To keep the new release"
                                   : "Start the new release on " + node_names(others) + ". Then")});
 }
 
@@ -227,8 +227,8 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
                    fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
                                static_cast<double>(std::abs(ahead_us)) / 1e6,
                                ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
-                   "Synchronize the clocks with NTP (timedatectl). The cluster's time follows "
-                   "those of a quorum."});
+                   "Synchronize the clocks with NTP (timedatectl). The cluster's time follows the "
+                   "clocks of a quorum."});
   }
 }
 
@@ -253,8 +253,8 @@ void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
        last->proxy_lacks_secret
            ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "
              "is needed."
-           : fmt::format("Let new connections through to the peer port of {}: look at firewalls, "
-                         "and at its log.",
+           : fmt::format("Let new connections through to the peer port of {}: check the firewalls "
+                         "and that node's log.",
                          leader)});
 }
 

@@ -17,7 +17,7 @@ constexpr uint64_t kLeaderlessReportMinUs = 100'000;
 
 std::string why_leader_stepped_down(const raft::Status& status, raft::Term led_in) {
   if (status.term > led_in)
-    return fmt::format("another one stands for election in term {}", status.term);
+    return fmt::format("another node stands for election in term {}", status.term);
   if (status.durable < status.last) return "its disk did not finish a sync in time";
   return "no quorum answered it in time";
 }
@@ -166,13 +166,13 @@ void EventWatch::on_members(const ClusterStatus& cluster) {
     const uint64_t differed_s = member.report->differed_s;
     uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;
     if (std::exchange(known, differed_s) == differed_s || differed_s == 0) continue;
-    report_(Severity::kError, "data",
-            fmt::format(
-                "The data of n{0} differed from the others'. n{0} discards them, and gets those "
-                "of the leader. What was read from n{0} before may have been wrong. Its own "
-                "events say how the data differed. Look for the cause: memory, disk, or a "
-                "defect of this program.",
-                member.id));
+    report_(
+        Severity::kError, "data",
+        fmt::format("The data of n{0} differed from the others'. n{0} discards them, and gets the "
+                    "leader's data. What was read from n{0} before may have been wrong. Its own "
+                    "events say how the data differed. Look for the cause: memory, disk, or a bug "
+                    "in RaftKV.",
+                    member.id));
   }
 }
 

@@ -165,13 +165,13 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
         Severity::kError, Rule::kScript, cluster.leader,
         fmt::format("A script has run on {} for seconds. Nothing can be read or written.",
                     node_name(cluster.leader)),
-        "SCRIPT KILL or FUNCTION KILL on that node ends the script, without an effect."};
+        "SCRIPT KILL or FUNCTION KILL on that node stops the script and undoes its writes."};
   }
   if (leader->report->pauses_writes) {
     return Finding{Severity::kWarning, Rule::kPaused, cluster.leader,
                    fmt::format("{} has paused all writes: a client has sent CLIENT PAUSE.",
                                node_name(cluster.leader)),
-                   "CLIENT UNPAUSE ends that."};
+                   "CLIENT UNPAUSE resumes writes."};
   }
   if (leader->report->write_wait_us < kWriteWaitUs) return std::nullopt;
   std::vector<uint64_t> behind;
@@ -193,7 +193,8 @@ Finding import_mode_finding(const ClusterStatus& cluster) {
       Severity::kWarning, Rule::kImport, 0,
       fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
                   cluster.import_source),
-      "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends it."};
+      "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends import "
+      "mode."};
 }
 
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
@@ -225,13 +226,13 @@ Finding no_leader_finding(const ClusterStatus& cluster, const Quorum& quorum,
   }
   if (!lasts) {
     return {Severity::kWarning, Rule::kLeader, 0, "The nodes are electing a leader.",
-            "No action is needed: that takes about a second."};
+            "No action is needed: an election takes about a second."};
   }
   return {
       Severity::kError, Rule::kLeader, 0,
       fmt::format("No leader for {}, although a quorum responds. Nothing can be read or written.",
                   duration_text(cluster.leaderless_us)),
-      "Look at the events and logs of the nodes: the network may lose what they send."};
+      "Look at the events and logs of the nodes: the network may be dropping their messages."};
 }
 
 std::string failure_tolerance_text(size_t spare) {
@@ -289,7 +290,7 @@ Finding awaiting_founders_finding(const ClusterStatus& cluster) {
       fmt::format("{} has no cluster yet: it waits for {}.", node_name(cluster.self),
                   cluster.awaited_founders),
       fmt::format("{}A new cluster needs all nodes in --cluster to run, with the same list. If "
-                  "the cluster exists already, use --join and raftkv-cli members add or replace.",
+                  "the cluster already exists, use --join and raftkv-cli members add or replace.",
                   down.empty() ? "" : fmt::format("Start {}. ", node_names(down))),
       cluster.awaited_founders};
 }
@@ -302,10 +303,11 @@ std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
                    fmt::format("{}.", cluster.enrollment.what), cluster.enrollment.advice};
   }
   if (cluster.own_state == MembershipState::kWaiting) {
-    return Finding{Severity::kWarning, Rule::kWaiting, cluster.self,
-                   fmt::format("{} waits to be added to a cluster.", node_name(cluster.self)),
-                   "Run raftkv-cli members add; this node's log has the whole line. If that was "
-                   "done, the leader can't reach this node's peer port."};
+    return Finding{
+        Severity::kWarning, Rule::kWaiting, cluster.self,
+        fmt::format("{} waits to be added to a cluster.", node_name(cluster.self)),
+        "Run raftkv-cli members add; this node's log shows the full command. If that was "
+        "done, the leader can't reach this node's peer port."};
   }
   if (cluster.own_state == MembershipState::kRemoved) {
     return Finding{

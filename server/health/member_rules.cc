@@ -61,13 +61,13 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
   if (!report.snapshot_error.empty()) {
     all.push_back({Severity::kWarning, Rule::kSnapshot, id,
                    fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
-                   "The node tries again by itself. Until that succeeds its log grows."});
+                   "The node retries automatically. Until a snapshot succeeds, its log grows."});
   } else if (report.log_bytes > kLogBytesMin &&
              report.log_bytes / kLogToSnapshotThresholdRatioMax >
                  std::max(report.snapshot_log_bytes, report.memory_bytes)) {
     all.push_back({Severity::kWarning, Rule::kSnapshot, id,
-                   fmt::format("{} has taken no snapshot for long: its log has {}, and a start "
-                               "takes as long as reading that.",
+                   fmt::format("{} has taken no snapshot for a long time: its log has {}, which a "
+                               "restart must replay.",
                                who, human_bytes(report.log_bytes)),
                    fmt::format("raftkv-cli snapshot --node {}", id)});
   }
@@ -98,14 +98,13 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
         {Severity::kNote, Rule::kFragmentation, id,
          fmt::format("{} has {} of free memory in pages that are partly used.", who,
                      human_bytes(report.fragmented_bytes)),
-         "The node gets it back by itself. If this lasts for minutes, restart the node."});
+         "The node reclaims it automatically. If this lasts for minutes, restart the node."});
   }
   if (is_near_limit(report.clients, clients_max(report))) {
-    all.push_back(
-        {Severity::kWarning, Rule::kClients, id,
-         fmt::format("{} has {} connections of at most {}.", who, report.clients,
-                     clients_max(report)),
-         "Look for clients that do not close theirs (CLIENT LIST), or raise maxclients."});
+    all.push_back({Severity::kWarning, Rule::kClients, id,
+                   fmt::format("{} has {} connections of at most {}.", who, report.clients,
+                               clients_max(report)),
+                   "Look for clients that leak connections (CLIENT LIST), or raise maxclients."});
   }
 }
 
@@ -113,7 +112,7 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
                           uint64_t id, std::vector<Finding>& all) {
   if (!report.tls_error.empty()) {
     all.push_back({Severity::kWarning, Rule::kTlsFiles, id,
-                   fmt::format("{} can't use its files for TLS: {}.", who, report.tls_error),
+                   fmt::format("{} can't use its TLS files: {}.", who, report.tls_error),
                    "It keeps using the previous ones. Repair the files before it restarts."});
   }
   if (!report.tls_missing_host.empty()) {
@@ -122,8 +121,8 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
          fmt::format(
              "The certificate of {} is not for {}, so clients that are sent there refuse it.", who,
              report.tls_missing_host),
-         "Give it a certificate that has this host as a subject alternative name; the node reads "
-         "the file by itself."});
+         "Give it a certificate that has this host as a subject alternative name; the node reloads "
+         "the file automatically."});
   }
   if (report.tls_expiry_s == 0 || report.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
   const bool expired = report.tls_expiry_s <= now_s;
@@ -139,7 +138,7 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
        expired ? fmt::format("{} expired {} ago, so TLS connections that depend on it fail.", which,
                              time)
                : fmt::format("{} expires in {}.", which, time),
-       own ? "Replace the file that its tls_cert_file names; the node reads it by itself."
+       own ? "Replace the file that its tls_cert_file names; the node reloads it automatically."
            : "Renew it in tls_ca_cert_file or tls_cert_file, and at the clients; or remove it if "
              "nothing uses it. See *New certificates* in docs/operating/security.md."});
 }

@@ -21,8 +21,9 @@ constexpr uint64_t kDiskHangsUs = 1'500'000;
 std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
   const PeerError& error = member.last_error;
   if (!error.is_refusal()) return std::nullopt;
-  std::string advice = error.advice.empty() ? "Correct that; the nodes then connect by themselves."
-                                            : error.advice + ".";
+  std::string advice = error.advice.empty()
+                           ? "Fix the cause; the nodes then reconnect automatically."
+                           : error.advice + ".";
   advice[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(advice[0])));
   return Finding{Severity::kWarning, Rule::kRefused, member.id,
                  fmt::format("{} runs, but the handshake with it fails ({}).", node_name(member.id),
@@ -36,13 +37,14 @@ bool was_rolled_back(const MemberStatus& member) {
 }
 
 Finding rolled_back_finding(const MemberStatus& member) {
-  return {Severity::kWarning, Rule::kRolledBack, member.id,
-          fmt::format("{} has stopped, because its data directory is an old copy: it lacks writes "
-                      "that the node has acknowledged.",
-                      node_name(member.id)),
-          fmt::format("Start it with its newest directory if that still exists. Otherwise let it "
-                      "in as a new member with an empty one: raftkv-cli members replace --id {}.",
-                      member.id)};
+  return {
+      Severity::kWarning, Rule::kRolledBack, member.id,
+      fmt::format("{} has stopped, because its data directory is an old copy: it lacks writes "
+                  "that the node has acknowledged.",
+                  node_name(member.id)),
+      fmt::format("Start it with its newest directory if that still exists. Otherwise add it as a "
+                  "new member with an empty directory: raftkv-cli members replace --id {}.",
+                  member.id)};
 }
 
 std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {

@@ -28,19 +28,20 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
       return Finding{
           Severity::kWarning, Rule::kShardWaiting, 0, what,
           "Run raftkv-cli shards add with its address; shards create if all shards "
-          "are new, or shards replace if it stands for a lost shard (docs/operating/shards.md)."};
+          "are new, or shards replace if it replaces a lost shard (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
                      "If all shards were restored, run raftkv-cli shards create. If the others "
                      "run, use shards replace. If another cluster has replaced this one, stop its "
                      "nodes (docs/operating/shards.md)."};
     case ShardPhase::kJoining:
-      return Finding{Severity::kError, Rule::kShardJoining, 0, what,
-                     "That takes a second. If it lasts, check that the shards reach each other's "
-                     "peer ports, and have the same cluster_secret_file."};
+      return Finding{
+          Severity::kError, Rule::kShardJoining, 0, what,
+          "Joining takes a second. If it takes longer, check that the shards reach each other's "
+          "peer ports, and have the same cluster_secret_file."};
     case ShardPhase::kLeft:
       return Finding{Severity::kNote, Rule::kShardLeft, 0, what,
-                     "Once raftkv-cli shards remove has ended, stop its nodes, and delete their "
+                     "Once raftkv-cli shards remove has finished, stop its nodes, and delete their "
                      "data directories."};
     default:
       return std::nullopt;
@@ -79,7 +80,7 @@ Finding slot_import_finding(const ShardStatus& shard) {
   if (shard.import_idle_ms < kMoverSilenceMs)
     return {Severity::kNote, Rule::kSlotImport, 0, what + ".", ""};
   return {Severity::kWarning, Rule::kStalledImport, 0,
-          fmt::format("{}, and has received nothing for {}. Their present owner still serves them.",
+          fmt::format("{}, and has received nothing for {}. Their current owner still serves them.",
                       what, duration_text(shard.import_idle_ms * 1000)),
           "If the raftkv-cli shards that moves them has ended, run it again, or run raftkv-cli "
           "shards abort. After five minutes the shards abort the import themselves."};

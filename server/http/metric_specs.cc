@@ -66,7 +66,7 @@ constexpr MetricSpec kSpecs[] = {
      "1 while values are moved out of pages that are partly used."},
     {"active_defrag_moved_bytes", "active_defrag_moved_bytes_total", kCounter,
      "Bytes of values that were moved."},
-    {"mem_clients_normal", "mem_clients_normal", kGauge, "Bytes in the buffers of clients."},
+    {"mem_clients_normal", "mem_clients_normal", kGauge, "Bytes in client buffers."},
     // Commands
     {"total_commands_processed", "commands_processed_total", kCounter, "Commands of all kinds."},
     {"instantaneous_ops_per_sec", "instantaneous_ops_per_sec", kGauge, "Commands a second."},
@@ -91,8 +91,7 @@ constexpr MetricSpec kSpecs[] = {
     {"db.avg_ttl", "db_avg_ttl_seconds", kGauge, "Average TTL of the keys that have one.", 1e3,
      "db"},
     {"db.subexpiry", "db_hashes_with_field_ttls", kGauge, "Hashes in which a field has a TTL."},
-    {"expired_subkeys", "expired_subkeys_total", kCounter,
-     "Fields of hashes deleted after their TTL."},
+    {"expired_subkeys", "expired_subkeys_total", kCounter, "Hash fields deleted after their TTL."},
     {"expired_keys", "expired_keys_total", kCounter, "Keys deleted because they expired."},
     {"evicted_clients", "evicted_clients_total", kCounter, "Clients closed for their buffers."},
     {"total_commands_timed_out", "commands_timed_out_total", kCounter,

@@ -51,11 +51,11 @@ constexpr std::string_view kLeaderLacksPassword =
     "-DENIED this node requires a password, but the leader has none and can't check it. Give all "
     "nodes the same --requirepass_file.\r\n";
 constexpr std::string_view kLeaderRequiresTls =
-    "-DENIED the leader requires TLS, which this node does not. Give all nodes the same settings "
-    "for TLS.\r\n";
+    "-DENIED the leader requires TLS, which this node does not. Give all nodes the same TLS "
+    "settings.\r\n";
 constexpr std::string_view kLeaderRequiresCertificate =
     "-DENIED the leader requires a client certificate, which this node does not. Give all nodes "
-    "the same settings for TLS.\r\n";
+    "the same TLS settings.\r\n";
 
 // Tries once to send `reply` to a client that is not served. The caller must close it next.
 void send_refusal(ClientConnection& connection, std::string_view reply) {

@@ -101,7 +101,7 @@ PeerError replaced_directory_refusal(uint64_t id) {
                               "replaced, and must not come back under its old id",
                               id),
           .advice = fmt::format(
-              "give it its old directory back, or let it in as a new member with an empty one: "
+              "give it its old directory back, or add it as a new member with an empty directory: "
               "raftkv-cli members replace --id {}, or members remove and then members add",
               id)};
 }

@@ -102,8 +102,9 @@ std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(co
   }
   if (frame.type == FrameType::kRefusal) {
     if (frame.payload.empty()) {
-      return std::unexpected(no_common_secret(
-          "it refuses us and does not say why, as two nodes do that have no secret in common"));
+      return std::unexpected(
+          no_common_secret("it refuses us and does not say why, which happens when two nodes have "
+                           "no secret in common"));
     }
     const auto bytes = proved(kRefusalProofLabel, frame.payload);
     return std::unexpected(bytes ? decode_refusal(*bytes) : no_common_secret(bytes.error()));

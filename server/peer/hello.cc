@@ -160,7 +160,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
       fields->get(kPeerPort, hello.peer_port) && fields->get(kNonce, kNonceBytes, hello.nonce) &&
       get_optional(*fields, hello);
-  if (!whole) return std::unexpected(std::string("the hello lacks something, or says it wrongly"));
+  if (!whole) return std::unexpected(std::string("the hello is incomplete or malformed"));
   hello.purpose = static_cast<Purpose>(purpose);
   return hello;
 }

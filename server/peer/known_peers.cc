@@ -75,8 +75,8 @@ std::expected<KnownPeers, std::string> KnownPeers::open(const std::string& data_
   if (!file.valid()) {
     if (errno == ENOENT) return peers;
     return std::unexpected(
-        fmt::format("{} can't be read: {}; give its rights to the user that runs this server", path,
-                    reason(errno)));
+        fmt::format("{} can't be read: {}; make it accessible to the user that runs this server",
+                    path, reason(errno)));
   }
   std::string text;
   for (char buffer[4096]; text.size() <= kKnownPeersBytesMax;) {
@@ -89,8 +89,8 @@ std::expected<KnownPeers, std::string> KnownPeers::open(const std::string& data_
   if (!known) {
     return std::unexpected(fmt::format(
         "{} is damaged or of another release: restore it from a backup; or, if no other member's "
-        "data directory was wiped since this node ran last, delete it, and the members are met "
-        "anew",
+        "data directory was wiped since this node ran last, delete it, and the node learns the "
+        "members again",
         path));
   }
   peers.peers_ = std::move(*known);
@@ -111,9 +111,9 @@ std::expected<void, std::string> KnownPeers::write() {
   const auto written = storage::replace_file(data_dir_ + "/" + kFile, encode_peers(peers_));
   unwritten_ = !written;
   if (written) return {};
-  return std::unexpected(written.error().text +
-                         "; make room on its disk, or give its rights to the user that runs this "
-                         "server");
+  return std::unexpected(
+      written.error().text +
+      "; make room on its disk, or make it accessible to the user that runs this server");
 }
 
 }  // namespace raftkv::server

@@ -343,11 +343,11 @@ PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (knows_better) return validate_guest(hello);
   if (removed_.contains(hello.node_id)) {
     return refusal(fmt::format("node {} is not a member of this cluster any more", hello.node_id),
-                   "stop it, or give it an empty data directory and a new id, and let it in again: "
+                   "stop it, or give it an empty data directory and a new id, and add it again: "
                    "raftkv-cli members add");
   }
   return refusal(fmt::format("node {} is not a member of this cluster", hello.node_id),
-                 "check its --cluster and --node_id, or let it in: raftkv-cli members add");
+                 "check its --cluster and --node_id, or add it: raftkv-cli members add");
 }
 
 PeerVerdict PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialled) {

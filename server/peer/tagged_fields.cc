@@ -23,7 +23,7 @@ std::expected<TaggedFields, std::string> TaggedFields::parse(std::string_view by
     bytes.remove_prefix(kFieldHeadBytes);
     if (bytes.size() < length) return std::unexpected(std::string("it is cut off"));
     if (!fields.fields_.empty() && tag <= fields.fields_.back().tag) {
-      return std::unexpected(std::string("its fields are in disorder"));
+      return std::unexpected(std::string("its fields are out of order"));
     }
     fields.fields_.push_back({tag, bytes.substr(0, length)});
     bytes.remove_prefix(length);

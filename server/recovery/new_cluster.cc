@@ -105,7 +105,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
     text += fmt::format(
         "DAMAGED: {}\n"
         "LOST BY THAT: {}; what they wrote is missing. All else is kept. If another node's "
-        "directory is whole, use that one.\n",
+        "directory is intact, use that one.\n",
         source.damage, source.lost);
   }
   if (!options.write) {

@@ -114,7 +114,7 @@ std::string why_quorum_needs_member(const Replica& replica, raft::NodeId id) {
       "nothing can be written until node {} answers at that address, because {}; add "
       "FORCE if it runs there already, or if that is what you want",
       id,
-      silent.empty() ? "the others are no majority"
+      silent.empty() ? "the others are not a majority"
                      : fmt::format("nothing is heard from {}", fmt::join(silent, ", ")));
 }
 

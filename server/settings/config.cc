@@ -91,7 +91,7 @@ std::optional<std::string> join_error(const Config& config) {
     return "--join needs --listen: the address at which clients will reach this node";
   }
   if (config.cluster_id.empty()) {
-    return "--join needs --cluster_id: raftkv-cli members list shows that of a running cluster";
+    return "--join needs --cluster_id: raftkv-cli members list shows the id of a running cluster";
   }
   return std::nullopt;
 }

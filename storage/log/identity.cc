@@ -181,7 +181,7 @@ std::expected<void, Error> make_directory(const std::string& path) {
     return make_error(
         code_of_errno(error.value()),
         fmt::format("the data directory {} can't be created: {}; create it and give the user that "
-                    "runs this server the rights to it, or give another path with --data_dir",
+                    "runs this server access to it, or give another path with --data_dir",
                     path, error.message()));
   }
   return {};
@@ -199,7 +199,7 @@ std::expected<std::optional<std::string>, Error> find_foreign_file(const std::st
   }
   if (error) {
     return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be read: {}; give "
-                                                  "the user that runs this server the rights to it",
+                                                  "the user that runs this server access to it",
                                                   path, error.message()));
   }
   return std::optional<std::string>();
@@ -238,21 +238,20 @@ std::expected<Descriptor, Error> acquire_directory_lock(const std::string& path)
     return make_error(
         code_of_errno(error),
         fmt::format("the data directory {} is not writable: {} ({}); give the user that runs this "
-                    "server the rights to it, or give another one with --data_dir",
+                    "server access to it, or give another one with --data_dir",
                     path, reason(error), kLockFile));
   }
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
-      return make_error(ErrorCode::kRefused,
-                        fmt::format("the data directory {} is in use by {}: stop that one first, "
-                                    "or give another directory with --data_dir",
-                                    path, describe_lock_holder(lock.get())));
+      return make_error(
+          ErrorCode::kRefused,
+          fmt::format("the data directory {} is in use by {}: stop that process first, "
+                      "or give another directory with --data_dir",
+                      path, describe_lock_holder(lock.get())));
     }
-    return make_error(
-        ErrorCode::kIo,
-        fmt::format(
-            "the data directory {} can't be locked: {}; put it on a file system that knows flock",
-            path, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be locked: {}; put "
+                                                  "it on a file system that supports flock",
+                                                  path, reason(errno)));
   }
   const std::string pid = fmt::format("{}\n", ::getpid());
   if (::pwrite(lock.get(), pid.data(), pid.size(), 0) != static_cast<ssize_t>(pid.size()) ||
@@ -296,8 +295,8 @@ std::expected<std::optional<Record>, Error> read_record(const std::string& path)
     if (errno == ENOENT || errno == ENOTDIR) return std::optional<Record>();
     return make_error(
         ErrorCode::kIo,
-        fmt::format("{} can't be read: {}; give the user that runs this server the rights to it",
-                    file, reason(errno)));
+        fmt::format("{} can't be read: {}; give the user that runs this server access to it", file,
+                    reason(errno)));
   }
   std::string text(kIdentityFileBytesMax, '\0');
   const ssize_t size = ::read(fd.get(), text.data(), text.size());
@@ -389,8 +388,8 @@ std::expected<OpenedDirectory, Error> open_existing_directory(const std::string&
   if (!before) return std::unexpected(before.error());
   if (!*before) {
     return make_error(ErrorCode::kRefused,
-                      fmt::format("{} is no data directory (it has no {}): check --data_dir", path,
-                                  kIdentityFile));
+                      fmt::format("{} is not a data directory (it has no {}): check --data_dir",
+                                  path, kIdentityFile));
   }
   return open_data_directory(path, {.node_id = node_id});
 }

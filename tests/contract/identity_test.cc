@@ -174,7 +174,7 @@ TEST_F(DataDirectory, WhereNothingMayBeWrittenIsRefused) {
   {
     const AsStranger stranger;
     EXPECT_THAT(error(), AllOf(HasSubstr("not writable"), HasSubstr("Permission denied"),
-                               HasSubstr("rights")));
+                               HasSubstr("access")));
     path_ += "/below";
     EXPECT_THAT(error(), AllOf(HasSubstr("can't be created"), HasSubstr("Permission denied")));
   }

@@ -61,7 +61,7 @@ class ChangeCommand : public CliCommand {
   void declare(Flags& flags) override {
     declare_own_flags(flags);
     flags.number("deadline", &deadline_s_, 1, 86'400,
-                 "seconds to wait for the end; a change that has begun by then still goes on");
+                 "seconds to wait for completion; a change that has begun by then continues");
   }
   bool takes_shard() const override { return true; }
 
@@ -202,8 +202,8 @@ class RemoveCommand : public ChangeCommand {
   void declare_own_flags(Flags& flags) override {
     flags.node_id("id", &id_, "the node to remove");
     flags.text("name", &node_name_, "instead of --id: its --node_name");
-    flags.toggle("missing-ok", &missing_ok_, "it is no error if there is no such member");
-    flags.toggle("force", &force_, "also if a majority of the others does not answer");
+    flags.toggle("missing-ok", &missing_ok_, "succeed even if there is no such member");
+    flags.toggle("force", &force_, "even if a majority of the others does not answer");
   }
   std::string name() const override { return "members remove"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
@@ -240,8 +240,8 @@ class RemoveCommand : public ChangeCommand {
 class PromoteCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
-    id_flag(flags, "id", &id_, "the learner that is to vote");
-    flags.toggle("force", &force_, "also if a majority of the voters with it does not answer");
+    id_flag(flags, "id", &id_, "the learner to promote");
+    flags.toggle("force", &force_, "even if a majority of the resulting voters does not answer");
   }
   std::string name() const override { return "members promote"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
@@ -261,7 +261,7 @@ class UpdateCommand : public ChangeCommand {
   void declare_own_flags(Flags& flags) override {
     id_flag(flags, "id", &id_, "the node that moves");
     addresses_.declare(flags);
-    flags.toggle("force", &force_, "also if the other nodes are not a majority without it");
+    flags.toggle("force", &force_, "even if the other nodes are not a majority without it");
   }
   std::string name() const override { return "members update"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
@@ -291,7 +291,7 @@ class ReplaceCommand : public ChangeCommand {
     id_flag(flags, "id", &old_id_, "the node to remove");
     id_flag(flags, "new_id", &new_id_, "the new node's id, one that was never used");
     addresses_.declare(flags);
-    flags.toggle("force", &force_, "also if a majority of the others does not answer");
+    flags.toggle("force", &force_, "even if a majority of the others does not answer");
   }
   std::string name() const override { return "members replace"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {
@@ -345,7 +345,7 @@ class TransferCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.node_id("to", &target_,
-                  "the node that is to lead; default: the one that has caught up the furthest");
+                  "the new leader; default: the node that has caught up the furthest");
   }
   std::string name() const override { return "transfer"; }
   ClusterChange::Outcome execute(ClusterChange& change) override {

@@ -66,7 +66,7 @@ std::string versions_as_text(const Versions& versions) {
   std::string text = format_table(rows) + fmt::format("cluster version: {}\n", versions.cluster);
   if (!versions.unfinished()) return text;
   return text +
-         "The upgrade is unfinished. When all nodes run the new release, and it is to stay: "
+         "The upgrade is unfinished. When all nodes run the new release, and you want to keep it: "
          "raftkv-cli upgrade finish\n";
 }
 

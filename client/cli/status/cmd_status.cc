@@ -172,7 +172,7 @@ class StatusCommand : public CliCommand {
   void declare(Flags& flags) override {
     flags.toggle("long", &long_, "all figures of each node, one per line, instead of the table");
     flags.toggle("watch", &watch_,
-                 "show the state again and again, until q or Ctrl-C. If the output is not a\n"
+                 "keep refreshing the state until q or Ctrl-C. If the output is not a\n"
                  "      terminal, print a block of text each time");
     flags.number("interval", &interval_s_, 1, 3600, "seconds between two updates of --watch");
   }

@@ -29,7 +29,7 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
         fmt::format("{} does not answer ({}), and no member is known by that address.", address,
                     node.error),
         "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
-        "that node. Else take it out of --nodes, and out of the settings of clients."};
+        "that node. Otherwise remove the address from --nodes and from the clients' settings."};
   }
   if (const KnownError* known_error = node.known_error) {
     return Finding{
@@ -48,7 +48,8 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
   return Finding{"warning", Rule::kUnreachable, member->id,
                  fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
                              address, node.error),
-                 "Clients here miss it, too. Look at the firewall, and whether --listen is an "
+                 "Clients on this machine can't reach it either. Check the firewall, and whether "
+                 "--listen is an "
                  "address that they reach."};
 }
 

@@ -224,7 +224,7 @@ void FileSnapshotSink::State::finish() {
     fd.close();
     ::unlink(path.c_str());
     error = fmt::format(
-        "the {} bytes that came have another checksum than was offered: they were damaged on a "
+        "the {} bytes received do not match the offered checksum: they were damaged on a "
         "disk or on the way, and are thrown away",
         length);
     return;

@@ -134,7 +134,7 @@ std::expected<void, std::string> SnapshotSender::on_accept_frame(std::string_vie
       std::min({accept->chunk_bytes_max, window_, static_cast<uint64_t>(limits.chunk_bytes)});
   chunk_bytes_ = shared_.pacer.piece_bytes(chunk);
   if (accept->offset != 0 || attempts_ > 1) {
-    LOG(INFO) << name() << ": going on at byte " << accept->offset << " of " << size();
+    LOG(INFO) << name() << ": resuming at byte " << accept->offset << " of " << size();
   }
   // Resuming counts as progress only beyond the offset acknowledged before: the receiver may have
   // lost its partial file.

@@ -12,7 +12,7 @@ void PoisonRecovery::advance() {
   if (poison_vote_.scan_for_decision(log_reader_, std::min(status.commit, status.durable))) {
     skip_proposed_in_term_ = 0;
     consensus_.ports().log_poison_recovery(
-        fmt::format("all members skip command {} of entry {}; this node goes on without it",
+        fmt::format("all members skip command {} of entry {}; this node continues without it",
                     command.ordinal, command.index));
     return;
   }
@@ -37,7 +37,7 @@ void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& me
     if (!poison_vote_.record_applied(from)) return;
     consensus_.ports().log_poison_recovery(fmt::format(
         "node {} has applied command {} of entry {}: it is not skipped, and this node will get "
-        "the data of that one",
+        "that node's data",
         from, command.ordinal, command.index));
     return;
   }

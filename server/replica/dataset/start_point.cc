@@ -29,8 +29,8 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
       // The file exists, but can't be opened. It must not count as lost, or others would have to
       // send its data again.
       return std::unexpected(file.error().text +
-                             "; give its rights to the user that runs this server, or mend the "
-                             "disk, and start again");
+                             "; make it accessible to the user that runs this server, or repair "
+                             "the disk, and start again");
     }
     if (meta.index != restored.snapshot.index) {
       start.notice = "the file of the newest snapshot, at index " +

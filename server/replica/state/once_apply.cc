@@ -138,7 +138,7 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
     case StateOperation::kEndImport:
       if (shard_.imports_slots()) {
         return context.reply.error(
-            "ERR this shard is importing slots; raftkv-cli shards abort ends that");
+            "ERR this shard is importing slots; raftkv-cli shards abort cancels the import");
       }
       [[fallthrough]];
     case StateOperation::kApplyImport:

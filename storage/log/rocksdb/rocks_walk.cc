@@ -22,9 +22,10 @@ std::expected<void, Error> add_record(std::string_view key, std::string_view rec
   if (!index) return damage(fmt::format("the log holds {}", index.error()));
   const auto entry = decode_entry_record(*index, record);
   if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
-    return make_error(entry.error().code,
-                      fmt::format("log entry {} was written by another release: {}; start that one",
-                                  *index, entry.error().text));
+    return make_error(
+        entry.error().code,
+        fmt::format("log entry {} was written by another release: {}; start that release", *index,
+                    entry.error().text));
   }
   if (!entry) return damage(fmt::format("log entry {} is damaged: {}", *index, entry.error().text));
   auto added = log.add(*entry);

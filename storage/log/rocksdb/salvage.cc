@@ -160,7 +160,7 @@ class PartReader {
               const std::function<void(const raft::Entry&)>& visit) {
     const Survey found = survey_log(wreck.database(), extent, visit);
     if (found.of_another_release == 0) return;
-    error_ = fmt::format("log entry {} in {} was written by another release: use that one",
+    error_ = fmt::format("log entry {} in {} was written by another release: use that release",
                          found.of_another_release, part_.path);
   }
 

@@ -165,7 +165,7 @@ class Recovery(unittest.TestCase):
             node.terminate()
             for refused in (force(node, "--node_id=2"), force(node, f"--data_dir={node.home}")):
                 self.assertNotEqual(refused.returncode, 0)
-                self.assertRegex(refused.stderr, "belongs to node 1|is no data directory")
+                self.assertRegex(refused.stderr, "belongs to node 1|is not a data directory")
 
     def test_five_nodes_that_are_killed_at_once_come_back_with_all(self):
         with Cluster(5, SNAPSHOTS) as cluster:

@@ -229,7 +229,7 @@ TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
                                             "it: its data directory was replaced). n1 leads"));
   EXPECT_EQ(first(facts).advice, "Replace the node.");
   facts.members[2].last_error = peer_refusal("two nodes claim the id 1");
-  EXPECT_THAT(first(facts).advice, StartsWith("Correct that"));
+  EXPECT_THAT(first(facts).advice, StartsWith("Fix the cause"));
   facts.members[2].last_error = peer_refusal("another secret", "give both the same");
   silence(facts, {2});
   EXPECT_THAT(first(facts).what, StartsWith("No quorum: n3 runs, but"));

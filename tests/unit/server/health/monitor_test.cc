@@ -310,7 +310,7 @@ TEST_F(EventWatchTest, ReportsWhoLeadsAndWhyNot) {
   lead(1, 8);
   told.clear();
   lead(3, 9);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("another one stands for election in term 9"),
+  EXPECT_THAT(told, ElementsAre(HasSubstr("another node stands for election in term 9"),
                                 "n3 leads in term 9."));
 }
 

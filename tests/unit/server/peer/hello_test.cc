@@ -105,7 +105,7 @@ TEST(Hello, NothingIsSaidTwice) {
   put_field(bytes, 1, uint64_t{2});
   const auto read = decode_hello(bytes);
   ASSERT_FALSE(read);
-  EXPECT_THAT(read.error(), HasSubstr("its fields are in disorder"));
+  EXPECT_THAT(read.error(), HasSubstr("its fields are out of order"));
 }
 
 TEST(Hello, TheRequiredFieldsTakeHalfOfTheFrameAtMost) {

@@ -149,7 +149,7 @@ TEST_F(SnapshotFilesTest, APartialFileThatWasDamagedIsThrownAwayAtTheEnd) {
     ASSERT_TRUE(append(sink, bytes.substr(7000)));
     const auto finished = finish(sink);
     ASSERT_FALSE(finished);
-    EXPECT_THAT(finished.error(), HasSubstr("another checksum"));
+    EXPECT_THAT(finished.error(), HasSubstr("the offered checksum"));
     EXPECT_FALSE(fs::exists(path(name)));
   }
   write(name, bytes + "longer than the whole");

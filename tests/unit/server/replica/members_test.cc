@@ -270,7 +270,7 @@ TEST(Members, OneOfTwoVotersMovesByForceAndTheOnlyOneFreely) {
   test::OneNode pair({}, 2);
   test::Client client(pair);
   EXPECT_THAT(client.call("RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002"),
-              HasSubstr("because the others are no majority"));
+              HasSubstr("because the others are not a majority"));
   test::OneNode single;
   test::Client there(single);
   EXPECT_EQ(there.call("RAFT.MEMBERS UPDATE 1 127.0.0.1:8001 127.0.0.1:18001"), "+OK\r\n");

@@ -183,7 +183,7 @@ TEST_F(RecoverLog, ASnapshotThatCannotBeReadNowIsNotTakenForLost) {
   const auto start =
       find_start_point(log_, files, {.id = 1, .bootstrap = voters({1}), .opening = {}}, restored);
   ASSERT_FALSE(start);
-  EXPECT_THAT(start.error(), AllOf(HasSubstr("Permission denied"), HasSubstr("rights")));
+  EXPECT_THAT(start.error(), AllOf(HasSubstr("Permission denied"), HasSubstr("access")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);
 }
 
