@@ -66,7 +66,7 @@ class DataDirectory : public testing::Test {
   std::string path_ = dir_ / "data";
 };
 
-TEST_F(DataDirectory, IsMadeWhereThereWasNone) {
+TEST_F(DataDirectory, IsCreatedIfMissing) {
   const OpenedDirectory opened = open_once();
   EXPECT_TRUE(opened.created);
   EXPECT_EQ(opened.identity, identity());
@@ -187,7 +187,7 @@ TEST_F(DataDirectory, OnAReadOnlyFileSystemIsRefused) {
   EXPECT_THAT(error(), HasSubstr("can't be created"));
 }
 
-TEST_F(DataDirectory, AnyFlippedBitInTheIdentityIsMadeGood) {
+TEST_F(DataDirectory, AnyFlippedBitInTheIdentityIsRepaired) {
   open_once();
   const std::string intact = contents_of(path_ + "/IDENTITY");
   const size_t record_bytes = intact.find("\n\n") + 1;

@@ -85,7 +85,7 @@ TEST_P(DamagedStore, WhatWasLostIsRememberedUntilTheLogHasReachedItAgain) {
 }
 
 // The log of a later leader has all entries that were committed before.
-TEST_P(DamagedStore, AShorterLogOfALaterTermMakesGoodWhatWasLost) {
+TEST_P(DamagedStore, AShorterLogOfALaterTermCompletesTheRepair) {
   start();
   fill(store(), 9);
   give_up_damaged(9);
@@ -105,7 +105,7 @@ TEST_P(DamagedStore, AnInstalledSnapshotMayCoverWhatWasLost) {
   EXPECT_EQ(world_->reopen().repair_until, 0);
 }
 
-TEST_P(DamagedStore, DamageInTheSecondLifeOfADamagedLogForgetsNothing) {
+TEST_P(DamagedStore, DamageDuringARepairKeepsTheRecordOfTheLoss) {
   start();
   fill(store(), 9);
   give_up_damaged(2);

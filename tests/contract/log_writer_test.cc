@@ -333,7 +333,7 @@ TEST(WriterOnRocksDb, EverythingThatWasDurableIsThereAfterARestart) {
   EXPECT_EQ(world->reopen().last_index, 500);
 }
 
-TEST(WriterOnRocksDb, TheOwnerMayReadWhatIsDurableWhileTheWriterGoesOn) {
+TEST(WriterOnRocksDb, TheOwnerMayReadWhatIsDurableWhileTheWriterContinues) {
   const auto world = rocks_world(64 << 10);
   ASSERT_TRUE(world->store().recover());
   Owner owner;

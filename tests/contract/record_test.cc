@@ -80,7 +80,7 @@ TEST(Record, MetadataSurvivesARoundTrip) {
   }
 }
 
-TEST(Record, AnyFlippedBitInAFactIsNoticed) {
+TEST(Record, AnyFlippedBitInMetadataIsNoticed) {
   const std::string intact = encode_hard_state({.term = 7, .vote = 3, .commit = 2});
   for (size_t bit = 0; bit < intact.size() * 8; ++bit) {
     std::string flipped = intact;
@@ -95,7 +95,7 @@ TEST(Record, AnyFlippedBitInAFactIsNoticed) {
   }
 }
 
-TEST(Record, OneFactDoesNotPassForAnother) {
+TEST(Record, APositionDoesNotDecodeAsAHardState) {
   const std::string position =
       encode_position({.write_number = 1, .extent = {.last_index = 2, .last_term = 3}});
   EXPECT_FALSE(decode_hard_state(position));

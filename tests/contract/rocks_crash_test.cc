@@ -400,7 +400,7 @@ TEST_F(FailingDisk, AWriteOfWhichAPartOrAllReachedAFullDiskIsWrittenAgainAndOnce
   EXPECT_EQ(restored->last_index, 4);
 }
 
-TEST_F(FailingDisk, AfterAFailureANewLifeFindsWhatWasDurable) {
+TEST_F(FailingDisk, ReopeningAfterAFailureFindsAllDurableWrites) {
   write(*store_, Write().hard_state(1, 1).append(1, 1));
   faults_.append_fails = true;
   EXPECT_FALSE(try_write(Write().append(2, 1)));

@@ -180,7 +180,7 @@ TEST_F(DamagedRocks, ATornTailIsTruncatedWhereverItIsTorn) {
   }
 }
 
-TEST_F(DamagedRocks, ALifeAfterATornTailGoesOnFromThere) {
+TEST_F(DamagedRocks, WritingResumesAfterATornTail) {
   live([](LogStore& store) { fill(store, 5); });
   const std::string bytes = slurp(wal());
   put(wal(), bytes.substr(0, bytes.size() - 3));
@@ -335,7 +335,7 @@ TEST_F(DamagedRocks, AMissingCurrentFileNeverMakesANewDatabase) {
   EXPECT_EQ(found->entries.size(), 3);
 }
 
-TEST_F(DamagedRocks, AManifestThatLostItsEndNeverBringsBackAnEarlierDay) {
+TEST_F(DamagedRocks, ATruncatedManifestNeverRestoresAnOlderState) {
   live([](LogStore& store) { fill(store, 3); });
   live([](LogStore& store) { write(store, Write().hard_state(7, 2).append(4, 7, "late")); });
   live([](LogStore&) {});  // now all data are in table files, and the write-ahead log is empty

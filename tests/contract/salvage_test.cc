@@ -266,7 +266,7 @@ TEST_F(Salvage, TheSourceIsNotChanged) {
   for (const auto& [file, bytes] : before) EXPECT_TRUE(slurp(file) == bytes) << file;
 }
 
-TEST_F(Salvage, ASectorThatMakesNoSenseCostsWhatItHeld) {
+TEST_F(Salvage, ACorruptSectorLosesOnlyItsOwnEntries) {
   make_log(400);
   damage(200, [](std::string& bytes, size_t at) { bytes.replace(at, 4096, 4096, '\xee'); });
   const auto lost = salvage();
@@ -297,7 +297,7 @@ TEST_F(Salvage, DamagedMetadataCostsNothing) {
   expect_saved(50, {});
 }
 
-TEST_F(Salvage, WithoutTheFilesThatNameTheOthersNothingIsLost) {
+TEST_F(Salvage, NothingIsLostWithoutTheManifestAndCurrent) {
   make_log(300);
   live([](LogStore& store) {  // these entries are in the write-ahead log
     for (raft::Index index = 301; index <= 310; ++index) {
@@ -350,7 +350,7 @@ TEST_F(Salvage, ADamagedWriteAheadLogCostsTheWriteThatIsDamaged) {
   expect_saved(30, lost);
 }
 
-TEST_F(Salvage, WhatASnapshotStandsForIsNotNeeded) {
+TEST_F(Salvage, EntriesCoveredByASnapshotAreNotNeeded) {
   make_log(60);
   damage(20, [](std::string& bytes, size_t at) { bytes[at] ^= 1; });
   EXPECT_THAT(salvage({{.path = dir_ / "log"}}, snapshot(40, 1)), IsEmpty());

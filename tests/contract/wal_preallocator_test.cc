@@ -74,7 +74,7 @@ class Space : public testing::Test {
   std::unique_ptr<WalPreallocator> space_;
 };
 
-TEST_F(Space, ALogIsMadeFromASpareAndGoesOnWithZeros) {
+TEST_F(Space, ALogIsMadeFromASpareAndContinuesWithZeros) {
   space_->start();
   await_spares(2);
   const std::string log = slurp(write_log("000004.log", "what was written"));

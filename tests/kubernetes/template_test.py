@@ -73,7 +73,7 @@ class Template(unittest.TestCase):
         values = EVERYTHING | {"bootstrap": in_hours(1), "restore.from": "s3://bucket/path"}
         self.assertEqual(render(values), render(values))
 
-    def test_slips_are_refused_with_the_name_of_the_value(self):
+    def test_mistakes_are_refused_with_the_name_of_the_value(self):
         for values, message in (
             ({"bootstrap": in_hours(25)}, "more than a day ahead"),
             ({"recovery.survivor": "raftkv-3"}, "recovery.survivor is one of raftkv-0"),

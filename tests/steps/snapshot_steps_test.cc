@@ -299,7 +299,7 @@ TEST(SnapshotSteps, AKillAtAnyStepOfInstallingASnapshotLeavesTheOldOneOrTheNewOn
 
 // While a follower receives a damaged snapshot, it gets the log after all, and takes a snapshot of
 // its own at the same index.
-TEST(SnapshotFiles, ADamagedOneFromElsewhereDoesNotReplaceOnesOwn) {
+TEST(SnapshotFiles, ADamagedReceivedSnapshotDoesNotReplaceTheLocalOne) {
   const Folder folder;
   fs::create_directories(folder.path());
   std::string damaged = history().file;

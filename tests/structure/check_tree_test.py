@@ -120,7 +120,7 @@ class Tree(unittest.TestCase):
         self.assertEqual(len(found), 1)
         self.assertIn("can't be disassembled", found[0])
 
-    def test_each_arrow_that_runs_the_wrong_way_is_found(self):
+    def test_each_forbidden_include_is_found(self):
         wrong = [
             ("raft/node.cc", '"storage/log/log_store.h"'),
             ("raft/node.cc", '"resp/reply_writer.h"'),

@@ -57,7 +57,7 @@ class Password(ClusterTestCase):
             self.assertEqual(stranger.call("QUIT"), "OK")
         self.assertIsNone(self.leader.call("GET", "x"))
 
-    def test_with_it_a_client_is_served_until_it_resets(self):
+    def test_an_authenticated_client_is_served_until_reset(self):
         client = self.stranger()
         self.assertEqual(client.call("AUTH", self.PASSWORD), "OK")
         self.assertEqual(client.call("SET", "x", "1"), "OK")

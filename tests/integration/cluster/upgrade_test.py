@@ -96,7 +96,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "key", "value"), "OK")
             self.assertEqual(cluster.nodes[0].raft()["raft_voters"], "1")
 
-    def test_a_new_release_can_found_a_cluster_that_goes_back(self):
+    def test_a_new_release_can_found_a_cluster_that_can_roll_back(self):
         with cluster_of(1, old=False, flags=["--max_cluster_version=1"]) as cluster:
             self.assert_refuses_new_command(cluster)
             self.assertEqual(cluster.call("SET", "key", "value"), "OK")

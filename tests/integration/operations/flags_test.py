@@ -113,7 +113,7 @@ class Refusals(unittest.TestCase):
     def test_a_node_that_is_not_in_the_member_list(self):
         self.refused(self.single(node_id="7"), "node_id", "7")
 
-    def test_a_node_that_joins_needs_to_be_told_where_and_what(self):
+    def test_join_needs_an_address_and_a_cluster_id(self):
         base = self.single()[1].split("=")[1]
         cluster_id = "--cluster_id=" + "a" * 40
         self.refused(["--join", f"--listen={base}"], "--join", "--cluster_id", "members list")

@@ -224,7 +224,7 @@ class Scripts(unittest.TestCase):
         with open(os.path.join(self.dir, "cluster")) as cluster:
             self.assertEqual(cluster.read(), f"1@{HOST}:23001@{HOST}:13001\n")
 
-    def test_a_folder_is_the_same_however_it_is_written(self):
+    def test_equivalent_paths_name_the_same_folder(self):
         self.dir = os.path.join(self.folder.name, "a [b] c")
         self.assertEqual(self.start("--nodes", 1, "--dir", self.dir + "/")[0], 0)
         own = self.pids()[0]

@@ -211,7 +211,7 @@ class OneShot(Case):
         os.remove(self.out)
         self.assertEqual(self.restored(self.archive)["keys"], 1)
 
-    def test_old_backups_are_removed_only_behind_one_that_is_good(self):
+    def test_old_backups_are_removed_only_if_a_newer_one_is_intact(self):
         def snapshots():
             return sorted(int(name.split("-")[1]) for name in os.listdir(archive_in(self.archive)) if name.endswith(".rdb"))
 

@@ -224,7 +224,7 @@ class OnlyCopy(unittest.TestCase):
             written, _, _ = self.damage_one_entry(cluster, node)
             self.begin_anew(cluster, node, written)
 
-    def test_the_last_of_three_goes_on_with_what_it_had_given_up(self):
+    def test_the_last_of_three_salvages_its_discarded_log(self):
         with Cluster(3) as cluster:
             node = cluster.followers()[0]
             written, _, _ = self.damage_one_entry(cluster, node)

@@ -344,7 +344,7 @@ class DamagedLog(unittest.TestCase):
             self.assertIn("this node's vote and log can't be trusted", log_of(node)[before:], fault)
             self.assertIn("raftkv-cli members replace", log_of(node)[before:], fault)
 
-    def test_without_its_vote_or_the_names_of_its_files_a_node_is_refused(self):
+    def test_a_node_without_its_vote_or_manifest_is_refused(self):
         with Cluster(3) as cluster:
             written = write(self, cluster, "a", 100)
             node = cluster.followers()[0]

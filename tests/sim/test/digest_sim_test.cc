@@ -125,7 +125,7 @@ class Group {
   std::vector<std::unique_ptr<SimNode>> nodes_;
 };
 
-TEST(DigestSim, ReplicasThatAgreeGoOn) {
+TEST(DigestSim, ReplicasThatAgreeContinue) {
   Group group(3);
   group.write(0, 20);
   group.pass(5 * kSecond);
@@ -190,7 +190,7 @@ TEST(DigestSim, TwoOfFiveAreAMinority) {
   group.expect_agreement();
 }
 
-TEST(DigestSim, WhereNobodyAgreesNobodyLeaves) {
+TEST(DigestSim, WithoutAMajorityNoNodeDiscardsItsData) {
   Group group(3);
   group.write(0, 20);
   group.damage(group.node(1), "one");

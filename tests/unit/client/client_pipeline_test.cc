@@ -54,7 +54,7 @@ TEST(ClientPipeline, GivesOneResultEachInOrder) {
   EXPECT_EQ(node.connections(), 1U);
 }
 
-TEST(ClientPipeline, OfNothingIsNothing) {
+TEST(ClientPipeline, WithoutCommandsHasNoResults) {
   const ClosedPort nobody;
   ClusterClient client({nobody.address()}, pipeline_options());
   EXPECT_TRUE(client.pipeline({}).empty());
@@ -94,7 +94,7 @@ TEST(ClientPipeline, ALostConnectionLeavesTheRestUnknownAndSendsNoneOfItAgain) {
   EXPECT_TRUE(next.requests().empty());
 }
 
-TEST(ClientPipeline, ALostConnectionCostsNothingWhereTwiceIsSafe) {
+TEST(ClientPipeline, IdempotentCommandsSurviveALostConnection) {
   FakeNode next(echo);
   FakeNode first(echo_then(40, hang_up()));
   ClusterClient client({first.address(), next.address()}, pipeline_options());
@@ -151,7 +151,7 @@ TEST(ClientPipeline, FarLargerThanTheSocketsBuffersDoesNotDeadlock) {
 }
 
 // The commands have 64 MB, which is more than the kernel accepts for a node that does not read.
-TEST(ClientPipeline, WhatNeverLeftAsAWholeIsNotUnknown) {
+TEST(ClientPipeline, ACommandThatWasNotFullySentIsNotUnknown) {
   FakeNode next([](const Args&) { return ok(); });
   const auto deaf = FakeNode::that_never_reads(300ms);
   ClusterClient client({deaf.address(), next.address()}, {.command_timeout = 30s});

@@ -189,7 +189,7 @@ TEST(ClusterClient, NoLeaderUntilTheDeadlineIsSaidToHaveChangedNothing) {
   expect_error(result, Kind::kDeadline, "CLUSTERDOWN no leader");
 }
 
-TEST(ClusterClient, ARefusalForGoodIsNotRepeated) {
+TEST(ClusterClient, APermanentErrorIsNotRetried) {
   FakeNode node(in_turn({text("-WRONGTYPE Operation against a key"), ok()}));
   ClusterClient client({node.address()}, quick());
   const Result result = client.command({"INCR", "k"}, Retry::kSafe);
@@ -205,7 +205,7 @@ TEST(ClusterClientUnknown, AnUnknownOutcomeIsReportedAndNotRepeatedByItself) {
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
-TEST(ClusterClientUnknown, WhatIsSafeTwiceIsRepeated) {
+TEST(ClusterClientUnknown, AnIdempotentCommandIsRetried) {
   for (const Retry retry : {Retry::kSafe, Retry::kRead}) {
     FakeNode node(in_turn({text("-UNKNOWN leadership was lost"), hang_up(), ok()}));
     ClusterClient client({node.address()}, quick());
@@ -284,7 +284,7 @@ TEST(ClusterClientDeadline, AReplyThatNeverEndsDoesNotExtendIt) {
 
 // The reply comes in ten parts. Each comes within the time for which a node may be silent, but all
 // together take longer.
-TEST(ClusterClientDeadline, ALargeReplyMayTakeLongAsLongAsItComes) {
+TEST(ClusterClientDeadline, ALargeReplyDoesNotTimeOutWhileBytesArrive) {
   const std::string value(100'000, 'v');
   FakeNode node(in_turn({{.bytes = bulk(value).bytes, .pace = 50ms}}));
   ClientOptions options = quick(5000ms);

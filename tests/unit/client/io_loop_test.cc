@@ -49,14 +49,14 @@ Task<void> note_at(IoLoop& loop, Deadline deadline, std::string& notes, char mar
   notes += mark;
 }
 
-TEST(IoLoop, GoesOnWithWhatIsThere) {
+TEST(IoLoop, ContinuesWithWhatIsThere) {
   IoLoop loop;
   const Sockets sockets;
   sockets.send();
   EXPECT_EQ(loop.run(events_of(loop, sockets.mine(), 10s)), POLLIN);
 }
 
-TEST(IoLoop, GoesOnWithNothingWhenTimeIsUp) {
+TEST(IoLoop, ContinuesWithNothingWhenTimeIsUp) {
   IoLoop loop;
   const Sockets sockets;
   const auto start = Clock::now();
@@ -64,7 +64,7 @@ TEST(IoLoop, GoesOnWithNothingWhenTimeIsUp) {
   EXPECT_GE(Clock::now() - start, 20ms);
 }
 
-TEST(IoLoop, AHangUpIsNews) {
+TEST(IoLoop, AHangUpWakesTheWaiter) {
   IoLoop loop;
   Sockets sockets;
   sockets.hang_up();
@@ -76,7 +76,7 @@ Task<void> note_after(IoLoop& loop, Deadline deadline, std::string& notes, char 
   notes += mark;
 }
 
-TEST(IoLoop, EachGoesOnAtItsOwnTime) {
+TEST(IoLoop, EachContinuesAtItsOwnTime) {
   IoLoop loop;
   std::string notes;
   const auto now = Clock::now();

@@ -147,7 +147,7 @@ TEST(ClusterClientOnce, APipelineIsRepeatedAsAWholeAndEachPartIsDoneOnce) {
               ElementsAre("RAFT.ONCE", "1", "5", "ACK", "3", "INCR", "k"));
 }
 
-TEST(ClusterClientOnce, NoMoreAreOnTheirWayThanTheServersKeepRepliesOf) {
+TEST(ClusterClientOnce, WritesInFlightAreLimitedByTheServersReplyCache) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
   ClusterClient client({node.address()}, quick(20'000ms));

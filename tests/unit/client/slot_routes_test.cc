@@ -115,7 +115,7 @@ TEST_F(ShardedClient, RetriesANumberAtItsOwnShardAfterTheSlotHasLeft) {
   EXPECT_EQ(client.command(counted(kHighKey, true))->integer, 2);
 }
 
-TEST_F(ShardedClient, GivesANewNumberAfterWrongShardAlsoIfThatReplyWasLostAtFirst) {
+TEST_F(ShardedClient, GivesANewNumberAfterWrongShardEvenIfThatReplyWasLostAtFirst) {
   low_owner_ = 1;
   lose_first_reply(0, [] {});
   ClusterClient client({nodes_[0].address()}, kPatient);

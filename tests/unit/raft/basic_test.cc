@@ -36,7 +36,7 @@ TEST(Group, OfThreeElectsReplicatesAndCommits) {
   }
 }
 
-TEST(Group, OfFiveGoesOnWithTwoDown) {
+TEST(Group, OfFiveContinuesWithTwoDown) {
   Cluster cluster(5);
   const NodeId first = cluster.elect();
   ASSERT_TRUE(cluster[first].propose("a"));

@@ -54,7 +54,7 @@ bool same(const Entry& a, const Entry& b) {
          (a.payload ? *a.payload : "") == (b.payload ? *b.payload : "");
 }
 
-TEST(Codec, WhatIsEncodedComesBack) {
+TEST(Codec, EncodingSurvivesARoundTrip) {
   for (const Message& message : one_of_each()) {
     const std::string bytes = encoded(message);
     const auto decoded = decode_message(bytes);
@@ -112,7 +112,7 @@ TEST(Codec, AMessageTruncatedAnywhereIsAnError) {
   }
 }
 
-TEST(Codec, BytesTooManyAreAnError) {
+TEST(Codec, TrailingBytesAreAnError) {
   for (const Message& message : one_of_each()) {
     EXPECT_THAT(decode_message(encoded(message) + "x").error(), HasSubstr("1 bytes too many"));
   }

@@ -42,7 +42,7 @@ TEST(Disk, AnEntryIsWrittenOnce) {
   EXPECT_THAT(host.disk().pending()[1].entries, SizeIs(1));
 }
 
-TEST(Disk, TheNewestCompletionSpeaksForAllBefore) {
+TEST(Disk, ACompletionCoversAllEarlierWrites) {
   Host host = host_with({}, 1);
   host.set_autosync(false);
   for (Index i = 0; i < 3; i++) {
@@ -172,7 +172,7 @@ TEST(DiskStall, ALeaderWhoseDiskHangsStepsDown) {
   EXPECT_THAT(host.take<Heartbeat>(), IsEmpty()) << "heartbeats have stopped";
 }
 
-TEST(DiskStall, ASlowDiskThatGoesOnIsNoHungOne) {
+TEST(DiskStall, ASlowDiskThatMakesProgressIsNotHung) {
   Host host(options_for(1, {1, 2, 3}), kStart);
   host.become_leader();
   host.set_autosync(false);
@@ -186,7 +186,7 @@ TEST(DiskStall, ASlowDiskThatGoesOnIsNoHungOne) {
 }
 
 // A write that waits for earlier ones may take longer than the limit for a single one.
-TEST(DiskStall, ADiskThatWorksOffManyWritesIsNoHungOne) {
+TEST(DiskStall, ADiskWithABacklogIsNotHung) {
   Host host(options_for(1, {1, 2, 3}), kStart);
   host.become_leader();
   host.set_autosync(false);

@@ -260,7 +260,7 @@ TEST(Vote, IsDurableBeforeTheReplyLeaves) {
   EXPECT_TRUE(std::get<VoteReply>(sent[0].body).granted);
 }
 
-TEST(Vote, IsGivenOnceATermAlsoAcrossARestart) {
+TEST(Vote, IsGivenOnceATermEvenAcrossARestart) {
   Host host(options_for(1, kThree), kStart);
   host.advance(kTimeout);
   host.hears(2, 3, vote_request(0, 0));
@@ -273,7 +273,7 @@ TEST(Vote, IsGivenOnceATermAlsoAcrossARestart) {
   EXPECT_TRUE(host.take<VoteReply>().at(0).granted) << "a repeated answer to the same candidate";
 }
 
-TEST(Vote, IsDurableAlsoWhenItsTermWasSoBefore) {
+TEST(Vote, IsPersistedEvenIfItsTermIsAlreadyDurable) {
   Host host = follower_with({2}, {.term = 2, .vote = 0, .commit = 0});
   host.advance(kTimeout);
   host.hears(2, 5, vote_request(1, 1));  // the vote is refused, but the term is taken over
@@ -463,7 +463,7 @@ TEST(Stranger, DoesNotGetAVoteFromANodeThatHasALeader) {
   EXPECT_EQ(host->term(), 1U);
 }
 
-TEST(Stranger, OurOwnNameAndSomebodyElsesMailAreIgnoredToo) {
+TEST(Stranger, MessagesFromSelfOrForAnotherNodeAreIgnored) {
   Host host(options_for(1, kThree), kStart);
   host->step({.from = 1, .to = 1, .term = 9, .body = Heartbeat{}});
   host->step({.from = 2, .to = 3, .term = 9, .body = Heartbeat{}});

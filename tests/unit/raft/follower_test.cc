@@ -32,7 +32,7 @@ class Follower : public testing::Test {
   }
 };
 
-TEST_F(Follower, AcceptsTheFirstEntriesBehindNothing) {
+TEST_F(Follower, AcceptsTheFirstEntriesIntoAnEmptyLog) {
   Host host = with({}, 1);
   append(host, 1, 0, 0, {1, 1});
   EXPECT_EQ(host.take<AppendReply>().at(0).match, 2U);
@@ -115,7 +115,7 @@ TEST_F(Follower, RefusesWhatLeavesAGap) {
   EXPECT_THAT(terms(host), ElementsAre(1, 1));
 }
 
-TEST_F(Follower, RefusesWhatStandsBehindAnotherTerm) {
+TEST_F(Follower, RefusesAnAppendWhosePreviousTermDiffers) {
   Host host = with({1, 1, 2, 2, 2}, 4);
   append(host, 4, 4, 1, {4});
   const auto reply = host.take<AppendReply>().at(0);

@@ -117,7 +117,7 @@ TEST(Log, ThatIsCompactedKnowsTheTermBeforeItsFirstEntry) {
   EXPECT_EQ(log.first_index(), 4U) << "never undone";
 }
 
-TEST(Log, ThatIsCompactedWhollyGoesOnBehindIt) {
+TEST(Log, ThatIsCompactedWhollyContinuesAfterIt) {
   FakeDisk disk;
   Log log({}, disk);
   append_entries(log, {1, 2, 2}, 1);

@@ -107,7 +107,7 @@ TEST(GroupOfMembers, IsReplacedWhollyWhileItServes) {
   EXPECT_THAT(cluster[next].commands(), ElementsAre("a", "b"));
 }
 
-TEST(GroupOfMembers, GoesOnWithoutTheLeaderThatItRemoved) {
+TEST(GroupOfMembers, ContinuesWithoutTheLeaderThatItRemoved) {
   Cluster cluster(3);
   const NodeId first = cluster.elect();
   cluster[first].change({{Kind::kRemove, first}});

@@ -32,7 +32,7 @@ std::string encoded(const SnapshotMeta& meta) {
   return bytes;
 }
 
-TEST(MembershipCodec, WhatIsEncodedComesBack) {
+TEST(MembershipCodec, EncodingSurvivesARoundTrip) {
   for (const Membership& membership : some()) {
     const auto decoded = decode_membership(encoded(membership));
     ASSERT_TRUE(decoded) << decoded.error();

@@ -78,7 +78,7 @@ TEST(JointQuorum, LearnersAreNotAsked) {
   EXPECT_EQ(jointly({{1, 3}, {2, 2}, {3, 1}}, members({1, 2, 3}, {8, 9})), 2U);
 }
 
-TEST(JointQuorum, AVoteIsWonTwiceAndLostOnce) {
+TEST(JointQuorum, AVoteNeedsBothMajorities) {
   const Configuration joint(members({3, 4, 5}, {}, {1, 2, 3}));
   const auto result = [&](std::vector<NodeId> granted, std::vector<NodeId> refused) {
     return tally(joint, [&](NodeId id) {

@@ -190,7 +190,7 @@ TEST_F(Read, IsNotTakenByAFollower) {
   EXPECT_EQ(host.read(), 0U);
 }
 
-TEST_F(Read, NumbersGoOnAcrossLeaderships) {
+TEST_F(Read, NumbersContinueAcrossLeaderships) {
   Host host = leader();
   const uint64_t before = host.read();
   host.advance(5 * kTimeout);

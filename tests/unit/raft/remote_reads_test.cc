@@ -48,7 +48,7 @@ TEST(FollowerRead, NeedsAKnownLeader) {
   EXPECT_FALSE(host->has_ready());
 }
 
-TEST(FollowerRead, AnAnswerSpeaksForEarlierQuestionsToo) {
+TEST(FollowerRead, AReplyCoversEarlierRequests) {
   Host host = follower();
   const Asked first = ask(host);
   const Asked second = ask(host);
@@ -60,7 +60,7 @@ TEST(FollowerRead, AnAnswerSpeaksForEarlierQuestionsToo) {
   EXPECT_THAT(host.grants(), SizeIs(grants)) << "late, and told already";
 }
 
-TEST(FollowerRead, AnAnswerDoesNotSpeakForLaterQuestions) {
+TEST(FollowerRead, AReplyDoesNotCoverLaterRequests) {
   Host host = follower();
   const Asked first = ask(host);
   const Asked second = ask(host);

@@ -127,7 +127,7 @@ TEST(Repair, EndsWithASnapshotThatReachesFarEnough) {
   EXPECT_FALSE(host->status().repairing);
 }
 
-TEST(Repair, GoesOnAfterARestart) {
+TEST(Repair, ContinuesAfterARestart) {
   Host host = damaged();
   host.hears(2, 3, append(0, 0, {1, 1}));
   host.restart();

@@ -123,7 +123,7 @@ TEST_F(Replication, Figure8EndsWithOneLog) {
   for (NodeId id = 2; id <= 5; id++) EXPECT_EQ(cluster[id].commands(), cluster[1].commands());
 }
 
-TEST_F(Replication, AnAnswerForMoreThanThereIsIsIgnored) {
+TEST_F(Replication, AnAcknowledgementBeyondTheLogIsIgnored) {
   Host host = leader();
   ack(host, 2, 99);
   EXPECT_EQ(host->commit_index(), 1U);
@@ -271,7 +271,7 @@ TEST_F(Replication, ADeadFollowerDoesNotGrowTheLeadersMemory) {
   EXPECT_EQ(have, 101U);
 }
 
-TEST_F(Replication, OneReadOfTheDiskAFollowerAndTurn) {
+TEST_F(Replication, ReadsTheDiskOncePerFollowerAndTurn) {
   Host host = leader([](Options& options) {
     options.cache_bytes_max = 0;
     options.append_bytes_max = 500;

@@ -102,7 +102,7 @@ TEST(Restore, DropsALogThatContradictsIt) {
 }
 
 // Late completions of writes to the old log must not count for the new one.
-TEST(Restore, WritesOnTheirWayDoNotCountForTheNewLog) {
+TEST(Restore, WritesInFlightDoNotCountForTheNewLog) {
   Host host = follower({1}, 1);
   host.set_autosync(false);
   host.hears(2, 3, append(1, 1, {2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2}));
@@ -235,7 +235,7 @@ TEST_F(SnapshotSender, AsksOnceAndSendsNoAppendsUntilItIsThere) {
   EXPECT_FALSE(host->has_ready());
 }
 
-TEST_F(SnapshotSender, GoesOnBehindItWhenTheFollowerAcknowledges) {
+TEST_F(SnapshotSender, ContinuesAfterItWhenTheFollowerAcknowledges) {
   host.hears(3, 1, AppendReply{.accepted = true, .match = 6});
   EXPECT_FALSE(third().snapshotting);
   EXPECT_EQ(third().match, 6U);
@@ -251,7 +251,7 @@ TEST_F(SnapshotSender, AnAcknowledgementOfLessChangesNothing) {
   EXPECT_EQ(host.take<Append>(3).at(0).prev_index, 4U);
 }
 
-TEST_F(SnapshotSender, GoesOnBehindItWhenTheHostSaysThatItIsThere) {
+TEST_F(SnapshotSender, ContinuesAfterItWhenTheHostSaysThatItIsThere) {
   host->snapshot_sent(3, 6);
   host.pump();
   EXPECT_FALSE(third().snapshotting);

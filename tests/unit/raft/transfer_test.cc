@@ -68,7 +68,7 @@ TEST(Transfer, RefusesProposalsMeanwhile) {
   EXPECT_EQ(host.propose("x"), std::unexpected(ProposeError::kTransferring));
 }
 
-TEST(Transfer, ThatFailsEndsAfterOneTimeoutAndProposalsGoOn) {
+TEST(Transfer, ThatFailsEndsAfterOneTimeoutAndProposalsContinue) {
   Host host = three_with_leader_one();
   ASSERT_TRUE(host->transfer(2));
   const MonotonicUs end = host.now() + kTimeout;

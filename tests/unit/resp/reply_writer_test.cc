@@ -65,7 +65,7 @@ TEST(ReplyWriter, BulkStringsAreBinarySafe) {
   expect_same([](auto& w) { w.bulk(""); }, "$0\r\n\r\n");
 }
 
-TEST(ReplyWriter, NothingHasOneFormInResp3AndTwoInResp2) {
+TEST(ReplyWriter, NullHasOneFormInResp3AndTwoInResp2) {
   expect_written([](auto& w) { w.null(); }, "$-1\r\n", "_\r\n");
   expect_written([](auto& w) { w.null_array(); }, "*-1\r\n", "_\r\n");
 }

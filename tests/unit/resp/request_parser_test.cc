@@ -30,7 +30,7 @@ TEST(RequestParser, KeepsArgumentsThatAreEmptyOrBinary) {
   EXPECT_THAT(parse_whole(multibulk(request)).requests, ElementsAre(request));
 }
 
-TEST(RequestParser, TakesOneRequestOfAPipelineACall) {
+TEST(RequestParser, ParsesOnePipelinedRequestPerCall) {
   const std::string first = multibulk({"PING"});
   const std::string stream = first + multibulk({"ECHO", "x"});
   RequestParser parser;

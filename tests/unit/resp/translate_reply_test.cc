@@ -80,7 +80,7 @@ TEST(TranslateReply, CopiesWhatIsOfTheSameProtocol) {
   }
 }
 
-TEST(TranslateReply, HoldsWhatIsHeld) {
+TEST(TranslateReply, KeepsSharedStringsShared) {
   const auto value = std::make_shared<const std::string>("*1\r\n:0\r\n");
   for (const Protocol to : {Protocol::kResp2, Protocol::kResp3}) {
     ReplyBuffer reply;

@@ -136,7 +136,7 @@ TEST(CliBench, CountsErrorsAndUnknownOutcomesAsWhatTheyAre) {
   EXPECT_THAT(run.err, HasSubstr("the first of 20 failures: OOM"));
 }
 
-TEST(CliBench, GoesOnAtTheNextLeader) {
+TEST(CliBench, ContinuesAtTheNextLeader) {
   FakeNode next(serve);
   std::atomic<int> number = 0;
   FakeNode first([&](const Args&) { return ++number <= 30 ? ok() : moved_to(next.address()); });

@@ -225,7 +225,7 @@ TEST_F(CliImport, KeysThatAreThereWithAnotherValueAreNamed) {
   EXPECT_THAT(run.err, HasSubstr("('other', 'list')"));
 }
 
-TEST_F(CliImport, ALostReplyIsNoKeyOfSomebodyElse) {
+TEST_F(CliImport, ARetryAfterALostReplyIsNotAConflict) {
   write(key("a", "1") + key("b", "2"));
   std::map<std::string, std::string> stored;
   bool lost = false;

@@ -248,7 +248,7 @@ TEST_F(CliSnapshot, ExportSaysAtOnceThatItCannotWrite) {
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
 }
 
-TEST_F(CliSnapshot, WhatCameDamagedIsNoExport) {
+TEST_F(CliSnapshot, ADamagedDownloadFailsTheExport) {
   first_.file[first_.file.size() / 2] ^= 4;
   const CliRun damaged = run({"export", "--out", out_});
   EXPECT_EQ(damaged.exit_code, kExitFailed);
@@ -284,7 +284,7 @@ TEST_F(CliSnapshot, SnapshotsThatAreGoneAgainAndAgainEndIt) {
   EXPECT_EQ(files(), 0u);
 }
 
-TEST_F(CliSnapshot, ADownloadGoesOnWhereItsConnectionBroke) {
+TEST_F(CliSnapshot, ADownloadContinuesWhereItsConnectionBroke) {
   int breaks = 0;
   std::vector<uint64_t> offsets;
   first_.on_read = [&](uint64_t offset) {

@@ -89,7 +89,7 @@ class CliStatus : public ::testing::Test {
   std::unique_ptr<FakeNode> follower_;
 };
 
-TEST_F(CliStatus, PrintsALineANode) {
+TEST_F(CliStatus, PrintsOneLinePerNode) {
   const CliRun result = run();
   EXPECT_EQ(result.exit_code, kExitOk);
   EXPECT_EQ(line_of(result.out, "node"),
@@ -105,7 +105,7 @@ TEST_F(CliStatus, PrintsALineANode) {
   EXPECT_THAT(result.out, HasSubstr("leader: n1, 2 of 3 members up"));
 }
 
-TEST_F(CliStatus, TheLongFormHasALineAFigure) {
+TEST_F(CliStatus, TheLongFormHasOneLinePerFigure) {
   const CliRun result = run({"--long"});
   EXPECT_EQ(result.exit_code, kExitOk);
   EXPECT_THAT(result.out, HasSubstr("node: n2\n"));

@@ -112,7 +112,7 @@ TEST_F(CliKv, DelAndIncrPrintTheirNumber) {
   EXPECT_THAT(asked_, ElementsAre(Args{"INCRBY", "k", "1"}));
 }
 
-TEST_F(CliKv, JsonIsOneObjectALine) {
+TEST_F(CliKv, JsonIsOneObjectPerLine) {
   EXPECT_EQ(Json::parse(run(bulk("v"), {"get", "--key", "k", "--json"}).out),
             (Json{{"ok", true}, {"key", "k"}, {"value", "v"}}));
   EXPECT_EQ(Json::parse(run(text("$-1"), {"get", "--key", "k", "--json"}).out),
@@ -152,7 +152,7 @@ TEST_F(CliKv, PutAndGetAreRepeatedUntilTheDeadline) {
   EXPECT_GT(asked_.size(), 1U);
 }
 
-TEST_F(CliKv, WhatSurelyDidNotHappenIsSaidSo) {
+TEST_F(CliKv, ADefiniteFailureIsReportedAsSuch) {
   timeout_ms_ = "300";
   const CliRun result = run(text("-CLUSTERDOWN no leader"), {"incr", "--key", "k"});
   EXPECT_EQ(result.exit_code, kExitFailed);

@@ -126,7 +126,7 @@ TEST_F(Logins, AConnectionThatRepeatsAWrongPasswordIsPaused) {
   EXPECT_TRUE(world.client.guesses_passwords);
 }
 
-TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
+TEST_F(Logins, FailureEventsAreRateLimitedAndOmitTheInput) {
   std::vector<std::string> events;
   access.audit().set_sink(
       [&](Severity, const Audit::Record& record) { events.push_back(record.text); });

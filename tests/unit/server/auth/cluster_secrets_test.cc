@@ -21,7 +21,7 @@ using testing::IsEmpty;
 const std::string kOldSecret(32, 'o');
 const std::string kNewSecret(32, 'n');
 
-TEST(ClusterSecrets, StandOneALine) {
+TEST(ClusterSecrets, AreReadOnePerLine) {
   EXPECT_THAT(*ClusterSecrets::parse(kOldSecret + "\r\n\n" + kNewSecret + " \t\n"),
               ElementsAre(kOldSecret, kNewSecret));
   EXPECT_THAT(*ClusterSecrets::parse(kOldSecret), ElementsAre(kOldSecret));

@@ -73,7 +73,7 @@ TEST_F(GenericDatabases, CopyGoesToAnotherOneUnderTheSameNameAsWell) {
 }
 
 // The copies share a long string until one of them is written to.
-TEST_F(GenericDatabases, ACopyInAnotherOneHasALifeOfItsOwn) {
+TEST_F(GenericDatabases, ACopyInAnotherDatabaseIsIndependent) {
   const std::string value(5000, 'v');
   world.call({"SET", "a", value});
   world.run("COPY a a DB 2");

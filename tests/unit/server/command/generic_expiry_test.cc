@@ -65,7 +65,7 @@ TEST_F(Expiry, NxWantsNoTtlAndXxOne) {
   EXPECT_EQ(world.run("TTL k"), "300");
 }
 
-TEST_F(Expiry, NoTtlIsTheLatestOfAll) {
+TEST_F(Expiry, AMissingTtlComparesAsInfinite) {
   EXPECT_EQ(world.run("EXPIRE k 100 GT"), "0");
   EXPECT_EQ(world.run("EXPIRE k 100 LT"), "1");
   EXPECT_EQ(world.run("EXPIRE k 100 GT"), "0") << "equal is not greater";

@@ -97,7 +97,7 @@ TEST_F(HashCommands, FieldsCount) {
   EXPECT_EQ(run("EXISTS absent"), "0");
 }
 
-TEST_F(HashCommands, WhatIsNoHashIsRefused) {
+TEST_F(HashCommands, OtherTypesAreRefused) {
   run("SET s text");
   for (const char* line :
        {"HSET s a 1", "HMSET s a 1", "HSETNX s a 1", "HGET s a", "HMGET s a", "HDEL s a", "HLEN s",

@@ -62,7 +62,7 @@ Keys keys_by(const KeySpecs& keys, const std::vector<std::string_view>& words) {
   return found;
 }
 
-TEST(Keys, StandBehindTheirNumber) {
+TEST(Keys, FollowTheirCount) {
   const KeySpecs keys(key_at(1, kKeyOw), counted_keys(2, kKeyRo));
   EXPECT_EQ(keys_by(keys, {"any", "to", "2", "a", "b", "WEIGHTS"}), Keys({"to", "a", "b"}));
   EXPECT_EQ(keys_by(keys, {"any", "to", "0", "a"}), Keys({"to"}));
@@ -72,7 +72,7 @@ TEST(Keys, StandBehindTheirNumber) {
   }
 }
 
-TEST(Keys, StandBehindAWord) {
+TEST(Keys, FollowAKeyword) {
   const KeySpecs streams(
       KeySpec{.access = kKeyRo, .first = 1, .keyword = "STREAMS", .last = -1, .limit = 2});
   EXPECT_EQ(keys_by(streams, {"any", "COUNT", "2", "streams", "a", "b", "0", "0"}),

@@ -282,7 +282,7 @@ TEST(InfoStats, ShowsTheCountersUntilTheyAreReset) {
   EXPECT_EQ(world.host.stats_field.resets, 1);
 }
 
-TEST(InfoCommandstats, WritesOneLineACommand) {
+TEST(InfoCommandstats, WritesOneLinePerCommand) {
   LocalWorld world;
   world.host.stats_field.commands["get"] = {.calls = 4, .us = 10, .rejected = 1, .failed = 2};
   world.host.stats_field.commands["client|list"] = {.rejected = 1};
@@ -293,7 +293,7 @@ TEST(InfoCommandstats, WritesOneLineACommand) {
             "calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0");
 }
 
-TEST(InfoErrorstats, WritesOneLineACode) {
+TEST(InfoErrorstats, WritesOneLinePerErrorCode) {
   LocalWorld world;
   world.host.stats_field.errors["MOVED"] = 3;
   EXPECT_EQ(info_of(world, {"errorstats"}).fields.at("errorstat_MOVED"), "count=3");

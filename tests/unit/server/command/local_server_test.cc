@@ -92,7 +92,7 @@ TEST(Shutdown, StopsTheNodeWithoutAReply) {
 }
 
 // A client of the single port can't know which node the command would end.
-TEST(Shutdown, IsRefusedAtThePortThatIsOneRedis) {
+TEST(Shutdown, IsRefusedAtTheStandalonePort) {
   LocalWorld world;
   world.client.standalone = true;
   const std::string reply = world.run({"shutdown", "nosave"});

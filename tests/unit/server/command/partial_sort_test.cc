@@ -52,7 +52,7 @@ class Adversary {
   uint64_t comparisons_ = 0;
 };
 
-TEST(PartialSort, TakesNoQuadraticTimeForAnOrderMadeAgainstIt) {
+TEST(PartialSort, IsNotQuadraticOnAdversarialInput) {
   std::vector<size_t> items(50'000);
   for (size_t i = 0; i < items.size(); ++i) items[i] = i;
   Adversary adversary(items.size());

@@ -26,7 +26,7 @@ struct WatchWorld : LocalWorld {
   }
 };
 
-TEST(SlowLog, KeepsWhatTakesSoLongOrLonger) {
+TEST(SlowLog, KeepsCommandsAtOrAboveTheThreshold) {
   WatchWorld world;
   world.host.timing_field.configure({.slower_than_us = 500, .slow_log_length = 2});
   world.saw({"GET", "a"}, 499'999);

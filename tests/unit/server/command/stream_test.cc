@@ -125,7 +125,7 @@ TEST_F(StreamGroup, TheIdOfADeletedEntryCanNotBeUsedAgain) {
   EXPECT_EQ(world.run("XSETID s 3-0"), "OK");
 }
 
-TEST(StreamCommands, CanNotBeAskedForTheSameWithoutEnd) {
+TEST(StreamCommands, LimitHowOftenOneCallRepeatsAnArgument) {
   DataWorld world;
   world.run("XADD s 1-1 a 1");
   world.run("XGROUP CREATE s g 0");

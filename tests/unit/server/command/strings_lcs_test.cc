@@ -49,7 +49,7 @@ TEST_F(Lcs, RepliesWithAMapInRespThree) {
   EXPECT_EQ(world.run("LCS a absent IDX"), "{'matches': [], 'len': 0}");
 }
 
-TEST_F(Lcs, RefusesWhatContradicts) {
+TEST_F(Lcs, RefusesConflictingOptions) {
   EXPECT_EQ(world.run("LCS a b LEN IDX"),
             "-ERR If you want both the length and indexes, please just use IDX.");
   EXPECT_EQ(world.run("LCS a b FOO"), "-ERR syntax error");

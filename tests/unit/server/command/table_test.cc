@@ -97,7 +97,7 @@ TEST(Admission, AcceptsWhatFits) {
   EXPECT_EQ(error_of({"MULTI"}), "");
 }
 
-TEST(Admission, GivesTheSpecAlsoWhenTheArityIsWrong) {
+TEST(Admission, GivesTheSpecEvenWhenTheArityIsWrong) {
   const CommandSpec* spec = nullptr;
   const std::vector<std::string_view> words = {"get"};
   EXPECT_NE(table().admission_error(words, &spec), "");

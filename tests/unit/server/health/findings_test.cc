@@ -525,7 +525,7 @@ TEST(Findings, WhyANodeIsSilentIsReportedIfItIsKnown) {
   EXPECT_EQ(first(facts).node, 3);
 }
 
-TEST(NodeReport, SurviveTheirJourney) {
+TEST(NodeReport, SurvivesARoundTrip) {
   const NodeReport facts{.release = "0.1.0",
                          .http = "127.0.0.1:8001",
                          .uptime_s = 1,

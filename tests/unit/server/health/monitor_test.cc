@@ -71,7 +71,7 @@ TEST_F(MonitorTest, CountsTheErrorsOfAllNodesButNoRedirects) {
   EXPECT_EQ(monitor.own().errors, 0U);
 }
 
-TEST_F(MonitorTest, GoesOnMeasuringWhenTheClockIsSetBack) {
+TEST_F(MonitorTest, ContinuesMeasuringWhenTheClockIsSetBack) {
   for (int i = 0; i < 5; ++i) pass(kSecond);
   host.wall_us_field -= 3 * kSecond;
   pass(kSecond);
@@ -332,7 +332,7 @@ TEST_F(EventWatchTest, ReportsThatAnElectionIsALeadershipTransfer) {
   EXPECT_THAT(told_in(8, 2), HasSubstr("A node stands for election in term 8"));
 }
 
-TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
+TEST_F(EventWatchTest, RateLimitsSlownessEvents) {
   host.disk_field.sync_histogram = std::vector<uint64_t>(18);
   watch.tick(host, now_us);
   host.disk_field.sync_histogram[10] = 5;  // up to 102 ms

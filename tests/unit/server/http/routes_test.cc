@@ -30,7 +30,7 @@ struct RoutesTest : testing::Test {
   Routes routes{host, process, monitor};
 };
 
-TEST_F(RoutesTest, ANodeIsReadyUnlessSomethingSpeaksAgainstIt) {
+TEST_F(RoutesTest, ANodeIsReadyUnlessACheckFails) {
   EXPECT_EQ(get("/readyz").status, 503) << "it may not have caught up";
   host.status_field.commit = host.applied_field = 10;
   pass_a_second();

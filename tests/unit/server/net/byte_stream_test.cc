@@ -158,7 +158,7 @@ TEST_F(ByteStreamTest, TheEndOfTheOutputFollowsTheLastByte) {
   EXPECT_EQ(end_.input_end, UV_EOF);
 }
 
-TEST_F(ByteStreamTest, AConnectionGoesOnInAnotherStream) {
+TEST_F(ByteStreamTest, AConnectionContinuesInAnotherStream) {
   OpenSocket socket = end_.stream.detach();
   close(end_);
   End next(loop_);

@@ -157,7 +157,7 @@ TEST_F(ListenerLimitsTest, AClientThatReadsSlowlyGetsEverythingHoweverMuch) {
   EXPECT_TRUE(until([&] { return slow.incoming.size() == kAll; }));
 }
 
-TEST_F(ListenerLimitsTest, LongStringsAreSentWhereTheyLieAndReleasedOneByOne) {
+TEST_F(ListenerLimitsTest, LongStringsAreSentWithoutACopyAndReleasedOneByOne) {
   start();
   Socket& client = connect(64 << 10);
   client.reading = false;

@@ -60,7 +60,7 @@ class TlsStream : public testing::Test {
   std::deque<End> dialled_;
 };
 
-TEST_F(TlsStream, AHeldBackPipelineGoesOn) {
+TEST_F(TlsStream, AHeldBackPipelineContinues) {
   auto [client, server] = connect();
   const std::string record(12'000, 'x');
   server.room = 1000;

@@ -37,7 +37,7 @@ std::string bytes_of(const Hello& hello) {
   return bytes;
 }
 
-TEST(Hello, IsReadBackAsItWasSaid) {
+TEST(Hello, SurvivesARoundTrip) {
   const auto read = decode_hello(bytes_of(full_hello()));
   ASSERT_TRUE(read) << read.error();
   EXPECT_EQ(read->node_id, 1u);
@@ -67,7 +67,7 @@ TEST(Hello, ANonMemberClaimsNoMembership) {
   EXPECT_FALSE(read->claim);
 }
 
-TEST(Hello, WhatALaterReleaseAddsIsPassedOver) {
+TEST(Hello, FieldsOfALaterReleaseAreSkipped) {
   std::string bytes = bytes_of(full_hello());
   put_field(bytes, 200, "the weather");
   put_field(bytes, 255, uint64_t{7});
@@ -100,7 +100,7 @@ TEST(Hello, AHelloTruncatedAnywhereIsRefused) {
   }
 }
 
-TEST(Hello, NothingIsSaidTwice) {
+TEST(Hello, ADuplicateFieldIsRefused) {
   std::string bytes = bytes_of(full_hello());
   put_field(bytes, 1, uint64_t{2});
   const auto read = decode_hello(bytes);

@@ -191,7 +191,7 @@ TEST_F(PeerMembersTest, AJoiningNodeAnswersAMemberItDoesNotKnow) {
 }
 
 // The log of the new node begins with an old membership, which does not contain the present leader.
-TEST_F(PeerMembersTest, ANodeThatLearnsAnOldMembershipGoesOnListeningToItsLeader) {
+TEST_F(PeerMembersTest, ANodeThatLearnsAnOldMembershipContinuesListeningToItsLeader) {
   PeerOptions joining = options(4);
   joining.members = {};
   joining.joining = true;

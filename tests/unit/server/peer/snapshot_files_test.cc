@@ -116,7 +116,7 @@ TEST_F(SnapshotFilesTest, AFileThatBecomesShorterIsAnError) {
   EXPECT_THAT(read->error(), HasSubstr("shorter"));
 }
 
-TEST_F(SnapshotFilesTest, APartialFileIsGoneOnWithAndVerified) {
+TEST_F(SnapshotFilesTest, APartialFileIsResumedAndVerified) {
   const std::string bytes = random_bytes(20'000);
   const SnapshotOffer offer = offer_of(bytes);
   const std::string name = partial_snapshot_name(offer);
@@ -173,7 +173,7 @@ TEST_F(SnapshotFilesTest, AnAbortedSinkKeepsOrDeletesItsFile) {
   }
 }
 
-TEST_F(SnapshotFilesTest, WhatCameOfAnotherSnapshotIsDeleted) {
+TEST_F(SnapshotFilesTest, PartialFilesOfOtherSnapshotsAreDeleted) {
   const SnapshotOffer old = offer_of("old");
   const SnapshotOffer fresh = offer_of("fresh");
   EXPECT_NE(partial_snapshot_name(old), partial_snapshot_name(fresh));

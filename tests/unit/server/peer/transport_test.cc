@@ -424,7 +424,7 @@ TEST_F(PeerSecretTest, AStrangerLearnsNothingAndDoesNothing) {
   EXPECT_TRUE(one->received.empty());
 }
 
-TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsDisconnected) {
+TEST_F(PeerSecretTest, ARefusedStrangerThatContinuesSendingIsDisconnected) {
   PeerOptions patient = knowing(1, {secret_});
   patient.handshake_timeout_ms = 600'000;
   const auto one = start(std::move(patient));
@@ -438,7 +438,7 @@ TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsDisconnected) {
   EXPECT_FALSE(stranger.all_sent());
 }
 
-TEST_F(PeerSecretTest, WhatAMemberOnceSaidCanNotBeSaidAgain) {
+TEST_F(PeerSecretTest, AMembersHandshakeCannotBeReplayed) {
   const auto one = start(knowing(1, {secret_}));
   OutgoingHandshake greeting(hello_from(2, 1), {secret_});
   const std::string hello = frame_bytes(FrameType::kHello, greeting.hello());

@@ -17,13 +17,13 @@ TEST(BackgroundBudget, WhileOthersAreBusyATenthOfTheTimeIsItsOwn) {
   EXPECT_EQ(pace.slice_us(11'800), 200U);
 }
 
-TEST(BackgroundBudget, AnIdleLoopGetsOn) {
+TEST(BackgroundBudget, AnIdleLoopGetsTheMinimumSlice) {
   BackgroundBudget pace(500);
   pace.ended(10'000);
   EXPECT_EQ(pace.slice_us(10'001), 20U);
 }
 
-TEST(BackgroundBudget, ALongPauseMakesNoLongerSliceThanTheMost) {
+TEST(BackgroundBudget, ASliceIsCappedAfterALongPause) {
   BackgroundBudget pace(500);
   EXPECT_EQ(pace.slice_us(1'000'000), 500U);
   pace.ended(1'000'000);
@@ -31,7 +31,7 @@ TEST(BackgroundBudget, ALongPauseMakesNoLongerSliceThanTheMost) {
   EXPECT_EQ(BackgroundBudget(0).slice_us(9'000'000), 0U);
 }
 
-TEST(BackgroundBudget, AClockThatGoesBackIsNoTime) {
+TEST(BackgroundBudget, ABackwardClockStepCountsAsZero) {
   BackgroundBudget pace(500);
   pace.ended(10'000);
   EXPECT_EQ(pace.slice_us(9'000), 20U);

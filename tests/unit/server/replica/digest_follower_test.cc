@@ -347,7 +347,7 @@ TEST_F(DigestFollower, AReadThatWaitsIsNotAnsweredFromWhatDiffers) {
   EXPECT_THAT(client.call("GET key:1"), StartsWith("-MOVED"));
 }
 
-TEST_F(DigestFollower, WithoutAMajorityAllGoOn) {
+TEST_F(DigestFollower, WithoutAMajorityAllContinue) {
   const DigestReport report = check();
   tell(DigestVerdict{.index = report.index, .digest = std::nullopt});
   write("key:1", "still");

@@ -88,7 +88,7 @@ TEST_F(DigestLeader, ACheckDoesNotMoveTheLogsClock) {
       << "a WATCH may have been decided by an earlier time, and waits to be proposed";
 }
 
-TEST_F(DigestLeader, SessionsAreLeftOutWhenTheyAreTooMuchForOneGo) {
+TEST_F(DigestLeader, SessionsAreLeftOutIfTooLargeToHashAtOnce) {
   server::ReplicaOptions large = digest_options();
   large.once.reply_bytes_max = size_t{64} << 20;
   OneNode leader(large, 3);
@@ -298,7 +298,7 @@ TEST_F(DigestLeaderWithShortLog, SendsItsSnapshot) {
   EXPECT_THAT(node.snapshots_wanted, testing::ElementsAre(3U));
 }
 
-TEST_F(DigestLeaderWithShortLog, SendsNoneOfWhatDiffers) {
+TEST_F(DigestLeaderWithShortLog, SendsNoSnapshotOfDivergedData) {
   pass_digest_interval(node);
   const Digest own = node.replica().digests().status().last_value;
   const DigestReport theirs{node.replica().digests().status().last_index, {own.low ^ 1, own.high}};

@@ -78,7 +78,7 @@ TEST_F(DigestPollTest, WithoutACheckNothingIsReported) {
   EXPECT_EQ(poll.verdict(members({1, 2, 3})), std::nullopt);
 }
 
-TEST_F(DigestPollTest, NobodyWinsOnlyWhenNobodyCanAnyMore) {
+TEST_F(DigestPollTest, IsUndecidedOnlyOnceNoMajorityIsPossible) {
   poll.begin(7, 0);
   report(1, kRight);
   report(2, kWrong);
@@ -139,7 +139,7 @@ TEST_F(DigestPollTest, ACheckIsDueWhenSomethingIsNewAndTheIntervalIsOver) {
 
 // --- bytes -------------------------------------------------------------------------------------
 
-TEST(DigestCodec, WhatIsEncodedComesBack) {
+TEST(DigestCodec, EncodingSurvivesARoundTrip) {
   const InternalEntry entries[] = {DigestCheck{.with_sessions = true},
                                    DigestCheck{.with_sessions = false},
                                    DigestVerdict{.index = 300, .digest = kRight},

@@ -13,7 +13,7 @@ using testing::IsEmpty;
 using testing::SizeIs;
 using testing::StartsWith;
 
-TEST(DiskFull, WritesAreRefusedAndReadsGoOn) {
+TEST(DiskFull, WritesAreRefusedAndReadsContinue) {
   OneNode node;
   Client client(node);
   client.call("SET x 1");

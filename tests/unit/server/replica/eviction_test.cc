@@ -53,7 +53,7 @@ class Eviction : public testing::Test {
   Client client{node};
 };
 
-TEST_F(Eviction, LetsGoWhatWasUsedLongestAgo) {
+TEST_F(Eviction, EvictsTheLeastRecentlyUsedKey) {
   choose("allkeys-lru");
   write("k", 0, 36);
   for (int i = 0; i < 5; ++i) client.call("GETRANGE k" + std::to_string(i) + " 0 0");
@@ -68,7 +68,7 @@ TEST_F(Eviction, LetsGoWhatWasUsedLongestAgo) {
   EXPECT_GT(used(), kLimit * 9 / 10);
 }
 
-TEST_F(Eviction, LetsGoWhatIsUsedLeastOften) {
+TEST_F(Eviction, EvictsTheLeastFrequentlyUsedKey) {
   choose("allkeys-lfu");
   ASSERT_EQ(client.call("CONFIG SET lfu-log-factor 0"), "+OK\r\n");
   write("k", 0, 36);
@@ -80,7 +80,7 @@ TEST_F(Eviction, LetsGoWhatIsUsedLeastOften) {
   EXPECT_LE(used(), kLimit);
 }
 
-TEST_F(Eviction, LetsAnyKeyGoIfThePolicyIsRandom) {
+TEST_F(Eviction, EvictsAnyKeyIfThePolicyIsRandom) {
   choose("allkeys-random");
   write("k", 0, 60);
   EXPECT_GE(missing("k", 60).size(), 20u);

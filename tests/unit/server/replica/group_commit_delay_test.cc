@@ -42,11 +42,11 @@ TEST(GroupCommitDelay, WaitsTwiceACommitFromOneBatchToTheNext) {
   EXPECT_FALSE(gathering.waits(kNow + 600, 5));
 }
 
-TEST(GroupCommitDelay, ASlowDiskMakesNoLongerPauseThanTheLongest) {
+TEST(GroupCommitDelay, TheDelayIsCappedOnASlowDisk) {
   EXPECT_EQ(after_even_load(50, 100, 50'000).until_us(), kNow + kLongest);
 }
 
-TEST(GroupCommitDelay, ACommitIsOneOfManyThatItIsJudgedBy) {
+TEST(GroupCommitDelay, UsesAMovingAverageOfCommitLatency) {
   GroupCommitDelay gathering(kLongest);
   gathering.record_commit_latency(80);
   gathering.record_commit_latency(400);
@@ -141,7 +141,7 @@ struct GatheringWorld {
   size_t next = 0;
 };
 
-TEST(GroupCommitReplica, NoneIfNoneIsAllowed) {
+TEST(GroupCommitReplica, ALimitOfZeroDisablesTheDelay) {
   server::ReplicaOptions options;
   options.commit_delay_us_max = 0;
   GatheringWorld world({.options = options});
@@ -173,7 +173,7 @@ TEST(GroupCommitReplica, WritesOfSeveralTurnsShareAnEntry) {
   }
 }
 
-TEST(GroupCommitReplica, ButNotWhenAThirdOfTheClientsWaits) {
+TEST(GroupCommitReplica, ProposesOnceAThirdOfTheClientsWait) {
   GatheringWorld world;
   const raft::Index before = world.last();  // one client waits already
   for (int i = 0; i < 5; ++i) {

@@ -129,7 +129,7 @@ TEST(LogForFollowers, IsKeptForOneThatWasAwayForAMoment) {
   EXPECT_TRUE(is_cut_to_its_tail(leader)) << "it may be gone for good";
 }
 
-TEST(LogForFollowers, IsNotWorthAFullDisk) {
+TEST(LogForFollowers, IsNotKeptOnAFullDisk) {
   OneNode leader(options(), 3);
   const raft::Index sent = begin_transfer(leader);
   write_some(leader, 100);
@@ -152,7 +152,7 @@ TEST(LogForFollowers, IsNotKeptWhenAnotherSnapshotIsTheShorterWay) {
 
 // Otherwise a follower would never catch up with a large dataset: the log that is written while its
 // snapshot is being sent would be cut off.
-TEST(LogForFollowers, IsKeptUpToTwiceWhatTheSnapshotWeighs) {
+TEST(LogForFollowers, IsKeptUpToTwiceTheSnapshotSize) {
   server::ReplicaOptions narrow = options();
   narrow.snapshots.limits.tail_bytes = 100'000;
   OneNode leader(narrow, 3);

@@ -105,7 +105,7 @@ TEST(Members, IdsDoNotRunOutAfterTheHighestOnesWereUsed) {
   EXPECT_EQ(add(kHighest + 1), "+OK\r\n");
 }
 
-TEST(Members, AChangeIsAnsweredWhenItIsCommittedAndOthersGoOnMeanwhile) {
+TEST(Members, AChangeIsAnsweredWhenItIsCommittedAndOthersContinueMeanwhile) {
   test::OneNode node({}, 3);
   test::Client client(node);
   test::Client other(node);

@@ -301,7 +301,7 @@ TEST_F(Memory, AScriptWithAllowOomIsBoundOnlyByTheCeiling) {
   EXPECT_EQ(client.call("EXISTS k"), ":0\r\n");
 }
 
-TEST_F(Memory, AScriptThatHasWrittenGoesOnUpToAQuarterMore) {
+TEST_F(Memory, AScriptThatHasWrittenContinuesUpToAQuarterMore) {
   exhaust();
   const std::string_view script =
       "redis.call('DEL', KEYS[1]) return redis.call('SETRANGE', 'k', ARGV[1], 'x')";
@@ -487,7 +487,7 @@ TEST_F(Memory, WithoutMemoryRedisRefusesTheSameCommands) {
 }
 
 // Otherwise RENAME could fill the memory with long names.
-TEST_F(Memory, WhatMayGoOnWithoutMemoryDoesNotGoOnForEver) {
+TEST_F(Memory, WritesAllowedAboveMaxmemoryAreStillBounded) {
   for (int i = 0; i < 100; ++i) client.call("SET small:" + std::to_string(i) + " v");
   fill();
   std::string reply;
@@ -513,7 +513,7 @@ TEST_F(Memory, ATransactionNeedsMemoryForAllOfIt) {
   EXPECT_EQ(client.call("EXEC"), "*2\r\n:4000001\r\n:1\r\n");
 }
 
-TEST_F(Memory, ACommandThatIsExecutedOnceNeedsWhatItCarriesNeeds) {
+TEST_F(Memory, RaftOnceNeedsMemoryIfItsCommandDoes) {
   const std::string opened = client.call("RAFT.SESSION OPEN");
   const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
   EXPECT_THAT(client.call(once + " 1 SETRANGE k 200000000 x"), StartsWith("-OOM "));

@@ -408,7 +408,7 @@ TEST_F(Once, ASnapshotScanIsTheTableOfTheMomentAtWhichItBegan) {
   }
 }
 
-TEST_F(Once, ASnapshotScanGoesOnInStepsAndMayBeEndedEarly) {
+TEST_F(Once, ASnapshotScanContinuesInStepsAndMayBeEndedEarly) {
   opening.sessions_max = 100;
   for (int i = 0; i < 100; ++i) execute(open(), 1);
   size_t pieces = 0;
@@ -441,7 +441,7 @@ TEST_F(Once, RefusesTruncatedAndMalformedBytes) {
   EXPECT_THAT(refused.error(), testing::HasSubstr("version 3"));
 }
 
-TEST_F(Once, NoDamageOfOneByteIsTakenForATableThatCanNotGoOn) {
+TEST_F(Once, NoDamageOfOneByteIsTakenForATableThatCanNotContinue) {
   const uint64_t id = open();
   for (const uint64_t sequence : {1, 5, 300}) execute(id, sequence);
   const std::string bytes = table.encode();

@@ -79,7 +79,7 @@ class PoisonRecovery : public testing::Test {
   CommandPosition command;
 };
 
-TEST_F(PoisonRecovery, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
+TEST_F(PoisonRecovery, ANodeAloneContinuesWithoutTheCommandAndWithAllOthers) {
   restart();
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1);
   EXPECT_THAT(get("a"), StartsWith("-LOADING"));
@@ -107,7 +107,7 @@ TEST_F(PoisonRecovery, SeveralCommandsAreDecidedOneAfterTheOther) {
   for (const char* key : {"b", "d"}) EXPECT_EQ(get(key), "$-1\r\n") << key;
 }
 
-TEST_F(PoisonRecovery, WhatTheLogSaysHoldsInALaterLifeToo) {
+TEST_F(PoisonRecovery, ALoggedDecisionSurvivesARestart) {
   restart();
   node.stop_disk();  // so that no snapshot is recorded
   pass_s(3);
@@ -153,7 +153,7 @@ TEST_F(PoisonRecoveryOfThree, AMemberThatIsDownIsNotWaitedForAsLongAsThereIsAMaj
   EXPECT_GT(node.replica().state().applied_index(), command.index);
 }
 
-TEST_F(PoisonRecoveryOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
+TEST_F(PoisonRecoveryOfThree, AFollowerContinuesWhenTheEntryThatSaysSoIsCommitted) {
   node.options().skip_commands = {command};
   node.restart();
   node.depose();

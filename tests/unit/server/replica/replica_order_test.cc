@@ -77,7 +77,7 @@ TEST(Order, LosingLeadershipAnswersEachCommandInOrderWithItsTrueOutcome) {
   EXPECT_EQ(kinds, "MUMMMPM") << output;
 }
 
-TEST(Order, AClientOfOneAddressGetsNoAnswerInsteadOfAnotherAddress) {
+TEST(Order, AStandaloneClientGetsNoReplyInsteadOfARedirect) {
   OneNode node({}, 3);
   Client client(node, of_one_address());
   client.call("SET x 0");
@@ -99,7 +99,7 @@ TEST(Order, AClientOfOneAddressGetsNoAnswerInsteadOfAnotherAddress) {
   EXPECT_TRUE(client.session().finished());
 }
 
-TEST(Order, WhatAClientOfOneAddressHasBegunIsAnsweredBeforeItMustLeave) {
+TEST(Order, AStandaloneClientGetsPendingRepliesBeforeItIsClosed) {
   OneNode node({}, 3);
   Client client(node, of_one_address());
   client.call("RPUSH queue element");

@@ -83,7 +83,7 @@ TEST(WakeUp, AReplyHeldBehindASilentCommandIsFlushed) {
   EXPECT_EQ(client.take(), "+PONG\r\n");
 }
 
-TEST(WakeUp, EverythingThatWaitsForRoomGoesOnWhenLeadershipEnds) {
+TEST(WakeUp, EverythingThatWaitsForRoomContinuesWhenLeadershipEnds) {
   server::ReplicaOptions options;
   options.batch_bytes = 100;
   options.queue_bytes_max = 1000;

@@ -124,7 +124,7 @@ TEST(SnapshotLifecycle, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
   expect_there(node, 0, 50);
 }
 
-TEST(SnapshotLifecycle, WithoutTheNewestFileTheOlderOneAndTheLogDo) {
+TEST(SnapshotLifecycle, WithoutTheNewestFileTheOlderOneAndTheLogSuffice) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 70);
   const raft::Term term = node.replica().node().term();

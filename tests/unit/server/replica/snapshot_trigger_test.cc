@@ -77,7 +77,7 @@ TEST(SnapshotTrigger, AfterOneFromElsewhereTheNextComesEarlier) {
   EXPECT_EQ(applier.until_due(), 30'000u);
 }
 
-TEST(SnapshotTrigger, ARestartIsNotABeginning) {
+TEST(SnapshotTrigger, ARestartedNodeWaitsAFullPeriod) {
   TriggerFeed applier(500);
   EXPECT_EQ(applier.until_due(), 100'000u);
 }

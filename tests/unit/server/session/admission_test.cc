@@ -70,7 +70,7 @@ TEST_P(LoadingFollower, SendsClientsToTheLeader) {
   EXPECT_THAT(client.call("GET x"), StartsWith("-LOADING "));
 }
 
-TEST(Admission, WhatIsWrongWithTheCommandComesBeforeWhatIsWrongWithTheNode) {
+TEST(Admission, CommandErrorsComeBeforeNodeErrors) {
   OneNode node(with_snapshots(), 3);
   Client client(node);
   node.depose();

@@ -30,7 +30,7 @@ TEST(ClientPause, EndsByItselfAndTheNodeIsThereForIt) {
   EXPECT_EQ(go_on(node, client, "SET k v"), "+OK\r\n");
 }
 
-TEST(ClientPause, OfWritesGoesOnWhenAStricterOneEnds) {
+TEST(ClientPause, OfWritesContinuesWhenAStricterOneEnds) {
   OneNode node;
   Client reader(node);
   Client writer(node);

@@ -194,7 +194,7 @@ TEST_F(Functions, HaveALimitForAllLibrariesTogether) {
               HasSubstr("the library has"));
 }
 
-TEST_F(Functions, ArePutBackByNoBrokenPayload) {
+TEST_F(Functions, AreNotRestoredFromACorruptPayload) {
   EXPECT_THAT(call({"FUNCTION", "RESTORE", "x"}), HasSubstr("version or checksum are wrong"));
   std::string other = "\xfe";
   storage::append_footer(other);

@@ -47,7 +47,7 @@ TEST_F(LongReplies, MayHaveAllThatAKeyHolds) {
   EXPECT_GT(client.call("HMGET h" + fields).size(), 40 * kMegabyte);
 }
 
-TEST_F(LongReplies, OfWhatCommandsAreAreLimited) {
+TEST_F(LongReplies, OfCommandDocsAndCommandInfoAreLimited) {
   std::string names;
   for (int i = 0; i < 10'001; ++i) names += " set";
   EXPECT_THAT(client.call("COMMAND DOCS" + names), StartsWith("-ERR COMMAND describes 10000"));

@@ -231,7 +231,7 @@ TEST_F(LongScripts, EndWithTheLeadership) {
   EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
-TEST_F(LongScripts, GoOnWhileOtherEntriesAreCommitted) {
+TEST_F(LongScripts, ContinueWhileOtherEntriesAreCommitted) {
   ASSERT_TRUE(other.send("SET before 1"));
   begin(kLong);
   EXPECT_EQ(other.take(), "+OK\r\n");
@@ -245,7 +245,7 @@ TEST_F(LongScripts, EndWithTheNode) {
   begin(kEndless);
 }
 
-TEST_F(LongScripts, GoOnIfTheirClientDisconnects) {
+TEST_F(LongScripts, ContinueIfTheirClientDisconnects) {
   begin(kLong);
   client.close();
   node.settle();

@@ -240,7 +240,7 @@ TEST_F(MessageBus, ARestartOfTheSenderDisconnectsOnlyIfItOwedMessages) {
   EXPECT_TRUE(disconnected());
 }
 
-TEST_F(MessageBus, ARestartedReceiverGoesOnFromWhatItHadAcknowledged) {
+TEST_F(MessageBus, ARestartedReceiverContinuesFromWhatItHadAcknowledged) {
   publisher->call("PUBLISH news old");
   exchange();
   subscriber.reset();

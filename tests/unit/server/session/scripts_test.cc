@@ -160,7 +160,7 @@ TEST_F(ScriptsInTheLog, HaveTheirOwnTimeAndRandomNumbers) {
 }
 
 // The random choice of a script must be the same when the entry is applied.
-TEST_F(ScriptsInTheLog, ChooseWhatTheyWillHaveChosen) {
+TEST_F(ScriptsInTheLog, MakeTheSameRandomChoicesAsTheirReplay) {
   for (int i = 0; i < 300; ++i) call({"SADD", "s", std::to_string(i)});
   for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(send(client, {"SPOP", "s"}), server::Execution::kDone);

@@ -81,7 +81,7 @@ TEST(Session, AProtocolErrorComesAfterTheRepliesBeforeIt) {
   EXPECT_TRUE(client.session().finished());
 }
 
-TEST(Session, WhatABrowserSendsIsNoCommand) {
+TEST(Session, AnHttpRequestIsNotExecuted) {
   OneNode node;
   Client client(node);
   for (const char* line : {"POST / HTTP/1.1", "post", "Host: 127.0.0.1:7001", "HOST:"}) {
@@ -138,7 +138,7 @@ TEST(Session, ClientReplyOffAndSkipSilenceCommandsButRunThem) {
   EXPECT_EQ(client.call("GET x"), "$1\r\n2\r\n");
 }
 
-TEST(Session, AFullQueueMakesConnectionsWaitAndLetsThemGoOn) {
+TEST(Session, AFullQueueMakesConnectionsWaitAndLetsThemContinue) {
   server::ReplicaOptions options;
   options.batch_bytes = 100;
   options.queue_bytes_max = 1000;

@@ -144,7 +144,7 @@ TEST_F(GivenSettingsTest, ReadAgainItReportsWhatHasChanged) {
   EXPECT_EQ(text(*now, "maxclients"), "66");
 }
 
-TEST(ClosestWord, IsOneThatSomebodyMayHaveMeant) {
+TEST(ClosestWord, SuggestsOnlySimilarWords) {
   const std::vector<std::string> known = {"listen", "peer_listen", "timeout", "maxclients"};
   EXPECT_EQ(closest_word("lisen", known), "listen");
   EXPECT_EQ(closest_word("time", known), "timeout");

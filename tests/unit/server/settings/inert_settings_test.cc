@@ -41,7 +41,7 @@ TEST(InertSettings, ShowWhatWasSetUnderBothNames) {
 }
 
 // The errors are those of redis-server 7.0.15.
-TEST(InertSettings, RefuseWhatIsNoLimit) {
+TEST(InertSettings, RefuseInvalidLimits) {
   InertSettings limits;
   EXPECT_EQ(limits.change("hash-max-listpack-entries", "-1").error(),
             "argument must be between 0 and 9223372036854775807 inclusive");

@@ -24,7 +24,7 @@ class SettingsFileTest : public ::testing::Test {
   std::string path_ = ::testing::TempDir() + "settings_file.conf";
 };
 
-TEST_F(SettingsFileTest, ARewrittenFileKeepsWhatElseItSays) {
+TEST_F(SettingsFileTest, ARewrittenFileKeepsItsOtherLines) {
   write("# ours\n\ntimeout=5   # seconds\n data_dir = /srv/a#b\nmaxclients = 7");
   ASSERT_TRUE(rewrite_settings_file(path_, {{"timeout", "60"}, {"maxmemory", "1000"}}));
   EXPECT_EQ(read(),
@@ -32,7 +32,7 @@ TEST_F(SettingsFileTest, ARewrittenFileKeepsWhatElseItSays) {
             "maxmemory = 1000\n");
 }
 
-TEST_F(SettingsFileTest, ARewrittenFileKeepsItsRights) {
+TEST_F(SettingsFileTest, ARewrittenFileKeepsItsPermissions) {
   write("timeout=5\n");
   ASSERT_EQ(::chmod(path_.c_str(), 0600), 0);
   ASSERT_TRUE(rewrite_settings_file(path_, {{"timeout", "6"}}));

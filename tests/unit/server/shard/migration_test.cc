@@ -665,7 +665,7 @@ TEST_F(MovingCache, AnImportLeavesATenthOfTheMemoryToTheTargetsClients) {
   expect_limit_of_90_percent();
 }
 
-TEST_F(MovingCache, SoItDoesIfTheTargetHasNoKeyOfItsOwnToEvict) {
+TEST_F(MovingCache, TheImportLimitHoldsIfTheTargetHasNoKeyToEvict) {
   evict_by_lru();
   expect_limit_of_90_percent();
 }

@@ -378,7 +378,7 @@ TEST(KeyspaceMemory, ErasingAllReturnsToTheBaseline) {
   EXPECT_EQ(keyspace.memory_used(), baseline);
 }
 
-TEST(KeyspaceMemory, SmallStringsCostLessThan40BytesMoreThanTheyAre) {
+TEST(KeyspaceMemory, SmallStringsHaveLessThan40BytesOfOverhead) {
   Keyspace keyspace(1);
   constexpr size_t kKeys = 100'000;
   size_t payload = 0;

@@ -81,7 +81,7 @@ TEST(Table, GivesBackAllMemoryThatItGrewBy) {
   }
 }
 
-TEST(Table, ASizeThatSwingsDoesNotMakeTheTableSwing) {
+TEST(Table, AnOscillatingSizeCausesNoRepeatedResizing) {
   Table table(4);
   for (size_t i = 0; i < 100; ++i) {
     put(table, key_of(i));
@@ -158,7 +158,7 @@ TEST(TableScan, ACallVisitsAboutAsManyAsItWasAskedFor) {
   } while (cursor != 0);
 }
 
-TEST(TableScan, ACursorFromNowhereIsHarmless) {
+TEST(TableScan, AnArbitraryCursorIsHarmless) {
   Table table(9);
   for (size_t i = 0; i < 1000; ++i) put(table, key_of(i));
   std::mt19937_64 random(9);

@@ -26,7 +26,7 @@ ValueRef hold(const Keyspace& keyspace, std::string_view key) {
   return data::share(entry_of(keyspace, key));
 }
 
-TEST(ValueRef, ALongValueIsHeldWhereItLies) {
+TEST(ValueRef, ALongValueIsSharedWithoutACopy) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   const ValueRef version = hold(keyspace, "k");

@@ -110,7 +110,7 @@ TEST(FileRemover, AFileThatLostItsNameElsewhereGoesStepByStep) {
   EXPECT_TRUE(size_of_unnamed(path)) << "it went at once";
 }
 
-TEST(FileRemover, WhatIsNotThereIsGone) {
+TEST(FileRemover, RemovingAMissingFileSucceeds) {
   const TempDir dir;
   FileRemover remover;
   EXPECT_TRUE(remover.remove(dir / "none").has_value());

@@ -70,7 +70,7 @@ TEST(RdbPacker, WhereNothingBecomesShorterOneInSixteenIsTried) {
   EXPECT_EQ(tried, 1);
 }
 
-TEST(RdbPacker, WhatHelpsAgainIsNoticed) {
+TEST(RdbPacker, CompressionResumesWhenDataBecomeCompressible) {
   Packed file;
   file.much_noise();
   for (int i = 0; i < 16; ++i) file.regular();
@@ -88,7 +88,7 @@ TEST(RdbPacker, WhereAQuarterBecomesShorterAllAreTried) {
   }
 }
 
-TEST(RdbPacker, StringsOfAnotherLengthAreAnotherMatter) {
+TEST(RdbPacker, CompressibilityIsTrackedByStringLength) {
   Packed file;
   file.much_noise(100);
   EXPECT_TRUE(file.regular(300));

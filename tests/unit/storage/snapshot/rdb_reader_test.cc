@@ -89,7 +89,7 @@ TEST(RdbReader, StringsLongerThanItsBufferComeWhole) {
   }
 }
 
-TEST(RdbReader, TtlsAndHowKeysWereUsedStandBeforeAKeyAndForNoOther) {
+TEST(RdbReader, TtlAndUsageRecordsApplyOnlyToTheNextKey) {
   const RdbContents contents = read_rdb(rdb_file(
       "\xfd\xe8\x03\x00\x00"s + string_key("s", "\x01v") + "\xfc\xd0\x07\x00\x00\x00\x00\x00\x00"s +
       "\xf9\x05" + string_key("lfu", "\x01v") + "\xf8\x41\x00"s + string_key("lru", "\x01v")));
@@ -207,7 +207,7 @@ TEST(RdbReader, OldLibrariesAndDataOfModulesAreNamed) {
               HasSubstr("data of the module"));
 }
 
-TEST(RdbReader, WhatIsNoRdbFileIsSaidToBeNone) {
+TEST(RdbReader, ANonRdbFileIsReportedAsSuch) {
   EXPECT_THAT(read_rdb("").error, HasSubstr("the file ends within the header"));
   EXPECT_THAT(read_rdb("REDIS").error, HasSubstr("the file ends within the header"));
   EXPECT_THAT(read_rdb("*3\r\n$3\r\nSET\r\n").error, HasSubstr("no RDB file"));

@@ -398,7 +398,7 @@ std::string aux(const std::string& name, const std::string& value) {
   return packed(block);
 }
 
-TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
+TEST(SnapshotLoad, AFileThatIsNotASnapshotIsReportedAsSuch) {
   SnapshotMemory store;
   const std::string good = aux("raftkv-format", "3") + aux("raftkv-cluster-id", kCluster) +
                            aux("raftkv-index", "10") + aux("raftkv-term", "2") +
