@@ -83,7 +83,8 @@ class Connection {
   // Returns the next reply, or an error, if it is already buffered. Does not block.
   [[nodiscard]] std::optional<std::expected<Reply, std::string>> received();
 
-  // For unsolicited data: sends what is queued, and waits once for input. A timeout is no error.
+  // For unsolicited data: sends what is queued, and waits once for input. A timeout is not an
+  // error.
   [[nodiscard]] std::expected<void, std::string> wait(Deadline deadline);
   // Switches to raw mode: later input is not parsed as replies, and take_bytes() returns it.
   void bypass_parser() { raw_.emplace(); }

@@ -2,9 +2,9 @@
 // the replies. Replies are written to the socket once a turn, in the listener's flush().
 //
 // Back-pressure: commands wait while the client leaves too many replies unread, or while the
-// session has no room. In the first case the connection goes on reading: a client that sends a
+// session has no room. In the first case the connection keeps reading: a client that sends a
 // whole pipeline before it reads any reply would otherwise wait for the server, and the server for
-// the client. It also goes on reading while a command waits that may never be answered (such as
+// the client. It also keeps reading while a command waits that may never be answered (such as
 // BLPOP), to notice when the client disconnects.
 //
 // Anybody may have opened a connection that has not logged in yet. So it gets one small read at a

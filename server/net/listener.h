@@ -53,7 +53,7 @@ class ClientListener {
                                                          OpenSession open_session);
   // Stops accepting clients and executing commands. Closes each connection once its outstanding
   // replies are sent, or after `grace_ms`. Then calls `done`, which may destroy the listener. The
-  // host must go on calling flush() until then.
+  // host must keep calling flush() until then.
   void stop(uint64_t grace_ms, std::function<void()> done);
 
   // Serves a client of the standalone port (ClientState::standalone), or refuses it with an error

@@ -19,7 +19,7 @@ class OutputWriter {
   // Sends `output` and leaves it empty. Does nothing while busy(). Returns 0 or a negative libuv
   // error.
   int write(resp::ReplyBuffer& output);
-  // The owner of the stream must pass on the status of on_written(). Goes on with the kept rest.
+  // The owner of the stream must pass on the status of on_written(). Continues with the kept rest.
   // Returns 0, or the error that has ended the output.
   int written(int status);
 

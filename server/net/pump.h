@@ -36,7 +36,7 @@ class Pump {
   void start();
   // Reads no more. What is kept is still sent.
   void pause();
-  // Goes on reading, and drops the bytes. Otherwise the sender's last bytes would cause a reset,
+  // Keeps reading, and drops the bytes. Otherwise the sender's last bytes would cause a reset,
   // which could destroy the data on their way to the sender.
   void drop_rest();
 

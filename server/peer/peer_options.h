@@ -118,7 +118,7 @@ struct PeerOptions {
   // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.
   std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
   // An extra check of each incoming hello, except an inquiry, before the PeerRegistry's checks.
-  // Returns the reason to refuse the connection, or none to go on. May be empty.
+  // Returns the reason to refuse the connection, or none to continue. May be empty.
   std::function<PeerError(const Hello& hello)> refusal;
 
   SnapshotOptions snapshots;

@@ -24,7 +24,7 @@ struct SnapshotOffer {
 };
 inline constexpr size_t kSnapshotMetaBytesMax = size_t{1} << 20;
 
-// A snapshot to be sent. It does not change while it lives, also if its file is deleted.
+// A snapshot to be sent. It does not change while it lives, even if its file is deleted.
 class SnapshotSource {
  public:
   using Read = std::function<void(std::expected<std::string, std::string>)>;
@@ -32,7 +32,7 @@ class SnapshotSource {
   virtual ~SnapshotSource() = default;
   virtual const SnapshotOffer& offer() const = 0;
   // Reads exactly `bytes` at `offset`, which is inside the file. `done` is called once, later, from
-  // the loop, also if the source was destroyed meanwhile.
+  // the loop, even if the source was destroyed meanwhile.
   virtual void read(uint64_t offset, size_t bytes, Read done) = 0;
 };
 

@@ -1,4 +1,4 @@
-// The libraries of functions in an RDB file that a stock Redis has written. The file has only their
+// The function libraries in an RDB file that a stock Redis has written. The file has only their
 // code, and that must run to show which functions they have.
 #pragma once
 

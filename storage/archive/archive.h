@@ -1,6 +1,6 @@
 // An archive is a folder with snapshots and log segments of one cluster. With it, the state at any
 // index that it covers can be restored (docs/reference/archive-format.md). These functions only
-// read, also while an ArchiveWriter works. Errors name the file and say why.
+// read, even while an ArchiveWriter works. Errors name the file and say why.
 #pragma once
 
 #include <expected>

@@ -32,7 +32,7 @@ class UndoLog {
   void set_recording(bool on);
   bool recording() const { return recording_; }
 
-  // Grows with each change of replicated state, also if a value is overwritten with an equal one.
+  // Grows with each change of replicated state, even if a value is overwritten with an equal one.
   // An Edit counts when it ends.
   Position position() const { return position_; }
   // A position for roll_back() and commit(). Savepoints nest. No Edit may exist.

@@ -57,8 +57,8 @@ class LogStore : public raft::LogReader {
   virtual std::vector<raft::SnapshotMeta> snapshots() const = 0;
 
   // Empties the log, durably, so that other nodes can fill it again. RecoveredState::repair_until
-  // is set, also after restarts, until the log is as recent as the lost one. The old log is kept
-  // aside until then. Call this after recover(), also if that failed because of damage(), and
+  // is set, even after restarts, until the log is as recent as the lost one. The old log is kept
+  // aside until then. Call this after recover(), even if that failed because of damage(), and
   // before the first write. Then call recover() once more.
   virtual std::expected<void, Error> discard_log(Discard what) = 0;
 

@@ -1,5 +1,5 @@
 // Writes a snapshot of the dataset, and of the other replicated state (the parts, see
-// snapshot_part.h), while the node goes on executing writes. The owner calls advance() once a turn,
+// snapshot_part.h), while the node keeps executing writes. The owner calls advance() once a turn,
 // and each call does a small piece of the work.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Finds the member at an address, also if the user writes the address differently than the cluster:
+// Finds the member at an address, even if the user writes the address differently than the cluster:
 // "localhost" for 127.0.0.1, or a host name for its IP address.
 #pragma once
 

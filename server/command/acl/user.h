@@ -53,7 +53,7 @@ class User {
   std::string permissions_text() const;
 
   // For the log and for snapshots: the id and the rules, one in each line. decode() reads what
-  // any release has encoded, also if it does not know a command in it.
+  // any release has encoded, even if it does not know a command in it.
   std::string encode() const;
   static std::expected<User, std::string> decode(std::string_view name, std::string_view bytes);
 

@@ -1,7 +1,7 @@
 // The cluster as Redis's cluster clients see it: in each shard the leader is the master, and all
 // other members are its replicas. Other shards are shown as they have last reported themselves.
 //
-// There is a master also while no leader is known. Some client libraries never recover from a table
+// There is a master even while no leader is known. Some client libraries never recover from a table
 // without slots, while all of them handle CLUSTERDOWN and then MOVED.
 #pragma once
 

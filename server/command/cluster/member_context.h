@@ -8,7 +8,7 @@
 //   incarnation=...  of the data directory with which a named node was added
 //
 // Later releases may add parts, "name" or "name=value". A node keeps the parts that it does not
-// know, also when it changes the member's addresses.
+// know, even when it changes the member's addresses.
 #pragma once
 
 #include <cstdint>

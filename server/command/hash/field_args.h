@@ -1,4 +1,4 @@
-// What the hash commands share: lookups that know about the TTLs of fields, and the arguments of
+// What the hash commands share: lookups that know about the field TTLs, and the arguments of
 // the commands that end in FIELDS numfields field...
 #pragma once
 

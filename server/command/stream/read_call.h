@@ -12,7 +12,7 @@
 namespace raftkv::server::stream {
 
 struct ReadCall {
-  std::optional<uint64_t> block_ms;  // 0: for ever. Nothing: it does not wait
+  std::optional<uint64_t> block_ms;  // 0: forever. Nothing: it does not wait
   uint64_t count = 0;                // of each stream; 0: all
   std::string_view group;            // XREADGROUP
   std::string_view consumer;

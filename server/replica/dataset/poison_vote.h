@@ -4,7 +4,7 @@
 //   1. The node tells all members, once a second, that it waits there.
 //   2. The leader waits as well. When all voters that it hears from wait, and they are a
 //      quorum, it writes into the log that the command is skipped.
-//   3. A node that waits reads its log ahead. When that decision is committed, the node goes on
+//   3. A node that waits reads its log ahead. When that decision is committed, the node continues
 //      without the command. So either all nodes skip it or none does, whatever flags they have.
 //
 // A voter that has already applied the command says so, and then nothing is skipped. This voter

@@ -67,7 +67,7 @@ class SnapshotManager {
   static uint64_t write_rate(uint64_t dataset_bytes, uint64_t most);
   // Call this once a turn. Advances the scan, and tells the core of a finished snapshot. True if
   // there is more to do at once. After a wait for the disk, SnapshotWriterOptions::on_progress says
-  // when to go on.
+  // when to continue.
   bool advance(CoreHandle& node, StateMachine& state, uint64_t wall_us);
   // True if the writer's backlog is full, so no entry may be applied (back-pressure).
   bool stalled() const;

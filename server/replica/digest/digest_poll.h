@@ -1,6 +1,6 @@
 // Decides when the next digest check is due, and collects the replicas' reports for the newest
-// check. Every replica keeps this, so that a new leader can go on with a check that another leader
-// began. Only the leader acts on it.
+// check. Every replica keeps this, so that a new leader can continue with a check that another
+// leader began. Only the leader acts on it.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ class DigestPoll {
   void entry_applied() { changed_ = true; }
   // Makes the next check due now.
   void hurry() { next_check_us_ = 0; }
-  // Like hurry(), but also if checks are turned off, or nothing has changed.
+  // Like hurry(), but even if checks are turned off, or nothing has changed.
   void request() { requested_ = true; }
   bool requested() const { return requested_; }
   // The entry of a check was applied. The check before it is over, even if it has no verdict.

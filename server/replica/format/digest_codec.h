@@ -28,7 +28,7 @@ using Digest = data::Keyspace::Digest;
 
 // Asks every replica for the digest of its dataset as it is after this entry.
 struct DigestCheck {
-  // Whether the digest includes the state beside the keys, such as the sessions of RAFT.ONCE. The
+  // Whether the digest includes the state other than keys, such as the sessions of RAFT.ONCE. The
   // entry says so, because all replicas must compute the same digest.
   bool with_sessions = true;
 

@@ -1,5 +1,5 @@
 // Which backups the cluster expects, and what they can restore (RAFT.BACKUP). This is replicated
-// state, so that every node knows it, also after a failover or a restart.
+// state, so that every node knows it, even after a failover or a restart.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The libraries of functions at one moment. A copy costs little, because it shares the libraries.
+// The function libraries at one moment. A copy costs little, because it shares the libraries.
 //
 // Its content depends only on the earlier calls, so all replicas agree.
 #pragma once

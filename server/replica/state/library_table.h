@@ -1,4 +1,4 @@
-// The libraries of functions: replicated state beside the keys.
+// The function libraries: replicated state other than keys.
 //
 // A snapshot has their code where Redis's own files have it, so a stock Redis loads them as well.
 // The snapshot's part has what else is known of them.

@@ -1,4 +1,4 @@
-// The scripts that EVALSHA finds: replicated state beside the keys. The scripts of SCRIPT LOAD stay
+// The scripts that EVALSHA finds: replicated state other than keys. The scripts of SCRIPT LOAD stay
 // until SCRIPT FLUSH. Of the scripts that came with EVAL, only the last ones are kept.
 //
 // Its content depends only on the earlier calls, so all replicas agree.

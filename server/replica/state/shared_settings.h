@@ -1,4 +1,4 @@
-// Settings that apply to the whole cluster. They are replicated state beside the keys, so they stay
+// Settings that apply to the whole cluster. They are replicated state other than keys, so they stay
 // the same when another node leads, restarts or joins.
 #pragma once
 

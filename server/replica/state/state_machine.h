@@ -73,7 +73,7 @@ enum class RunResult : uint8_t {
 // The payload of the no-op entry that begins a leader's term. Each release must be able to read it.
 struct LeaderNoopPayload {
   // Only the seed of the cluster's first leader counts. So all replicas hash alike, and a SCAN
-  // can go on after a change of leaders.
+  // can continue after a change of leaders.
   uint64_t hash_seed = 0;
   uint32_t databases = 0;        // while this leader leads
   uint32_t cluster_version = 0;  // only that of the first leader counts
@@ -149,7 +149,7 @@ class StateMachine {
   // The position in the undo log after the last change of scripts or libraries.
   data::UndoLog::Position scripts_changed_at() const { return scripts_changed_at_; }
   ScriptStats script_stats() const;  // of scripts and of libraries
-  // The replicated state beside the keys, for a snapshot.
+  // The replicated state other than keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
     return {&once_, &scripts_, &libraries_, &settings_, &users_, &backups_, &import_, &shard_};
   }
@@ -161,7 +161,7 @@ class StateMachine {
   // The digest of the whole replicated state. It is equal on two replicas at the same applied
   // index.
   data::Keyspace::Digest digest() const;
-  // The digest of the replicated state beside the keys.
+  // The digest of the replicated state other than keys.
   data::Keyspace::Digest digest_of_parts() const;
 
   // The time that writes have taken in this process, and that a replay would take again. 0 without

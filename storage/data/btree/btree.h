@@ -80,7 +80,7 @@ class BTree {
   void order_by_hash();
 
   // Moves the pages around the record at `rank` out of sparse slabs, and returns the rank at which
-  // to go on: size() or more at the end. No record changes, but memory() may.
+  // to continue: size() or more at the end. No record changes, but memory() may.
   uint64_t defragment(uint64_t rank, Relocator& relocator) {
     if (root_ == nullptr || (rank != 0 && rank >= size())) return rank;
     return data::defragment(root_, rank, relocator);

@@ -59,7 +59,7 @@ void release(Page* page);
 // Copies the page if it has other references, so that `page` may be changed.
 void unshare(Page*& page);
 // Defragments the leaf with the record at `rank`, and the pages above it that begin with that
-// record. Returns the rank at which to go on. Both ranks count from the first record of `page`.
+// record. Returns the rank at which to continue. Both ranks count from the first record of `page`.
 uint64_t defragment(Page*& page, uint64_t rank, Relocator& relocator);
 
 // Unreferenced pages, freed incrementally so that a large delete does not block the event loop.

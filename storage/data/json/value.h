@@ -113,7 +113,7 @@ class Children {
 
   void next();
   void skip(uint64_t children);
-  // Goes on to the member with this quoted name, or to the end.
+  // Advances to the member with this quoted name, or to the end.
   void find(std::string_view name);
 
  private:

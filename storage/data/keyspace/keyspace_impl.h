@@ -265,7 +265,7 @@ class Keyspace::Impl {
     has_running_scan =
         std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.watches(live->table); });
     // An abandoned scan need not remove its marks from flushed contents, which will be freed. It
-    // must go on if they are still in the undo log, because a rollback may restore them.
+    // must continue if they are still in the undo log, because a rollback may restore them.
     for (SnapshotScan& c : scans) {
       const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
       if (c.is_clearing_marks() && std::ranges::any_of(cleared, walked)) c.forget_table();

@@ -1,6 +1,6 @@
 // A Redis hash. Few and short fields keep the order of insertion, as in Redis. After a
 // hash has had more or longer fields once, or a field with a TTL, they are in the order of their
-// hashes for ever.
+// hashes forever.
 //
 // A second tree exists while a field has a TTL. It has two records for each such field: one that is
 // sorted by the expiry, and one that is found by the field.

@@ -1,7 +1,7 @@
 // A Redis sorted set: members ordered by score, then by name.
 //
 // A small set is one tree in that order, as in Redis. After a set has had more or longer members
-// once, it has two trees for ever: from members to scores, and from scores to members.
+// once, it has two trees forever: from members to scores, and from scores to members.
 #pragma once
 
 #include <cstdint>

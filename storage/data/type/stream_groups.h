@@ -3,7 +3,7 @@
 //
 // All of them are in the stream's second tree. Groups and consumers have numbers there, so that a
 // long name is stored only once. The number is the hash of the name, so it is the same on all
-// replicas, also after a snapshot. Two names with the same hash can't be distinguished. So a
+// replicas, even after a snapshot. Two names with the same hash can't be distinguished. So a
 // command that would create the second one is refused.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Monitors the free space on the log's disk, so that writes stop before the disk is full. RocksDB
-// must still be able to flush what it has accepted, or it refuses to go on.
+// must still be able to flush what it has accepted, or it refuses to continue.
 #pragma once
 
 #include <atomic>

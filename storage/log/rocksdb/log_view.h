@@ -1,4 +1,4 @@
-// Reads the log of a node from another process, without changing anything, also while the node
+// Reads the log of a node from another process, without changing anything, even while the node
 // runs. It shows the log as it was when it was opened.
 #pragma once
 

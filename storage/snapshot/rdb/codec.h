@@ -3,7 +3,7 @@
 //
 // The encoded form is canonical: it depends only on the content and on whether the container is
 // large, so it is the same on all replicas. It is the form that Redis 7.0 writes, or Redis 7.4
-// for a hash with TTLs of fields.
+// for a hash with field TTLs.
 #pragma once
 
 #include <cstdint>
@@ -91,7 +91,7 @@ inline constexpr char kWithMemberTtls[] = "whose members have TTLs";
 // Reads the record rdb::kHashTemplate, after its opcode.
 [[nodiscard]] bool read_hash_template(RdbInput& input, HashTemplates& templates);
 
-// A hash with TTLs of fields, as Valkey and newer releases of Dragonfly write it.
+// A hash with field TTLs, as Valkey and newer releases of Dragonfly write it.
 inline constexpr uint8_t kTypeHashOfValkey = 22;
 void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
 bool has_field_ttls(const data::ValueRef& value);

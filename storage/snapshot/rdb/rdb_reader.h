@@ -27,7 +27,7 @@ struct RdbReaderOptions {
   // The file was written by RaftKV: it must have a checksum, which Redis may leave out, and it says
   // exactly which containers are large.
   bool own = false;
-  // Data that RaftKV can't hold is no error, but an item of its own.
+  // Data that RaftKV can't hold is not an error, but an item of its own.
   bool report_unsupported = false;
 };
 

@@ -1,4 +1,4 @@
-// Redis 7.4 and Valkey 9 store hashes with TTLs of fields in different forms, and neither reads the
+// Redis 7.4 and Valkey 9 store hashes with field TTLs in different forms, and neither reads the
 // other's. Our snapshots have Redis's form. Valkey also lacks some state of streams.
 #pragma once
 
