@@ -194,7 +194,8 @@ void FlushArchiver::continue_copy() {
   // On a full disk the copy is abandoned: it holds up the snapshot, without which the log can't be
   // compacted, so the node would refuse writes permanently.
   if (replica_.consensus().ports().disk_full()) copy.failure = "the disk is full";
-  if (replica_.node().first_index() > copy.next) copy.failure = "a snapshot has replaced the log";
+  if (replica_.consensus().first_index() > copy.next)
+    copy.failure = "a snapshot has replaced the log";
   if (!copy.failure.empty()) return end_copy();
   const raft::Index last = std::min(copy.flushes.last_index, last_readable_index(replica_));
   if (last < copy.next) return;

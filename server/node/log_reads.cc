@@ -9,13 +9,13 @@
 namespace raftkv::server {
 
 raft::Index last_readable_index(const Replica& replica) {
-  const raft::Status status = replica.node().status();
+  const raft::Status status = replica.consensus().status();
   return std::max(std::min(status.commit, status.durable), status.first - 1);
 }
 
 LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t bytes) {
   // An entry that is not applied yet may follow a change of users that revokes this client.
-  const raft::Index first = replica_.node().first_index();
+  const raft::Index first = replica_.consensus().first_index();
   const raft::Index last =
       std::min(last_readable_index(replica_), replica_.state().applied_index());
   LogPart part{.first = first, .last = std::max(last, first - 1)};

@@ -127,7 +127,7 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
   if (!read) return std::unexpected(read.error());
   if (!read->warning.empty()) LOG(WARNING) << read->warning;
   // The file exists from the first start on, so that its absence means that it was lost.
-  if (read->file == UsersFile::kMissing && replica_->node().status().last == 0) {
+  if (read->file == UsersFile::kMissing && replica_->consensus().status().last == 0) {
     if (auto written = write_applied_users(config_.data_dir, 0, ""); !written) return written;
     read->file = UsersFile::kInitial;
   } else if (read->file == UsersFile::kMissing) {

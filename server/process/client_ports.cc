@@ -97,9 +97,9 @@ void ClientPorts::propagate_leader_change() {
 }
 
 StandalonePort::Leader ClientPorts::current_leader() const {
-  const raft::NodeId id = replica_->node().leader();
+  const raft::NodeId id = replica_->consensus().leader();
   if (id == 0) return {};
-  return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};
+  return {.id = id, .term = replica_->consensus().term(), .here = replica_->is_leader()};
 }
 
 }  // namespace raftkv::server

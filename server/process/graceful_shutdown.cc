@@ -86,7 +86,7 @@ void GracefulShutdown::advance() {
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
   if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
   if (phase_ != Phase::kTransferringLeadership) return;
-  const bool leads = replica_->node().status().role == raft::Role::kLeader;
+  const bool leads = replica_->consensus().status().role == raft::Role::kLeader;
   if (transferring_ && leads && replica_->leadership().transferring() &&
       monotonic_clock_us() < transfer_deadline_us_) {
     return;

@@ -145,7 +145,8 @@ void NodeStorage::record_difference(const DigestDifference& difference) {
                   "log and its snapshots, starts again, and gets all of it from the leader; until "
                   "then it can't lead. Look for the cause: memory, disk, or a defect of this "
                   "program",
-                  differences_.last, replica_->node().is_leader() ? ", transfers leadership" : ""));
+                  differences_.last,
+                  replica_->consensus().is_leader() ? ", transfers leadership" : ""));
   if (auto written = write_differences(config_.data_dir, differences_); !written) {
     exit_because(written.error() +
                      ". This node exits: without that file its next start would serve the same "

@@ -101,7 +101,7 @@ bool UserWatch::on_side_message(raft::NodeId from, std::string_view message) {
     return false;
   uint64_t changes = 0;
   if (!parse_number(message.substr(1), changes)) return true;
-  const raft::NodeId leader = replica_.node().leader();
+  const raft::NodeId leader = replica_.consensus().leader();
   if (is_ack) {
     if (changes == announced_changes_) unacknowledged_.erase(from);
   } else if (leader == from || leader == 0) {

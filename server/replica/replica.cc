@@ -52,12 +52,12 @@ Replica::~Replica() {
 }
 
 void Replica::step(raft::Message message) {
-  consensus_.node().with_core([&](SharedCore& core) { core.step(std::move(message)); });
+  consensus_.with_core([&](SharedCore& core) { core.step(std::move(message)); });
   visit_core();
 }
 
 void Replica::persisted(raft::DiskWrite write) {
-  consensus_.node().with_core([&](SharedCore& core) { core.persisted(std::move(write)); });
+  consensus_.with_core([&](SharedCore& core) { core.persisted(std::move(write)); });
   visit_core();
 }
 
@@ -66,9 +66,10 @@ void Replica::visit_core() {
   stats().standby_turns += inbox.standby_turns;
   // Starts leading at once, so that the commands in the rest of this turn are executed. There is no
   // other leader to redirect them to.
-  if (node().is_leader() && node().term() != consensus_.leading_term()) sync_role_with_core();
+  if (consensus_.is_leader() && consensus_.term() != consensus_.leading_term())
+    sync_role_with_core();
   if (inbox.recorded_snapshot != 0) {
-    dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
+    dataset_.snapshots().recorded(consensus_, inbox.recorded_snapshot);
   }
   for (const SharedCore::ReceivedSideMessage& message : inbox.side_messages)
     on_side_message(message);
@@ -152,7 +153,7 @@ bool Replica::install(const raft::SnapshotMeta& meta) {
   consensus_.begin_turn();
   if (!dataset_.wants_snapshot(meta)) return false;
   dataset_.snapshots().abandon();
-  if (!consensus_.node().restore(meta)) return false;
+  if (!consensus_.restore(meta)) return false;
   // Leadership may have been lost in this turn.
   sync_role_with_core();
   executor_.stop_script(leadership_.redirect(0));
@@ -176,7 +177,7 @@ void Replica::set_client_limits(const ClientLimits& limits) {
 }
 
 raft::MonotonicUs Replica::next_deadline() const {
-  return std::min({node().next_deadline(), leadership_.next_deadline(is_drained()),
+  return std::min({consensus_.next_deadline(), leadership_.next_deadline(is_drained()),
                    read_barrier_.next_deadline(), dataset_.next_deadline(),
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),

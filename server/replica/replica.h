@@ -65,7 +65,7 @@ class Replica {
   // --- for sessions -------------------------------------------------------------------------
 
   // True if this node leads, as far as it knows, and takes commands.
-  bool is_leader() const { return consensus_.leading() && node().is_leader(); }
+  bool is_leader() const { return consensus_.leading() && consensus_.is_leader(); }
   // True if the leader may promote the member to a voter: it is known to support the cluster
   // version at the end of the log.
   bool may_become_voter(raft::NodeId id) const {
@@ -117,7 +117,6 @@ class Replica {
   ReplicationWaits& replication_waits() { return replication_waits_; }
 
   // Shortcuts for frequent calls.
-  const CoreHandle& node() const { return consensus_.node(); }
   uint64_t monotonic_us() const { return consensus_.monotonic_us(); }
   const SnapshotStatus& snapshot_status() const { return dataset_.snapshots().status(); }
   CommandCounter& counter() { return state_.counter(); }

@@ -25,7 +25,7 @@ class ReplicaClusterState : public ClusterState {
   explicit ReplicaClusterState(const ReplicaSlot& replica) : replica_(replica) {}
 
   uint64_t self_id() const override { return replica_->options().raft.id; }
-  raft::Status raft_status() const override { return replica_->node().status(); }
+  raft::Status raft_status() const override { return replica_->consensus().status(); }
   MembershipStatus membership() const override { return replica_->members().status(); }
   VersionStatus versions() const override { return replica_->versions().status(); }
   int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }

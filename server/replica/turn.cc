@@ -16,7 +16,7 @@ bool Replica::end_turn() {
   consensus_.tick();
   applier_.begin_turn();
   // A deposed leader first learns which of its batches were committed.
-  if (consensus_.leading() && !node().is_leader()) process_ready();
+  if (consensus_.leading() && !consensus_.is_leader()) process_ready();
   sync_role_with_core();
   members_.broadcast_memory_limit();
   resume_script();
@@ -58,11 +58,11 @@ bool Replica::end_turn() {
 // Adopts the core's membership and role.
 void Replica::sync_role_with_core() {
   members_.sync_with_core();
-  const raft::Term term = node().is_leader() ? node().term() : 0;
+  const raft::Term term = consensus_.is_leader() ? consensus_.term() : 0;
   if (term == consensus_.leading_term()) return;
   if (consensus_.leading()) stop_leading();
   if (term != 0) begin_leading(term);
-  consensus_.ports().leadership_changed(node().status());
+  consensus_.ports().leadership_changed(consensus_.status());
 }
 
 void Replica::begin_leading(raft::Term term) {
@@ -141,14 +141,14 @@ bool Replica::work_in_background() {
   } else {
     more |= defragmenter_.advance(monotonic_us());
   }
-  dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
-  return more || consensus_.node().has_ready(applier_.accepts_entries());
+  dataset_.snapshots().compact_retained_log(consensus_, consensus_.ports().disk_full());
+  return more || consensus_.has_ready(applier_.accepts_entries());
 }
 
 // Processes the core's raft::Ready. False if there is none.
 bool Replica::process_ready() {
-  if (!consensus_.node().has_ready(applier_.accepts_entries())) return false;
-  raft::Ready ready = consensus_.node().take_ready(applier_.accepts_entries());
+  if (!consensus_.has_ready(applier_.accepts_entries())) return false;
+  raft::Ready ready = consensus_.take_ready(applier_.accepts_entries());
   applier_.enqueue_committed(std::move(ready.apply));
   sync_role_with_core();
   for (const raft::ReadGrant& grant : ready.reads) {
@@ -167,13 +167,11 @@ void Replica::resume_waiting() {
 
 std::vector<Waiter*> Replica::end_replication_waits() {
   if (replication_waits_.empty()) return {};
-  if (!consensus_.node().is_leader()) return replication_waits_.take_all();
+  if (!consensus_.is_leader()) return replication_waits_.take_all();
   std::vector<raft::Index> matches;
-  for (const raft::PeerStatus& peer : consensus_.node().status().peers)
-    matches.push_back(peer.match);
+  for (const raft::PeerStatus& peer : consensus_.status().peers) matches.push_back(peer.match);
   std::ranges::sort(matches, std::greater());
-  return replication_waits_.take_finished(consensus_.node().status().durable, matches,
-                                          monotonic_us());
+  return replication_waits_.take_finished(consensus_.status().durable, matches, monotonic_us());
 }
 
 }  // namespace raftkv::server

@@ -82,7 +82,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
 
 std::vector<raft::NodeId> unresponsive_voters(const Replica& replica,
                                               const std::vector<raft::NodeId>& voters) {
-  const raft::Status status = replica.node().status();
+  const raft::Status status = replica.consensus().status();
   std::vector<raft::NodeId> silent;
   for (const raft::NodeId id : voters) {
     const auto peer = std::ranges::find(status.peers, id, &raft::PeerStatus::id);
@@ -105,7 +105,7 @@ std::string unreachable_majority(const Replica& replica, const std::vector<raft:
 // Returns why writes would stop while the voter `id` moves to another address. Empty if a quorum
 // answers without it, or if there is no other voter.
 std::string why_quorum_needs_member(const Replica& replica, raft::NodeId id) {
-  const std::vector<raft::NodeId>& voters = replica.node().membership().membership.voters;
+  const std::vector<raft::NodeId>& voters = replica.consensus().membership().membership.voters;
   if (voters.size() == 1 || !std::ranges::binary_search(voters, id)) return "";
   std::vector<raft::NodeId> silent = unresponsive_voters(replica, voters);
   std::erase(silent, id);
@@ -164,12 +164,12 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   }
   member->role = MemberRole::kLearner;
   member->promote = args.size() == 5;
-  member->mark = new_member_mark(replica.node().term(), replica.node().last_index());
+  member->mark = new_member_mark(replica.consensus().term(), replica.consensus().last_index());
   if (const Member* known = replica.members().find(member->id)) {
     return admin_error(fmt::format("ERR {} is a member already; a new node needs an id of its own",
                                    admin_member_text(*known)));
   }
-  const raft::Membership& membership = replica.node().membership().membership;
+  const raft::Membership& membership = replica.consensus().membership().membership;
   const UsedIds used(membership);
   const raft::NodeId free_id = used.first_free(membership);
   if (used.contains(member->id)) {
@@ -234,7 +234,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   if (promote && member->role != MemberRole::kLearner) {
     return admin_error(fmt::format("ERR {} is a voter already", admin_member_text(*member)));
   }
-  std::vector<raft::NodeId> voters = replica.node().membership().membership.voters;
+  std::vector<raft::NodeId> voters = replica.consensus().membership().membership.voters;
   if (promote) {
     voters.push_back(*id);
     std::ranges::sort(voters);
@@ -353,7 +353,7 @@ bool AdminWait::outcome_timed_out(const Replica& replica) {
 // that removes itself does not lead any more when its removal is committed.
 std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
   using Kind = raft::MemberChange::Kind;
-  const CoreHandle& node = replica.node();
+  const Consensus& node = replica.consensus();
   const raft::MembershipAt& at = node.membership();
   const raft::Membership& now = at.membership;
   if (at.index >= index_ && at.index <= node.commit_index() && !now.joint()) {
@@ -391,7 +391,7 @@ std::optional<std::string> AdminWait::barrier_outcome(const Replica& replica) co
 }
 
 std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
-  const CoreHandle& node = replica.node();
+  const Consensus& node = replica.consensus();
   if (node.is_leader() && node.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
     if (replica.executor().scripts().running() != nullptr) {

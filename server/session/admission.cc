@@ -201,7 +201,7 @@ Route Admission::route(const ClientState& client, Needs needs) const {
   if (mode == FollowerReads::kStale && client.readonly) return Route::kStale;
   // A follower uses ReadIndex only for single reads, not within MULTI, and only if it knows a
   // leader.
-  const bool may_ask = !in_transaction(client) && replica_.node().leader() != 0;
+  const bool may_ask = !in_transaction(client) && replica_.consensus().leader() != 0;
   return may_ask ? Route::kAskLeader : Route::kElsewhere;
 }
 
@@ -224,7 +224,7 @@ bool Admission::blocked_by_script(const CommandSpec& spec) const {
 // instead that it is loading, because clients wait for that.
 bool Admission::redirects(Route route) const {
   return route == Route::kElsewhere &&
-         (!replica_.dataset().loading() || replica_.node().leader() != 0);
+         (!replica_.dataset().loading() || replica_.consensus().leader() != 0);
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.

@@ -258,7 +258,7 @@ bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
 // ReadIndex round, and returns false once that is confirmed or has timed out.
 bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
-  if (replica.executor().is_ready_leader() || replica.node().leader() == 0) return false;
+  if (replica.executor().is_ready_leader() || replica.consensus().leader() == 0) return false;
   return !context_.ticket.request_view(replica, context_.client) &&
          replica.monotonic_us() < context_.ticket.deadline_us();
 }

@@ -43,7 +43,7 @@ std::expected<WaitCommandArgs, std::string> parse_wait_args(Args args) {
 
 // True if this node has synced the entry at `index`.
 bool is_durable(const Replica& replica, raft::Index index) {
-  return replica.node().status().durable >= index;
+  return replica.consensus().status().durable >= index;
 }
 
 void reply_wait(resp::ReplyWriter& reply, const WaitCommandArgs& call, bool durable_here,

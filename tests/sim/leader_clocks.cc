@@ -45,7 +45,7 @@ std::string LeaderClocks::after_turn(SimNode& node) {
   if (term == 0 || term < newest_term_ || !node.replica().consensus().clock().known()) return {};
   const uint64_t log_us = node.replica().consensus().log_now_us();
   std::string wrong;
-  if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {
+  if (term > term_ && most_still_know(node.replica().consensus().membership().membership.voters)) {
     const uint64_t latest =
         log_us_ + kFastest * (world_.now_us() - world_us_) + std::max(kClockSlackUs, drift_us());
     if (log_us > latest) {

@@ -135,8 +135,8 @@ server::Registrar NamedCluster::registrar(size_t machine) const {
                               .election_timeout_us = raft::Options().election_timeout_us};
   if (SimNode* node = replica_of(machine)) {
     registrar.status = node->raft_status();
-    registrar.membership = node->replica().node().membership().membership;
-    registrar.settled = node->replica().node().membership_settled();
+    registrar.membership = node->replica().consensus().membership().membership;
+    registrar.settled = node->replica().consensus().membership_settled();
   }
   return registrar;
 }
@@ -200,7 +200,7 @@ void NamedCluster::enroll(size_t machine, storage::Identity identity) {
 // --- clients and checks --------------------------------------------------------------------------
 
 void NamedCluster::after_turn(SimNode& node) {
-  const server::CoreHandle& core = node.replica().node();
+  const server::Consensus& core = node.replica().consensus();
   if (core.is_leader() && cluster_id_.empty()) cluster_id_ = node.cluster_id();
   if (core.is_leader() && cluster_id_ != node.cluster_id()) {
     throw std::runtime_error("a second cluster has a leader");
@@ -228,7 +228,7 @@ void NamedCluster::write_tick() {
       directory.end_write();
     }
     SimNode* const node = replica_of(i);
-    if (node == nullptr || !node->replica().node().is_leader()) continue;
+    if (node == nullptr || !node->replica().consensus().is_leader()) continue;
     node->enqueue([this, node, &directory] {
       if (directory.session != nullptr) return;
       directory.session = node->connect(directory);
@@ -296,7 +296,7 @@ void NamedCluster::remove(size_t machine) {
     node->enqueue([=, this] {
       const auto member = std::ranges::find(node->members(), fmt::format("pod-{}", machine),
                                             [](const server::Member& one) { return name_of(one); });
-      const raft::Membership& membership = node->replica().node().membership().membership;
+      const raft::Membership& membership = node->replica().consensus().membership().membership;
       if (member == node->members().end() || !keeps_quorum(membership, machine)) return;
       const raft::MemberChange change{.kind = raft::MemberChange::Kind::kRemove, .id = member->id};
       if (node->replica().leadership().change_members(change))

@@ -389,7 +389,7 @@ void Safety::check_state(SimNode& node, Seen& seen) {
   const bool ahead = !replica.batches().empty();
   if (ahead && (replica.batches().unproposed_bytes() != 0 || !replica.is_leader())) return;
   const StateVersion now{.ahead = ahead,
-                         .index = ahead ? replica.node().last_index() : node.applied_index(),
+                         .index = ahead ? replica.consensus().last_index() : node.applied_index(),
                          .batch = replica.batches().newest(),
                          .stopped_commands = node.counts().stopped_commands};
   if (now.index == 0 || now == std::exchange(seen.state, now)) return;
@@ -399,7 +399,7 @@ void Safety::check_state(SimNode& node, Seen& seen) {
 // A leader that has proposed all its writes has the state of its last entry. Whoever applies that
 // entry must get the same state.
 void Safety::check_executed(SimNode& node) {
-  const server::CoreHandle& core = node.replica().node();
+  const server::Consensus& core = node.replica().consensus();
   const server::StateMachine& state = node.replica().state();
   // The entry of an upgrade changes the leader's state only at its commit.
   const bool may_upgrade = state.cluster_version() < node.replica().options().cluster_version_max;

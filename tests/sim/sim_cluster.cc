@@ -344,8 +344,8 @@ bool SimCluster::finished() const {
 bool SimCluster::agreed() const {
   raft::Index last = 0;
   for (auto& node : nodes_) {
-    if (node->up() && node->replica().node().is_leader()) {
-      last = std::max(last, node->replica().node().last_index());
+    if (node->up() && node->replica().consensus().is_leader()) {
+      last = std::max(last, node->replica().consensus().last_index());
     }
   }
   return last != 0 && std::all_of(nodes_.begin(), nodes_.end(), [this, last](const auto& node) {

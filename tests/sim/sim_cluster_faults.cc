@@ -151,7 +151,7 @@ void SimCluster::disk_faults(SimNode& node) {
 
 bool SimCluster::is_leader(uint64_t id) {
   SimNode& node = *nodes_[id - 1];
-  return node.up() && node.replica().node().is_leader();
+  return node.up() && node.replica().consensus().is_leader();
 }
 
 // If several nodes believe that they lead, the one with the newest term.
@@ -159,7 +159,8 @@ SimNode* SimCluster::leader() {
   SimNode* newest = nullptr;
   for (auto& node : nodes_) {
     if (!is_leader(node->id())) continue;
-    if (newest == nullptr || node->replica().node().term() > newest->replica().node().term()) {
+    if (newest == nullptr ||
+        node->replica().consensus().term() > newest->replica().consensus().term()) {
       newest = node.get();
     }
   }

@@ -68,7 +68,7 @@ void SimCluster::carry_part(std::shared_ptr<SnapshotTransfer> transfer, uint64_t
 void SimCluster::follow_membership() {
   for (auto& node : nodes_) {
     if (!node->up()) continue;
-    const server::CoreHandle& core = node->replica().node();
+    const server::Consensus& core = node->replica().consensus();
     const raft::MembershipAt& at = core.membership();
     if (at.index <= members_.index || at.index > core.commit_index()) continue;
     ++totals_.changes;
@@ -107,7 +107,7 @@ void SimCluster::change_members() {
   if (world_.random().chance(profile_.reuses)) reuse_id();
   SimNode* const asked = leader();
   if (asked == nullptr) return;
-  const raft::Membership& membership = asked->replica().node().membership().membership;
+  const raft::Membership& membership = asked->replica().consensus().membership().membership;
   raft::MemberChange change;
   if (!choose_change(membership, asked->id(), change)) return;
   constexpr const char* kWords[] = {"add", "promote", "remove"};

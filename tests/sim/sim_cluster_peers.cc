@@ -97,7 +97,7 @@ void SimCluster::store_addresses() {
   SimNode* const asked = leader();
   if (asked == nullptr) return;
   for (server::Member member :
-       server::members_of(asked->replica().node().membership().membership)) {
+       server::members_of(asked->replica().consensus().membership().membership)) {
     const uint16_t port = nodes_[member.id - 1]->as_member().peer_port;
     if (std::exchange(member.peer_port, port) == port) continue;
     return asked->ask_for({.kind = raft::MemberChange::Kind::kUpdateContext,

@@ -225,7 +225,7 @@ class SimNode final : public server::ReplicaPorts {
   const std::string& cluster_id() const { return cluster_id_; }
   server::Stats& stats() { return stats_; }
   // These need a process that is up.
-  raft::Status raft_status() const { return replica_->node().status(); }
+  raft::Status raft_status() const { return replica_->consensus().status(); }
   const std::vector<server::Member>& members() const { return replica_->members().all(); }
   server::MembershipStatus membership() const { return replica_->members().status(); }
   uint64_t applied_index() const { return replica_->state().applied_index(); }

@@ -62,7 +62,8 @@ void SimNode::load(storage::SnapshotId id) {
 
 // A node is sound again when it has reached the index that its damaged log ended at.
 void SimNode::notice_repair() {
-  if (!damaged_ || replica_->dataset().awaits_snapshot() || replica_->node().status().repairing)
+  if (!damaged_ || replica_->dataset().awaits_snapshot() ||
+      replica_->consensus().status().repairing)
     return;
   damaged_ = false;
   ++counts_.repairs;
@@ -143,7 +144,7 @@ void SimNode::write_snapshots() {
 void SimNode::send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) {
   // The result counts only in the term in which the transfer began, and only if no later one has
   // begun: a leader keeps its log for the last transfer.
-  const raft::Term term = replica_->node().term();
+  const raft::Term term = replica_->consensus().term();
   const auto done = [this, to, term, number = ++transfers_begun_[to],
                      life = life_](raft::Index index) {
     if (life != life_) return;
@@ -172,7 +173,8 @@ void SimNode::send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) {
 
 raft::Index SimNode::transferred(raft::NodeId to) const {
   const auto last = transferred_.find(to);
-  const bool ours = last != transferred_.end() && last->second.first == replica_->node().term();
+  const bool ours =
+      last != transferred_.end() && last->second.first == replica_->consensus().term();
   return ours ? last->second.second : 0;
 }
 

@@ -84,7 +84,7 @@ struct History {
     }
   }
   void gather(OneNode& leader) {
-    leader.log_store().read(entries.size() + 1, leader.replica().node().last_index(), SIZE_MAX,
+    leader.log_store().read(entries.size() + 1, leader.replica().consensus().last_index(), SIZE_MAX,
                             entries);
   }
   void take_file(OneNode& leader) {
@@ -213,7 +213,7 @@ class DiskNode final : public server::ReplicaPorts {
     return installed;
   }
 
-  raft::Index last() const { return replica_->node().last_index(); }
+  raft::Index last() const { return replica_->consensus().last_index(); }
   server::Replica& replica() { return *replica_; }
   storage::LogStore& log() { return *store_; }
   storage::SnapshotStore& files() { return service_.store(); }
@@ -259,7 +259,7 @@ class DiskNode final : public server::ReplicaPorts {
     const raft::Index prev = last();
     const raft::Index commit = prev + entries.size();
     raft::Message message{.from = 2, .to = 1, .term = term, .body = {}};
-    if (term == 0) message.term = std::max(replica_->node().term(), history_.term_of(commit));
+    if (term == 0) message.term = std::max(replica_->consensus().term(), history_.term_of(commit));
     message.body = raft::Append{.prev_index = prev,
                                 .prev_term = history_.term_of(prev),
                                 .commit = commit,

@@ -30,7 +30,7 @@ inline void pass_digest_interval(OneNode& node) {
 inline void report_digest(OneNode& leader, raft::NodeId from, const server::DigestReport& report) {
   leader.replica().step({.from = from,
                          .to = 1,
-                         .term = leader.replica().node().term(),
+                         .term = leader.replica().consensus().term(),
                          .body = raft::SideMessage{.bytes = server::encode_digest_report(report)}});
 }
 

@@ -52,7 +52,7 @@ class OneNode final : public server::ReplicaPorts {
   }
   void become_leader() {
     settle();
-    while (!replica_->node().is_leader()) {
+    while (!replica_->consensus().is_leader()) {
       pass_ms(50);
       settle();
     }
@@ -140,14 +140,14 @@ class OneNode final : public server::ReplicaPorts {
   void depose() {
     replica_->step({.from = 2,
                     .to = 1,
-                    .term = replica_->node().term() + 1,
+                    .term = replica_->consensus().term() + 1,
                     .body = raft::Heartbeat{.commit = 0, .round = 1}});
   }
   // This node follows node 2, and gets an entry of this kind and time, which is committed at once.
   void follow_entry(uint64_t time_us, std::string payload = "",
                     raft::EntryKind kind = raft::EntryKind::kCommands) {
-    raft::Entry entry{.term = replica_->node().term(),
-                      .index = replica_->node().last_index() + 1,
+    raft::Entry entry{.term = replica_->consensus().term(),
+                      .index = replica_->consensus().last_index() + 1,
                       .time_us = time_us,
                       .kind = kind,
                       .payload = std::make_shared<const std::string>(std::move(payload))};
@@ -156,12 +156,12 @@ class OneNode final : public server::ReplicaPorts {
         .prev_index = index - 1, .prev_term = last_term_, .commit = index, .entries = {}};
     last_term_ = entry.term;
     append.entries.push_back(std::move(entry));
-    replica_->step({.from = 2, .to = 1, .term = replica_->node().term(), .body = append});
+    replica_->step({.from = 2, .to = 1, .term = replica_->consensus().term(), .body = append});
   }
   // This node follows node 2, and installs node 2's dataset.
   bool install(server::LoadedState state) {
     last_term_ = state.meta.term;
-    state.meta.membership = replica_->node().membership().membership;
+    state.meta.membership = replica_->consensus().membership().membership;
     if (!replica_->install(state.meta)) return false;
     replica_->loaded(std::move(state));
     return true;
@@ -225,7 +225,7 @@ class OneNode final : public server::ReplicaPorts {
       last_read_number = request->number;
       if (!reads_answered_) return;
       answer.body =
-          raft::ReadReply{.number = request->number, .index = replica_->node().commit_index()};
+          raft::ReadReply{.number = request->number, .index = replica_->consensus().commit_index()};
     } else if (tells_version) {
       const uint32_t supported =
           supported_by.try_emplace(message.to, options_.cluster_version_max).first->second;

@@ -87,7 +87,7 @@ void Applier::apply_next() {
     digests_.other_entry_applied();
   }
   if (!dataset_.diverged() && snapshots.wants_to_begin(state_)) {
-    snapshots.begin(consensus_.node(), state_, consensus_.ports().now_wall_us());
+    snapshots.begin(consensus_, state_, consensus_.ports().now_wall_us());
   }
 }
 

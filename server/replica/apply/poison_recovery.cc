@@ -7,7 +7,7 @@ namespace raftkv::server {
 
 void PoisonRecovery::advance() {
   if (!dataset_.waits_to_skip() || dataset_.diverged()) return;
-  const raft::Status status = consensus_.node().status();
+  const raft::Status status = consensus_.status();
   const CommandPosition command = poison_vote_.command();
   if (poison_vote_.scan_for_decision(log_reader_, std::min(status.commit, status.durable))) {
     skip_proposed_in_term_ = 0;
@@ -72,12 +72,11 @@ void PoisonRecovery::offer_own_data(raft::NodeId to, const CommandPosition& comm
   PoisonVote::Message answer{.kind = PoisonVote::Message::Kind::kApplied, .command = command};
   if (consensus_.leading()) {
     dataset_.snapshots().compact_log_through(command.index);
-    if (consensus_.node().first_index() <= command.index) {
+    if (consensus_.first_index() <= command.index) {
       dataset_.request_snapshot();
-    } else if (std::ranges::all_of(
-                   consensus_.node().status().peers, [&](const raft::PeerStatus& peer) {
-                     return peer.learner || peer.match + 1 >= consensus_.node().first_index();
-                   })) {
+    } else if (std::ranges::all_of(consensus_.status().peers, [&](const raft::PeerStatus& peer) {
+                 return peer.learner || peer.match + 1 >= consensus_.first_index();
+               })) {
       answer.kind = PoisonVote::Message::Kind::kResync;
     }
   }

@@ -14,7 +14,7 @@ void ReplayLag::advance() {
   const uint64_t lag_us_max = consensus_.options().replay_lag_us_max;
   // A node that loads is not behind by the leader's fault, and the quorum may depend on it.
   if (state_.applied_index() >= awaited_index_ || dataset_.loading()) {
-    awaited_index_ = consensus_.node().commit_index();
+    awaited_index_ = consensus_.commit_index();
     awaited_since_us_ = now;
   }
   const bool behind = now - awaited_since_us_ > lag_us_max;
@@ -28,7 +28,7 @@ void ReplayLag::advance() {
 
 void ReplayLag::report() {
   reported_us_ = consensus_.monotonic_us();
-  const raft::NodeId leader = consensus_.node().leader();
+  const raft::NodeId leader = consensus_.leader();
   if (leader == 0 || leader == consensus_.id()) return;
   consensus_.send_side_message(leader, {static_cast<char>(SideMessageType::kReplayLag), behind_});
 }

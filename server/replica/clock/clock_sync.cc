@@ -23,24 +23,24 @@ constexpr uint64_t kColdStartWaitUs = 2'000'000;
 }  // namespace
 
 void ClockSync::begin_leading() {
-  first_index_ = consensus_.node().last_index();
+  first_index_ = consensus_.last_index();
   leads_since_us_ = next_us_ = consensus_.monotonic_us();
 }
 
 void ClockSync::advance() {
   if (consensus_.leading()) return steer();
-  if (consensus_.node().leader() != 0) report();
+  if (consensus_.leader() != 0) report();
 }
 
 void ClockSync::report() {
-  const raft::Term term = consensus_.node().term();
+  const raft::Term term = consensus_.term();
   if (std::exchange(reported_in_term_, term) == term && consensus_.monotonic_us() < next_us_)
     return;
   next_us_ = consensus_.monotonic_us() + kReportIntervalUs;
   std::string message;
   put_byte(message, kWallClockMessageType);
   put_varint(message, consensus_.ports().now_wall_us());
-  consensus_.send_side_message(consensus_.node().leader(), std::move(message));
+  consensus_.send_side_message(consensus_.leader(), std::move(message));
 }
 
 void ClockSync::on_side_message(raft::NodeId from, std::string_view message,
@@ -52,7 +52,7 @@ void ClockSync::on_side_message(raft::NodeId from, std::string_view message,
 }
 
 std::optional<WallClocks::Verdict> ClockSync::estimate() const {
-  return clocks_.estimate(consensus_.node().membership().membership.voters, consensus_.id(),
+  return clocks_.estimate(consensus_.membership().membership.voters, consensus_.id(),
                           static_cast<int64_t>(consensus_.ports().now_wall_us()),
                           consensus_.monotonic_us());
 }

@@ -8,10 +8,9 @@ namespace raftkv::server {
 
 Consensus::Consensus(const ReplicaOptions& options, const raft::RecoveredState& recovered,
                      const raft::LogReader& reader, ReplicaPorts& ports)
-    : options_(options),
-      ports_(ports),
-      shared_(options, recovered, reader, ports),
-      node_(shared_, ports, leading_term_) {}
+    : options_(options), ports_(ports), shared_(options, recovered, reader, ports) {
+  copy_status();
+}
 
 void Consensus::set_leading_term(raft::Term term) {
   leading_term_ = term;
@@ -25,7 +24,7 @@ void Consensus::copy_clocks() {
 }
 
 void Consensus::tick() {
-  node_.with_core([this](SharedCore& core) {
+  with_core([this](SharedCore& core) {
     core.tick();
     copy_clocks();
   });
@@ -33,13 +32,13 @@ void Consensus::tick() {
 
 void Consensus::read_clock() {
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
-  clock_.advance(monotonic_us_, node_.last_time_us());
+  clock_.advance(monotonic_us_, last_time_us());
   shared_.record_progress(monotonic_us_);
 }
 
 SharedCore::Inbox Consensus::visit() {
   in_turn_ = true;
-  return node_.with_core([this](SharedCore& core) {
+  return with_core([this](SharedCore& core) {
     core.tick();
     copy_clocks();
     return core.visit();
@@ -67,7 +66,7 @@ void Consensus::send_side_message(raft::NodeId to, std::string bytes) {
   const std::lock_guard lock(ports_.consensus_lock());
   ports_.send({.from = id(),
                .to = to,
-               .term = node_.term(),
+               .term = term(),
                .body = raft::SideMessage{.bytes = std::move(bytes)}});
 }
 
@@ -75,16 +74,98 @@ void Consensus::send_side_message(raft::NodeId to, std::string bytes) {
 // proposed later have their times already, and the log's time must not go backwards.
 raft::Index Consensus::propose(const InternalEntry& entry) {
   auto payload = std::make_shared<const std::string>(encode_internal_entry(entry));
-  return node_.propose(std::move(payload), node_.last_time_us(), raft::EntryKind::kInternal)
-      .value_or(0);
+  return propose(std::move(payload), last_time_us(), raft::EntryKind::kInternal).value_or(0);
 }
 
 size_t Consensus::replicas_with(raft::Index index) const {
   size_t count = 0;
-  for (const raft::PeerStatus& peer : node_.status().peers) {
+  for (const raft::PeerStatus& peer : status_.peers) {
     if (peer.match >= index) ++count;
   }
   return count;
+}
+
+void Consensus::copy_status() {
+  const raft::Node& node = shared_.node();
+  // A leader replaces no entry of its log, so within its term the index identifies the membership.
+  const bool same_members = is_leader() && node.term() == term() && node.is_leader() &&
+                            node.membership().index == membership_.index;
+  if (!same_members && node.membership() != membership_) membership_ = node.membership();
+  status_ = node.status();
+  membership_settled_ = node.membership_settled();
+  last_time_us_ = node.last_time_us();
+  next_deadline_ = node.next_deadline();
+}
+
+bool Consensus::has_ready(bool with_apply) const {
+  const std::lock_guard lock(ports_.consensus_lock());
+  return shared_.has_ready(with_apply);
+}
+
+raft::SnapshotMeta Consensus::snapshot_meta(raft::Index index) const {
+  const std::lock_guard lock(ports_.consensus_lock());
+  return shared_.node().snapshot_meta(index);
+}
+
+bool Consensus::wants_snapshot(const raft::SnapshotMeta& meta) const {
+  const std::lock_guard lock(ports_.consensus_lock());
+  return shared_.node().wants_snapshot(meta);
+}
+
+std::expected<raft::Index, raft::ProposeError> Consensus::propose(raft::Payload payload,
+                                                                  uint64_t time_us,
+                                                                  raft::EntryKind kind) {
+  return with_core([&](SharedCore& core) {
+    return leads() ? core.node().propose(std::move(payload), time_us, kind)
+                   : std::unexpected(raft::ProposeError::kNotLeader);
+  });
+}
+
+std::expected<raft::Index, raft::ChangeError> Consensus::change_members(
+    const std::vector<raft::MemberChange>& changes) {
+  return with_core([&](SharedCore& core) {
+    return leads() ? core.node().change_members(changes)
+                   : std::unexpected(raft::ChangeError::kNotLeader);
+  });
+}
+
+uint64_t Consensus::read_as_leader() {
+  if (shared_.node().lease_valid()) shared_.tick();
+  return leads() ? shared_.node().read() : 0;
+}
+
+uint64_t Consensus::read() {
+  return with_core([&](SharedCore&) { return read_as_leader(); });
+}
+
+uint64_t Consensus::read_from_leader() {
+  return with_core([&](SharedCore& core) {
+    return core.node().is_leader() ? read_as_leader() : core.node().read_from_leader();
+  });
+}
+
+raft::Ready Consensus::take_ready(bool with_apply) {
+  return with_core([&](SharedCore& core) { return core.take_ready(with_apply); });
+}
+
+bool Consensus::transfer(raft::NodeId target) {
+  return with_core([&](SharedCore& core) { return core.node().transfer(target); });
+}
+
+void Consensus::set_electable(bool electable) {
+  with_core([&](SharedCore& core) { core.set_electable(electable); });
+}
+
+void Consensus::compact(raft::Index index, raft::Index first_index) {
+  with_core([&](SharedCore& core) { core.node().compact(index, first_index); });
+}
+
+bool Consensus::restore(const raft::SnapshotMeta& meta) {
+  return with_core([&](SharedCore& core) { return core.node().restore(meta); });
+}
+
+void Consensus::snapshot_sent(raft::NodeId to, raft::Index index) {
+  with_core([&](SharedCore& core) { core.node().snapshot_sent(to, index); });
 }
 
 }  // namespace raftkv::server

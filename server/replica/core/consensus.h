@@ -1,19 +1,23 @@
 // The main thread's access to the Raft core, to the clocks and to the ports. All other parts of the
 // replica get them from here. The core and the log's clock are shared with the standby thread
-// (shared_core.h), so this class holds copies, and takes the consensus lock to refresh them.
+// (shared_core.h), which may change them at any time. So the getters read copies, which only the
+// non-const functions refresh. Main thread only, which must not hold the consensus lock.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
+#include <mutex>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "raft/node.h"
-#include "server/replica/core/core_handle.h"
 #include "server/replica/core/log_clock.h"
 #include "server/replica/core/replica_options.h"
 #include "server/replica/core/replica_ports.h"
+#include "server/replica/core/shared_core.h"
 #include "server/replica/format/digest_codec.h"
 
 namespace raftkv::server {
@@ -24,8 +28,13 @@ class Consensus {
   Consensus(const ReplicaOptions& options, const raft::RecoveredState& recovered,
             const raft::LogReader& reader, ReplicaPorts& ports);
 
-  CoreHandle& node() { return node_; }
-  const CoreHandle& node() const { return node_; }
+  // Calls `use(SharedCore&)` under the lock, and refreshes the copy.
+  template <typename Use>
+  auto with_core(Use use) {
+    const std::lock_guard lock(ports_.consensus_lock());
+    const CopyAtEnd copy{*this};
+    return use(shared_);
+  }
   // Direct access for the server or simulator, which must hold ReplicaPorts::consensus_lock().
   SharedCore& shared() { return shared_; }
   raft::NodeId id() const { return options_.raft.id; }
@@ -38,6 +47,8 @@ class Consensus {
   raft::Term leading_term() const { return leading_term_; }
   bool leading() const { return leading_term_ != 0; }
   void set_leading_term(raft::Term term);
+
+  // --- the clocks ---------------------------------------------------------------------------
 
   // Reads the clocks, unless a turn has begun already.
   void begin_turn() {
@@ -64,22 +75,82 @@ class Consensus {
   uint64_t log_now_us() const { return clock_.now_us(); }
   data::TimeMs log_now_ms() const { return static_cast<data::TimeMs>(log_now_us() / 1000); }
 
+  // --- raft::Node, from the copy ------------------------------------------------------------
+
+  raft::Role role() const { return status_.role; }
+  raft::Term term() const { return status_.term; }
+  raft::NodeId leader() const { return status_.leader; }
+  bool is_leader() const { return role() == raft::Role::kLeader; }
+  raft::Index commit_index() const { return status_.commit; }
+  raft::Index last_index() const { return status_.last; }
+  raft::Index durable_index() const { return status_.durable; }
+  uint64_t last_time_us() const { return last_time_us_; }
+  raft::Index first_index() const { return status_.first; }
+  raft::Index snapshot_index() const { return status_.snapshot_index; }
+  const raft::MembershipAt& membership() const { return membership_; }
+  bool membership_settled() const { return membership_settled_; }
+  raft::MonotonicUs next_deadline() const { return next_deadline_; }
+  raft::Status status() const { return status_; }
+  // Returns how many followers have synced the log up to `index`.
+  size_t replicas_with(raft::Index index) const;
+
+  // --- raft::Node, from the core itself -----------------------------------------------------
+
+  bool has_ready(bool with_apply = true) const;
+  raft::SnapshotMeta snapshot_meta(raft::Index index) const;
+  bool wants_snapshot(const raft::SnapshotMeta& meta) const;
+
+  // --- changes ------------------------------------------------------------------------------
+
+  // propose(), change_members() and read() succeed only in the term in which the main thread
+  // believes that it leads. The core may have lost leadership and won it again while the standby
+  // thread ran it.
+  std::expected<raft::Index, raft::ProposeError> propose(
+      raft::Payload payload, uint64_t time_us, raft::EntryKind kind = raft::EntryKind::kCommands);
+  std::expected<raft::Index, raft::ChangeError> change_members(
+      const std::vector<raft::MemberChange>& changes);
+  // Starts a ReadIndex or lease read, and returns its number; 0 if not the leader. Reads the clock
+  // again, because a lease must be checked against a time after this call began.
+  uint64_t read();
+
+  uint64_t read_from_leader();
+  // The messages are sent and the disk write is submitted already: see SharedCore::take_ready().
+  raft::Ready take_ready(bool with_apply = true);
+  bool transfer(raft::NodeId target);
+  void set_electable(bool electable);
+  void compact(raft::Index index, raft::Index first_index);
+  bool restore(const raft::SnapshotMeta& meta);
+  void snapshot_sent(raft::NodeId to, raft::Index index);
   // Sends bytes that the core does not see (raft::SideMessage). They may be lost.
   void send_side_message(raft::NodeId to, std::string bytes);
   // Returns the index of the entry, or 0 if the log has no room now.
   raft::Index propose(const InternalEntry& entry);
-  // Returns how many followers have synced the log up to `index`.
-  size_t replicas_with(raft::Index index) const;
 
  private:
-  void copy_clocks();  // needs the lock
+  struct CopyAtEnd {
+    Consensus& consensus;
+    ~CopyAtEnd() { consensus.copy_status(); }
+  };
+
+  // These four need the consensus lock.
+  void copy_status();
+  bool leads() const {
+    return shared_.node().is_leader() && shared_.node().term() == leading_term_;
+  }
+  uint64_t read_as_leader();
+  void copy_clocks();
+
   void change_clock(const std::function<void(LogClock&)>& change);
 
   const ReplicaOptions& options_;
   ReplicaPorts& ports_;
   raft::Term leading_term_ = 0;
   SharedCore shared_;
-  CoreHandle node_;
+  raft::Status status_;
+  raft::MembershipAt membership_;
+  bool membership_settled_ = false;
+  uint64_t last_time_us_ = 0;
+  raft::MonotonicUs next_deadline_ = 0;
   LogClock clock_;
   raft::MonotonicUs monotonic_us_ = 0;
   bool in_turn_ = false;

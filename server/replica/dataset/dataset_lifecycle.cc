@@ -22,16 +22,14 @@ DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state,
 
 void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
-  CoreHandle& node = consensus_.node();
   update_electable();
   snapshots_.abandon();
-  if (node.is_leader()) node.transfer(0);
+  if (consensus_.is_leader()) consensus_.transfer(0);
   consensus_.ports().on_divergence(difference);
 }
 
 bool DatasetLifecycle::may_be_discarded() const {
-  return diverged_ &&
-         (!consensus_.node().is_leader() || consensus_.node().status().transfer_target == 0);
+  return diverged_ && (!consensus_.is_leader() || consensus_.status().transfer_target == 0);
 }
 
 void DatasetLifecycle::load(LoadedState state) {
@@ -47,16 +45,16 @@ void DatasetLifecycle::set_behind(bool behind) {
 }
 
 void DatasetLifecycle::update_electable() {
-  consensus_.node().set_electable(!awaits_snapshot() && !diverged_ && !behind_);
+  consensus_.set_electable(!awaits_snapshot() && !diverged_ && !behind_);
 }
 
 bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {
-  return !diverged_ && !consensus_.node().is_leader() && consensus_.node().wants_snapshot(meta);
+  return !diverged_ && !consensus_.is_leader() && consensus_.wants_snapshot(meta);
 }
 
 void DatasetLifecycle::install(const raft::SnapshotMeta& meta) {
   state_.drop_data();
-  snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
+  snapshots_.restored(consensus_, meta, consensus_.ports().now_wall_us());
   loading_snapshot_index_ = meta.index;
   load_is_due_ = true;
   update_electable();
@@ -76,13 +74,13 @@ bool DatasetLifecycle::advance_snapshot() {
   if (awaits_snapshot() || diverged_) return false;
   constexpr uint64_t kIdleUs = 100'000;
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  const raft::Index last = consensus_.node().last_index();
+  const raft::Index last = consensus_.last_index();
   if (std::exchange(last_seen_index_, last) != last) last_write_us_ = now;
   const bool awaited =
       snapshots_.newest().index < expedited_index_ && now - last_write_us_ >= kIdleUs;
   snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || awaited ||
                         waits_for_snapshot());
-  return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
+  return snapshots_.advance(consensus_, state_, consensus_.ports().now_wall_us());
 }
 
 // Returns when to retry a failed snapshot. Without this timer an idle single node would never wake.
@@ -97,7 +95,7 @@ void DatasetLifecycle::send_snapshots(const std::vector<raft::SnapshotRequest>& 
   if (diverged_) return;  // its data are wrong, and the next leader has a snapshot, too
   for (const raft::SnapshotRequest& request : requests) {
     const raft::SnapshotMeta& newest = snapshots_.newest();
-    RAFTKV_CHECK(newest.index + 1 >= consensus_.node().first_index(),
+    RAFTKV_CHECK(newest.index + 1 >= consensus_.first_index(),
                  "the log was compacted without a snapshot");
     snapshots_.transfer_began(request.to, newest.index);
     consensus_.ports().send_snapshot(request.to, newest);
@@ -107,7 +105,7 @@ void DatasetLifecycle::send_snapshots(const std::vector<raft::SnapshotRequest>& 
 void DatasetLifecycle::snapshot_sent(raft::NodeId to, raft::Index index) {
   consensus_.begin_turn();
   snapshots_.transfer_ended(to, index);
-  consensus_.node().snapshot_sent(to, index);
+  consensus_.snapshot_sent(to, index);
 }
 
 }  // namespace raftkv::server

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/core/core_handle.h"
+#include "server/replica/core/consensus.h"
 
 namespace raftkv::server {
 
@@ -52,7 +52,7 @@ bool SnapshotManager::is_wanted(const StateMachine& state) const {
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);
 }
 
-bool SnapshotManager::begin(const CoreHandle& node, StateMachine& state, uint64_t wall_us) {
+bool SnapshotManager::begin(const Consensus& node, StateMachine& state, uint64_t wall_us) {
   raft::SnapshotMeta meta = node.snapshot_meta(state.applied_index());
   // A new node may apply entries from before it was added, when it does not know any members yet.
   // No node could install a snapshot of that state.
@@ -84,7 +84,7 @@ uint64_t SnapshotManager::write_rate(uint64_t dataset_bytes, uint64_t most) {
   return std::min(most, std::max(dataset_bytes / kTargetWriteSeconds, kWriteRateMin));
 }
 
-bool SnapshotManager::advance(CoreHandle& node, StateMachine& state, uint64_t wall_us) {
+bool SnapshotManager::advance(Consensus& node, StateMachine& state, uint64_t wall_us) {
   if (job_ == nullptr) {
     if (!wants_to_begin(state) || !begin(node, state, wall_us)) return false;
   }
@@ -132,7 +132,7 @@ bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
   return true;
 }
 
-void SnapshotManager::on_job_finished(CoreHandle& node, uint64_t wall_us) {
+void SnapshotManager::on_job_finished(Consensus& node, uint64_t wall_us) {
   replace_newest(meta_, wall_us);
   status_.bytes = job_->bytes_written();
   status_.took_us = clock_() - began_us_;
@@ -151,7 +151,7 @@ void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wa
   status_.error.clear();
 }
 
-void SnapshotManager::recorded(CoreHandle& node, raft::Index index) {
+void SnapshotManager::recorded(Consensus& node, raft::Index index) {
   if (newest_in_log_metadata_ || index < newest_.index) return;
   newest_in_log_metadata_ = true;
   status_.recorded_index = newest_.index;
@@ -177,7 +177,7 @@ uint64_t SnapshotManager::snapshot_file_bytes(const raft::SnapshotMeta& meta) co
   return file ? (*file)->size() : 0;
 }
 
-void SnapshotManager::compact_log(CoreHandle& node, bool for_followers) {
+void SnapshotManager::compact_log(Consensus& node, bool for_followers) {
   const raft::Index first = trigger_.first_kept(newest_.index);
   const raft::Index needed = for_followers ? first_index_to_retain(node) : first;
   retains_log_ = needed < first;
@@ -186,7 +186,7 @@ void SnapshotManager::compact_log(CoreHandle& node, bool for_followers) {
   trigger_.log_begins_at(node.first_index());
 }
 
-void SnapshotManager::compact_retained_log(CoreHandle& node, bool disk_full) {
+void SnapshotManager::compact_retained_log(Consensus& node, bool disk_full) {
   if (!retains_log_ || newest_.index == 0) return;
   // A compaction records its snapshot, and the log must not record an older one than the lost one.
   if (newest_.index < lost_snapshot_index_) return;
@@ -197,7 +197,7 @@ void SnapshotManager::compact_retained_log(CoreHandle& node, bool disk_full) {
 
 // The first entry that is kept for followers: for those that answer, and are behind the newest
 // snapshot.
-raft::Index SnapshotManager::first_index_to_retain(const CoreHandle& node) const {
+raft::Index SnapshotManager::first_index_to_retain(const Consensus& node) const {
   const SnapshotLimits& limits = options_.limits;
   const uint64_t most = std::max({kRetainedLogPerThreshold * limits.log_bytes,
                                   kRetainedLogPerSnapshotSize * newest_bytes_, limits.tail_bytes});
@@ -245,7 +245,7 @@ void SnapshotManager::abandon() {
   status_.in_progress = false;
 }
 
-void SnapshotManager::restored(CoreHandle& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
+void SnapshotManager::restored(Consensus& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
   status_.requested = false;
   trigger_.restored(meta.index);
   transfers_.clear();

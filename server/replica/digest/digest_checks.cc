@@ -89,14 +89,14 @@ void DigestChecks::propose(const InternalEntry& entry) {
 
 void DigestChecks::report_digest() {
   const auto report = scanner_.pending_report();
-  const raft::NodeId leader = consensus_.node().leader();
+  const raft::NodeId leader = consensus_.leader();
   if (!report || leader == 0 || leader == consensus_.id()) return;
-  const bool same = report_.leader == leader && report_.term == consensus_.node().term() &&
+  const bool same = report_.leader == leader && report_.term == consensus_.term() &&
                     report_.index == report->index;
   if (same && consensus_.monotonic_us() < report_.resend_at_us) return;
   const uint64_t wait = same ? std::min(2 * report_.wait_us, kReportResendUsMax) : kReportResendUs;
   report_ = {.leader = leader,
-             .term = consensus_.node().term(),
+             .term = consensus_.term(),
              .index = report->index,
              .wait_us = wait,
              .resend_at_us = consensus_.monotonic_us() + wait};

@@ -49,7 +49,7 @@ Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memo
 bool Executor::may_read() const {
   if (!idle()) return false;
   if (consensus_.leading()) return is_ready_leader() || stalled_ || dataset_.diverged();
-  return consensus_.clock().known() || consensus_.node().leader() == 0;
+  return consensus_.clock().known() || consensus_.leader() == 0;
 }
 
 bool Executor::may_write_ignoring_back_pressure() const {
@@ -264,7 +264,7 @@ raft::MonotonicUs Executor::expiry_deadline() const {
 
 void Executor::begin_leading() {
   RAFTKV_CHECK(batches_.empty(), "a new leader has writes of an earlier term in flight");
-  replay_until_ = consensus_.node().last_index();
+  replay_until_ = consensus_.last_index();
   barrier_index_ = 0;
   stalled_ = false;
   ttl_count_after_expiry_ = SIZE_MAX;
@@ -278,7 +278,7 @@ void Executor::end_turn() {
   // committed. The entries stay in the log, and are applied if they commit after all.
   if (batches_.is_stalled(newest_batch_read_) || (dataset_.diverged() && !batches_.empty())) {
     roll_back();
-    replay_until_ = consensus_.node().last_index();
+    replay_until_ = consensus_.last_index();
     stalled_ = true;
   }
 }

@@ -132,7 +132,7 @@ class Executor {
   bool may_write_unasked() const;
   bool may_write_ignoring_back_pressure() const;  // may_write() without back-pressure
   // True if the core has lost the term in which the replica still acts as its leader.
-  bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
+  bool deposed() const { return consensus_.leading() && !consensus_.is_leader(); }
   void begin(Requester* requester, const View& view);
   Outcome end();
   Gate linearizable_read_gate(Gate gate);

@@ -13,10 +13,9 @@ void ReadBarrier::start_round() {
   if (requested_round_ == last_started_round_ && consensus_.monotonic_us() < next_deadline())
     return;
   // A deposed leader must not ask its successor about reads that it has run on its own data.
-  const uint64_t number =
-      consensus_.leading() ? consensus_.node().read() : consensus_.node().read_from_leader();
+  const uint64_t number = consensus_.leading() ? consensus_.read() : consensus_.read_from_leader();
   started_us_ = consensus_.monotonic_us();
-  started_in_term_ = consensus_.node().term();
+  started_in_term_ = consensus_.term();
   if (number == 0) return;
   last_started_round_ = requested_round_;
   if (in_flight_.size() == kRoundsMax) in_flight_.pop_front();
@@ -43,7 +42,7 @@ void ReadBarrier::on_applied(raft::Index applied) {
 raft::MonotonicUs ReadBarrier::next_deadline() const {
   const bool awaited = consensus_.monotonic_us() < requested_us_ + timeout_us();
   if (in_flight_.empty() || !awaited || consensus_.leading()) return UINT64_MAX;
-  if (consensus_.node().term() != started_in_term_) return 0;
+  if (consensus_.term() != started_in_term_) return 0;
   return started_us_ + 2 * consensus_.options().raft.heartbeat_us;
 }
 

@@ -17,8 +17,8 @@ void Leadership::end() {
 
 bool Leadership::transfer(raft::NodeId target) {
   consensus_.begin_turn();
-  return consensus_.leading() && consensus_.node().is_leader() &&
-         transfer_.begin(consensus_.node(), target, consensus_.monotonic_us(),
+  return consensus_.leading() && consensus_.is_leader() &&
+         transfer_.begin(consensus_, target, consensus_.monotonic_us(),
                          consensus_.options().raft.election_timeout_us);
 }
 
@@ -57,10 +57,10 @@ std::string Leadership::redirect(uint16_t slot) {
     default:
       break;
   }
-  if (consensus_.leading() && consensus_.node().is_leader() && !transferring()) {
+  if (consensus_.leading() && consensus_.is_leader() && !transferring()) {
     return "CLUSTERDOWN the leader can't commit, because no quorum stores its log; try again";
   }
-  raft::NodeId id = consensus_.node().leader();
+  raft::NodeId id = consensus_.leader();
   if (id == 0) id = transfer_.successor(consensus_.monotonic_us());
   const Member* leader = id == consensus_.id() ? nullptr : members_.find(id);
   if (leader == nullptr) {

@@ -28,7 +28,7 @@ class Leadership {
   bool transferring() const { return transfer_.active(); }
   // `drained`: all writes of this leader are committed.
   void advance_transfer(bool drained) {
-    transfer_.advance(consensus_.node(), drained, consensus_.monotonic_us());
+    transfer_.advance(consensus_, drained, consensus_.monotonic_us());
   }
   raft::MonotonicUs next_deadline(bool drained) const { return transfer_.deadline(drained); }
   void transfer_if_disk_full();

@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-bool LeadershipTransfer::begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
+bool LeadershipTransfer::begin(const Consensus& node, raft::NodeId target, raft::MonotonicUs now,
                                uint64_t timeout_us) {
   const raft::Status status = node.status();
   if (status.role != raft::Role::kLeader) return false;
@@ -21,7 +21,7 @@ bool LeadershipTransfer::begin(const CoreHandle& node, raft::NodeId target, raft
   return true;
 }
 
-void LeadershipTransfer::advance(CoreHandle& node, bool drained, raft::MonotonicUs now) {
+void LeadershipTransfer::advance(Consensus& node, bool drained, raft::MonotonicUs now) {
   if (!active_) return;
   if (started_in_core_) {
     // The core gives up by itself after some time.

@@ -49,7 +49,7 @@ void MemberVersions::advance() {
       version > own()) {
     return consensus_.ports().cluster_is_newer(version);
   }
-  const raft::NodeId leader = consensus_.node().leader();
+  const raft::NodeId leader = consensus_.leader();
   const raft::Index membership = members_.status().index;
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
   const bool new_members = std::exchange(membership_index_, membership) != membership;

@@ -20,21 +20,20 @@ Members::Members(Consensus& consensus, MemoryLimits& limits, const raft::Recover
 }
 
 bool Members::refresh() {
-  const CoreHandle& node = consensus_.node();
   // The index nearly always says whether the membership has changed. But in a new term, another
   // entry may have replaced the one at the same index.
-  if (node.membership().index == in_force_.index && node.term() == membership_read_in_term_)
+  if (consensus_.membership().index == in_force_.index &&
+      consensus_.term() == membership_read_in_term_)
     return false;
-  membership_read_in_term_ = node.term();
-  if (node.membership() == in_force_) return false;
+  membership_read_in_term_ = consensus_.term();
+  if (consensus_.membership() == in_force_) return false;
   read_membership();
   return true;
 }
 
 void Members::read_membership() {
-  const CoreHandle& node = consensus_.node();
-  in_force_ = node.membership();
-  membership_read_in_term_ = node.term();
+  in_force_ = consensus_.membership();
+  membership_read_in_term_ = consensus_.term();
   members_ = members_of(in_force_.membership);
   has_auto_promote_learner_ = std::ranges::any_of(members_, [](const Member& member) {
     return member.role == MemberRole::kLearner && member.promote;
@@ -65,13 +64,13 @@ MembershipState Members::self() const {
 MembershipStatus Members::status() const {
   return {.index = in_force_.index,
           .joint = in_force_.membership.joint(),
-          .committed = in_force_.index <= consensus_.node().commit_index(),
+          .committed = in_force_.index <= consensus_.commit_index(),
           .self = self()};
 }
 
 void Members::sync_with_core() {
   const bool changed = refresh();
-  const bool committed = in_force_.index <= consensus_.node().commit_index();
+  const bool committed = in_force_.index <= consensus_.commit_index();
   if (!changed && host_notified_ && committed == notified_committed_) return;
   if (changed || !host_notified_) limits_.follow(in_force());
   host_notified_ = true;
@@ -86,29 +85,27 @@ void Members::broadcast(const std::string& message) {
 }
 
 void Members::broadcast_memory_limit() {
-  const auto message =
-      limits_.take_due_message(consensus_.monotonic_us(), consensus_.node().leader());
+  const auto message = limits_.take_due_message(consensus_.monotonic_us(), consensus_.leader());
   if (message) broadcast(*message);
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {
   if (change.kind != raft::MemberChange::Kind::kRemove) return change_all({change});
-  return change_all(changes_to_remove(change.id, consensus_.node().membership().membership));
+  return change_all(changes_to_remove(change.id, consensus_.membership().membership));
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change_all(
     const std::vector<raft::MemberChange>& changes) {
-  const auto index = consensus_.node().change_members(changes);
+  const auto index = consensus_.change_members(changes);
   // Commands that follow in this turn see the new members.
   sync_with_core();
   return index;
 }
 
 raft::NodeId Members::learner_to_promote() {
-  const CoreHandle& node = consensus_.node();
-  if (!has_auto_promote_learner_ || !node.membership_settled()) return 0;
+  if (!has_auto_promote_learner_ || !consensus_.membership_settled()) return 0;
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  for (const raft::PeerStatus& peer : node.status().peers) {
+  for (const raft::PeerStatus& peer : consensus_.status().peers) {
     const Member* member = find(peer.id);
     if (member == nullptr || member->role != MemberRole::kLearner || !member->promote) continue;
     if (!peer.active || peer.snapshotting) {
@@ -116,10 +113,10 @@ raft::NodeId Members::learner_to_promote() {
       continue;
     }
     CatchUpRound& round =
-        rounds_.try_emplace(peer.id, CatchUpRound{node.commit_index(), now}).first->second;
+        rounds_.try_emplace(peer.id, CatchUpRound{consensus_.commit_index(), now}).first->second;
     if (peer.match < round.target_index) continue;
     if (now - round.began_us <= consensus_.options().raft.election_timeout_us) return peer.id;
-    round = {node.commit_index(), now};
+    round = {consensus_.commit_index(), now};
   }
   return 0;
 }

@@ -109,7 +109,7 @@ void KeyObservers::end_turn(Gate newest) {
   // Without a leader this node does not learn what changes. So its clients must forget what they
   // cache. If that lasts longer than an election, blocked readers get an error.
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
-  const bool knows_leader = consensus_.node().leader() != 0;
+  const bool knows_leader = consensus_.leader() != 0;
   if (std::exchange(knows_leader_, knows_leader) && !knows_leader) {
     tracking_.all_changed();
     leaderless_deadline_us_ = now_us + 2 * consensus_.options().raft.election_timeout_us;

@@ -108,7 +108,7 @@ void WriteBatches::propose() {
   delay_until_.reset();
   if (is_held_()) return;
   if (in_flight_ != 0 && batches_.front().synced_us == 0 &&
-      consensus_.node().durable_index() >= batches_.front().index) {
+      consensus_.durable_index() >= batches_.front().index) {
     batches_.front().synced_us = consensus_.monotonic_us();
   }
   const size_t usual = consensus_.options().entries_inflight_max;
@@ -157,7 +157,7 @@ bool WriteBatches::propose_next() {
   Batch& batch = batches_[in_flight_];
   if (batch.sealed_payload == nullptr) seal(batch);
   barrier_.start_round();
-  const auto index = consensus_.node().propose(batch.sealed_payload, batch.time_us);
+  const auto index = consensus_.propose(batch.sealed_payload, batch.time_us);
   if (!index) return false;
   RAFTKV_CHECK(in_flight_ == 0 || *index > batches_[in_flight_ - 1].index,
                "batches enter the log in their order");
@@ -183,7 +183,7 @@ bool WriteBatches::is_oldest(const raft::Entry& entry) const {
 std::optional<Flush> WriteBatches::commit_oldest() {
   RAFTKV_CHECK(in_flight_ != 0, "only a batch in the log commits");
   Batch& batch = batches_.front();
-  RAFTKV_CHECK(batch.index <= consensus_.node().commit_index(), "a gate opens only at the commit");
+  RAFTKV_CHECK(batch.index <= consensus_.commit_index(), "a gate opens only at the commit");
   std::optional<Flush> flush = std::move(batch.flush);
   committed_us_ = consensus_.monotonic_us();
   if (batch.alone_in_flight) {

@@ -54,7 +54,7 @@ class Group {
   SimNode& leader() {
     for (int i = 0; i < 1000; ++i) {
       for (auto& node : nodes_) {
-        if (node->up() && node->replica().node().is_leader()) return *node;
+        if (node->up() && node->replica().consensus().is_leader()) return *node;
       }
       pass(10'000);
     }
@@ -141,14 +141,14 @@ TEST(DigestSim, AFollowerWithOtherDataIsFoundAndGetsTheRightOnes) {
   group.write(0, 35);
   SimNode& wrong = group.follower();
   group.damage(wrong);
-  const raft::Term term = group.leader().replica().node().term();
+  const raft::Term term = group.leader().replica().consensus().term();
   group.write(40, 41);
   group.pass(5 * kSecond);
   ASSERT_EQ(wrong.differences.size(), 1U);
   EXPECT_EQ(wrong.life(), 3U) << "a crash and a start";
   EXPECT_GT(wrong.counts().installs, 0U) << "the log of the others does not reach back";
   EXPECT_FALSE(wrong.raft_status().repairing);
-  EXPECT_EQ(group.leader().replica().node().term(), term) << "the others were not disturbed";
+  EXPECT_EQ(group.leader().replica().consensus().term(), term) << "the others were not disturbed";
   group.write(41, 60);
   group.pass(5 * kSecond);
   group.expect_agreement();

@@ -206,8 +206,8 @@ TEST_F(ClusterTime, AFollowerReportsItsWallClockToItsLeader) {
 TEST(FollowerClock, IsNotKeptAheadByEntriesThatAreTruncated) {
   OneNode node({}, 3);
   server::Replica& replica = node.replica();
-  const raft::Term term = replica.node().term();
-  const raft::Index last = replica.node().last_index();
+  const raft::Term term = replica.consensus().term();
+  const raft::Index last = replica.consensus().last_index();
   const uint64_t now_us = replica.consensus().log_now_us();
   const auto send = [&](raft::NodeId leader, uint64_t time_us, auto body) {
     raft::Message message{.from = leader, .to = 1, .term = term + leader, .body = std::move(body)};

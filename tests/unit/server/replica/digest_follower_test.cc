@@ -46,7 +46,7 @@ class DigestFollower : public testing::Test {
     node.follow_entry(node.now_ms() * 1000, server::encode_internal_entry(entry),
                       raft::EntryKind::kInternal);
   }
-  raft::Index last() { return node.replica().node().last_index(); }
+  raft::Index last() { return node.replica().consensus().last_index(); }
   Digest digest() { return node.replica().state().digest(); }
   const server::DigestStatus& status() { return node.replica().digests().status(); }
   // Node 2 sends heartbeats, so that this node goes on following it.
@@ -55,7 +55,7 @@ class DigestFollower : public testing::Test {
       node.pass_ms(100);
       node.replica().step({.from = 2,
                            .to = 1,
-                           .term = node.replica().node().term(),
+                           .term = node.replica().consensus().term(),
                            .body = raft::Heartbeat{.commit = last(), .round = 1}});
       node.settle();
     }
@@ -202,7 +202,7 @@ TEST_F(DigestFollower, AReportIsRepeatedEverMoreRarelyUntilTheVerdict) {
 TEST_F(DigestFollower, ANewLeaderIsNotifiedAtOnce) {
   check();
   const auto lead = [this](raft::NodeId leader) {
-    const raft::Term term = node.replica().node().term() + 1;
+    const raft::Term term = node.replica().consensus().term() + 1;
     node.replica().step(
         {.from = leader, .to = 1, .term = term, .body = raft::Heartbeat{.commit = 0, .round = 1}});
     node.settle();
@@ -240,9 +240,9 @@ TEST_F(DigestFollower, ANodeThatDiffersFromTheMajorityTakesItselfOut) {
   const DigestReport report = check();
   const Digest theirs{.low = report.digest.low + 1, .high = report.digest.high};
   const raft::SnapshotMeta offer{.index = last() + 5,
-                                 .term = node.replica().node().term(),
+                                 .term = node.replica().consensus().term(),
                                  .time_us = node.now_ms() * 1000,
-                                 .membership = node.replica().node().membership().membership};
+                                 .membership = node.replica().consensus().membership().membership};
   ASSERT_TRUE(node.replica().dataset().wants_snapshot(offer));
   tell(DigestVerdict{.index = report.index, .digest = theirs});
   const raft::Index verdict = last();
@@ -262,8 +262,8 @@ TEST_F(DigestFollower, ANodeThatDiffersFromTheMajorityTakesItselfOut) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_FALSE(node.replica().node().is_leader()) << "whoever leads serves";
-  EXPECT_EQ(node.replica().node().status().elections_started, 1U) << "that of its first term";
+  EXPECT_FALSE(node.replica().consensus().is_leader()) << "whoever leads serves";
+  EXPECT_EQ(node.replica().consensus().status().elections_started, 1U) << "that of its first term";
 }
 
 TEST_F(DigestFollower, AVerdictOnAnotherCheckSaysNothing) {
@@ -367,8 +367,8 @@ server::LoadedState another_state() {
   }
   EXPECT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
-  auto snapshot = leader.read_snapshot(
-      {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});
+  auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
+                                        .index = leader.replica().snapshot_status().index});
   EXPECT_TRUE(snapshot.has_value());
   return std::move(*snapshot);
 }

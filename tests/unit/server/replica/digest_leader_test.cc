@@ -39,7 +39,7 @@ class DigestLeader : public testing::Test {
   }
   Digest own() { return status().last_value; }
   Digest other() { return {.low = own().low, .high = own().high ^ 1}; }
-  raft::Index last() { return node.replica().node().last_index(); }
+  raft::Index last() { return node.replica().consensus().last_index(); }
 
   OneNode node;
   Client client;
@@ -62,22 +62,22 @@ TEST_F(DigestLeader, WithoutAnIntervalThereIsNoCheck) {
   OneNode off({}, 3);
   Client there(off);
   there.call("SET a 1");
-  const raft::Index before = off.replica().node().last_index();
+  const raft::Index before = off.replica().consensus().last_index();
   for (uint64_t ms = 0; ms <= 2 * kDigestIntervalMs; ms += 300) {
     off.pass_ms(300);
     off.settle();
   }
-  EXPECT_EQ(off.replica().node().last_index(), before);
+  EXPECT_EQ(off.replica().consensus().last_index(), before);
 }
 
 TEST_F(DigestLeader, ASingleNodeChecksNothing) {
   OneNode alone(digest_options(), 1);
   Client there(alone);
   there.call("SET a 1");
-  const raft::Index before = alone.replica().node().last_index();
+  const raft::Index before = alone.replica().consensus().last_index();
   alone.pass_ms(2 * kDigestIntervalMs);
   alone.settle();
-  EXPECT_EQ(alone.replica().node().last_index(), before);
+  EXPECT_EQ(alone.replica().consensus().last_index(), before);
 }
 
 TEST_F(DigestLeader, ACheckDoesNotMoveTheLogsClock) {
@@ -165,7 +165,7 @@ TEST(DigestLeaderInSlices, OneCheckAtATime) {
   for (int i = 0; i < 2000; ++i) client.send("SET key:" + std::to_string(i) + " value");
   node.settle();
   const server::DigestStatus& status = node.replica().digests().status();
-  const raft::Index before = node.replica().node().last_index();
+  const raft::Index before = node.replica().consensus().last_index();
   const auto turn = [&] {
     node.pass_ms(300);
     node.turn();
@@ -180,7 +180,7 @@ TEST(DigestLeaderInSlices, OneCheckAtATime) {
   raft::Index last = 0;
   int turns = 0;
   for (; status.in_progress; ++turns) {
-    last = node.replica().node().last_index();
+    last = node.replica().consensus().last_index();
     turn();
   }
   EXPECT_GT(turns, 10) << "the next one was due several times";
@@ -252,14 +252,14 @@ TEST_F(DigestLeader, AWriteAfterTheVerdictIsNotExecutedOnTheWrongData) {
   }
   leader.settle();
   EXPECT_FALSE(second.send("INCR b"));
-  const raft::Index verdict = leader.replica().node().last_index();
+  const raft::Index verdict = leader.replica().consensus().last_index();
   leader.wake_followers();
   leader.pass_ms(60);
   leader.settle();
   ASSERT_EQ(leader.differences.size(), 1U);
   EXPECT_EQ(first.take(), ":2\r\n") << "it stands before the verdict";
   wait_for_a_successor_in_vain(leader);
-  EXPECT_EQ(leader.replica().node().last_index(), verdict);
+  EXPECT_EQ(leader.replica().consensus().last_index(), verdict);
   leader.depose();
   leader.settle();
   ASSERT_TRUE(second.may_resume_called());

@@ -17,12 +17,12 @@ TEST(DiskFull, WritesAreRefusedAndReadsGoOn) {
   OneNode node;
   Client client(node);
   client.call("SET x 1");
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   node.fill_disk(true);
   EXPECT_THAT(client.call("SET x 2"), StartsWith("-MISCONF the disk"));
   EXPECT_THAT(client.call("DEL x"), StartsWith("-MISCONF"));
   EXPECT_EQ(client.call("GET x"), "$1\r\n1\r\n");
-  EXPECT_EQ(node.replica().node().last_index(), last) << "a refused write entered the log";
+  EXPECT_EQ(node.replica().consensus().last_index(), last) << "a refused write entered the log";
   node.fill_disk(false);
   EXPECT_EQ(client.call("SET x 2"), "+OK\r\n");
 }
@@ -68,10 +68,10 @@ TEST(DiskFull, AKeyExpiresForReadersAndNothingIsProposedForIt) {
   Client client(node);
   client.call("SET x 1 PX 100");
   node.fill_disk(true);
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   node.pass_ms(200);
   node.settle();
-  EXPECT_EQ(node.replica().node().last_index(), last);
+  EXPECT_EQ(node.replica().consensus().last_index(), last);
   EXPECT_GT(node.replica().next_deadline(), node.now_monotonic_us())
       << "the loop would make one turn after the other";
   node.fill_disk(false);
@@ -97,7 +97,7 @@ TEST(DiskFull, ALeaderTransfersLeadershipAndDoesNotHurryIfThatChangesNothing) {
     node.settle();
   }
   EXPECT_THAT(node.told_to_lead, SizeIs(1));
-  EXPECT_TRUE(node.replica().node().is_leader());
+  EXPECT_TRUE(node.replica().consensus().is_leader());
 }
 
 }  // namespace

@@ -125,9 +125,9 @@ TEST_F(Eviction, EvictsTheKeyThatExpiresFirst) {
 TEST_F(Eviction, FollowsTheWriteThatNeedsTheRoomInTheSameEntry) {
   choose("allkeys-lru");
   write("k", 0, 39);
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   EXPECT_EQ(client.call("SETRANGE large 999999 x"), ":1000000\r\n");
-  ASSERT_EQ(node.replica().node().last_index(), last + 1);
+  ASSERT_EQ(node.replica().consensus().last_index(), last + 1);
   const std::vector<std::string> names = test::commands_after(node, last);
   ASSERT_GE(names.size(), 4u);
   EXPECT_EQ(names.front(), "setrange");
@@ -146,7 +146,7 @@ TEST_F(Eviction, IsTheLeadersAlone) {
   three.depose();
   three.settle();
   three.silence_followers();
-  const raft::Index last = three.replica().node().last_index();
+  const raft::Index last = three.replica().consensus().last_index();
   const size_t before = three_used();
   three.replica().memory().limits().set_own(kLimit / 2);
   for (int i = 0; i < 100; ++i) {
@@ -154,7 +154,7 @@ TEST_F(Eviction, IsTheLeadersAlone) {
     three.settle();
   }
   EXPECT_EQ(three_used(), before) << "a follower has evicted by itself";
-  EXPECT_EQ(three.replica().node().last_index(), last + 100);
+  EXPECT_EQ(three.replica().consensus().last_index(), last + 100);
   three.wake_followers();
   three.become_leader();
   for (int i = 0; i < 10; ++i) {
@@ -249,11 +249,11 @@ TEST_F(Eviction, TakesNoKeyForAWriteThatIsStoppedOrUndone) {
                                                "*");
   Client watcher(node);
   watcher.call("WATCH k0 k1 k2 k3 k4");
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   EXPECT_THAT(client.call("SETRANGE large 200000000 x"), StartsWith("-OOM ")) << "the ceiling";
   EXPECT_EQ(client.call("SETRANGE large 6000000 x"), test::kTooMuchData) << "five are too few";
   EXPECT_THAT(missing("k", 36), testing::IsEmpty());
-  EXPECT_EQ(node.replica().node().last_index(), last);
+  EXPECT_EQ(node.replica().consensus().last_index(), last);
   EXPECT_EQ(listener.take(), "");
   const server::CommandSpec& evict = *server::CommandTable::instance().find("raft.evict");
   EXPECT_EQ(node.replica().counter().of(evict).calls, 0u);

@@ -74,7 +74,7 @@ TEST_F(FollowerReads, AScriptDoesNotDecideThatAKeyHasExpired) {
   for (int i = 0; i < 40; ++i, node_.pass_ms(300)) {
     node_.replica().step({.from = 2,
                           .to = 1,
-                          .term = node_.replica().node().term(),
+                          .term = node_.replica().consensus().term(),
                           .body = raft::Heartbeat{.commit = 0, .round = 1}});
   }
   EXPECT_THAT(receive({"EVAL_RO return(redis.call('GET','short')) 0"}), StartsWith("-MOVED "));
@@ -101,7 +101,7 @@ class FollowerScript : public FollowerReads {
     }
   }
   bool replay_is_current() {
-    return node_.replica().state().applied_index() == node_.replica().node().commit_index();
+    return node_.replica().state().applied_index() == node_.replica().consensus().commit_index();
   }
 };
 
@@ -165,9 +165,9 @@ TEST_F(FollowerReads, WaitsUntilTheIndexIsApplied) {
   node_.replica().step(
       {.from = 2,
        .to = 1,
-       .term = node_.replica().node().term(),
+       .term = node_.replica().consensus().term(),
        .body = raft::ReadReply{.number = node_.last_read_number,
-                               .index = node_.replica().node().commit_index() + 1}});
+                               .index = node_.replica().consensus().commit_index() + 1}});
   node_.settle();
   EXPECT_EQ(receive(), "");
   next_entry();
@@ -178,7 +178,7 @@ TEST_F(FollowerReads, AKeyThatIsDueIsSettledByTheNextEntry) {
   node_.pass_ms(10'050);
   node_.replica().step({.from = 2,
                         .to = 1,
-                        .term = node_.replica().node().term(),
+                        .term = node_.replica().consensus().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 5}});
   // The follower does not know yet whether the key is gone. The reply to the next command waits,
   // too.
@@ -192,13 +192,13 @@ TEST_F(FollowerReads, AKeyThatNobodySettlesSendsToTheLeader) {
   node_.pass_ms(10'050);
   node_.replica().step({.from = 2,
                         .to = 1,
-                        .term = node_.replica().node().term(),
+                        .term = node_.replica().consensus().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 5}});
   EXPECT_EQ(receive({"GET short", "GET a"}), "");
   node_.pass_ms(150);
   node_.replica().step({.from = 2,
                         .to = 1,
-                        .term = node_.replica().node().term(),
+                        .term = node_.replica().consensus().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 6}});
   node_.settle();
   EXPECT_EQ(receive(), "-MOVED 2103 127.0.0.1:7002\r\n$1\r\n1\r\n");

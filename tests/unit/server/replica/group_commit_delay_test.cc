@@ -134,7 +134,7 @@ struct GatheringWorld {
     node.turn();
   }
   Client& client(size_t number) { return *clients[number % clients.size()]; }
-  raft::Index last() { return node.replica().node().last_index(); }
+  raft::Index last() { return node.replica().consensus().last_index(); }
 
   OneNode node;
   std::vector<std::unique_ptr<Client>> clients;

@@ -76,7 +76,7 @@ class InFlight : public testing::Test {
     return state.digest();
   }
   server::Replica& replica() { return node.replica(); }
-  raft::Index last() { return replica().node().last_index(); }
+  raft::Index last() { return replica().consensus().last_index(); }
 
   OneNode node{options(), 3};
   Client client{node};
@@ -241,7 +241,7 @@ TEST_F(InFlight, ABatchIsNotStalledWhileThoseBeforeItCommit) {
   ASSERT_TRUE(reader.send("GET k0"));
   replica().step({.from = 2,
                   .to = 1,
-                  .term = replica().node().term(),
+                  .term = replica().consensus().term(),
                   .body = raft::AppendReply{.accepted = true, .match = first}});
   test::run_for_ms(node, 1500);
   EXPECT_EQ(client.take(), "+OK\r\n");
@@ -256,7 +256,7 @@ TEST_F(InFlight, ReadsOfDueKeysDoNotHoldUpATransfer) {
   ASSERT_TRUE(client.send("GET due"));
   node.settle();
   ASSERT_FALSE(replica().batches().empty());
-  EXPECT_EQ(replica().node().status().transfer_target, 2u);
+  EXPECT_EQ(replica().consensus().status().transfer_target, 2u);
 }
 
 TEST_F(InFlight, AReadWaitsForASlowCommit) {

@@ -196,7 +196,7 @@ TEST(Lease, IsNotJudgedByATimeFromBeforeALongCommand) {
   leader.win();
   leader.settle();
   leader.silence_others();
-  server::CoreHandle& node = leader.replica().consensus().node();
+  server::Consensus& node = leader.replica().consensus();
   ASSERT_NE(node.read(), 0u);
   ASSERT_EQ(node.take_ready().reads.size(), 1u);
   leader.pass_ms(5000);
@@ -208,7 +208,7 @@ TEST(Absence, TheStandbyKeepsTheTermAndCommitsButAppliesNothing) {
   Member leader;
   leader.win();
   leader.settle();
-  const server::CoreHandle& node = leader.replica().node();
+  const server::Consensus& node = leader.replica().consensus();
   const raft::Term term = node.term();
   leader.send_command({"SET", "x", "1"});
   leader.replica().end_turn();
@@ -254,7 +254,7 @@ TEST(Absence, GrantsWaitForTheMainThread) {
   Member leader;
   leader.win();
   leader.settle();
-  server::CoreHandle& node = leader.replica().consensus().node();
+  server::Consensus& node = leader.replica().consensus();
   const uint64_t read = node.read();
   leader.be_away_ms(100);
   ASSERT_TRUE(node.has_ready());
@@ -305,7 +305,7 @@ TEST(Absence, NothingIsProposedOrReadInATermThatTheMainThreadDoesNotKnow) {
   member.pass_ms(1000);
   member.be_away_ms(100);
   ASSERT_TRUE(member.core().node().is_leader());
-  server::CoreHandle& node = member.replica().consensus().node();
+  server::Consensus& node = member.replica().consensus();
   EXPECT_FALSE(node.propose(nullptr, 0).has_value());
   EXPECT_EQ(node.read(), 0u);
   member.replica().visit_core();

@@ -39,7 +39,7 @@ void pass(OneNode& node, uint64_t ms) {
 }
 
 raft::Index first_index(OneNode& node) {
-  return node.replica().node().first_index();
+  return node.replica().consensus().first_index();
 }
 
 bool is_cut_to_its_tail(OneNode& node) {
@@ -92,7 +92,7 @@ TEST(LogForFollowers, IsKeptWhenATransferThatNobodyNeededFails) {
   leader.replica().step(
       {.from = kLagging,
        .to = 1,
-       .term = leader.replica().node().term(),
+       .term = leader.replica().consensus().term(),
        .body = raft::AppendReply{.rejected_prev = sent, .hint_index = 1, .hint_term = 1}});
   leader.settle();
   ASSERT_EQ(leader.snapshots_wanted.size(), 2u);
@@ -120,7 +120,7 @@ TEST(LogForFollowers, IsKeptWhenAnEarlierTransferFailsLate) {
 TEST(LogForFollowers, IsKeptForOneThatWasAwayForAMoment) {
   OneNode leader(options(), 3);
   write_some(leader, 10);
-  const raft::Index last = leader.replica().node().last_index();
+  const raft::Index last = leader.replica().consensus().last_index();
   leader.silence_follower(kLagging);
   pass(leader, kPatienceMs / 2);
   write_some(leader, 100);

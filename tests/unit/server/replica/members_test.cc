@@ -147,11 +147,11 @@ TEST(Members, AChangeWhoseEntryWasReplacedIsUnknownUntilThatIsCommitted) {
   for (const bool committed : {false, true}) {
     test::OneNode node({}, 3);
     test::Client client(node);
-    const raft::Term term = node.replica().node().term();
+    const raft::Term term = node.replica().consensus().term();
     node.stop_followers_disks();
     EXPECT_FALSE(client.send(kAddFour));
     node.settle();
-    const raft::Index index = node.replica().node().last_index();
+    const raft::Index index = node.replica().consensus().last_index();
     node.depose();
     raft::Append append{
         .prev_index = index - 1, .prev_term = term, .commit = index - 1, .entries = {}};
@@ -163,7 +163,7 @@ TEST(Members, AChangeWhoseEntryWasReplacedIsUnknownUntilThatIsCommitted) {
                               .payload = std::make_shared<const std::string>()});
     node.replica().step({.from = 2, .to = 1, .term = term + 1, .body = append});
     node.settle();
-    EXPECT_LT(node.replica().node().membership().index, index);
+    EXPECT_LT(node.replica().consensus().membership().index, index);
     EXPECT_EQ(client.may_resume_called(), committed);
     if (!committed) {
       node.pass_ms(1000);
@@ -318,7 +318,7 @@ TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_EQ(node.replica().node().status().elections_started, 0U);
+  EXPECT_EQ(node.replica().consensus().status().elections_started, 0U);
 }
 
 // --- handing over -------------------------------------------------------------------------------
@@ -402,9 +402,9 @@ TEST(Transfer, AnElectionThatIsInProgressIsRedirectedToTheTarget) {
   node.replica().step(
       {.from = 3,
        .to = 1,
-       .term = node.replica().node().term() + 1,
+       .term = node.replica().consensus().term() + 1,
        .body = raft::VoteRequest{
-           .transfer = true, .last_index = 100, .last_term = node.replica().node().term()}});
+           .transfer = true, .last_index = 100, .last_term = node.replica().consensus().term()}});
   test::Client writer(node);
   EXPECT_EQ(writer.call("SET a 1"), "-MOVED 15495 127.0.0.1:7003\r\n");
   node.pass_ms(500);

@@ -221,10 +221,10 @@ TEST_F(Memory, IsNotAskedForByAWriteBeyondTheLongestString) {
 }
 
 TEST_F(Memory, AWriteMayLeaveAQuarterMoreThanTheLimit) {
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   EXPECT_THAT(client.call("SETRANGE k 200000000 x"), stopped_by_ceiling());
   EXPECT_EQ(client.call("SETRANGE k 12600000 x"), test::kTooMuchData);
-  EXPECT_EQ(node.replica().node().last_index(), last) << "it entered the log";
+  EXPECT_EQ(node.replica().consensus().last_index(), last) << "it entered the log";
   EXPECT_EQ(client.call("DBSIZE"), ":0\r\n");
   EXPECT_EQ(client.call("SETRANGE k 12000000 x"), ":12000001\r\n");
   EXPECT_EQ(client.call("SET small 1"), test::kOutOfMemory);
@@ -622,7 +622,7 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndReportsItsOwn) {
   MemoryLimits small(1'000'000);
   node.replica().step({.from = 2,
                        .to = 1,
-                       .term = node.replica().node().term(),
+                       .term = node.replica().consensus().term(),
                        .body = raft::SideMessage{.bytes = small.take_due_message(0, 1).value()}});
   EXPECT_EQ(client.call("SETRANGE k 2000000 x"), test::kTooMuchData);
   EXPECT_EQ(node.replica().memory().limits().smallest(), 1'000'000u);

@@ -34,8 +34,10 @@ class Overload : public testing::Test {
   }
   void report(raft::NodeId from, bool behind) {
     const std::string bytes{static_cast<char>(server::SideMessageType::kReplayLag), behind};
-    replica_.step(
-        {.from = from, .to = 1, .term = replica_.node().term(), .body = raft::SideMessage{bytes}});
+    replica_.step({.from = from,
+                   .to = 1,
+                   .term = replica_.consensus().term(),
+                   .body = raft::SideMessage{bytes}});
     node_.settle();
   }
 
@@ -45,7 +47,7 @@ class Overload : public testing::Test {
 };
 
 TEST_F(Overload, AScriptIsStoppedAndUndoneAtTheTimeLimit) {
-  const raft::Term term = replica_.node().term();
+  const raft::Term term = replica_.consensus().term();
   send({"EVAL", "redis.call('SET', 'k', 'v') while true do end", "0"});
   int passed_ms = 0;
   for (; replica_.executor().scripts().paused() && passed_ms < 40'000; passed_ms += 100) {
@@ -57,16 +59,16 @@ TEST_F(Overload, AScriptIsStoppedAndUndoneAtTheTimeLimit) {
   EXPECT_EQ(passed_ms, 30'000);
   EXPECT_THAT(client_.take(), HasSubstr("stopped after --main_thread_busy_ms=30000"));
   EXPECT_EQ(test::Client(node_).call("GET k"), "$-1\r\n");
-  EXPECT_EQ(replica_.node().term(), term);
+  EXPECT_EQ(replica_.consensus().term(), term);
 }
 
 TEST_F(Overload, AnEntryDoesNotGatherLongCommands) {
   test::OneNode alone;
   test::Client client(alone);
-  const raft::Index before = alone.replica().node().last_index();
+  const raft::Index before = alone.replica().consensus().last_index();
   for (int i = 0; i < 3; ++i, alone.pass_ms(260)) client.send("INCR n");
   alone.turn();
-  EXPECT_EQ(alone.replica().node().last_index(), before + 3);
+  EXPECT_EQ(alone.replica().consensus().last_index(), before + 3);
 }
 
 TEST_F(Overload, ScriptsThatOnlyReadRunOnAFullDisk) {
@@ -189,10 +191,10 @@ TEST_F(Overload, TheOldDataAreFreedBeforeAnInstalledSnapshotIsLoaded) {
   node_.depose();
   node_.settle();
   client_.call("READONLY");
-  ASSERT_TRUE(replica_.install({.index = replica_.node().last_index() + 10,
-                                .term = replica_.node().term(),
+  ASSERT_TRUE(replica_.install({.index = replica_.consensus().last_index() + 10,
+                                .term = replica_.consensus().term(),
                                 .time_us = node_.now_ms() * 1000,
-                                .membership = replica_.node().membership().membership}));
+                                .membership = replica_.consensus().membership().membership}));
   EXPECT_THAT(client_.call("GET k1"), StartsWith("-LOADING "));
   ASSERT_TRUE(node_.heap_bytes_at_load);
   EXPECT_LT(*node_.heap_bytes_at_load, empty + kMiB);

@@ -58,7 +58,7 @@ class PoisonRecovery : public testing::Test {
   void hear(uint64_t from, Kind kind) {
     node.replica().step({.from = from,
                          .to = 1,
-                         .term = node.replica().node().term(),
+                         .term = node.replica().consensus().term(),
                          .body = raft::SideMessage{
                              .bytes = PoisonVote::encode({.kind = kind, .command = command})}});
   }
@@ -89,7 +89,7 @@ TEST_F(PoisonRecovery, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
   EXPECT_THAT(node.skipping.back(), HasSubstr("all members skip command 2 of entry"));
   // The log begins after the entry, so that no node gets it again, and this one does not read it
   // again.
-  EXPECT_GT(node.replica().node().first_index(), command.index);
+  EXPECT_GT(node.replica().consensus().first_index(), command.index);
   node.options().skip_commands.clear();
   const server::StartPoint start = node.restart();
   ASSERT_GE(start.snapshot.index, command.index);
@@ -113,14 +113,14 @@ TEST_F(PoisonRecovery, WhatTheLogSaysHoldsInALaterLifeToo) {
   pass_s(3);
   node.start_disk();
   node.finish_writes();
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   node.restart();
   node.become_leader();
   if (node.replica().dataset().awaits_snapshot())
     GTEST_SKIP() << "it starts from a snapshot behind it";
   node.settle();
   EXPECT_GE(node.replica().state().applied_index(), command.index);
-  EXPECT_GE(node.replica().node().last_index(), last);
+  EXPECT_GE(node.replica().consensus().last_index(), last);
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
@@ -169,7 +169,7 @@ TEST_F(PoisonRecoveryOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) 
                     server::encode_internal_entry(server::PoisonDecision{.command = command}),
                     raft::EntryKind::kInternal);
   node.settle();
-  EXPECT_EQ(node.replica().state().applied_index(), node.replica().node().last_index());
+  EXPECT_EQ(node.replica().state().applied_index(), node.replica().consensus().last_index());
 }
 
 TEST_F(PoisonRecoveryOfThree, AMemberThatAppliedItLeadsAndGivesItsDataToTheOthers) {
@@ -189,11 +189,11 @@ TEST_F(PoisonRecoveryOfThree, AMemberThatAppliedItLeadsAndGivesItsDataToTheOther
 
 // This node has applied the command, and hears that others can't.
 TEST_F(PoisonRecoveryOfThree, AMemberThatHasAppliedItOffersItsDataOnceItsLogBeginsBehindIt) {
-  EXPECT_LE(node.replica().node().first_index(), command.index);
+  EXPECT_LE(node.replica().consensus().first_index(), command.index);
   hear(2, Kind::kWaits);
   node.settle();
   EXPECT_EQ(notes_to(2).back(), Kind::kApplied);
-  EXPECT_GT(node.replica().node().first_index(), command.index);
+  EXPECT_GT(node.replica().consensus().first_index(), command.index);
   hear(2, Kind::kWaits);
   node.settle();
   EXPECT_EQ(notes_to(2).back(), Kind::kResync);

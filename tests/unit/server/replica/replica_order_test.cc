@@ -150,17 +150,17 @@ TEST(Order, LeadershipLostAndWonInOneTurnRefusesWhatWaited) {
   node.silence_followers();
   ASSERT_TRUE(client.send("SET x 1"));
   node.turn();
-  const raft::Term term = node.replica().node().term();
+  const raft::Term term = node.replica().consensus().term();
   node.depose();
   node.wake_followers();
-  while (!node.replica().node().is_leader()) {
+  while (!node.replica().consensus().is_leader()) {
     node.pass_ms(50);
     node.replica().end_turn();
     node.finish_writes();
     node.deliver_answers();
   }
   node.settle();
-  EXPECT_GT(node.replica().node().term(), term + 1);
+  EXPECT_GT(node.replica().consensus().term(), term + 1);
   EXPECT_TRUE(client.take().starts_with("-UNKNOWN "));
   EXPECT_EQ(client.call("SET x 2"), "+OK\r\n");
   EXPECT_EQ(client.call("GET x"), "$1\r\n2\r\n");
@@ -207,14 +207,14 @@ TEST(Order, AWatchDoesNotOutliveItsTerm) {
   Client client(node);
   client.call("SET x 1");
   ASSERT_EQ(client.call("WATCH x"), "+OK\r\n");
-  const raft::Term term = node.replica().node().term();
+  const raft::Term term = node.replica().consensus().term();
   node.depose();
   node.settle();
-  while (!node.replica().node().is_leader()) {
+  while (!node.replica().consensus().is_leader()) {
     node.pass_ms(50);
     node.settle();
   }
-  ASSERT_GT(node.replica().node().term(), term);
+  ASSERT_GT(node.replica().consensus().term(), term);
   client.call("MULTI");
   client.call("SET x 2");
   EXPECT_EQ(client.call("EXEC"), "*-1\r\n") << "somebody else may have led and changed x";
@@ -261,7 +261,7 @@ TEST(NewLeaders, TakeCommandsInTheTurnOfTheirElection) {
   test::OneNode node({}, 3);
   test::Client client(node);
   node.depose();
-  while (!node.replica().node().is_leader()) {
+  while (!node.replica().consensus().is_leader()) {
     node.pass_ms(50);
     node.turn();
     node.finish_writes();

@@ -68,7 +68,7 @@ TEST(ReturningClients, ClosedLoopClientsComeToShareOneEntry) {
   test::OneNode node({}, 3);
   std::vector<std::unique_ptr<test::Client>> clients;
   for (int i = 0; i < 4; ++i) clients.push_back(std::make_unique<test::Client>(node));
-  const auto last = [&node] { return node.replica().node().last_index(); };
+  const auto last = [&node] { return node.replica().consensus().last_index(); };
   const auto write = [&](test::Client& client) {
     node.pass_us(10);
     ASSERT_TRUE(client.send("SET key value"));
@@ -96,11 +96,11 @@ TEST(ReturningClients, ALoneClientThatPipelinesDoesNotWaitForItself) {
   test::Client client(node);
   for (int round = 0; round < 6; ++round) {
     for (int write = 0; write < 2; ++write) {
-      const raft::Index before = node.replica().node().last_index();
+      const raft::Index before = node.replica().consensus().last_index();
       node.pass_us(10);
       ASSERT_TRUE(client.send("SET key value"));
       node.turn();
-      ASSERT_EQ(node.replica().node().last_index(), before + 1) << "round " << round;
+      ASSERT_EQ(node.replica().consensus().last_index(), before + 1) << "round " << round;
     }
     node.pass_us(1000);
     node.settle();

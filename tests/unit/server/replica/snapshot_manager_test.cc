@@ -44,7 +44,8 @@ TEST(SnapshotLifecycle, OneIsTakenOfExactlyTheEntryAtWhichItIsDue) {
   write_range(node, 28, 40);
   EXPECT_EQ(node.replica().snapshot_status().index, 30u);
   EXPECT_EQ(node.replica().snapshot_status().saves, 1u);
-  const auto snapshot = node.read_snapshot({.term = node.replica().node().term(), .index = 30});
+  const auto snapshot =
+      node.read_snapshot({.term = node.replica().consensus().term(), .index = 30});
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
   EXPECT_EQ(snapshot->databases.size(), 29u);
 }
@@ -53,7 +54,7 @@ TEST(SnapshotLifecycle, AFollowerThatAppliesManyEntriesAtOnceTakesItOfTheSameOne
   OneNode node(every(30), 3);
   node.depose();
   node.settle();
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   for (raft::Index i = last; i < 45; ++i) node.follow_entry(1'800'000'000'000'000);
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), 45u);
@@ -63,7 +64,7 @@ TEST(SnapshotLifecycle, AFollowerThatAppliesManyEntriesAtOnceTakesItOfTheSameOne
 TEST(SnapshotLifecycle, TheLogIsCompactedBehindItExceptForATail) {
   OneNode node(every(30, 10));
   write_range(node, 0, 40);
-  EXPECT_EQ(node.replica().node().first_index(), 21u);
+  EXPECT_EQ(node.replica().consensus().first_index(), 21u);
   EXPECT_EQ(node.log_store().stats().first_index, 21u);
 }
 
@@ -114,7 +115,7 @@ TEST(SnapshotLifecycle, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
     node.settle();
   }
   EXPECT_EQ(node.replica().state().applied_index(), 0u);
-  EXPECT_FALSE(node.replica().node().is_leader()) << "whoever leads must serve";
+  EXPECT_FALSE(node.replica().consensus().is_leader()) << "whoever leads must serve";
   {
     Client client(node);
     EXPECT_TRUE(client.call("GET key:1").starts_with("-LOADING"));
@@ -127,7 +128,7 @@ TEST(SnapshotLifecycle, NothingIsAppliedOrServedBeforeTheStateIsLoaded) {
 TEST(SnapshotLifecycle, WithoutTheNewestFileTheOlderOneAndTheLogDo) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 70);
-  const raft::Term term = node.replica().node().term();
+  const raft::Term term = node.replica().consensus().term();
   ASSERT_EQ(node.replica().snapshot_status().index, 60u);
   ASSERT_TRUE(node.snapshot_files().remove({.term = term, .index = 60}).has_value());
   const server::StartPoint start = node.restart();
@@ -147,7 +148,7 @@ TEST(SnapshotLifecycle, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
   node.settle();
   const raft::Index lost = node.replica().snapshot_status().recorded_index;
   ASSERT_GT(lost, 35u);
-  const raft::Term term = node.replica().node().term();
+  const raft::Term term = node.replica().consensus().term();
   ASSERT_TRUE(node.snapshot_files().remove({.term = term, .index = lost}).has_value());
   node.options().snapshots.limits.log_entries = 5;  // due while the log is applied
   const server::StartPoint start = node.restart();
@@ -164,12 +165,12 @@ TEST(SnapshotLifecycle, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
 TEST(SnapshotLifecycle, TheLogIsNotCompactedAtAnOlderOneThanTheLostOne) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 70);
-  const raft::Term term = node.replica().node().term();
+  const raft::Term term = node.replica().consensus().term();
   ASSERT_TRUE(node.snapshot_files().remove({.term = term, .index = 60}).has_value());
   node.options().snapshots.limits.tail_entries = 3;  // as if the log was kept for a follower
   const server::StartPoint start = node.restart();
   node.settle();
-  EXPECT_EQ(node.replica().node().first_index(), 1u);
+  EXPECT_EQ(node.replica().consensus().first_index(), 1u);
   node.replica().loaded(std::move(*node.read_snapshot(start.snapshot)));
   node.become_leader();
   expect_there(node, 0, 70);
@@ -178,7 +179,7 @@ TEST(SnapshotLifecycle, TheLogIsNotCompactedAtAnOlderOneThanTheLostOne) {
 TEST(SnapshotLifecycle, WithoutAnyFileANodeNeitherVotesNorGuesses) {
   OneNode node(every(30), 3);
   write_range(node, 0, 40);
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   const std::vector<storage::SnapshotInfo> files = *node.snapshot_files().list();
   for (const storage::SnapshotInfo& file : files) {
     ASSERT_TRUE(node.snapshot_files().remove(file.id).has_value());
@@ -190,9 +191,9 @@ TEST(SnapshotLifecycle, WithoutAnyFileANodeNeitherVotesNorGuesses) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_FALSE(node.replica().node().is_leader()) << "it lost what it had acknowledged";
-  EXPECT_TRUE(node.replica().node().status().repairing);
-  EXPECT_LT(node.replica().node().last_index(), last);
+  EXPECT_FALSE(node.replica().consensus().is_leader()) << "it lost what it had acknowledged";
+  EXPECT_TRUE(node.replica().consensus().status().repairing);
+  EXPECT_LT(node.replica().consensus().last_index(), last);
 }
 
 TEST(SnapshotLifecycle, OnlyTheNewestFileAndTheOneBeforeAreKept) {
@@ -282,7 +283,8 @@ TEST(SnapshotLifecycle, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) 
   ASSERT_TRUE(node.replica().snapshot_status().in_progress);
   node.settle();
   ASSERT_EQ(node.replica().snapshot_status().index, index);
-  const auto state = node.read_snapshot({.term = node.replica().node().term(), .index = index});
+  const auto state =
+      node.read_snapshot({.term = node.replica().consensus().term(), .index = index});
   ASSERT_TRUE(state.has_value()) << state.error();
   EXPECT_TRUE(state->once.encode() == before);
 }
@@ -293,7 +295,8 @@ TEST(SnapshotLifecycle, AFollowerTakesOverTheLeadersState) {
   ASSERT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
   const raft::Index index = leader.replica().snapshot_status().index;
-  auto snapshot = leader.read_snapshot({.term = leader.replica().node().term(), .index = index});
+  auto snapshot =
+      leader.read_snapshot({.term = leader.replica().consensus().term(), .index = index});
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
 
   OneNode follower({}, 3);
@@ -318,7 +321,7 @@ TEST(SnapshotLifecycle, WhatWasNotDurableWhenItWasTakenIsCompactedWhenItIs) {
   node.stop_disk();
   for (int i = 0; i < 10; ++i) node.follow_entry(1'800'000'000'000'000);
   node.settle();
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   ASSERT_EQ(node.replica().state().applied_index(), last)
       << "a majority without this node has them";
   ASSERT_TRUE(node.replica().dataset().request_snapshot());
@@ -336,16 +339,16 @@ TEST(SnapshotLifecycle, WhatAnInstalledOneHoldsIsCompactedFromALogThatAgreesWith
   write_range(leader, 0, 5);
   ASSERT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
-  auto snapshot = leader.read_snapshot(
-      {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});
+  auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
+                                        .index = leader.replica().snapshot_status().index});
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
 
   OneNode follower(every(0, 3), 3);
-  const raft::Term before = follower.replica().node().term();
+  const raft::Term before = follower.replica().consensus().term();
   follower.depose();
   follower.settle();
   // The follower has ten entries, and does not know yet that they are committed.
-  const server::CoreHandle& node = follower.replica().node();
+  const server::Consensus& node = follower.replica().consensus();
   raft::Append append{
       .prev_index = node.last_index(), .prev_term = before, .commit = 0, .entries = {}};
   for (uint64_t i = 1; i <= 10; ++i) {

@@ -21,7 +21,7 @@ class Stamps : public testing::Test {
   void send(std::initializer_list<const char*> commands) {
     for (const char* command : commands) ASSERT_TRUE(client.send(command)) << command;
   }
-  raft::Index last() { return node.replica().node().last_index(); }
+  raft::Index last() { return node.replica().consensus().last_index(); }
 
   OneNode node{{}, 3};
   Client client{node};

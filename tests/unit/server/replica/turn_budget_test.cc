@@ -64,7 +64,7 @@ TEST(TurnBudgetsOfALeader, AllCommittedBatchesAreAnsweredInTheTurnOfItsDepositio
   node.turn();
   node.finish_writes();
   node.deliver_answers();
-  ASSERT_EQ(node.replica().node().commit_index(), node.replica().node().last_index());
+  ASSERT_EQ(node.replica().consensus().commit_index(), node.replica().consensus().last_index());
   node.depose();
   node.turn();
   EXPECT_EQ(client.take(), ":1\r\n:2\r\n:3\r\n");

@@ -37,7 +37,7 @@ void lead_with_an_open_entry(OneNode& node, std::initializer_list<std::string_vi
   std::string command;
   const std::vector<std::string_view> args(words);
   server::append_command(command, args, 0);
-  const server::CoreHandle& core = node.replica().node();
+  const server::Consensus& core = node.replica().consensus();
   raft::Append append{.prev_index = core.last_index(),
                       .prev_term = 1,
                       .commit = core.commit_index(),

@@ -96,11 +96,11 @@ TEST_F(Functions, AreThereAfterARestartAndFromASnapshot) {
 // The leader runs the code of a library before it enters the log, so replicas never wait for it.
 TEST_F(Functions, ThatDoNotLoadNeverReachTheLog) {
   load("lib", simple("f"));
-  const auto before = node.replica().node().last_index();
+  const auto before = node.replica().consensus().last_index();
   EXPECT_THAT(load("lib", "while true do end"), HasSubstr("FUNCTION LOAD timeout"));
   EXPECT_THAT(load("lib", "redis.register_function('f', 1)"), HasSubstr("must be a function"));
   EXPECT_THAT(load("lib", "("), HasSubstr("Error compiling function"));
-  EXPECT_EQ(node.replica().node().last_index(), before);
+  EXPECT_EQ(node.replica().consensus().last_index(), before);
   EXPECT_EQ(call({"FCALL", "f", "0"}), "$1\r\nf\r\n");
 }
 

@@ -51,7 +51,7 @@ class LeaderFixture : public testing::Test {
     const std::string reply = client.call("RAFT.SESSION OPEN");
     return reply.substr(1, reply.size() - 3);
   }
-  raft::Index last_index() { return node.replica().node().last_index(); }
+  raft::Index last_index() { return node.replica().consensus().last_index(); }
 
   OneNode node;
   Client client{node};

@@ -36,7 +36,7 @@ class OnceSession : public testing::Test {
   // Waits until the node leads again, in a later term.
   void lead_again(OneNode& of) {
     of.settle();
-    while (!of.replica().node().is_leader()) {
+    while (!of.replica().consensus().is_leader()) {
       of.pass_ms(50);
       of.settle();
     }
@@ -124,9 +124,9 @@ TEST_F(OnceSession, AnExpiredSessionIsGoneByTheLogsTime) {
 
 TEST_F(OnceSession, WithoutTrafficNoEntryIsProposedForExpiry) {
   open("TTL 1");
-  const auto before = node.replica().node().last_index();
+  const auto before = node.replica().consensus().last_index();
   pass_s(10);
-  EXPECT_EQ(node.replica().node().last_index(), before);
+  EXPECT_EQ(node.replica().consensus().last_index(), before);
 }
 
 TEST_F(OnceSession, CloseForgetsASession) {

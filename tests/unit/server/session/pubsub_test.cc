@@ -266,7 +266,7 @@ TEST(Subscribers, AreDisconnectedIfASnapshotHidesChangesThatAreNotified) {
     if (notified) writer.call("CONFIG SET notify-keyspace-events KEA");
     for (int i = 0; i < 5; ++i) writer.call("INCR n");
     writer.call("SAVE");
-    auto snapshot = leader.read_snapshot({.term = leader.replica().node().term(),
+    auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
                                           .index = leader.replica().snapshot_status().index});
     OneNode follower({}, 3);
     follower.depose();

@@ -64,7 +64,8 @@ TEST(Save, CoversWhatItsConnectionSentBefore) {
   EXPECT_TRUE(client.send("SET a 1"));
   EXPECT_EQ(client.call("SAVE"), "+OK\r\n+OK\r\n");
   const raft::Index index = node.replica().snapshot_status().index;
-  const auto snapshot = node.read_snapshot({.term = node.replica().node().term(), .index = index});
+  const auto snapshot =
+      node.read_snapshot({.term = node.replica().consensus().term(), .index = index});
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
   EXPECT_EQ(snapshot->databases.size(), 1u);
 }
@@ -143,7 +144,8 @@ TEST(Save, ASnapshotOfTheLeadersThatIsInstalledMeanwhileCounts) {
   for (int i = 0; i < 20; ++i) writer.call("INCR n");
   EXPECT_EQ(writer.call("SAVE"), "+OK\r\n");
   const raft::Index index = leader.replica().snapshot_status().index;
-  auto snapshot = leader.read_snapshot({.term = leader.replica().node().term(), .index = index});
+  auto snapshot =
+      leader.read_snapshot({.term = leader.replica().consensus().term(), .index = index});
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
 
   OneNode follower(slowly(), 3);

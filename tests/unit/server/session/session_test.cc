@@ -258,7 +258,7 @@ TEST(Session, ACallThatOnlyReadsTakesNoEntry) {
   client.call("RPUSH l 2 1");
   client.call("GEOADD g 13 38 a");
   client.call("SET s 5");
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   EXPECT_EQ(client.call("SORT l"), "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
   EXPECT_EQ(client.call("BITFIELD s GET u8 0"), "*1\r\n:53\r\n");
   EXPECT_EQ(client.call("GEORADIUS g 13 38 1 km"), "*1\r\n$1\r\na\r\n");
@@ -267,13 +267,13 @@ TEST(Session, ACallThatOnlyReadsTakesNoEntry) {
   for (const char* command :
        {"GETEX s PERSIST", "SET s 6 NX", "DEL none", "LPUSH s x", "LREM l 0 9"})
     client.call(command);
-  EXPECT_EQ(node.replica().node().last_index(), last);
+  EXPECT_EQ(node.replica().consensus().last_index(), last);
   EXPECT_EQ(client.call("SORT l STORE m"), ":2\r\n");
   EXPECT_EQ(client.call("BITFIELD s SET u8 0 54"), "*1\r\n:53\r\n");
   EXPECT_EQ(client.call("GEORADIUS g 13 38 1 km STORE h"), ":1\r\n");
   EXPECT_EQ(client.call("GEORADIUSBYMEMBER g a 1 km STOREDIST h"), ":1\r\n");
   EXPECT_EQ(client.call("GETEX s EX 100"), "$1\r\n6\r\n");
-  EXPECT_EQ(node.replica().node().last_index(), last + 5);
+  EXPECT_EQ(node.replica().consensus().last_index(), last + 5);
 }
 
 TEST(Session, WaitReportsHowManyFollowersHaveTheLastWrite) {

@@ -350,7 +350,7 @@ TEST_F(ClientTracking, InvalidatesAllKeysWhenNobodyLeads) {
   track(reader, 2);
   reader.call("GET k");
   node.silence_followers();
-  while (node.replica().node().leader() != 0) {
+  while (node.replica().consensus().leader() != 0) {
     node.pass_ms(100);
     node.settle();
   }
@@ -375,13 +375,13 @@ TEST_F(ClientTracking, InvalidatesAllKeysWhenASnapshotIsInstalled) {
   for (int i = 0; i < 20; ++i) other.call("SET k 1");
   leader.replica().dataset().request_snapshot();
   leader.settle();
-  auto state = leader.read_snapshot(
-      {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});
+  auto state = leader.read_snapshot({.term = leader.replica().consensus().term(),
+                                     .index = leader.replica().snapshot_status().index});
   ASSERT_TRUE(state.has_value()) << state.error();
   node.depose();
   node.settle();
   track(reader, 2);
-  state->meta.membership = node.replica().node().membership().membership;
+  state->meta.membership = node.replica().consensus().membership().membership;
   ASSERT_TRUE(node.replica().install(state->meta));
   EXPECT_EQ(settled(reader), kForgetAll) << "at once, because the load may take long";
   node.replica().loaded(std::move(*state));

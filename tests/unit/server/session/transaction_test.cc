@@ -28,12 +28,12 @@ TEST(Transaction, OfReadsOnlyEntersNoLog) {
   OneNode node;
   Client client(node);
   client.call("SET x 1");
-  const auto before = node.replica().node().last_index();
+  const auto before = node.replica().consensus().last_index();
   client.call("MULTI");
   client.call("GET x");
   client.call("STRLEN x");
   EXPECT_EQ(client.call("EXEC"), "*2\r\n$1\r\n1\r\n:1\r\n");
-  EXPECT_EQ(node.replica().node().last_index(), before);
+  EXPECT_EQ(node.replica().consensus().last_index(), before);
 }
 
 TEST(Transaction, OfReadsBehindAWriteInOnePipelineSeesIt) {

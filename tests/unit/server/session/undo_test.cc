@@ -37,7 +37,7 @@ class Undo : public LeaderFixture {
   // Node 2 leads in the next term. Its log has this node's entries up to `kept`, and then a write
   // of its own, which is committed.
   void overwrite_after(raft::Index kept, const std::vector<std::string_view>& write) {
-    const raft::Term term = node.replica().node().term();
+    const raft::Term term = node.replica().consensus().term();
     std::string payload;
     server::append_command(payload, write, 0);
     raft::Append append{.prev_index = kept, .prev_term = term, .commit = kept + 1, .entries = {}};

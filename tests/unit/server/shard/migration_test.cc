@@ -560,11 +560,11 @@ TEST_F(MovingTtls, DueKeysOfAnImportLetTheTargetSleepAndExpireAfterIt) {
     commands += fmt::format("SET {{b}}{0} 1 PXAT 5\nHSETEX {{b}}h{0} PXAT 5 FIELDS 1 f 1\n", i);
   ASSERT_EQ(moving.apply(commands), kOk);
   run_ms(200);
-  const raft::Index last = t.node.replica().node().last_index();
+  const raft::Index last = t.node.replica().consensus().last_index();
   run_ms(200);
   EXPECT_EQ(t.keys(), 6000u);
   EXPECT_EQ(t.node.replica().executor().next_deadline(), UINT64_MAX);
-  EXPECT_EQ(t.node.replica().node().last_index(), last);
+  EXPECT_EQ(t.node.replica().consensus().last_index(), last);
   ASSERT_EQ(moving.hand_off(), kOk);
   run_ms(500);
   EXPECT_EQ(t.keys(), 0u);
@@ -581,9 +581,9 @@ TEST_F(MovingTtls, ManyDueKeysOfAnImportAreSetAsideInSlicesAndAllReplicasDeleteT
                               "HSETEX {a}hash PX 1000 FIELDS 2 f 1 g 1", "HSET {a}hash stays 1"})
       ask(t, write);
   }
-  const raft::Index before = t.node.replica().node().last_index();
+  const raft::Index before = t.node.replica().consensus().last_index();
   run_ms(500);
-  EXPECT_GE(t.node.replica().node().last_index() - before, 5u);
+  EXPECT_GE(t.node.replica().consensus().last_index() - before, 5u);
   EXPECT_EQ(t.keys(), 10'004u);
   Follower follower(Shard::options_of(2));
   EXPECT_TRUE(follower.agrees_with(t.node));

@@ -41,10 +41,10 @@ class UnfinishedUpgrade : public ::testing::Test {
 
 TEST(ClusterVersion, OfANewClusterIsTheNewestAndNothingIsLeftToFinish) {
   test::OneNode node({}, 3);
-  const raft::Index last = node.replica().node().last_index();
+  const raft::Index last = node.replica().consensus().last_index();
   EXPECT_EQ(node.replica().state().cluster_version(), data::newest_cluster_version());
   EXPECT_EQ(test::Client(node).call("RAFT.UPGRADE FINISH"), "+OK\r\n");
-  EXPECT_EQ(node.replica().node().last_index(), last);
+  EXPECT_EQ(node.replica().consensus().last_index(), last);
 }
 
 TEST(ClusterVersion, IsDeclaredOnlyByDataCommandsAndExists) {
@@ -69,7 +69,7 @@ TEST(ClusterVersion, ANodeAppliesNothingAfterAVersionThatItDoesNotSupport) {
                              "FUTURE");
   follower.node.settle();
   EXPECT_EQ(follower.node.too_new, kFuture);
-  EXPECT_EQ(follower.state().applied_index(), follower.node.replica().node().last_index() - 1);
+  EXPECT_EQ(follower.state().applied_index(), follower.node.replica().consensus().last_index() - 1);
 }
 
 TEST(ClusterVersion, ANodeThatJoinsLearnsFromASideMessageThatItIsTooOld) {
