@@ -18,7 +18,8 @@
 #include "server/node/remote_servers.h"
 #include "server/node/system_clocks.h"
 #include "server/process/cluster_bootstrap.h"
-#include "server/process/membership_watch.h"
+#include "server/process/enrollment.h"
+#include "server/process/graceful_shutdown.h"
 #include "server/process/node_persistence.h"
 #include "server/process/node_storage.h"
 #include "server/process/status_service.h"
@@ -34,7 +35,8 @@ class ReplicaEnvironment final : public ReplicaPorts {
                      const ReplicaSlot& replica, NodeStorage& storage, NodePersistence& persistence,
                      PeerNetwork& peers, ClientPorts& client_ports, Authentication& authentication,
                      StatusService& status, const ClusterBootstrap& bootstrap,
-                     MembershipWatch& membership, EventWatch& watch, EventReporter& events);
+                     Enrollment& enrollment, const GracefulShutdown& shutdown, EventWatch& watch,
+                     EventReporter& events);
 
   std::mutex& consensus_lock() const override { return peer_loop_.lock(); }
   raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
@@ -67,9 +69,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
 
   void leadership_changed(const raft::Status& status) override;
   void membership_changed(const MembershipStatus& membership,
-                          const std::vector<Member>& members) override {
-    membership_.on_change(membership, members);
-  }
+                          const std::vector<Member>& members) override;
   void on_divergence(const DigestDifference& difference) override {
     storage_.record_difference(difference);
   }
@@ -83,6 +83,9 @@ class ReplicaEnvironment final : public ReplicaPorts {
   void log_script_message(int level, std::string_view text) override;
 
  private:
+  void compare_with_flags();
+  void report_own_state(MembershipState now);
+
   const Config& config_;
   uv_loop_t* const loop_;
   PeerLoop& peer_loop_;
@@ -94,9 +97,13 @@ class ReplicaEnvironment final : public ReplicaPorts {
   Authentication& authentication_;
   StatusService& status_;
   const ClusterBootstrap& bootstrap_;
-  MembershipWatch& membership_;
+  Enrollment& enrollment_;
+  const GracefulShutdown& shutdown_;
   EventWatch& watch_;
   EventReporter& events_;
+
+  MembershipState own_state_ = MembershipState::kVoter;  // as last reported
+  bool compared_with_flags_ = false;
 
   RemoteServers remote_servers_;
   uint64_t script_lines_second_ = 0;  // monotonic

@@ -35,7 +35,7 @@ Server::Server(Config config)
       run_id_(random_hex40()),
       started_us_(monotonic_clock_us()),
       watch_(std::bind_front(&EventReporter::report, &events_)),
-      turns_(&loop_, monotonic_clock_us, [this] { return turn_runner_.run(); }),
+      turns_(&loop_, monotonic_clock_us, [this] { return run_turn(); }),
       storage_(config_, &loop_, peer_loop_, replica_, directory_, events_),
       persistence_(config_, &loop_, turns_, replica_, storage_, events_, process_),
       peers_(config_, &loop_, peer_loop_, replica_, directory_, watch_),
@@ -49,14 +49,9 @@ Server::Server(Config config)
       enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, process_),
       shutdown_(config_, turns_, replica_, client_ports_, service_manager_, stats_, process_,
                 [this] { peers_.shards().stop([this] { close_peer_ports(); }); }),
-      membership_(config_, replica_, peers_, enrollment_, shutdown_, watch_, events_),
-      sampler_(config_, &loop_, replica_, storage_, peers_, client_ports_, authentication_, events_,
-               process_),
       replica_environment_(config_, &loop_, peer_loop_, replica_, storage_, persistence_, peers_,
-                           client_ports_, authentication_, status_, bootstrap_, membership_, watch_,
-                           events_),
-      turn_runner_(config_, peer_loop_, replica_, storage_, persistence_, peers_, client_ports_,
-                   authentication_, status_, shutdown_, watch_, process_),
+                           client_ports_, authentication_, status_, bootstrap_, enrollment_,
+                           shutdown_, watch_, events_),
       host_{.cluster = peers_,
             .dataset = dataset_,
             .services = services_,
@@ -69,7 +64,7 @@ Server::Server(Config config)
 
 // The replica uses the other components, so it is destroyed first.
 Server::~Server() {
-  turn_runner_.stop_forwarded_changes();
+  forwarded_.reset();
   replica_.reset();
 }
 
@@ -103,7 +98,7 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = client_ports_.bind_other_ports(host_, bind_hosts_); !bound) return bound;
   if (auto started = start_replica(); !started) return started;
   enrollment_.start(bootstrap_.import_digest());
-  sampler_.start();
+  sample_at_start();
   persistence_.start();
   peers_.refresh_member_addresses();
   bootstrap_.watch_links();
@@ -169,8 +164,8 @@ void Server::run() {
   log_start();
   settings_.apply_log_level();  // only now, so that the error of a failed start always shows
   turns_.request_turn();
-  turn_runner_.start_forwarded_changes(host_);
-  turn_runner_.start_standby();
+  forwarded_.emplace(*replica_, host_);
+  start_standby();
   service_manager_.ready();
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_.finish();
@@ -206,7 +201,7 @@ void Server::log_start() {
 
 void Server::tick() {
   const uint64_t now_us = monotonic_clock_us();
-  sampler_.sample();
+  sample_process();
   const uint64_t slowest_sync_us = storage_.writer().take_longest_sync_us();
   services_.command_timing().record_event(kSyncEvent, slowest_sync_us);
   watch_.record_slowest_sync(slowest_sync_us);
@@ -229,7 +224,7 @@ void Server::tick() {
   yield_to_preferred_leader(cluster, now_us);
   status_.tick(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
-  sampler_.sample_rates(stats_, now_us);
+  sample_rates(now_us);
 }
 
 void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us) {
@@ -272,7 +267,7 @@ void Server::release_memory() {
 // --- the end -------------------------------------------------------------------------------------
 
 void Server::close_peer_ports() {
-  turn_runner_.stop_standby();
+  standby_.reset();  // joins the thread
   const std::lock_guard lock(consensus_lock_);
   status_.stop([this] {
     peers_.transport().stop([this] { peer_loop_.post([this] { close_handles(); }); });

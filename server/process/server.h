@@ -1,6 +1,6 @@
 // The process. It owns the event loop and the signals, wires up the components of a node, and
 // decides the order in which they start, tick and stop. No component knows this class. Main thread
-// only.
+// only, unless a function says otherwise.
 #pragma once
 
 #include <uv.h>
@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <expected>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
+#include "server/node/standby.h"
 #include "server/node/turn_loop.h"
 #include "server/process/authentication.h"
 #include "server/process/bind_hosts.h"
@@ -26,17 +28,15 @@
 #include "server/process/data_directory.h"
 #include "server/process/enrollment.h"
 #include "server/process/graceful_shutdown.h"
-#include "server/process/membership_watch.h"
 #include "server/process/node_persistence.h"
 #include "server/process/node_storage.h"
 #include "server/process/peer_network.h"
-#include "server/process/process_sampler.h"
 #include "server/process/replica_environment.h"
 #include "server/process/runtime_settings.h"
 #include "server/process/service_manager.h"
 #include "server/process/status_service.h"
-#include "server/process/turn_runner.h"
 #include "server/replica/replica_views.h"
+#include "server/session/shared_change.h"
 #include "server/settings/config.h"
 
 namespace raftkv::server {
@@ -69,6 +69,14 @@ class Server final : private NodeControl {
     MainLoop();
     ~MainLoop() { uv_loop_close(this); }
   };
+  // The values from which the rates were computed last.
+  struct Counters {
+    uint64_t time_us = 0;
+    uint64_t resets = 0;
+    uint64_t commands = 0;
+    uint64_t input_bytes = 0;
+    uint64_t output_bytes = 0;
+  };
 
   // NodeControl
   const std::string& run_id() const override { return run_id_; }
@@ -90,6 +98,24 @@ class Server final : private NodeControl {
   void reload();
   void close_peer_ports();
   void close_handles();
+
+  // server_turn.cc
+  TurnLoop::NextTurn run_turn();
+  void poll_peers();
+  bool end_replica_turns();
+  void flush_peers();
+  TurnLoop::NextTurn finish_peer_turn();
+  void record_turn(uint64_t began_us);
+  void start_standby();
+  uint64_t standby_turn(uint64_t main_cpu_us);  // standby thread, under the consensus lock
+  uint64_t consensus_deadline();                // either thread, under the consensus lock
+
+  // server_sampling.cc
+  void sample_at_start();
+  void sample_process();
+  void sample_rates(uint64_t now_us);
+  void report_disk_full();
+  void measure_disk();
 
   ServiceManager service_manager_;
   Config config_;
@@ -127,11 +153,15 @@ class Server final : private NodeControl {
   ClusterBootstrap bootstrap_;
   Enrollment enrollment_;
   GracefulShutdown shutdown_;
-  MembershipWatch membership_;
-  ProcessSampler sampler_;
   ReplicaEnvironment replica_environment_;
-  TurnRunner turn_runner_;
+  std::optional<ForwardedChanges> forwarded_;  // from other shards; needs the replica
+  std::optional<Standby> standby_;
   Host host_;
+
+  bool always_standby_ = false;
+  Counters sampled_;
+  bool disk_full_reported_ = false;
+  bool measuring_disk_ = false;  // the thread pool is measuring the free disk space
 };
 
 }  // namespace raftkv::server

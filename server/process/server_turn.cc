@@ -1,5 +1,5 @@
-#include "server/process/turn_runner.h"
-
+// The work of one turn: of the main thread after each poll (server/node/turn_loop.h), and of the
+// standby thread while the main thread is blocked (server/node/standby.h).
 #include <glog/logging.h>
 
 #include <algorithm>
@@ -12,6 +12,7 @@
 
 #include "server/node/system_clocks.h"
 #include "server/process/restart_process.h"
+#include "server/process/server.h"
 
 namespace raftkv::server {
 namespace {
@@ -26,25 +27,7 @@ constexpr std::chrono::microseconds kForcedStandbySleep{200};
 
 }  // namespace
 
-TurnRunner::TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
-                       const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
-                       ClientPorts& client_ports, Authentication& authentication,
-                       StatusService& status, GracefulShutdown& shutdown, EventWatch& watch,
-                       ProcessStatus& process)
-    : config_(config),
-      peer_loop_(peer_loop),
-      replica_(replica),
-      storage_(storage),
-      persistence_(persistence),
-      peers_(peers),
-      client_ports_(client_ports),
-      authentication_(authentication),
-      status_(status),
-      shutdown_(shutdown),
-      watch_(watch),
-      process_(process) {}
-
-TurnLoop::NextTurn TurnRunner::run() {
+TurnLoop::NextTurn Server::run_turn() {
   const uint64_t began_us =
       replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
   poll_peers();
@@ -62,7 +45,7 @@ TurnLoop::NextTurn TurnRunner::run() {
           .deadline_us = deadline_us};
 }
 
-void TurnRunner::poll_peers() {
+void Server::poll_peers() {
   // Only in tests: the sleep forces the interleaving of the two threads that is otherwise rare.
   if (always_standby_) std::this_thread::sleep_for(kForcedStandbySleep);
   peer_loop_.run_if_due(monotonic_clock_us());
@@ -71,7 +54,7 @@ void TurnRunner::poll_peers() {
 
 // Ends the replica's turn and sends its output: to peers first, because commits wait for those
 // messages, and then to clients. True if there is more to do at once.
-bool TurnRunner::end_replica_turns() {
+bool Server::end_replica_turns() {
   for (int i = 0; i < kConsecutiveTurnsMax; ++i) {
     client_ports_.listener().resume();
     authentication_.prepare_turn();
@@ -87,13 +70,13 @@ bool TurnRunner::end_replica_turns() {
   return true;
 }
 
-void TurnRunner::flush_peers() {
+void Server::flush_peers() {
   const std::lock_guard lock(peer_loop_.lock());
   client_ports_.publish_to_peer_loop();
   peers_.transport().flush();
 }
 
-TurnLoop::NextTurn TurnRunner::finish_peer_turn() {
+TurnLoop::NextTurn Server::finish_peer_turn() {
   std::unique_lock lock(peer_loop_.lock());
   const bool more = status_.answer(lock);
   const uint64_t deadline_us = consensus_deadline();
@@ -101,7 +84,7 @@ TurnLoop::NextTurn TurnRunner::finish_peer_turn() {
   return {.more = more, .deadline_us = deadline_us};
 }
 
-void TurnRunner::record_turn(uint64_t began_us) {
+void Server::record_turn(uint64_t began_us) {
   const uint64_t now_us = monotonic_clock_us();
   process_.turns.add(now_us - began_us);
   watch_.on_turn(now_us - began_us, now_us);
@@ -112,16 +95,16 @@ void TurnRunner::record_turn(uint64_t began_us) {
   }
 }
 
-void TurnRunner::start_standby() {
+void Server::start_standby() {
   always_standby_ = std::getenv(kAlwaysStandby) != nullptr;
   Standby::Options options{.wait_us_max = config_.replica.raft.heartbeat_us,
                            .now_us = monotonic_clock_us,
-                           .turn = std::bind_front(&TurnRunner::standby_turn, this)};
+                           .turn = std::bind_front(&Server::standby_turn, this)};
   if (always_standby_) options.takeover_delay_us = 0;
   standby_.emplace(peer_loop_, std::move(options));
 }
 
-uint64_t TurnRunner::standby_turn(uint64_t main_cpu_us) {
+uint64_t Server::standby_turn(uint64_t main_cpu_us) {
   SharedCore& core = replica_->consensus().shared();
   const bool hung_before = core.main_thread_hangs();
   core.standby_turn(main_cpu_us);
@@ -135,7 +118,7 @@ uint64_t TurnRunner::standby_turn(uint64_t main_cpu_us) {
   return consensus_deadline();
 }
 
-uint64_t TurnRunner::consensus_deadline() {
+uint64_t Server::consensus_deadline() {
   return std::min(replica_->consensus().shared().node().next_deadline(),
                   peer_loop_.renew_deadline(monotonic_clock_us()));
 }

@@ -1,5 +1,4 @@
-#include "server/process/process_sampler.h"
-
+// Samples what is too expensive to measure per request: disk, memory, links and rates.
 #include <fmt/format.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -17,6 +16,7 @@
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
+#include "server/process/server.h"
 #include "server/settings/machine_memory.h"
 
 namespace raftkv::server {
@@ -32,21 +32,8 @@ uint64_t resident_bytes() {
 
 }  // namespace
 
-ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
-                               NodeStorage& storage, const PeerNetwork& peers,
-                               ClientPorts& client_ports, const Authentication& authentication,
-                               EventReporter& events, ProcessStatus& process)
-    : config_(config),
-      loop_(loop),
-      replica_(replica),
-      storage_(storage),
-      peers_(peers),
-      client_ports_(client_ports),
-      authentication_(authentication),
-      events_(events),
-      process_(process) {}
-
-void ProcessSampler::start() {
+// Collects the values that do not change. The data directory must be open.
+void Server::sample_at_start() {
   process_.usable_bytes = usable_memory();
   heap::set_limit(process_.usable_bytes);
   // Containers share the kernel of their machine, so this id is the same in all of them.
@@ -58,7 +45,7 @@ void ProcessSampler::start() {
   }
 }
 
-void ProcessSampler::sample() {
+void Server::sample_process() {
   report_disk_full();
   measure_disk();
   process_.sync_us = storage_.writer().stats().sync_us;
@@ -86,7 +73,7 @@ void ProcessSampler::sample() {
   }
 }
 
-void ProcessSampler::report_disk_full() {
+void Server::report_disk_full() {
   const bool full = storage_.disk_full();
   if (full == disk_full_reported_) return;
   disk_full_reported_ = full;
@@ -103,11 +90,11 @@ void ProcessSampler::report_disk_full() {
 }
 
 // Measures the free disk space in the thread pool, because a network file system may hang.
-void ProcessSampler::measure_disk() {
+void Server::measure_disk() {
   if (std::exchange(measuring_disk_, true)) return;
   auto free_bytes = std::make_shared<std::optional<uint64_t>>();
   on_pool(
-      loop_,
+      &loop_,
       [free_bytes, directory = config_.data_dir] {
         std::error_code unknown;
         const auto space = std::filesystem::space(directory, unknown);
@@ -119,21 +106,21 @@ void ProcessSampler::measure_disk() {
       });
 }
 
-void ProcessSampler::sample_rates(Stats& stats, uint64_t now_us) {
-  if (last_.time_us != 0 && last_.resets == stats.resets && now_us > last_.time_us) {
-    const double seconds = static_cast<double>(now_us - last_.time_us) / 1e6;
+void Server::sample_rates(uint64_t now_us) {
+  if (sampled_.time_us != 0 && sampled_.resets == stats_.resets && now_us > sampled_.time_us) {
+    const double seconds = static_cast<double>(now_us - sampled_.time_us) / 1e6;
     const auto rate = [seconds](uint64_t value, uint64_t before) {
       return static_cast<double>(value - before) / seconds;
     };
-    stats.ops_per_second = rate(stats.commands_processed, last_.commands);
-    stats.input_kbps = rate(stats.input_bytes, last_.input_bytes) / 1024;
-    stats.output_kbps = rate(stats.output_bytes, last_.output_bytes) / 1024;
+    stats_.ops_per_second = rate(stats_.commands_processed, sampled_.commands);
+    stats_.input_kbps = rate(stats_.input_bytes, sampled_.input_bytes) / 1024;
+    stats_.output_kbps = rate(stats_.output_bytes, sampled_.output_bytes) / 1024;
   }
-  last_ = {.time_us = now_us,
-           .resets = stats.resets,
-           .commands = stats.commands_processed,
-           .input_bytes = stats.input_bytes,
-           .output_bytes = stats.output_bytes};
+  sampled_ = {.time_us = now_us,
+              .resets = stats_.resets,
+              .commands = stats_.commands_processed,
+              .input_bytes = stats_.input_bytes,
+              .output_bytes = stats_.output_bytes};
 }
 
 }  // namespace raftkv::server
