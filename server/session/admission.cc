@@ -39,7 +39,7 @@ Needs needs_of(const CommandSpec& spec, bool script_reads) {
            (may_write ? kNeedsDisk : 0) | (spec.flags & kDenyOom ? kNeedsMemory : 0) |
            (spec.runs_script() ? kNeedsScripts : 0);
   }
-  if (spec.session == nullptr) return 0;
+  if (spec.session == SessionOperation::kNone) return 0;
   return (may_write ? kNeedsDisk : 0) | (spec.flags & kLeaderOnly ? kNeedsLeader : 0) |
          (spec.flags & kLoading ? 0 : kNeedsLoaded);
 }

@@ -154,7 +154,7 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
 
 Execution Dispatcher::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
-  if (spec.session != nullptr) return handlers_.run(spec, args);
+  if (spec.session != SessionOperation::kNone) return handlers_.run(spec, args);
   // While a script is paused, FUNCTION STATS reports on that script, and needs no data.
   const bool beside =
       spec.local != nullptr && context_.replica.executor().scripts().running() != nullptr;
@@ -165,7 +165,7 @@ Execution Dispatcher::run(const Verdict& verdict, Args args) {
 // their replies. Others are shown when they come, and only once, even if they have to wait.
 Execution Dispatcher::run_monitored(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
-  const bool local = !spec.is_data() && spec.session == nullptr;
+  const bool local = !spec.is_data() && spec.session == SessionOperation::kNone;
   if (!local && !std::exchange(context_.shown_to_monitors, true))
     context_.show_to_monitors(spec, args);
   const Execution execution = run(verdict, args);

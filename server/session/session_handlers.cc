@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/check.h"
 #include "server/command/args/args.h"
 #include "server/command/args/number_args.h"
 #include "server/command/inspection/debug_command.h"
@@ -63,16 +64,69 @@ SessionHandlers::SessionHandlers(SessionContext& context, Transaction& transacti
 }
 
 Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
-  if (spec.session == nullptr) return forward_shared_change(spec, args);
-  SessionCommands& own = *this;
+  if (spec.session == SessionOperation::kNone) return forward_shared_change(spec, args);
   const auto clock_ns = context_.replica.options().precise_clock_ns;
   const bool timed = clock_ns != nullptr && !(spec.flags & kTimesItself);
   const uint64_t began_ns = timed ? clock_ns() : 0;
-  const Execution execution = (own.*spec.session)(spec, args);
+  const Execution execution = dispatch(spec, args);
   if (timed && execution == Execution::kDone) {
     context_.record_duration(spec, args, clock_ns() - began_ns);
   }
   return execution;
+}
+
+Execution SessionHandlers::dispatch(const CommandSpec& spec, Args args) {
+  using enum SessionOperation;
+  switch (spec.session) {
+    case kMulti:
+      return transaction_.multi(spec);
+    case kExec:
+      return transaction_.exec(spec, args);
+    case kDiscard:
+      return transaction_.discard(spec);
+    case kWatch:
+      return transaction_.watch(spec, args);
+    case kUnwatch:
+      return transaction_.unwatch(spec);
+    case kWait:
+      return wait(spec, args);
+    case kSave:
+      return save(spec);
+    case kSync:
+      return sync(spec, args);
+    case kMigrate:
+      return migrate(spec, args);
+    case kPublish:
+      return publish(spec, args);
+    case kDebug:
+      return debug(spec, args);
+    case kAddMember:
+      return run_admin_command(spec, args, begin_add);
+    case kRemoveMember:
+      return run_admin_command(spec, args, begin_remove);
+    case kPromoteMember:
+      return run_admin_command(spec, args, begin_promote);
+    case kUpdateMember:
+      return run_admin_command(spec, args, begin_update);
+    case kTransferLeadership:
+      return run_admin_command(spec, args, begin_transfer);
+    case kResetClock:
+      return run_admin_command(spec, args, begin_clock_reset);
+    case kFinishUpgrade:
+      return run_admin_command(spec, args, begin_upgrade);
+    case kPauseForHandoff:
+      return run_admin_command(spec, args, begin_handoff_pause);
+    case kNone:
+      break;
+  }
+  std::unreachable();
+}
+
+void SessionHandlers::run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) {
+  if (operation == SessionOperation::kWait) return wait_in_exec(args, reply);
+  if (operation == SessionOperation::kDebug) return debug_in_exec(args, reply);
+  RAFTKV_CHECK(operation == SessionOperation::kUnwatch, "this command can't be nested");
+  reply.ok();  // EXEC has checked the watched keys already
 }
 
 void SessionHandlers::close() {
@@ -81,55 +135,7 @@ void SessionHandlers::close() {
   if (link_ != nullptr) context_.replica.feed().detach(*std::exchange(link_, nullptr));
 }
 
-// --- transactions --------------------------------------------------------------------------------
-
-Execution SessionHandlers::multi(const CommandSpec& spec, Args) {
-  return transaction_.multi(spec);
-}
-Execution SessionHandlers::exec(const CommandSpec& spec, Args args) {
-  return transaction_.exec(spec, args);
-}
-Execution SessionHandlers::discard(const CommandSpec& spec, Args) {
-  return transaction_.discard(spec);
-}
-Execution SessionHandlers::watch(const CommandSpec& spec, Args args) {
-  return transaction_.watch(spec, args);
-}
-Execution SessionHandlers::unwatch(const CommandSpec& spec, Args) {
-  return transaction_.unwatch(spec);
-}
-
-// UNWATCH has nothing to do here: EXEC has checked the watched keys already.
-void SessionHandlers::unwatch_in_exec(Args, resp::ReplyWriter& reply) {
-  reply.ok();
-}
-
 // --- changes of the cluster, SAVE ----------------------------------------------------------------
-
-Execution SessionHandlers::add_member(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_add);
-}
-Execution SessionHandlers::remove_member(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_remove);
-}
-Execution SessionHandlers::promote_member(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_promote);
-}
-Execution SessionHandlers::update_member(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_update);
-}
-Execution SessionHandlers::transfer_leadership(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_transfer);
-}
-Execution SessionHandlers::reset_clock(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_clock_reset);
-}
-Execution SessionHandlers::finish_upgrade(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_upgrade);
-}
-Execution SessionHandlers::pause_for_handoff(const CommandSpec& spec, Args args) {
-  return run_admin_command(spec, args, begin_handoff_pause);
-}
 
 Execution SessionHandlers::forward_shared_change(const CommandSpec& spec, Args args) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
@@ -152,7 +158,7 @@ Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args,
 }
 
 // The snapshot must contain the connection's earlier writes, so these are answered first.
-Execution SessionHandlers::save(const CommandSpec& spec, Args) {
+Execution SessionHandlers::save(const CommandSpec& spec) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr) {
     auto snapshot = SaveWait::begin(context_.replica);

@@ -44,28 +44,16 @@ class SessionHandlers final : private SessionCommands {
     bool unblocked_with_error = false;
   };
 
-  Execution multi(const CommandSpec& spec, Args args) override;
-  Execution exec(const CommandSpec& spec, Args args) override;
-  Execution discard(const CommandSpec& spec, Args args) override;
-  Execution watch(const CommandSpec& spec, Args args) override;
-  Execution unwatch(const CommandSpec& spec, Args args) override;
-  Execution wait(const CommandSpec& spec, Args args) override;
-  Execution save(const CommandSpec& spec, Args args) override;
-  Execution sync(const CommandSpec& spec, Args args) override;
-  Execution migrate(const CommandSpec& spec, Args args) override;
-  Execution publish(const CommandSpec& spec, Args args) override;
-  Execution debug(const CommandSpec& spec, Args args) override;
-  Execution add_member(const CommandSpec& spec, Args args) override;
-  Execution remove_member(const CommandSpec& spec, Args args) override;
-  Execution promote_member(const CommandSpec& spec, Args args) override;
-  Execution update_member(const CommandSpec& spec, Args args) override;
-  Execution transfer_leadership(const CommandSpec& spec, Args args) override;
-  Execution reset_clock(const CommandSpec& spec, Args args) override;
-  Execution finish_upgrade(const CommandSpec& spec, Args args) override;
-  Execution pause_for_handoff(const CommandSpec& spec, Args args) override;
-  void unwatch_in_exec(Args args, resp::ReplyWriter& reply) override;
-  void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
-  void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
+  Execution dispatch(const CommandSpec& spec, Args args);
+  Execution wait(const CommandSpec& spec, Args args);
+  Execution save(const CommandSpec& spec);
+  Execution sync(const CommandSpec& spec, Args args);
+  Execution migrate(const CommandSpec& spec, Args args);
+  Execution publish(const CommandSpec& spec, Args args);
+  Execution debug(const CommandSpec& spec, Args args);
+  void run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) override;
+  void wait_in_exec(Args args, resp::ReplyWriter& reply);
+  void debug_in_exec(Args args, resp::ReplyWriter& reply);
 
   Execution run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin);
   Execution forward_shared_change(const CommandSpec& spec, Args args);

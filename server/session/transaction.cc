@@ -192,8 +192,8 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
     ++replica.counter().of(spec).calls;
     reply.integer(static_cast<int64_t>(
         item.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));
-  } else if (spec.session_in_exec != nullptr) {
-    (context_.requester.session->*spec.session_in_exec)(args, reply);
+  } else if (can_nest(spec.session)) {
+    context_.requester.session->run_nested(spec.session, args, reply);
   } else {
     context_.run_local_handler(spec, args, item.reply());
   }

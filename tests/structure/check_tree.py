@@ -97,7 +97,7 @@ STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown
 # A command's declaration says what the command is. Code that compares names would miss a new relative of it.
 BY_NAME = re.compile(r"same_word\([\w.]*args\[0\]|\bspec(?:\.|->)name\)?(?: [!=]= (?:std::string_view\()?\"|\.starts_with)")
 # The same holds for handlers. Also, a linker may give two functions with the same code one address.
-FUNCTION_FIELD = r"(?:\.|->)(?:data|local|session|session_in_exec|only_reads|validate|wrapped_at|secret|credentials|reads_any_key)"
+FUNCTION_FIELD = r"(?:\.|->)(?:data|local|only_reads|validate|wrapped_at|secret|credentials|reads_any_key)"
 SPEC_FUNCTION = r"\b\w*(?:spec|command)" + FUNCTION_FIELD + r"\b(?!\()"
 BY_HANDLER = re.compile(
     rf"{SPEC_FUNCTION}\s*[!=]=(?!\s*nullptr)"

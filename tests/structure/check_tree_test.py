@@ -104,7 +104,7 @@ class Tree(unittest.TestCase):
             "call.spec->validate !=\n    validate_setting",
             "auth == spec.local",
             "flush->data == generic::flushall",
-            "one.session != &SessionCommands::debug",
+            "one.local != &server::debug",
             "spec.secret == is_secret_of_change",
             'spec.name == std::string_view("get")',
         )

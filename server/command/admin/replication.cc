@@ -7,7 +7,6 @@
 #include "server/command/core/families.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 namespace {
@@ -62,7 +61,7 @@ std::span<const CommandSpec> replication_commands() {
        .arity = 1,
        .flags = kSyncFlags,
        .keys = {},
-       .session = &SessionCommands::sync,
+       .session = SessionOperation::kSync,
        .group = "server",
        .summary = "Sends all data as an RDB file, and then all writes.",
        .since = "1.0.0",
@@ -73,7 +72,7 @@ std::span<const CommandSpec> replication_commands() {
        .arity = -3,
        .flags = kSyncFlags,
        .keys = {},
-       .session = &SessionCommands::sync,
+       .session = SessionOperation::kSync,
        .group = "server",
        .summary = "Sends the writes since an offset, or else all data first.",
        .since = "2.8.0",

@@ -2,7 +2,6 @@
 
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 #include "server/command/info/info.h"
 
 namespace raftkv::server {
@@ -51,7 +50,7 @@ std::span<const CommandSpec> save_commands() {
        .arity = 1,
        .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti,
        .keys = {},
-       .session = &SessionCommands::save,
+       .session = SessionOperation::kSave,
        .group = "server",
        .summary = "Takes a snapshot of the node's dataset and waits until it is on disk.",
        .since = "1.0.0",

@@ -8,7 +8,6 @@
 #include "server/command/config/shared_setting.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 #include "server/stats/event_log.h"
 #include "server/stats/finding.h"
 
@@ -174,7 +173,7 @@ std::span<const CommandSpec> members_subcommands() {
        .arity = -5,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::add_member,
+       .session = SessionOperation::kAddMember,
        .group = "raft",
        .summary = "Adds a node, which gets the log, and votes once it has caught up.",
        .since = "7.0.0",
@@ -188,7 +187,7 @@ std::span<const CommandSpec> members_subcommands() {
        .arity = -3,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::remove_member,
+       .session = SessionOperation::kRemoveMember,
        .group = "raft",
        .summary = "Removes a node.",
        .since = "7.0.0",
@@ -201,7 +200,7 @@ std::span<const CommandSpec> members_subcommands() {
        .arity = -3,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::promote_member,
+       .session = SessionOperation::kPromoteMember,
        .group = "raft",
        .summary = "Lets a learner vote.",
        .since = "7.0.0",
@@ -214,7 +213,7 @@ std::span<const CommandSpec> members_subcommands() {
        .arity = -5,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::update_member,
+       .session = SessionOperation::kUpdateMember,
        .group = "raft",
        .summary = "Changes the addresses of a member.",
        .since = "7.0.0",
@@ -253,7 +252,7 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .arity = 2,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::finish_upgrade,
+       .session = SessionOperation::kFinishUpgrade,
        .group = "raft",
        .summary = "Raises the cluster version to the newest one that all members support.",
        .since = "7.0.0",
@@ -355,7 +354,7 @@ std::span<const CommandSpec> raft_commands() {
        .arity = -1,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::reset_clock,
+       .session = SessionOperation::kResetClock,
        .group = "raft",
        .summary = "Sets the cluster's time to the wall clocks of the voters.",
        .since = "7.0.0",
@@ -369,7 +368,7 @@ std::span<const CommandSpec> raft_commands() {
        .arity = -1,
        .flags = kClusterChangeFlags,
        .keys = {},
-       .session = &SessionCommands::transfer_leadership,
+       .session = SessionOperation::kTransferLeadership,
        .group = "raft",
        .summary = "Transfers leadership to a node, or to the most caught-up voter.",
        .since = "7.0.0",

@@ -9,7 +9,6 @@
 #include "base/parse_number.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 namespace {
@@ -177,7 +176,7 @@ std::span<const CommandSpec> shard_subcommands() {
        .arity = 3,
        .flags = kShardFlags | kBlocking | kLeaderOnly,
        .keys = {},
-       .session = &SessionCommands::pause_for_handoff,
+       .session = SessionOperation::kPauseForHandoff,
        .group = "raft",
        .summary = "Pauses all writes, and returns the replication offset of the last one.",
        .since = "7.0.0",

@@ -23,8 +23,6 @@ namespace acl {
 struct Credentials;
 }
 
-class SessionCommands;
-enum class Execution : uint8_t;
 struct CommandSpec;
 struct LocalContext;
 
@@ -88,9 +86,37 @@ struct DataContext {
 
 using DataHandler = void (*)(DataContext&);
 using LocalHandler = void (*)(LocalContext&);
-// See server/command/core/session_commands.h.
-using SessionHandler = Execution (SessionCommands::*)(const CommandSpec&, Args);
-using SessionStepHandler = void (SessionCommands::*)(Args, resp::ReplyWriter&);
+
+// The commands that a session executes itself, because they affect the commands before and after
+// them, or wait (server/session/session_handlers.h).
+enum class SessionOperation : uint8_t {
+  kNone,
+  kMulti,
+  kExec,
+  kDiscard,
+  kWatch,
+  kUnwatch,
+  kWait,
+  kSave,
+  kSync,
+  kMigrate,
+  kPublish,
+  kDebug,
+  kAddMember,
+  kRemoveMember,
+  kPromoteMember,
+  kUpdateMember,
+  kTransferLeadership,
+  kResetClock,
+  kFinishUpgrade,
+  kPauseForHandoff,
+};
+
+// True if the session can also run it inside of a transaction or a script.
+constexpr bool can_nest(SessionOperation operation) {
+  return operation == SessionOperation::kUnwatch || operation == SessionOperation::kWait ||
+         operation == SessionOperation::kDebug;
+}
 
 using CommandFlags = uint64_t;
 
@@ -254,9 +280,7 @@ struct CommandSpec {
   // and runs it again later.
   DataHandler data = nullptr;
   LocalHandler local = nullptr;
-  SessionHandler session = nullptr;
-  // EXEC calls this instead of `session` for a command that was queued.
-  SessionStepHandler session_in_exec = nullptr;
+  SessionOperation session = SessionOperation::kNone;
   // For a write: true if this call can't change anything, so that it may run as a read. False is
   // always safe.
   bool (*only_reads)(Args) = nullptr;

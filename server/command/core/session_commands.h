@@ -1,7 +1,5 @@
-// The commands that a session executes itself, because they affect the commands before and after
-// them, or wait. Their declarations (transactions.cc, save.cc, raft_command.cc) name a function of
-// this interface as the handler, so they do not depend on the session, which implements it
-// (server/session/session_handlers.h).
+// What lower layers know of the commands that a session executes itself (SessionOperation).
+// server/session/session_handlers.h implements them.
 #pragma once
 
 #include <cstdint>
@@ -20,30 +18,8 @@ enum class Execution : uint8_t {
 
 class SessionCommands {
  public:
-  virtual Execution multi(const CommandSpec& spec, Args args) = 0;
-  virtual Execution exec(const CommandSpec& spec, Args args) = 0;
-  virtual Execution discard(const CommandSpec& spec, Args args) = 0;
-  virtual Execution watch(const CommandSpec& spec, Args args) = 0;
-  virtual Execution unwatch(const CommandSpec& spec, Args args) = 0;
-  virtual Execution wait(const CommandSpec& spec, Args args) = 0;
-  virtual Execution save(const CommandSpec& spec, Args args) = 0;
-  virtual Execution sync(const CommandSpec& spec, Args args) = 0;
-  virtual Execution migrate(const CommandSpec& spec, Args args) = 0;
-  virtual Execution publish(const CommandSpec& spec, Args args) = 0;
-  virtual Execution debug(const CommandSpec& spec, Args args) = 0;
-  virtual Execution add_member(const CommandSpec& spec, Args args) = 0;
-  virtual Execution remove_member(const CommandSpec& spec, Args args) = 0;
-  virtual Execution promote_member(const CommandSpec& spec, Args args) = 0;
-  virtual Execution update_member(const CommandSpec& spec, Args args) = 0;
-  virtual Execution transfer_leadership(const CommandSpec& spec, Args args) = 0;
-  virtual Execution reset_clock(const CommandSpec& spec, Args args) = 0;
-  virtual Execution finish_upgrade(const CommandSpec& spec, Args args) = 0;
-  virtual Execution pause_for_handoff(const CommandSpec& spec, Args args) = 0;
-
-  // UNWATCH, WAIT and DEBUG inside of a transaction or a script, where they must not wait.
-  virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;
-  virtual void wait_in_exec(Args args, resp::ReplyWriter& reply) = 0;
-  virtual void debug_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+  // Runs a command inside of a transaction or a script, where it must not wait. See can_nest().
+  virtual void run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) = 0;
 
  protected:
   ~SessionCommands() = default;

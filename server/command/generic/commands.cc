@@ -5,7 +5,6 @@
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 #include "server/command/generic/migrate_call.h"
 
 namespace raftkv::server {
@@ -390,7 +389,7 @@ std::span<const CommandSpec> generic_commands() {
        .arity = -6,
        .flags = kWrite | kNoScript | kNoMulti | kMovableKeys | kLeaderOnly | kDangerousCategory,
        .keys = kMigratedKeys,
-       .session = &SessionCommands::migrate,
+       .session = SessionOperation::kMigrate,
        .group = "generic",
        .summary = "Moves or copies keys to another server.",
        .since = "2.6.0",

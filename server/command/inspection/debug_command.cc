@@ -9,7 +9,6 @@
 #include "server/command/args/args.h"
 #include "server/command/config/config_command.h"
 #include "server/command/core/families.h"
-#include "server/command/core/session_commands.h"
 #include "server/command/core/subcommand_text.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 
@@ -205,8 +204,7 @@ std::span<const CommandSpec> debug_commands() {
        .arity = -2,
        .flags = kAdmin | kNoScript | kLoading | kStale | kTimesItself,
        .keys = {},
-       .session = &SessionCommands::debug,
-       .session_in_exec = &SessionCommands::debug_in_exec,
+       .session = SessionOperation::kDebug,
        .group = "server",
        .summary = "A container for debugging commands.",
        .since = "1.0.0",

@@ -4,7 +4,6 @@
 #include "server/command/core/families.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
-#include "server/command/core/session_commands.h"
 #include "server/command/pubsub/handlers.h"
 
 namespace raftkv::server::pubsub {
@@ -54,7 +53,7 @@ constexpr CommandSpec publish_spec(const char* name, KeySpecs keys, const char* 
           .arity = 3,
           .flags = kPubsubBaseFlags | kFast,
           .keys = keys,
-          .session = &SessionCommands::publish,
+          .session = SessionOperation::kPublish,
           .group = "pubsub",
           .summary = summary,
           .since = since,

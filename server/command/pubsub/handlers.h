@@ -8,7 +8,7 @@ namespace raftkv::server {
 
 // PUBLISH or SPUBLISH.
 inline bool is_publish(const CommandSpec& spec) {
-  return (spec.flags & kPubsub) != 0 && spec.session != nullptr;
+  return (spec.flags & kPubsub) != 0 && spec.session != SessionOperation::kNone;
 }
 
 // SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.

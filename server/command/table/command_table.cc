@@ -77,15 +77,15 @@ size_t bucket_of(const PackedName& name, uint64_t multiplier) {
 // called.
 void check_command_spec(const CommandSpec& spec, bool has_parent) {
   const bool container = !spec.subcommands.empty();
-  const int handlers = (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr);
+  const int handlers =
+      (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != SessionOperation::kNone);
   if (spec.arity == 0) abort_on_invalid_spec("no arity", spec.name);
   if (handlers > 1) abort_on_invalid_spec("two handlers", spec.name);
   // A session command that MULTI queues needs a handler for EXEC. PUBLISH needs none, because it is
   // replicated as a part of the transaction.
-  const bool queued =
-      spec.session != nullptr && !(spec.flags & (kNotQueuedInMulti | kNoMulti | kPubsub));
-  if (queued != (spec.session_in_exec != nullptr))
-    abort_on_invalid_spec("EXEC needs a handler", spec.name);
+  const bool queued = spec.session != SessionOperation::kNone &&
+                      !(spec.flags & (kNotQueuedInMulti | kNoMulti | kPubsub));
+  if (queued != can_nest(spec.session)) abort_on_invalid_spec("EXEC needs a handler", spec.name);
   // A command that is allowed during a long script has a second handler for that case.
   const bool during_script = spec.local != nullptr && (spec.flags & kAllowBusy) != 0;
   if (handlers > 0 && (spec.flags & kStateMachine) && !during_script) {
@@ -107,7 +107,8 @@ void check_command_spec(const CommandSpec& spec, bool has_parent) {
   if (has_parent && container) abort_on_invalid_spec("nested container", spec.name);
   // A write must be a data command, unless the session runs it by issuing data commands (MIGRATE).
   // Such a command must be forbidden in transactions and scripts.
-  const bool alone = spec.session != nullptr && (spec.flags & kNoMulti) && (spec.flags & kNoScript);
+  const bool alone = spec.session != SessionOperation::kNone && (spec.flags & kNoMulti) &&
+                     (spec.flags & kNoScript);
   if (spec.is_write() && !spec.is_data() && !alone)
     abort_on_invalid_spec("a write without data", spec.name);
   for (const CommandSpec& subcommand : spec.subcommands) check_command_spec(subcommand, true);

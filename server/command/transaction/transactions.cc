@@ -3,7 +3,6 @@
 
 #include "server/command/core/command.h"
 #include "server/command/core/doc_args.h"
-#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 namespace {
@@ -23,7 +22,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 1,
        .flags = kTransactionFlags | kNotQueuedInMulti | kKeepsClientCaching,
        .keys = {},
-       .session = &SessionCommands::multi,
+       .session = SessionOperation::kMulti,
        .group = "transactions",
        .summary = "Begins a transaction: what follows is queued until EXEC.",
        .since = "1.2.0",
@@ -32,7 +31,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 1,
        .flags = kNoScript | kLoading | kStale | kSkipSlowlog | kNotQueuedInMulti | kEndsMulti,
        .keys = {},
-       .session = &SessionCommands::exec,
+       .session = SessionOperation::kExec,
        .group = "transactions",
        .summary = "Executes the queued commands as one, unless a watched key has changed.",
        .since = "1.2.0",
@@ -43,7 +42,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 1,
        .flags = kTransactionFlags | kNotQueuedInMulti,
        .keys = {},
-       .session = &SessionCommands::discard,
+       .session = SessionOperation::kDiscard,
        .group = "transactions",
        .summary = "Ends a transaction without executing it.",
        .since = "2.0.0",
@@ -52,7 +51,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = -2,
        .flags = kTransactionFlags | kNotQueuedInMulti | kLeaderOnly,
        .keys = keys_from(1, kKeyRo),
-       .session = &SessionCommands::watch,
+       .session = SessionOperation::kWatch,
        .group = "transactions",
        .summary = "Lets the next EXEC fail if one of the keys changes before it.",
        .since = "2.2.0",
@@ -62,8 +61,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 1,
        .flags = kTransactionFlags,
        .keys = {},
-       .session = &SessionCommands::unwatch,
-       .session_in_exec = &SessionCommands::unwatch_in_exec,
+       .session = SessionOperation::kUnwatch,
        .group = "transactions",
        .summary = "Forgets all watched keys.",
        .since = "2.2.0",
@@ -72,8 +70,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 3,
        .flags = kBlocking | kLeaderOnly | kConnectionCategory,
        .keys = {},
-       .session = &SessionCommands::wait,
-       .session_in_exec = &SessionCommands::wait_in_exec,
+       .session = SessionOperation::kWait,
        .group = "generic",
        .summary = "Waits until the writes of the connection have reached a number of replicas.",
        .since = "3.0.0",
@@ -85,8 +82,7 @@ std::span<const CommandSpec> transaction_commands() {
        .arity = 4,
        .flags = kBlocking | kLeaderOnly | kConnectionCategory,
        .keys = {},
-       .session = &SessionCommands::wait,
-       .session_in_exec = &SessionCommands::wait_in_exec,
+       .session = SessionOperation::kWait,
        .group = "generic",
        .summary = "Waits until the writes of the connection are on the disks of a number of nodes.",
        .since = "7.2.0",

@@ -15,6 +15,7 @@
 #include "server/command/acl/authorize.h"
 #include "server/command/core/client_state.h"
 #include "server/command/core/host.h"
+#include "server/command/core/session_commands.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/payload.h"

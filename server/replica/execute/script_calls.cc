@@ -115,7 +115,7 @@ void ScriptRunner::call_on_data(const CommandSpec& spec, Args args, resp::ReplyW
 
 void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   Requester& requester = item_.requester();
-  if (spec.flags & kPubsub && spec.session != nullptr) {  // PUBLISH, SPUBLISH
+  if (spec.flags & kPubsub && spec.session != SessionOperation::kNone) {  // PUBLISH, SPUBLISH
     if (script_.read_only) return reply.error(kReadOnlyScript);
     if (script_.inside_raft_once)
       return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
@@ -135,8 +135,8 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
     script_.database = *number;
     return reply.ok();
   }
-  if (spec.session_in_exec != nullptr) {  // WAIT, WAITAOF
-    return (requester.session->*spec.session_in_exec)(args, reply);
+  if (can_nest(spec.session)) {  // WAIT, WAITAOF
+    return requester.session->run_nested(spec.session, args, reply);
   }
   LocalContext context{requester.host, requester.client, args, reply};
   spec.local(context);
