@@ -11,7 +11,7 @@ set_source_files_properties(
 set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
-raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery sentinel settings
+raftkv_module(server DIRS auth cluster health http net peer process proxy recovery sentinel settings
   LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog
   Threads::Threads UNIT 12)
 raftkv_module(restore DIRS restore LINK raftkv_replica raftkv_log raftkv_archive PROFILE json)

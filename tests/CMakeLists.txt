@@ -36,7 +36,7 @@ raftkv_test(unit/server/replica LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/session LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/shard LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_memory_stores)
-foreach(folder auth health http net node peer proxy recovery sentinel settings)
+foreach(folder auth health http net peer process proxy recovery sentinel settings)
   raftkv_test(unit/server/${folder} LINK raftkv_server raftkv_memory_stores)
 endforeach()
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/membership/member.h"
+#include "server/stats/member.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {

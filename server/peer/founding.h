@@ -13,9 +13,9 @@
 #include <string>
 #include <vector>
 
-#include "server/membership/member.h"
 #include "server/peer/hello.h"
 #include "server/peer/peer_error.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

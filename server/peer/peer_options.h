@@ -13,12 +13,12 @@
 
 #include "base/tls/context.h"
 #include "server/cluster/cluster_identity.h"
-#include "server/membership/member.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/peer_error.h"
 #include "server/peer/snapshot_io.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
-#include "server/membership/member.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/peer_error.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

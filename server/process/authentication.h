@@ -13,9 +13,9 @@
 
 #include "server/auth/cluster_secrets.h"
 #include "server/command/core/host.h"
-#include "server/node/event_reporter.h"
-#include "server/node/peer_loop.h"
-#include "server/node/turn_loop.h"
+#include "server/process/loop/event_reporter.h"
+#include "server/process/loop/peer_loop.h"
+#include "server/process/loop/turn_loop.h"
 #include "server/process/user_watch.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"

@@ -8,7 +8,7 @@
 
 #include "server/command/cluster/member_context.h"
 #include "server/net/on_pool.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 

@@ -10,8 +10,8 @@
 
 #include "server/auth/certificates.h"
 #include "server/health/process_status.h"
-#include "server/node/event_reporter.h"
 #include "server/process/client_ports.h"
+#include "server/process/loop/event_reporter.h"
 #include "server/process/status_service.h"
 #include "server/settings/config.h"
 

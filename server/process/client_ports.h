@@ -14,8 +14,8 @@
 
 #include "server/command/core/host.h"
 #include "server/net/listener.h"
-#include "server/node/peer_loop.h"
 #include "server/process/bind_hosts.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/process/peer_network.h"
 #include "server/proxy/standalone_port.h"
 #include "server/replica/replica_views.h"

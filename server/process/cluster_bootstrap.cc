@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "server/command/info/process_memory.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
 #include "server/recovery/dump_reader.h"
 #include "server/settings/name_settings.h"

@@ -10,9 +10,9 @@
 
 #include "server/cluster/cluster_identity.h"
 #include "server/health/process_status.h"
-#include "server/node/event_reporter.h"
-#include "server/node/peer_loop.h"
 #include "server/process/data_directory.h"
+#include "server/process/loop/event_reporter.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/process/peer_network.h"
 #include "server/process/status_service.h"
 #include "server/recovery/import_rdb.h"

@@ -10,8 +10,8 @@
 #include <mutex>
 #include <utility>
 
-#include "server/node/system_clocks.h"
 #include "server/peer/founding.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
 #include "server/settings/name_settings.h"
 

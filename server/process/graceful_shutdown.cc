@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 namespace {

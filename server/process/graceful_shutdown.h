@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "server/health/process_status.h"
-#include "server/node/turn_loop.h"
 #include "server/process/client_ports.h"
+#include "server/process/loop/turn_loop.h"
 #include "server/process/service_manager.h"
 #include "server/replica/replica_views.h"
 #include "server/session/save_wait.h"

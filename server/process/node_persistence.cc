@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 

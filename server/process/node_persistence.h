@@ -11,11 +11,11 @@
 
 #include "server/command/core/persistence.h"
 #include "server/health/process_status.h"
-#include "server/node/flush_archiver.h"
-#include "server/node/log_reads.h"
-#include "server/node/snapshot_reads.h"
-#include "server/node/turn_loop.h"
+#include "server/process/loop/turn_loop.h"
 #include "server/process/node_storage.h"
+#include "server/process/persistence/flush_archiver.h"
+#include "server/process/persistence/log_reads.h"
+#include "server/process/persistence/snapshot_reads.h"
 
 namespace raftkv::server {
 

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "server/command/info/info.h"
-#include "server/node/stagger.h"
 #include "server/process/restart_process.h"
 #include "server/replica/dataset/recover_log.h"
 #include "server/settings/machine_memory.h"
+#include "server/settings/stagger.h"
 #include "storage/log/rocksdb/directory_log.h"
 
 namespace raftkv::server {

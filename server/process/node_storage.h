@@ -11,11 +11,11 @@
 #include <string>
 #include <utility>
 
-#include "server/node/event_reporter.h"
-#include "server/node/peer_loop.h"
-#include "server/node/snapshot_service.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
+#include "server/process/loop/event_reporter.h"
+#include "server/process/loop/peer_loop.h"
+#include "server/process/persistence/snapshot_service.h"
 #include "server/recovery/crash_marker.h"
 #include "server/recovery/difference_record.h"
 #include "server/replica/replica_views.h"

@@ -1,5 +1,5 @@
 // The connections to the other members, and the addresses at which the members are reached. The
-// transport runs in the peer loop (server/node/peer_loop.h), so its callbacks run under the
+// transport runs in the peer loop (server/process/loop/peer_loop.h), so its callbacks run under the
 // consensus lock, in the main thread or in the standby.
 #pragma once
 
@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "server/health/event_watch.h"
-#include "server/node/peer_loop.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/shard_network.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
 

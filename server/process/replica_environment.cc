@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 #include <sysexits.h>
+
+#include <algorithm>
 #include <utility>
 
 #include "server/command/cluster/member_context.h"

@@ -15,13 +15,13 @@
 #include <vector>
 
 #include "server/health/event_watch.h"
-#include "server/node/remote_servers.h"
-#include "server/node/system_clocks.h"
 #include "server/process/cluster_bootstrap.h"
 #include "server/process/enrollment.h"
 #include "server/process/graceful_shutdown.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/node_persistence.h"
 #include "server/process/node_storage.h"
+#include "server/process/remote_servers.h"
 #include "server/process/status_service.h"
 #include "server/replica/core/replica_ports.h"
 #include "storage/data/primitives/allocate.h"

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "server/command/core/settings.h"
-#include "server/node/event_reporter.h"
 #include "server/process/certificate_watch.h"
 #include "server/process/client_ports.h"
+#include "server/process/loop/event_reporter.h"
 #include "server/process/node_persistence.h"
 #include "server/process/status_service.h"
 #include "server/replica/replica_views.h"

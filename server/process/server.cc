@@ -15,7 +15,7 @@
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
 #include "server/net/sockets.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
 
 namespace raftkv::server {

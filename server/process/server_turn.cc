@@ -1,5 +1,5 @@
-// The work of one turn: of the main thread after each poll (server/node/turn_loop.h), and of the
-// standby thread while the main thread is blocked (server/node/standby.h).
+// The work of one turn: of the main thread after each poll (server/process/loop/turn_loop.h), and
+// of the standby thread while the main thread is blocked (server/process/loop/standby.h).
 #include <glog/logging.h>
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 #include <thread>
 #include <utility>
 
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
 #include "server/process/server.h"
 

@@ -7,7 +7,7 @@
 
 #include "server/http/metrics.h"
 #include "server/net/sockets.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 namespace {

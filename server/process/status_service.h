@@ -1,5 +1,6 @@
 // The health monitor, and the HTTP port that shows its results. The port runs in the peer loop
-// (server/node/peer_loop.h), so that health checks get an answer while the main thread is blocked.
+// (server/process/loop/peer_loop.h), so that health checks get an answer while the main thread is
+// blocked.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +15,8 @@
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
-#include "server/node/peer_loop.h"
 #include "server/process/authentication.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
 

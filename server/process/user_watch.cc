@@ -9,7 +9,7 @@
 #include "base/parse_number.h"
 #include "server/auth/user_files.h"
 #include "server/net/on_pool.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "server/membership/member.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

@@ -1,5 +1,6 @@
 // The snapshots and log entries of an archive, or of a node's data directory with the archives in
-// it (server/node/flush_archiver.h). It only reads, and the directory's writer may be running.
+// it (server/process/persistence/flush_archiver.h). It only reads, and the directory's writer may
+// be running.
 #pragma once
 
 #include <algorithm>

@@ -8,7 +8,7 @@
 
 #include "server/command/core/client_state.h"
 #include "server/replica/execute/item.h"
-#include "server/replica/gate/gates.h"
+#include "server/replica/write/gates.h"
 
 namespace raftkv::server {
 

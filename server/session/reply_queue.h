@@ -12,7 +12,7 @@
 
 #include "resp/reply_buffer.h"
 #include "server/replica/execute/executor.h"
-#include "server/replica/gate/gates.h"
+#include "server/replica/write/gates.h"
 #include "server/session/request_sink.h"
 
 namespace raftkv::server {

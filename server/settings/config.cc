@@ -13,10 +13,10 @@
 #include "server/command/cluster/member_context.h"
 #include "server/lua/interpreter.h"
 #include "server/net/loopback_name.h"
-#include "server/node/stagger.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/name_settings.h"
 #include "server/settings/setting_table.h"
+#include "server/settings/stagger.h"
 
 namespace raftkv::server {
 

@@ -1,4 +1,5 @@
-// The snapshots of a simulated process: what server/node/snapshot_service.cc does in a real one.
+// The snapshots of a simulated process: what server/process/persistence/snapshot_service.cc does in
+// a real one.
 #include <stdexcept>
 #include <utility>
 

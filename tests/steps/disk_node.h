@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "raft/codec.h"
-#include "server/node/snapshot_service.h"
 #include "server/peer/transport/transport.h"
+#include "server/process/persistence/snapshot_service.h"
 #include "server/replica/replica.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"

@@ -43,14 +43,14 @@ MAY_INCLUDE = {
     ),
     "server": ("server/", "raft/", "storage/", "resp/"),
     "server/command": (
-        *("server/command/", "server/stats/", "server/membership/", "raft/node.h", "raft/types.h", "resp/"),
+        *("server/command/", "server/stats/", "raft/node.h", "raft/types.h", "resp/"),
         # DUMP and RESTORE use the format of Redis's files.
         *("storage/data/", "storage/snapshot/format/rdb_", "storage/snapshot/rdb/rdb_"),
     ),
     # Runs the scripts that it is given, and asks its caller for everything else.
     "server/lua": ("server/lua/", "resp/"),
     "server/replica": (
-        *("server/replica/", "server/command/", "server/lua/", "server/stats/", "server/membership/"),
+        *("server/replica/", "server/command/", "server/lua/", "server/stats/"),
         *("raft/", "storage/", "resp/"),
     ),
     # The reader of Redis's files does not depend on the server, and raftkv-cli import needs it.
@@ -64,12 +64,12 @@ MAY_INCLUDE = {
 }
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
 SERVER_LAYERS = (
-    *("stats", "membership", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
-    *("sentinel", "health", "http", "node", "recovery", "restore", "settings", "process"),
+    *("stats", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
+    *("sentinel", "health", "http", "recovery", "restore", "settings", "process"),
 )
 # The same holds for the folders of server/replica/. The files in server/replica/ itself are above all of them.
 REPLICA_LAYERS = (
-    *("format", "effects", "state", "core", "clock", "memory", "gate", "group", "dataset", "write", "observers"),
+    *("format", "effects", "state", "core", "clock", "memory", "group", "dataset", "write", "observers"),
     *("feed", "execute", "shard", "digest", "apply"),
 )
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.

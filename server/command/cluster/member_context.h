@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "raft/types.h"
-#include "server/membership/member.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

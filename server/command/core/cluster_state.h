@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/membership/member.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

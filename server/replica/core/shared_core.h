@@ -1,7 +1,7 @@
 // The Raft core and the log's clock, which two threads use alternately: the main thread, and the
-// standby thread while the main thread is blocked or busy, an "absence" (server/node/standby.h).
-// Nothing here touches the dataset or a client. Input that only the main thread can handle waits in
-// bounded queues.
+// standby thread while the main thread is blocked or busy, an "absence"
+// (server/process/loop/standby.h). Nothing here touches the dataset or a client. Input that only
+// the main thread can handle waits in bounded queues.
 //
 // The caller of each function must hold ReplicaPorts::consensus_lock().
 #pragma once

@@ -18,8 +18,8 @@
 #include "server/replica/execute/trimmer.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/digest_codec.h"
-#include "server/replica/gate/read_barrier.h"
 #include "server/replica/group/leadership.h"
+#include "server/replica/write/read_barrier.h"
 #include "server/replica/write/write_batches.h"
 
 namespace raftkv::server {

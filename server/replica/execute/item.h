@@ -19,11 +19,11 @@
 #include "server/replica/core/consensus.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/payload.h"
-#include "server/replica/gate/gates.h"
 #include "server/replica/memory/memory_budget.h"
 #include "server/replica/observers/key_observers.h"
 #include "server/replica/observers/pub_sub.h"
 #include "server/replica/state/state_machine.h"
+#include "server/replica/write/gates.h"
 #include "server/replica/write/write_batches.h"
 
 namespace raftkv::server {

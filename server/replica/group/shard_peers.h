@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "server/membership/member.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/state/shard_state.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "server/command/pubsub/subscriptions.h"
-#include "server/membership/member.h"
+#include "server/stats/member.h"
 
 namespace raftkv::server {
 

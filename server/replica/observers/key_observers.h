@@ -15,10 +15,10 @@
 #include "server/command/core/key_events.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/replica/core/consensus.h"
-#include "server/replica/gate/gates.h"
 #include "server/replica/observers/key_waits.h"
 #include "server/replica/observers/watch_table.h"
 #include "server/replica/state/state_machine.h"
+#include "server/replica/write/gates.h"
 
 namespace raftkv::server {
 

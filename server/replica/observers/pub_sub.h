@@ -10,12 +10,12 @@
 
 #include "server/command/pubsub/subscriptions.h"
 #include "server/replica/core/consensus.h"
-#include "server/replica/gate/gates.h"
 #include "server/replica/group/members.h"
 #include "server/replica/group/shard_peers.h"
 #include "server/replica/observers/bus_receiver.h"
 #include "server/replica/observers/bus_sender.h"
 #include "server/replica/state/state_machine.h"
+#include "server/replica/write/gates.h"
 
 namespace raftkv::server {
 

@@ -16,7 +16,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "server/replica/gate/gates.h"
+#include "server/replica/write/gates.h"
 
 namespace raftkv::server {
 

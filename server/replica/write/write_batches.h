@@ -14,9 +14,9 @@
 #include "server/replica/core/consensus.h"
 #include "server/replica/format/flush.h"
 #include "server/replica/format/payload.h"
-#include "server/replica/gate/gates.h"
-#include "server/replica/gate/read_barrier.h"
+#include "server/replica/write/gates.h"
 #include "server/replica/write/group_commit_delay.h"
+#include "server/replica/write/read_barrier.h"
 #include "server/replica/write/returning_clients.h"
 #include "storage/data/undo_log.h"
 

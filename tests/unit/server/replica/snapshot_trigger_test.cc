@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/node/stagger.h"
+#include "server/settings/stagger.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/node/turn_loop.h"
+#include "server/process/loop/turn_loop.h"
 
 #include <utility>
 

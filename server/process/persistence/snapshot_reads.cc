@@ -1,4 +1,4 @@
-#include "server/node/snapshot_reads.h"
+#include "server/process/persistence/snapshot_reads.h"
 
 #include <fmt/format.h>
 

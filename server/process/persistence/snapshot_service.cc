@@ -1,4 +1,4 @@
-#include "server/node/snapshot_service.h"
+#include "server/process/persistence/snapshot_service.h"
 
 #include <fmt/format.h>
 #include <glog/logging.h>

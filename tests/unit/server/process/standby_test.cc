@@ -1,4 +1,4 @@
-#include "server/node/standby.h"
+#include "server/process/loop/standby.h"
 
 #include <gtest/gtest.h>
 

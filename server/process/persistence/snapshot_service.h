@@ -15,9 +15,9 @@
 
 #include "base/error.h"
 #include "raft/node.h"
-#include "server/node/peer_loop.h"
 #include "server/peer/snapshot_io.h"
 #include "server/peer/transport/transport.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_store.h"
 #include "storage/snapshot/snapshot_directory.h"

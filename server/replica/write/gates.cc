@@ -1,4 +1,4 @@
-#include "server/replica/gate/gates.h"
+#include "server/replica/write/gates.h"
 
 #include "base/check.h"
 

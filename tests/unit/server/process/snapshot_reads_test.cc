@@ -1,5 +1,5 @@
 // Clients read snapshot files in parts: what they get, for how long, and what is refused.
-#include "server/node/snapshot_reads.h"
+#include "server/process/persistence/snapshot_reads.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "server/node/flush_archiver.h"
+#include "server/process/persistence/flush_archiver.h"
 
 #include <fmt/format.h>
 
@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "server/net/on_pool.h"
-#include "server/node/log_reads.h"
+#include "server/process/persistence/log_reads.h"
 #include "storage/archive/archive_writer.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"

@@ -1,4 +1,4 @@
-#include "server/replica/gate/read_barrier.h"
+#include "server/replica/write/read_barrier.h"
 
 namespace raftkv::server {
 

@@ -9,7 +9,7 @@
 #include <deque>
 
 #include "server/replica/core/consensus.h"
-#include "server/replica/gate/gates.h"
+#include "server/replica/write/gates.h"
 
 namespace raftkv::server {
 

@@ -1,4 +1,4 @@
-#include "server/node/log_reads.h"
+#include "server/process/persistence/log_reads.h"
 
 #include <algorithm>
 #include <string>

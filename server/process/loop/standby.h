@@ -11,7 +11,7 @@
 #include <functional>
 #include <thread>
 
-#include "server/node/peer_loop.h"
+#include "server/process/loop/peer_loop.h"
 
 namespace raftkv::server {
 

@@ -1,10 +1,10 @@
-#include "server/node/event_reporter.h"
+#include "server/process/loop/event_reporter.h"
 
 #include <glog/logging.h>
 
 #include <algorithm>
 
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/node/peer_loop.h"
+#include "server/process/loop/peer_loop.h"
 
 #include <utility>
 

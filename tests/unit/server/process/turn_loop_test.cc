@@ -7,7 +7,7 @@
 #include <functional>
 #include <optional>
 
-#include "server/node/turn_loop.h"
+#include "server/process/loop/turn_loop.h"
 
 namespace raftkv {
 namespace {

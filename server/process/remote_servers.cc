@@ -1,4 +1,4 @@
-#include "server/node/remote_servers.h"
+#include "server/process/remote_servers.h"
 
 #include <array>
 #include <string_view>
