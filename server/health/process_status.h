@@ -38,7 +38,7 @@ struct FlushStatus {
 };
 
 // Why a node with --node_name has not got its id from the cluster yet, and what to do about that
-// (Applicant::Decision). Both are empty once it has an id.
+// (Joiner::Decision). Both are empty once it has an id.
 struct EnrollmentStatus {
   std::string what{};
   std::string advice{};

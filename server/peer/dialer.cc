@@ -54,9 +54,9 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
  private:
-  bool is_inquiry() const { return request_.purpose == Purpose::kInquiry; }
+  bool is_join_request() const { return request_.purpose == Purpose::kJoinRequest; }
   // True if the other side need not be a member, so that only the secret counts.
-  bool is_to_stranger() const { return is_inquiry() || request_.purpose == Purpose::kShard; }
+  bool is_to_stranger() const { return is_join_request() || request_.purpose == Purpose::kShard; }
 
   // Connects to one of the host's cached addresses. False if the resolver has none.
   bool connect_by_name() {
@@ -69,7 +69,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void connect(const sockaddr_storage& address) {
     since_ms_ = uv_now(dialer_.loop_);
     stream_ = std::make_unique<FrameStream>(
-        dialer_.loop_, *this, kHandshakeBytesMax + (is_inquiry() ? kInquiryBytesMax : 0));
+        dialer_.loop_, *this, kHandshakeBytesMax + (is_join_request() ? kJoinRequestBytesMax : 0));
     stream_->connect(with_port(address, request_.port), new_session());
   }
 
@@ -86,8 +86,9 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
     const auto lock = lock_if_any(dialer_.registry_lock_);
-    Hello hello = is_to_stranger() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
-                                   : dialer_.registry_.hello(request_.peer_id, request_.purpose);
+    Hello hello = is_to_stranger()
+                      ? Hello{.purpose = request_.purpose, .join_request = request_.join_request}
+                      : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.cluster_name = dialer_.options_.cluster_name;
     handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
     stream_->send(FrameType::kHello, handshake_->hello());

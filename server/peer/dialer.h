@@ -31,7 +31,7 @@ class Dialer {
     uint16_t port = 0;
     // Selects one of the name's addresses: a caller that adds one for each attempt tries them all.
     uint64_t attempt = 0;
-    std::string inquiry{};  // for Purpose::kInquiry, which any node may answer
+    std::string join_request{};  // for Purpose::kJoinRequest, which any node may answer
   };
   // Valid during the call of Done. To keep the stream, move it out and call set_owner(). Otherwise
   // the dialer closes it.

@@ -34,7 +34,7 @@ PeerError cluster_name_mismatch(const Hello& theirs, const std::string& own_name
 // Refuses member `id` because its data directory was wiped or replaced.
 PeerError replaced_directory_refusal(uint64_t id);
 
-// The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/applicant.h).
+// The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/joiner.h).
 PeerError empty_directory_refusal(uint64_t id);
 
 }  // namespace raftkv::server

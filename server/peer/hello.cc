@@ -48,7 +48,7 @@ enum Tag : uint8_t {
   kListedAddress = 24,
   kTargetAddress = 25,
   kImportDigest = 27,
-  kInquiry = 28,
+  kJoinRequest = 28,
   kClusterName = 31,
 };
 
@@ -94,7 +94,7 @@ void put_optional(std::string& out, const Hello& hello) {
   if (!hello.listed_address.empty()) put_field(out, kListedAddress, hello.listed_address);
   if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
-  if (!hello.inquiry.empty()) put_field(out, kInquiry, hello.inquiry);
+  if (!hello.join_request.empty()) put_field(out, kJoinRequest, hello.join_request);
   if (!hello.cluster_name.empty()) put_field(out, kClusterName, hello.cluster_name);
 }
 
@@ -110,7 +110,7 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
          text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&
          text(kTargetAddress, kAddressPairBytesMax, hello.target_address) &&
          text(kImportDigest, kImportDigestBytesMax, hello.import_digest) &&
-         text(kInquiry, kInquiryBytesMax, hello.inquiry) &&
+         text(kJoinRequest, kJoinRequestBytesMax, hello.join_request) &&
          text(kClusterName, kClusterNameBytesMax, hello.cluster_name);
 }
 

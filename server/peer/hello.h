@@ -21,9 +21,9 @@ inline constexpr uint32_t kPeerProtocolVersion = 8;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4608;
-// The longest inquiry text. The welcome frame that answers an inquiry may exceed kHandshakeBytesMax
-// by this much.
-inline constexpr size_t kInquiryBytesMax = 8192;
+// The longest join request text. The welcome frame that answers a join request may exceed
+// kHandshakeBytesMax by this much.
+inline constexpr size_t kJoinRequestBytesMax = 8192;
 inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kClusterNameBytesMax = 127;
 inline constexpr size_t kHostBytesMax = 255;
@@ -37,11 +37,11 @@ inline constexpr uint16_t kFloatDigits = std::numeric_limits<long double>::digit
 
 // What the dialler wants to use the connection for.
 enum class Purpose : uint8_t {
-  kMessages = 1,  // raft messages and pings
-  kSnapshot = 2,  // one snapshot (server/peer/snapshot/snapshot_frames.h)
-  kClient = 3,    // the clients that the dialler proxies (server/proxy/proxy_link.h)
-  kInquiry = 4,   // the hello asks, and the welcome answers (server/cluster/inquiry.h)
-  kShard = 5,     // messages from a node of another shard (server/peer/shard_network.h)
+  kMessages = 1,     // raft messages and pings
+  kSnapshot = 2,     // one snapshot (server/peer/snapshot/snapshot_frames.h)
+  kClient = 3,       // the clients that the dialler proxies (server/proxy/proxy_link.h)
+  kJoinRequest = 4,  // the hello asks, and the welcome answers (server/cluster/join_request.h)
+  kShard = 5,        // messages from a node of another shard (server/peer/shard_network.h)
 };
 
 // The sender's membership, according to its own log.
@@ -85,7 +85,7 @@ struct Hello {
   // Both are "client_host:port@peer_host:port", or empty.
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target
-  std::string inquiry{};         // Purpose::kInquiry: request or reply; the rest is ignored
+  std::string join_request{};    // Purpose::kJoinRequest: request or reply; the rest is ignored
   std::string cluster_name{};    // --cluster_name. Only a dialler sends it
 
   bool founding() const { return list_digest != 0; }

@@ -114,10 +114,11 @@ struct PeerOptions {
   // Takes a connection of Purpose::kShard. If the function is empty, these are refused.
   std::function<void(OpenSocket socket)> on_shard_link;
 
-  // Answers a connection of Purpose::kInquiry (server/cluster/inquiry.h) with at most
-  // kInquiryBytesMax, or refuses it. If the function is empty, all inquiries are refused.
-  std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
-  // An extra check of each incoming hello, except an inquiry, before the PeerRegistry's checks.
+  // Answers a connection of Purpose::kJoinRequest (server/cluster/join_request.h) with at most
+  // kJoinRequestBytesMax, or refuses it. If the function is empty, all join requests are refused.
+  std::function<std::expected<std::string, std::string>(std::string_view join_request)>
+      on_join_request;
+  // An extra check of each incoming hello, except a join request, before the PeerRegistry's checks.
   // Returns the reason to refuse the connection, or none to go on. May be empty.
   std::function<PeerError(const Hello& hello)> refusal;
 

@@ -30,7 +30,7 @@ Enrollment::Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turn
       process_(process) {}
 
 void Enrollment::add_peer_callbacks(PeerOptions& options) {
-  options.on_inquiry = std::bind_front(&Enrollment::answer_inquiry, this);
+  options.on_join_request = std::bind_front(&Enrollment::answer_join_request, this);
   options.refusal = std::bind_front(&Enrollment::refusal_without_id, this);
 }
 
@@ -52,11 +52,11 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
   if (!config_.named()) return;
   import_digest_ = std::move(import_digest);
   is_enrolling_ = true;
-  applicant_.emplace(Applicant::Options{.name = config_.node_name,
-                                        .addresses = config_.announced,
-                                        .peers = config_.peers,
-                                        .import_digest = import_digest_.value_or("")},
-                     directory_.identity());
+  joiner_.emplace(Joiner::Options{.name = config_.node_name,
+                                  .addresses = config_.announced,
+                                  .peers = config_.peers,
+                                  .import_digest = import_digest_.value_or("")},
+                  directory_.identity());
   if (!directory_.identity().has_cluster()) {
     process_.enrollment = {
         .what = config_.node_name + " has an empty data directory, and is asking its peers",
@@ -73,42 +73,42 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
 }
 
 void Enrollment::ask_peers() {
-  if (!is_enrolling_ || process_.stopping || std::exchange(inquiries_in_flight_, true)) return;
+  if (!is_enrolling_ || process_.stopping || std::exchange(requests_in_flight_, true)) return;
   std::string no_founding = why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000);
   if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
   const std::lock_guard lock(peer_loop_.lock());
-  const std::vector<Endpoint>& peers = applicant_->begin_round(std::move(no_founding));
-  const auto answers = std::make_shared<std::vector<Applicant::Answer>>(peers.size());
+  const std::vector<Endpoint>& peers = joiner_->begin_round(std::move(no_founding));
+  const auto answers = std::make_shared<std::vector<Joiner::Answer>>(peers.size());
   const auto missing = std::make_shared<size_t>(peers.size());
   attempts_.resize(peers.size());
   for (size_t i = 0; i < peers.size(); ++i) {
     const auto done = [=, this,
                        asked = peers[i]](const std::expected<std::string, std::string>& bytes) {
-      Applicant::Answer& answer = (*answers)[i];
-      answer = bytes ? decode_answer(*bytes) : std::unexpected(bytes.error());
+      Joiner::Answer& answer = (*answers)[i];
+      answer = bytes ? decode_join_reply(*bytes) : std::unexpected(bytes.error());
       // Tries the host's next IP address next time if this one failed or belongs to another node.
       if (!answer || peer_endpoint(answer->from.member) != asked) ++attempts_[i];
       if (--*missing == 0) peer_loop_.post([=, this] { on_answers(*answers); });
     };
-    peers_.transport().inquire({.purpose = Purpose::kInquiry,
-                                .host = peers[i].host,
-                                .port = peers[i].port,
-                                .attempt = attempts_[i],
-                                .inquiry = encode_inquiry(applicant_->card())},
-                               done);
+    peers_.transport().request_join({.purpose = Purpose::kJoinRequest,
+                                     .host = peers[i].host,
+                                     .port = peers[i].port,
+                                     .attempt = attempts_[i],
+                                     .join_request = encode_join_request(joiner_->description())},
+                                    done);
   }
   turns_.request_turn();
 }
 
-void Enrollment::on_answers(const std::vector<Applicant::Answer>& answers) {
-  using Kind = Applicant::Decision::Kind;
-  inquiries_in_flight_ = false;
+void Enrollment::on_answers(const std::vector<Joiner::Answer>& answers) {
+  using Kind = Joiner::Decision::Kind;
+  requests_in_flight_ = false;
   if (!is_enrolling_ || process_.stopping) return;
   // The lock is held until the process restarts, so that no peer gets an answer that predates the
   // decision.
   const std::lock_guard lock(peer_loop_.lock());
-  Applicant::Decision decision =
-      applicant_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
+  Joiner::Decision decision =
+      joiner_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
   is_enrolling_ = decision.kind != Kind::kDone;
   if (decision.kind == Kind::kAskAgain || decision.kind == Kind::kDone) {
     if (decision.what != process_.enrollment.what) LOG(INFO) << decision.what;
@@ -141,13 +141,13 @@ void Enrollment::leave_if_rolled_back() {
 
 // --- answering, under the consensus lock ---------------------------------------------------------
 
-Registrar Enrollment::registrar() {
+JoinHandler Enrollment::handler() {
   const storage::Identity& identity = directory_.identity();
   const raft::Node& node = replica_->consensus().shared().node();
-  return {.card = applicant_ ? applicant_->card()
-                             : NodeDescription{.member = config_.announced,
-                                               .incarnation = identity.incarnation,
-                                               .cluster_id = identity.cluster_id},
+  return {.description = joiner_ ? joiner_->description()
+                                 : NodeDescription{.member = config_.announced,
+                                                   .incarnation = identity.incarnation,
+                                                   .cluster_id = identity.cluster_id},
           .founders = identity.founders,
           .status = node.status(),
           .membership = node.membership().membership,
@@ -155,36 +155,37 @@ Registrar Enrollment::registrar() {
           .election_timeout_us = config_.replica.raft.election_timeout_us};
 }
 
-std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_view inquiry) {
-  const auto asker = decode_inquiry(inquiry);
+std::expected<std::string, std::string> Enrollment::answer_join_request(
+    std::string_view join_request) {
+  const auto asker = decode_join_request(join_request);
   if (!asker) return std::unexpected(asker.error());
-  if (applicant_) applicant_->on_cluster_seen(asker->cluster_id);
-  const Registrar::Ruling ruling = registrar().rule(*asker);
-  if (!ruling.changes.empty() && !peer_loop_.queue_full()) {
+  if (joiner_) joiner_->on_cluster_seen(asker->cluster_id);
+  const JoinHandler::Result result = handler().handle(*asker);
+  if (!result.changes.empty() && !peer_loop_.queue_full()) {
     peer_loop_.post([this, asker = *asker] { admit(asker); });
   }
-  return encode_answer(ruling.answer);
+  return encode_join_reply(result.answer);
 }
 
 PeerError Enrollment::refusal_without_id(const Hello& hello) {
-  if (!applicant_ || directory_.identity().has_cluster()) return {};
-  if (!hello.founding()) applicant_->on_cluster_seen(printable(hello.cluster_id));
+  if (!joiner_ || directory_.identity().has_cluster()) return {};
+  if (!hello.founding()) joiner_->on_cluster_seen(printable(hello.cluster_id));
   return empty_directory_refusal(hello.target_id);
 }
 
-// Proposes the membership change that adds `asker`. It asks the Registrar again, because the
-// members may have changed since answer_inquiry(). Main thread, without the consensus lock.
+// Proposes the membership change that adds `asker`. It asks the JoinHandler again, because the
+// members may have changed since answer_join_request(). Main thread, without the consensus lock.
 void Enrollment::admit(const NodeDescription& asker) {
   if (process_.stopping) return;
   replica_->consensus().begin_turn();
-  const Registrar::Ruling ruling = [&] {
+  const JoinHandler::Result result = [&] {
     const std::lock_guard lock(peer_loop_.lock());
-    return registrar().rule(asker);
+    return handler().handle(asker);
   }();
-  if (ruling.changes.empty() || !replica_->leadership().change_all_members(ruling.changes)) return;
+  if (result.changes.empty() || !replica_->leadership().change_all_members(result.changes)) return;
   events_.report(Severity::kNote, "members",
                  fmt::format("{} at {} has an empty data directory: {}.", asker.name,
-                             peer_endpoint(asker.member).to_string(), ruling.answer.text));
+                             peer_endpoint(asker.member).to_string(), result.answer.text));
 }
 
 }  // namespace raftkv::server

@@ -1,5 +1,5 @@
-// Enrollment: a node with --node_name asks its peers for its id (server/cluster/applicant.h), and
-// every node answers such inquiries (server/cluster/registrar.h). Main thread, without the
+// Enrollment: a node with --node_name asks its peers for its id (server/cluster/joiner.h), and
+// every node answers such join requests (server/cluster/join_handler.h). Main thread, without the
 // consensus lock, except for the transport's callbacks.
 #pragma once
 
@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/cluster/applicant.h"
-#include "server/cluster/registrar.h"
+#include "server/cluster/join_handler.h"
+#include "server/cluster/joiner.h"
 #include "server/health/process_status.h"
 #include "server/process/data_directory.h"
 #include "server/process/loop/event_reporter.h"
@@ -36,7 +36,8 @@ class Enrollment {
   void add_peer_callbacks(PeerOptions& options);
   // Call this once the replica exists. `import_digest`: ClusterBootstrap::import_digest().
   void start(std::expected<std::string, std::string> import_digest);
-  // Call this twice a second. Begins a round of inquiries, whose result may restart the process.
+  // Call this twice a second. Begins a round of join requests, whose result may restart the
+  // process.
   void ask_peers();
   // Call this twice a second. If the data directory has turned out to be an old copy, a named node
   // sets it aside and joins anew. Any other node exits, after it has told its peers why.
@@ -45,13 +46,13 @@ class Enrollment {
   void withdraw() { is_enrolling_ = false; }
 
  private:
-  void on_answers(const std::vector<Applicant::Answer>& answers);
+  void on_answers(const std::vector<Joiner::Answer>& answers);
   [[noreturn]] void set_aside_and_restart(const std::string& why);
   void admit(const NodeDescription& asker);
 
   // Under the consensus lock, in the main thread or in the standby.
-  Registrar registrar();
-  std::expected<std::string, std::string> answer_inquiry(std::string_view inquiry);
+  JoinHandler handler();
+  std::expected<std::string, std::string> answer_join_request(std::string_view join_request);
   PeerError refusal_without_id(const Hello& hello);
 
   const Config& config_;
@@ -64,13 +65,13 @@ class Enrollment {
   ProcessStatus& process_;
 
   std::expected<std::string, std::string> import_digest_;
-  bool inquiries_in_flight_ = false;  // a round of inquiries is in flight
-  bool is_enrolling_ = false;         // until Applicant::Decision::Kind::kDone, or withdraw()
+  bool requests_in_flight_ = false;  // a round of join requests is in flight
+  bool is_enrolling_ = false;        // until Joiner::Decision::Kind::kDone, or withdraw()
   int ticks_rolled_back_ = 0;
 
   // Under the consensus lock.
-  std::optional<Applicant> applicant_;  // with --node_name
-  std::vector<uint64_t> attempts_;      // Dialer::Request::attempt of each peer that it asks
+  std::optional<Joiner> joiner_;    // with --node_name
+  std::vector<uint64_t> attempts_;  // Dialer::Request::attempt of each peer that it asks
 };
 
 }  // namespace raftkv::server

@@ -7,7 +7,7 @@
 #include <sstream>
 
 #include "base/parse_number.h"
-#include "server/cluster/inquiry.h"
+#include "server/cluster/join_request.h"
 #include "server/settings/setting_table.h"
 #include "storage/log/identity.h"
 

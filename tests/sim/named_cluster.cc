@@ -38,7 +38,7 @@ NamedCluster::Directory* NamedCluster::new_directory() {
 }
 
 SimNode* NamedCluster::replica_of(size_t machine) const {
-  return machines_[machine].applicant ? machines_[machine].directory->node.get() : nullptr;
+  return machines_[machine].joiner ? machines_[machine].directory->node.get() : nullptr;
 }
 
 std::optional<size_t> NamedCluster::machine_of(const std::string& cluster_id, uint64_t id) const {
@@ -51,11 +51,11 @@ std::optional<size_t> NamedCluster::machine_of(const std::string& cluster_id, ui
 
 void NamedCluster::start(size_t index) {
   Machine& machine = machines_[index];
-  if (machine.applicant) return;
-  server::Applicant::Options options{
+  if (machine.joiner) return;
+  server::Joiner::Options options{
       .name = fmt::format("pod-{}", index), .addresses = addresses_of(index), .peers = {}};
   for (size_t i = 0; i < kFounders; ++i) options.peers.push_back(peer_endpoint(addresses_of(i)));
-  machine.applicant.emplace(std::move(options), machine.directory->identity);
+  machine.joiner.emplace(std::move(options), machine.directory->identity);
   if (machine.directory->node) machine.directory->node->start();
   ask(index);
 }
@@ -63,7 +63,7 @@ void NamedCluster::start(size_t index) {
 void NamedCluster::crash(size_t index) {
   machines_[index].directory->end_write();
   if (SimNode* node = replica_of(index)) node->crash();
-  machines_[index].applicant.reset();
+  machines_[index].joiner.reset();
   ++machines_[index].life;
 }
 
@@ -81,7 +81,7 @@ uint64_t NamedCluster::delay_us() {
 }
 
 bool NamedCluster::reaches(size_t from, size_t to) {
-  return machines_[to].applicant && !cut_.contains({from, to}) &&
+  return machines_[to].joiner && !cut_.contains({from, to}) &&
          !(faults_ && world_.random().chance(0.02));
 }
 
@@ -109,58 +109,59 @@ void NamedCluster::carry(size_t from, const std::string& cluster_id, SnapshotTra
 
 void NamedCluster::ask(size_t from) {
   Machine& machine = machines_[from];
-  const auto& peers = machine.applicant->begin_round(bootstrap_ ? "" : "it is too late");
+  const auto& peers = machine.joiner->begin_round(bootstrap_ ? "" : "it is too late");
   const auto answers = std::make_shared<Answers>(peers.size(), std::unexpected("no answer"));
   uint64_t round_us = 0;
   for (size_t i = 0; i < peers.size(); ++i) {
     const size_t to = peers[i].port - kFirstPeerPort;
     const uint64_t there_us = delay_us();
     round_us = std::max(round_us, there_us + delay_us());
-    world_.after(there_us, [=, this, inquiry = encode_inquiry(machine.applicant->card())] {
-      if (!reaches(from, to)) return;
-      auto answered = answer(to, inquiry);
-      if (!cut_.contains({to, from})) (*answers)[i] = std::move(answered);
-    });
+    world_.after(there_us,
+                 [=, this, join_request = encode_join_request(machine.joiner->description())] {
+                   if (!reaches(from, to)) return;
+                   auto answered = answer(to, join_request);
+                   if (!cut_.contains({to, from})) (*answers)[i] = std::move(answered);
+                 });
   }
   world_.after(round_us, [=, this, life = machine.life] {
     if (machines_[from].life == life) decide(from, *answers);
   });
 }
 
-server::Registrar NamedCluster::registrar(size_t machine) const {
-  server::Registrar registrar{.card = machines_[machine].applicant->card(),
+server::JoinHandler NamedCluster::handler(size_t machine) const {
+  server::JoinHandler handler{.description = machines_[machine].joiner->description(),
                               .founders = machines_[machine].directory->identity.founders,
                               .status = {},
                               .membership = {},
                               .election_timeout_us = raft::Options().election_timeout_us};
   if (SimNode* node = replica_of(machine)) {
-    registrar.status = node->raft_status();
-    registrar.membership = node->replica().consensus().membership().membership;
-    registrar.settled = node->replica().consensus().membership_settled();
+    handler.status = node->raft_status();
+    handler.membership = node->replica().consensus().membership().membership;
+    handler.settled = node->replica().consensus().membership_settled();
   }
-  return registrar;
+  return handler;
 }
 
-server::Applicant::Answer NamedCluster::answer(size_t machine, const std::string& inquiry) {
-  const server::NodeDescription asker = server::decode_inquiry(inquiry).value();
-  machines_[machine].applicant->on_cluster_seen(asker.cluster_id);
-  const auto ruling = registrar(machine).rule(asker);
-  if (!ruling.changes.empty()) {
+server::Joiner::Answer NamedCluster::answer(size_t machine, const std::string& join_request) {
+  const server::NodeDescription asker = server::decode_join_request(join_request).value();
+  machines_[machine].joiner->on_cluster_seen(asker.cluster_id);
+  const auto result = handler(machine).handle(asker);
+  if (!result.changes.empty()) {
     replica_of(machine)->enqueue([=, this] {
-      const auto changes = registrar(machine).rule(asker).changes;
+      const auto changes = handler(machine).handle(asker).changes;
       if (changes.empty()) return;
       const bool begun = replica_of(machine)->replica().leadership().change_all_members(changes);
       if (begun && changes.size() > 1) ++totals_.replacements;
     });
   }
-  return server::decode_answer(encode_answer(ruling.answer)).value();
+  return server::decode_join_reply(encode_join_reply(result.answer)).value();
 }
 
 void NamedCluster::decide(size_t index, const Answers& answers) {
-  using Kind = server::Applicant::Decision::Kind;
+  using Kind = server::Joiner::Decision::Kind;
   Machine& machine = machines_[index];
   SimNode* const node = replica_of(index);
-  auto decision = machine.applicant->end_round(answers, !node || node->raft_status().last == 0);
+  auto decision = machine.joiner->end_round(answers, !node || node->raft_status().last == 0);
   if (!decision.what.empty()) trace_.say("pod-{}: {}", index, decision.what);
   if (decision.kind == Kind::kDone) return;
   if (decision.kind == Kind::kAskAgain) {

@@ -1,5 +1,5 @@
 // Machines that all have the same settings but for their name, as in a StatefulSet. Each runs the
-// production Applicant and Registrar, and a replica once it has an id. A violated invariant throws
+// production Joiner and JoinHandler, and a replica once it has an id. A violated invariant throws
 // std::runtime_error.
 #pragma once
 
@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/cluster/applicant.h"
-#include "server/cluster/registrar.h"
+#include "server/cluster/join_handler.h"
+#include "server/cluster/joiner.h"
 #include "tests/sim/sim_node.h"
 
 namespace raftkv::sim {
@@ -65,11 +65,11 @@ class NamedCluster {
   };
   struct Machine {
     Directory* directory = nullptr;
-    std::optional<server::Applicant> applicant;  // while the process runs
+    std::optional<server::Joiner> joiner;  // while the process runs
     uint64_t life = 0;
     bool was_removed = false;
   };
-  using Answers = std::vector<server::Applicant::Answer>;
+  using Answers = std::vector<server::Joiner::Answer>;
 
   Directory* new_directory();
   SimNode* replica_of(size_t machine) const;  // null unless it runs
@@ -78,8 +78,8 @@ class NamedCluster {
   bool reaches(size_t from, size_t to);
 
   void ask(size_t machine);
-  server::Applicant::Answer answer(size_t machine, const std::string& inquiry);
-  server::Registrar registrar(size_t machine) const;
+  server::Joiner::Answer answer(size_t machine, const std::string& join_request);
+  server::JoinHandler handler(size_t machine) const;
   void decide(size_t machine, const Answers& answers);
   void enroll(size_t machine, storage::Identity identity);
   void route(size_t from, const std::string& cluster_id, raft::Message message);

@@ -71,8 +71,8 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
     refuse(other);
     return {};
   }
-  if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
-    answer(hello.inquiry);
+  if (hello.purpose == Purpose::kJoinRequest && options_.on_join_request) {
+    answer(hello.join_request);
     return {};
   }
   if (const auto verdict = owner_.validate(hello); !verdict) {
@@ -126,13 +126,13 @@ std::expected<void, std::string> Inbound::hand_over_to_shard() {
   return {};
 }
 
-void Inbound::answer(std::string_view inquiry) {
-  auto answer = options_.on_inquiry(inquiry);
+void Inbound::answer(std::string_view join_request) {
+  auto answer = options_.on_join_request(join_request);
   if (!answer) return refuse(peer_refusal(answer.error()));
   served_ = true;
-  stream_.send(FrameType::kWelcome,
-               handshake_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
-  stream_.close_after_sending("its inquiry is answered");
+  stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kJoinRequest,
+                                                         .join_request = *std::move(answer)}));
+  stream_.close_after_sending("its join request is answered");
 }
 
 void Inbound::refuse(const PeerError& reason) {

@@ -61,7 +61,7 @@ class Inbound final : public FrameStream::Owner {
   const Hello& hello() const { return hello_; }
   bool is_for_snapshot() const { return snapshot_ != nullptr; }
   // True if the connection was handed over for proxied clients or another shard, or has answered an
-  // inquiry. It then closes without is_established(), but was not refused.
+  // join request. It then closes without is_established(), but was not refused.
   bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }
   uint64_t received_bytes() const { return stream_.received_total(); }
@@ -78,7 +78,7 @@ class Inbound final : public FrameStream::Owner {
   void welcome(const Hello& hello);
   std::expected<void, std::string> hand_over(const Hello& hello);
   std::expected<void, std::string> hand_over_to_shard();
-  void answer(std::string_view inquiry);
+  void answer(std::string_view join_request);
   void refuse(const PeerError& reason);
   void refuse_without_reason(const std::string& reason);
   std::expected<void, std::string> deliver(std::string_view payload);

@@ -256,12 +256,12 @@ std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
   return impl_->make_dialer(loop);
 }
 
-void PeerTransport::inquire(
+void PeerTransport::request_join(
     Dialer::Request request,
     std::function<void(const std::expected<std::string, std::string>&)> done) {
   impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Result& result) {
     if (!result) return done(std::unexpected(result.error().message()));
-    done(result->welcome.inquiry);
+    done(result->welcome.join_request);
   });
 }
 

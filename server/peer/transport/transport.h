@@ -84,10 +84,10 @@ class PeerTransport {
   // A dialer for such requests in the clients' loop. It must not outlive the transport.
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 
-  // Sends an inquiry (server/cluster/inquiry.h) on a new connection. `done` gets the answer or an
-  // error, once, from the loop, and not at all after stop().
-  void inquire(Dialer::Request request,
-               std::function<void(const std::expected<std::string, std::string>&)> done);
+  // Sends a join request (server/cluster/join_request.h) on a new connection. `done` gets the
+  // answer or an error, once, from the loop, and not at all after stop().
+  void request_join(Dialer::Request request,
+                    std::function<void(const std::expected<std::string, std::string>&)> done);
 
   // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
   // when members change. Nothing is written to a socket before flush().

@@ -16,7 +16,7 @@
 namespace raftkv::sim {
 namespace {
 
-using server::Applicant;
+using server::Joiner;
 using server::NodeDescription;
 using testing::HasSubstr;
 
@@ -97,67 +97,68 @@ server::Member at_port(uint16_t port) {
   return {0, "client", port, "peer", port};
 }
 
-Applicant empty_node(uint16_t port, uint64_t incarnation, std::vector<server::Endpoint> peers) {
-  Applicant node({.name = std::to_string(port), .addresses = at_port(port), .peers = peers},
-                 {.node_id = 1, .incarnation = incarnation});
+Joiner empty_node(uint16_t port, uint64_t incarnation, std::vector<server::Endpoint> peers) {
+  Joiner node({.name = std::to_string(port), .addresses = at_port(port), .peers = peers},
+              {.node_id = 1, .incarnation = incarnation});
   node.begin_round("");
   return node;
 }
 
-Applicant::Decision round_of(Applicant& node, const std::vector<NodeDescription>& cards) {
-  std::vector<Applicant::Answer> answers;
-  for (const NodeDescription& card : cards) answers.push_back(server::InquiryAnswer{.from = card});
+Joiner::Decision round_of(Joiner& node, const std::vector<NodeDescription>& descriptions) {
+  std::vector<Joiner::Answer> answers;
+  for (const NodeDescription& description : descriptions)
+    answers.push_back(server::JoinReply{.from = description});
   node.begin_round("");
   return node.end_round(answers, true);
 }
 
-TEST(Applicants, AFoundingNeedsTwoEqualRounds) {
+TEST(Joiners, AFoundingNeedsTwoEqualRounds) {
   const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
-  Applicant node = empty_node(1, 10, peers);
-  const NodeDescription other = empty_node(2, 20, peers).card();
-  const NodeDescription wiped = empty_node(2, 21, peers).card();
-  EXPECT_FALSE(round_of(node, {node.card(), other}).identity.has_cluster());
-  EXPECT_FALSE(round_of(node, {node.card(), wiped}).identity.has_cluster());
-  EXPECT_TRUE(round_of(node, {node.card(), wiped}).identity.has_cluster());
+  Joiner node = empty_node(1, 10, peers);
+  const NodeDescription other = empty_node(2, 20, peers).description();
+  const NodeDescription wiped = empty_node(2, 21, peers).description();
+  EXPECT_FALSE(round_of(node, {node.description(), other}).identity.has_cluster());
+  EXPECT_FALSE(round_of(node, {node.description(), wiped}).identity.has_cluster());
+  EXPECT_TRUE(round_of(node, {node.description(), wiped}).identity.has_cluster());
 }
 
-TEST(Applicants, NoClusterIsChosenWhileThePeersNameTwo) {
-  Applicant node = empty_node(1, 10, {{"peer", 2}, {"peer", 3}});
+TEST(Joiners, NoClusterIsChosenWhileThePeersNameTwo) {
+  Joiner node = empty_node(1, 10, {{"peer", 2}, {"peer", 3}});
   const NodeDescription ours{.cluster_id = std::string(40, 'a')};
   const NodeDescription other{.cluster_id = std::string(40, 'b')};
   EXPECT_THAT(round_of(node, {other, ours}).what, HasSubstr("belong to different clusters"));
-  EXPECT_EQ(node.card().chosen_cluster_id, "");
+  EXPECT_EQ(node.description().chosen_cluster_id, "");
   round_of(node, {ours, ours});
-  EXPECT_EQ(node.card().chosen_cluster_id, ours.cluster_id);
+  EXPECT_EQ(node.description().chosen_cluster_id, ours.cluster_id);
   round_of(node, {other, ours});
-  EXPECT_EQ(node.card().chosen_cluster_id, "");
+  EXPECT_EQ(node.description().chosen_cluster_id, "");
 }
 
-TEST(Applicants, AnAddressOfSeveralNodesFoundsNothing) {
-  Applicant node = empty_node(1, 10, {{"service", 1}});
-  round_of(node, {node.card()});
-  EXPECT_THAT(round_of(node, {node.card()}).what, HasSubstr("it announces peer:1 instead"));
+TEST(Joiners, AnAddressOfSeveralNodesFoundsNothing) {
+  Joiner node = empty_node(1, 10, {{"service", 1}});
+  round_of(node, {node.description()});
+  EXPECT_THAT(round_of(node, {node.description()}).what, HasSubstr("it announces peer:1 instead"));
 }
 
-TEST(Applicants, FoundersNeedTheSameFileAndDifferentNames) {
+TEST(Joiners, FoundersNeedTheSameFileAndDifferentNames) {
   const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
-  Applicant node = empty_node(1, 10, peers);
-  NodeDescription other = empty_node(2, 20, peers).card();
+  Joiner node = empty_node(1, 10, peers);
+  NodeDescription other = empty_node(2, 20, peers).description();
   other.import_digest = "A";
-  EXPECT_THAT(round_of(node, {node.card(), other}).what, HasSubstr("--import_rdb is A"));
+  EXPECT_THAT(round_of(node, {node.description(), other}).what, HasSubstr("--import_rdb is A"));
   other.import_digest.clear();
-  other.name = node.card().name;
-  EXPECT_THAT(round_of(node, {node.card(), other}).what, HasSubstr("used twice"));
+  other.name = node.description().name;
+  EXPECT_THAT(round_of(node, {node.description(), other}).what, HasSubstr("used twice"));
 }
 
-TEST(Registrars, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
+TEST(JoinHandlers, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
   std::vector<server::Member> members;
-  server::Registrar leader{.card = {.cluster_id = std::string(40, 'c')},
-                           .founders = {},
-                           .status = {},
-                           .membership = {},
-                           .settled = true,
-                           .election_timeout_us = 1};
+  server::JoinHandler leader{.description = {.cluster_id = std::string(40, 'c')},
+                             .founders = {},
+                             .status = {},
+                             .membership = {},
+                             .settled = true,
+                             .election_timeout_us = 1};
   leader.status.role = raft::Role::kLeader;
   for (uint16_t id = 1; id <= 5; ++id) {
     members.push_back(with_name(at_port(id), std::to_string(id), id));
@@ -165,37 +166,37 @@ TEST(Registrars, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
     if (id != 1) leader.status.peers.push_back({.id = id});
   }
   leader.membership = bootstrap_membership(members);
-  NodeDescription two = empty_node(2, 20, {}).card();
-  NodeDescription three = empty_node(3, 30, {}).card();
-  EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("it first asks which cluster"));
-  two.chosen_cluster_id = three.chosen_cluster_id = leader.card.cluster_id;
-  EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
-  EXPECT_TRUE(leader.rule(two).changes.empty());
+  NodeDescription two = empty_node(2, 20, {}).description();
+  NodeDescription three = empty_node(3, 30, {}).description();
+  EXPECT_THAT(leader.handle(two).answer.text, HasSubstr("it first asks which cluster"));
+  two.chosen_cluster_id = three.chosen_cluster_id = leader.description.cluster_id;
+  EXPECT_THAT(leader.handle(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
+  EXPECT_TRUE(leader.handle(two).changes.empty());
 
   leader.status.peers[0].silent_us = leader.status.peers[1].silent_us = 100;
   leader.membership =
-      without_outgoing(changed(leader.membership, leader.rule(two).changes).value());
-  EXPECT_EQ(leader.rule(two).answer.id, 6u);
+      without_outgoing(changed(leader.membership, leader.handle(two).changes).value());
+  EXPECT_EQ(leader.handle(two).answer.id, 6u);
   EXPECT_TRUE(server::UsedIds(leader.membership).contains(2));
   leader.status.peers.push_back({.id = 6});
-  EXPECT_THAT(leader.rule(three).answer.text, HasSubstr("node 6 is catching up"));
+  EXPECT_THAT(leader.handle(three).answer.text, HasSubstr("node 6 is catching up"));
   leader.status.peers.back().silent_us = 100;
-  EXPECT_FALSE(leader.rule(three).changes.empty());
+  EXPECT_FALSE(leader.handle(three).changes.empty());
 }
 
-TEST(Inquiries, NoPartOfAnAnswerIsAccepted) {
-  server::InquiryAnswer answer{.from = empty_node(1, 10, {}).card(),
-                               .verdict = server::InquiryAnswer::Verdict::kFounder,
-                               .id = 1,
-                               .founders = {{1, 10, "context"}}};
+TEST(JoinRequests, NoPartOfAnAnswerIsAccepted) {
+  server::JoinReply answer{.from = empty_node(1, 10, {}).description(),
+                           .verdict = server::JoinReply::Verdict::kFounder,
+                           .id = 1,
+                           .founders = {{1, 10, "context"}}};
   answer.from.cluster_id.assign(40, 'c');
-  const std::string bytes = encode_answer(answer);
-  EXPECT_EQ(server::decode_answer(bytes).value().founders, answer.founders);
+  const std::string bytes = encode_join_reply(answer);
+  EXPECT_EQ(server::decode_join_reply(bytes).value().founders, answer.founders);
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(server::decode_answer(bytes.substr(0, size))) << size;
+    EXPECT_FALSE(server::decode_join_reply(bytes.substr(0, size))) << size;
   }
   answer.from.name = "a;used=9";
-  EXPECT_FALSE(server::decode_answer(encode_answer(answer)));
+  EXPECT_FALSE(server::decode_join_reply(encode_join_reply(answer)));
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 // The discovery protocol: what a node with --node_name asks its peers, and what they answer. The
-// node that asks is in applicant.h, and the one that answers in registrar.h. An inquiry needs no
-// membership, only the cluster's secret (server/peer/handshake.h).
+// node that asks is in joiner.h, and the one that answers in join_handler.h. A join request needs
+// no membership, only the cluster's secret (server/peer/handshake.h).
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ namespace raftkv::server {
 // The most addresses in --peers. An answer must have room for as many founders.
 inline constexpr size_t kPeersMax = 9;
 
-// A node's description of itself, which is the whole inquiry.
+// A node's description of itself, which is the whole join request.
 struct NodeDescription {
   std::string name{};  // empty without --node_name
   Member member{};     // only the addresses, and the id if the node has a cluster
@@ -34,7 +34,7 @@ struct NodeDescription {
   friend bool operator==(const NodeDescription&, const NodeDescription&) = default;
 };
 
-struct InquiryAnswer {
+struct JoinReply {
   enum class Verdict : uint8_t {
     kEmpty,      // the sender has no cluster
     kNoLeader,   // the sender has a cluster, but knows no leader
@@ -55,9 +55,9 @@ struct InquiryAnswer {
 };
 
 // A release may append fields, so the decoders ignore bytes after the last one that they know.
-std::string encode_inquiry(const NodeDescription& card);
-std::expected<NodeDescription, std::string> decode_inquiry(std::string_view bytes);
-std::string encode_answer(const InquiryAnswer& answer);
-std::expected<InquiryAnswer, std::string> decode_answer(std::string_view bytes);
+std::string encode_join_request(const NodeDescription& description);
+std::expected<NodeDescription, std::string> decode_join_request(std::string_view bytes);
+std::string encode_join_reply(const JoinReply& answer);
+std::expected<JoinReply, std::string> decode_join_reply(std::string_view bytes);
 
 }  // namespace raftkv::server

@@ -1,10 +1,10 @@
 // Automatic enrollment: how a node with --node_name gets its id, or finds that its id is no longer
-// valid. It asks all its peers in rounds (inquiry.h), and decides after each. No I/O, so that the
-// simulator runs it.
+// valid. It asks all its peers in rounds (join_request.h), and decides after each. No I/O, so that
+// the simulator runs it.
 //
 // An empty node can't know whether it is new, has lost its disk, or only has not mounted it. So it
 // founds a cluster only if the operator allows that, if it has heard of no cluster, and if all
-// nodes in --peers are empty. Otherwise it waits until a leader adds it (registrar.h). A leader
+// nodes in --peers are empty. Otherwise it waits until a leader adds it (join_handler.h). A leader
 // does that only after a round in which the peers have named its cluster and no other.
 //
 // Why two equal rounds before a founding? The answers of one round are of different moments: one
@@ -19,12 +19,12 @@
 #include <string_view>
 #include <vector>
 
-#include "server/cluster/inquiry.h"
+#include "server/cluster/join_request.h"
 #include "server/command/cluster/member_context.h"
 
 namespace raftkv::server {
 
-class Applicant {
+class Joiner {
  public:
   struct Options {
     std::string name;
@@ -33,9 +33,9 @@ class Applicant {
     std::string import_digest{};  // of the --import_rdb file that a new cluster begins with
   };
   // `identity` must be durable.
-  Applicant(Options options, storage::Identity identity);
+  Joiner(Options options, storage::Identity identity);
 
-  const NodeDescription& card() const { return own_description_; }
+  const NodeDescription& description() const { return own_description_; }
   // A member of a cluster has contacted this node.
   void on_cluster_seen(const std::string& cluster_id);
 
@@ -44,7 +44,7 @@ class Applicant {
   const std::vector<Endpoint>& begin_round(std::string no_founding);
 
   // The error says why a peer has not answered.
-  using Answer = std::expected<InquiryAnswer, std::string>;
+  using Answer = std::expected<JoinReply, std::string>;
   struct Decision {
     enum class Kind : uint8_t {
       kAskAgain,
@@ -66,7 +66,7 @@ class Applicant {
   Decision ask_again(std::string_view why, std::string advice) const;
   Decision decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const;
   Decision decide_as_empty_node(const std::vector<Answer>& answers);
-  Decision enroll(const InquiryAnswer& answer) const;
+  Decision enroll(const JoinReply& answer) const;
   Decision try_founding(const std::vector<Answer>& answers);
   std::string validate_cofounder(const Endpoint& asked, const Answer& answer) const;
   Decision found(std::vector<NodeDescription> founders) const;

@@ -1,4 +1,4 @@
-#include "server/cluster/applicant.h"
+#include "server/cluster/joiner.h"
 
 #include <fmt/format.h>
 #include <xxhash.h>
@@ -14,9 +14,9 @@
 namespace raftkv::server {
 namespace {
 
-using Decision = Applicant::Decision;
+using Decision = Joiner::Decision;
 using Kind = Decision::Kind;
-using Verdict = InquiryAnswer::Verdict;
+using Verdict = JoinReply::Verdict;
 
 constexpr char kQuorumAdvice[] =
     "Start the members that are down. If this node had data, mount its volume. Only if a majority "
@@ -46,15 +46,15 @@ uint64_t peer_list_digest(const std::vector<Endpoint>& peers) {
   return XXH3_64bits(text.data(), text.size()) | 1;
 }
 
-const InquiryAnswer* find(const std::vector<Applicant::Answer>& answers, Verdict verdict) {
-  for (const Applicant::Answer& answer : answers) {
+const JoinReply* find(const std::vector<Joiner::Answer>& answers, Verdict verdict) {
+  for (const Joiner::Answer& answer : answers) {
     if (answer && answer->verdict == verdict) return &*answer;
   }
   return nullptr;
 }
 
-std::string import_digest_text(const NodeDescription& card) {
-  return card.import_digest.empty() ? "none" : card.import_digest;
+std::string import_digest_text(const NodeDescription& description) {
+  return description.import_digest.empty() ? "none" : description.import_digest;
 }
 
 std::string import_file_mismatch(const NodeDescription& theirs, const NodeDescription& own) {
@@ -65,7 +65,7 @@ std::string import_file_mismatch(const NodeDescription& theirs, const NodeDescri
 
 }  // namespace
 
-Applicant::Applicant(Options options, storage::Identity identity)
+Joiner::Joiner(Options options, storage::Identity identity)
     : options_(std::move(options)),
       identity_(std::move(identity)),
       own_description_{.name = options_.name,
@@ -77,13 +77,13 @@ Applicant::Applicant(Options options, storage::Identity identity)
   own_description_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
 }
 
-void Applicant::on_cluster_seen(const std::string& cluster_id) {
+void Joiner::on_cluster_seen(const std::string& cluster_id) {
   if (cluster_id.empty()) return;
   known_cluster_ = cluster_id;
   own_description_.peers_digest = 0;
 }
 
-const std::vector<Endpoint>& Applicant::begin_round(std::string no_founding) {
+const std::vector<Endpoint>& Joiner::begin_round(std::string no_founding) {
   founding_obstacle_ = std::move(no_founding);
   const bool may_found =
       founding_obstacle_.empty() && known_cluster_.empty() && !identity_.has_cluster();
@@ -93,28 +93,28 @@ const std::vector<Endpoint>& Applicant::begin_round(std::string no_founding) {
   return asked_peers_;
 }
 
-Decision Applicant::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
+Decision Joiner::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
   RAFTKV_CHECK(answers.size() == asked_peers_.size(), "each peer answers or fails");
-  if (const InquiryAnswer* hint = find(answers, Verdict::kAskLeader)) {
+  if (const JoinReply* hint = find(answers, Verdict::kAskLeader)) {
     if (const auto leader = parse_endpoint(hint->text)) leader_ = *leader;
   }
   return identity_.has_cluster() ? decide_as_member(answers, log_is_empty)
                                  : decide_as_empty_node(answers);
 }
 
-Decision Applicant::ask_again(std::string_view why, std::string advice) const {
+Decision Joiner::ask_again(std::string_view why, std::string advice) const {
   return {.what = fmt::format("{} has an empty data directory, and {}", own_description_.name, why),
           .advice = std::move(advice)};
 }
 
-Decision Applicant::decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
+Decision Joiner::decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
   // kRemoved takes precedence over kMember, which may be a stale answer from a former leader.
   if (find(answers, Verdict::kRemoved) != nullptr) {
     return {.kind = Kind::kSetAside,
             .what = fmt::format("node {} was removed from the cluster", identity_.node_id)};
   }
   if (find(answers, Verdict::kMember) != nullptr) return {.kind = Kind::kDone};
-  const InquiryAnswer* const other = find(answers, Verdict::kOtherCluster);
+  const JoinReply* const other = find(answers, Verdict::kOtherCluster);
   if (other == nullptr) return {};
   // A node with an empty log discards its cluster id. If a founder's disk is wiped during the
   // founding, one node may have stored other founders than the rest, for a cluster without a
@@ -128,7 +128,7 @@ Decision Applicant::decide_as_member(const std::vector<Answer>& answers, bool lo
           .advice = kOtherClusterAdvice};
 }
 
-Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
+Decision Joiner::decide_as_empty_node(const std::vector<Answer>& answers) {
   std::map<std::string, std::vector<std::string>> clusters;  // the peers that name each
   for (size_t i = 0; i < answers.size(); ++i) {
     if (!answers[i] || answers[i]->from.cluster_id.empty()) continue;
@@ -139,7 +139,7 @@ Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
   if (known_cluster_.empty()) return try_founding(answers);
   if (clusters.size() > 1) {
     // A founder knows its cluster, which may need it for a quorum.
-    if (const InquiryAnswer* answer = find(answers, Verdict::kFounder)) return enroll(*answer);
+    if (const JoinReply* answer = find(answers, Verdict::kFounder)) return enroll(*answer);
     leader_.reset();
     std::vector<std::string> parts;
     for (const auto& [id, peers] : clusters) {
@@ -150,13 +150,13 @@ Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
         kTwoClustersAdvice);
   }
   for (const Verdict verdict : {Verdict::kMember, Verdict::kFounder}) {
-    if (const InquiryAnswer* answer = find(answers, verdict)) return enroll(*answer);
+    if (const JoinReply* answer = find(answers, verdict)) return enroll(*answer);
   }
-  if (const InquiryAnswer* answer = find(answers, Verdict::kWait)) {
+  if (const JoinReply* answer = find(answers, Verdict::kWait)) {
     return ask_again("it is not added yet: " + answer->text,
                      "It goes on asking. Each node needs a name and addresses of its own.");
   }
-  if (const InquiryAnswer* answer = find(answers, Verdict::kAskLeader)) {
+  if (const JoinReply* answer = find(answers, Verdict::kAskLeader)) {
     return ask_again(fmt::format("it has not reached the leader at {} yet", answer->text),
                      "If that lasts, fix the network or the name server.");
   }
@@ -164,7 +164,7 @@ Decision Applicant::decide_as_empty_node(const std::vector<Answer>& answers) {
                    kQuorumAdvice);
 }
 
-Decision Applicant::enroll(const InquiryAnswer& answer) const {
+Decision Joiner::enroll(const JoinReply& answer) const {
   storage::Identity identity{.cluster_id = answer.from.cluster_id,
                              .node_id = answer.id,
                              .incarnation = identity_.incarnation};
@@ -186,29 +186,29 @@ Decision Applicant::enroll(const InquiryAnswer& answer) const {
 }
 
 // Returns why the peer at `asked` can't found a cluster with this node; empty if it can.
-std::string Applicant::validate_cofounder(const Endpoint& asked, const Answer& answer) const {
+std::string Joiner::validate_cofounder(const Endpoint& asked, const Answer& answer) const {
   if (!answer) return answer.error();
-  const NodeDescription& card = answer->from;
+  const NodeDescription& description = answer->from;
   // The peer must announce the address at which it was asked. An address that leads to different
   // nodes at different times, such as a load balancer's, could let each found its own cluster.
-  if (peer_endpoint(card.member) != asked) {
-    return fmt::format("it announces {} instead", peer_endpoint(card.member).to_string());
+  if (peer_endpoint(description.member) != asked) {
+    return fmt::format("it announces {} instead", peer_endpoint(description.member).to_string());
   }
-  if (card.peers_digest == 0) return "it may not found a cluster";
-  if (card.peers_digest != own_description_.peers_digest) return "it has other --peers";
-  return import_file_mismatch(card, own_description_);
+  if (description.peers_digest == 0) return "it may not found a cluster";
+  if (description.peers_digest != own_description_.peers_digest) return "it has other --peers";
+  return import_file_mismatch(description, own_description_);
 }
 
-Decision Applicant::try_founding(const std::vector<Answer>& answers) {
+Decision Joiner::try_founding(const std::vector<Answer>& answers) {
   const std::vector<NodeDescription> before = std::exchange(last_round_founders_, {});
   std::vector<std::string> unfit;
-  std::vector<NodeDescription> cards;
+  std::vector<NodeDescription> descriptions;
   std::set<std::string> names;
   for (size_t i = 0; i < answers.size(); ++i) {
     if (!founding_obstacle_.empty() && answers[i]) continue;
     std::string why = validate_cofounder(asked_peers_[i], answers[i]);
     if (why.empty() && !names.insert(answers[i]->from.name).second) why = "its name is used twice";
-    if (why.empty()) cards.push_back(answers[i]->from);
+    if (why.empty()) descriptions.push_back(answers[i]->from);
     if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_peers_[i].to_string(), why));
   }
   const std::string missing = fmt::format("{}", fmt::join(unfit, ", "));
@@ -220,27 +220,28 @@ Decision Applicant::try_founding(const std::vector<Answer>& answers) {
                      kBootstrapAdvice);
   }
   if (!unfit.empty()) return ask_again("a new cluster needs " + missing, kFoundersAdvice);
-  if (std::ranges::count(cards, own_description_) == 0) {
+  if (std::ranges::count(descriptions, own_description_) == 0) {
     return ask_again("it is not in --peers, so it joins after those have founded the cluster",
                      kFoundersAdvice);
   }
-  if (cards == before) return found(std::move(cards));
-  last_round_founders_ = std::move(cards);
+  if (descriptions == before) return found(std::move(descriptions));
+  last_round_founders_ = std::move(descriptions);
   return ask_again("it is founding a cluster", kFoundersAdvice);
 }
 
-Decision Applicant::found(std::vector<NodeDescription> founders) const {
+Decision Joiner::found(std::vector<NodeDescription> founders) const {
   std::ranges::sort(founders, {}, &NodeDescription::name);
   storage::Identity identity{.incarnation = identity_.incarnation,
                              .import_digest = own_description_.import_digest};
   ClusterFlags flags;
   Founders incarnations;
-  for (const NodeDescription& card : founders) {
+  for (const NodeDescription& description : founders) {
     const uint64_t id = flags.listed.size() + 1;
-    flags.listed.push_back(with_name(card.member, card.name, card.incarnation));
+    flags.listed.push_back(
+        with_name(description.member, description.name, description.incarnation));
     flags.listed.back().id = id;
-    incarnations[id] = card.incarnation;
-    if (card == own_description_) identity.node_id = id;
+    incarnations[id] = description.incarnation;
+    if (description == own_description_) identity.node_id = id;
   }
   identity = founder_identity(std::move(identity), flags, incarnations);
   return {.kind = Kind::kEnroll,

@@ -1,4 +1,4 @@
-#include "server/cluster/registrar.h"
+#include "server/cluster/join_handler.h"
 
 #include <fmt/format.h>
 
@@ -12,37 +12,39 @@
 namespace raftkv::server {
 namespace {
 
-using Ruling = Registrar::Ruling;
-using Verdict = InquiryAnswer::Verdict;
+using Result = JoinHandler::Result;
+using Verdict = JoinReply::Verdict;
 
-Ruling make_ruling(const Registrar& self, Verdict verdict, std::string text = "", uint64_t id = 0) {
-  return {.answer = {.from = self.card, .verdict = verdict, .text = std::move(text), .id = id}};
+Result make_result(const JoinHandler& self, Verdict verdict, std::string text = "",
+                   uint64_t id = 0) {
+  return {
+      .answer = {.from = self.description, .verdict = verdict, .text = std::move(text), .id = id}};
 }
 
-bool heard_within(const Registrar& self, uint64_t id, uint64_t timeouts) {
+bool heard_within(const JoinHandler& self, uint64_t id, uint64_t timeouts) {
   const auto peer = std::ranges::find(self.status.peers, id, &raft::PeerStatus::id);
   return peer == self.status.peers.end() || peer->silent_us < timeouts * self.election_timeout_us;
 }
 
 // Returns why the member `old` can't be replaced yet by a new node of the same name; empty if it
 // can.
-std::string obstacle_to_replacing(const Registrar& self, const Member& old,
+std::string obstacle_to_replacing(const JoinHandler& self, const Member& old,
                                   const std::vector<Member>& others) {
-  if (heard_within(self, old.id, Registrar::kLostAfterTimeouts)) {
+  if (heard_within(self, old.id, JoinHandler::kLostAfterTimeouts)) {
     return fmt::format("node {} has this name, and still answers at {}", old.id,
                        peer_endpoint(old).to_string());
   }
   if (old.role == MemberRole::kLearner) return "";
   for (const Member& other : others) {
     if (other.role == MemberRole::kLearner && other.promote &&
-        heard_within(self, other.id, Registrar::kLearnerTimeouts)) {
+        heard_within(self, other.id, JoinHandler::kLearnerTimeouts)) {
       return fmt::format("one node is replaced at a time, and node {} is catching up", other.id);
     }
   }
   return "";
 }
 
-Ruling admit(const Registrar& self, const NodeDescription& asker) {
+Result admit(const JoinHandler& self, const NodeDescription& asker) {
   std::vector<Member> others = members_of(self.membership);
   std::vector<raft::MemberChange> changes;
   std::string doing = "the leader is adding it";
@@ -50,47 +52,48 @@ Ruling admit(const Registrar& self, const NodeDescription& asker) {
       others, [&asker](const Member& one) { return name_of(one) == asker.name; });
   if (named != others.end()) {
     if (incarnation_of(*named) == asker.incarnation) {
-      return make_ruling(self, Verdict::kMember, "", named->id);
+      return make_result(self, Verdict::kMember, "", named->id);
     }
     const Member old = *named;
     others.erase(named);
     std::string obstacle = obstacle_to_replacing(self, old, others);
-    if (!obstacle.empty()) return make_ruling(self, Verdict::kWait, std::move(obstacle));
+    if (!obstacle.empty()) return make_result(self, Verdict::kWait, std::move(obstacle));
     changes = changes_to_remove(old.id, self.membership);
     doing += fmt::format(" in place of node {}", old.id);
   }
   if (others.size() >= raft::Configuration::kVotersMax) {
-    return make_ruling(self, Verdict::kWait, "the cluster can't have more members");
+    return make_result(self, Verdict::kWait, "the cluster can't have more members");
   }
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
   added.promote = true;
   added.mark = new_member_mark(self.status.term, self.status.last);
   if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
-    return make_ruling(self, Verdict::kWait, std::move(conflict));
+    return make_result(self, Verdict::kWait, std::move(conflict));
   }
   changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,
                      .id = added.id,
                      .context = encode_member_context(added)});
-  Ruling ruling = make_ruling(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
-  ruling.changes = std::move(changes);
-  return ruling;
+  Result result = make_result(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
+  result.changes = std::move(changes);
+  return result;
 }
 
-Ruling rule_on_existing_member(const Registrar& self, const NodeDescription& asker) {
+Result rule_on_existing_member(const JoinHandler& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
-  if (asker.cluster_id != self.card.cluster_id) return make_ruling(self, Verdict::kOtherCluster);
-  if (self.membership.contexts.contains(id)) return make_ruling(self, Verdict::kMember, "", id);
-  if (UsedIds(self.membership).contains(id)) return make_ruling(self, Verdict::kRemoved);
+  if (asker.cluster_id != self.description.cluster_id)
+    return make_result(self, Verdict::kOtherCluster);
+  if (self.membership.contexts.contains(id)) return make_result(self, Verdict::kMember, "", id);
+  if (UsedIds(self.membership).contains(id)) return make_result(self, Verdict::kRemoved);
   // The asker's id is unknown here, but this leader may be stale, and a newer one may have added
   // it.
-  return make_ruling(self, Verdict::kWait, "the leader does not know it");
+  return make_result(self, Verdict::kWait, "the leader does not know it");
 }
 
 }  // namespace
 
-Ruling Registrar::rule(const NodeDescription& asker) const {
-  if (card.cluster_id.empty()) return make_ruling(*this, Verdict::kEmpty);
+Result JoinHandler::handle(const NodeDescription& asker) const {
+  if (description.cluster_id.empty()) return make_result(*this, Verdict::kEmpty);
   const bool empty = asker.cluster_id.empty();
   const auto founder =
       std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
@@ -98,22 +101,22 @@ Ruling Registrar::rule(const NodeDescription& asker) const {
   // founder can send it: a node that joined later does not know their addresses.
   if (empty && founder != founders.end() && !founder->context.empty() &&
       founders.size() <= kPeersMax) {
-    Ruling ruling = make_ruling(*this, Verdict::kFounder, "", founder->id);
-    ruling.answer.founders = founders;
-    return ruling;
+    Result result = make_result(*this, Verdict::kFounder, "", founder->id);
+    result.answer.founders = founders;
+    return result;
   }
   if (status.role != raft::Role::kLeader) {
     const std::vector<Member> members = members_of(membership);
     const auto leader = std::ranges::find(members, status.leader, &Member::id);
-    if (leader == members.end()) return make_ruling(*this, Verdict::kNoLeader);
-    return make_ruling(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
+    if (leader == members.end()) return make_result(*this, Verdict::kNoLeader);
+    return make_result(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
   }
   if (!settled)
-    return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
+    return make_result(*this, Verdict::kWait, "a change of the members is not committed yet");
   if (!empty) return rule_on_existing_member(*this, asker);
-  if (asker.name.empty()) return make_ruling(*this, Verdict::kWait, "it has no name");
-  if (asker.chosen_cluster_id != card.cluster_id) {
-    return make_ruling(*this, Verdict::kWait, "it first asks which cluster its peers belong to");
+  if (asker.name.empty()) return make_result(*this, Verdict::kWait, "it has no name");
+  if (asker.chosen_cluster_id != description.cluster_id) {
+    return make_result(*this, Verdict::kWait, "it first asks which cluster its peers belong to");
   }
   return admit(*this, asker);
 }
