@@ -106,10 +106,10 @@ uint64_t sync_p99(const std::vector<uint64_t>& counts, const std::vector<uint64_
 
 }  // namespace
 
-Monitor::Monitor(Host& host, const ProcessStatus& process, std::string http, Send send)
+HealthMonitor::HealthMonitor(Host& host, const ProcessStatus& process, std::string http, Send send)
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
-void Monitor::tick(uint64_t now_us) {
+void HealthMonitor::tick(uint64_t now_us) {
   update_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
   if (now_us_ == 0) leader_last_known_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
@@ -128,7 +128,7 @@ void Monitor::tick(uint64_t now_us) {
   record_history_sample(second);
 }
 
-void Monitor::update_caught_up() {
+void HealthMonitor::update_caught_up() {
   const raft::Status status = host_.cluster.raft_status();
   if (status.leader == 0) return;
   leader_last_known_us_ = now_us_;
@@ -142,7 +142,7 @@ void Monitor::update_caught_up() {
   caught_up_ = catch_up_index_ != 0 && host_.dataset.applied_index() >= catch_up_index_;
 }
 
-NodeReport Monitor::build_own_report() {
+NodeReport HealthMonitor::build_own_report() {
   const Stats& stats = host_.node.stats();
   const DiskStats disk = host_.persistence.disk();
   const raft::Status status = host_.cluster.raft_status();
@@ -210,7 +210,7 @@ NodeReport Monitor::build_own_report() {
 
 // The growth of a counter per second since the last measurement, at which it was `previous`.
 // Updates `previous`. Rounds up, so that a single error shows.
-uint64_t Monitor::rate_since_previous(uint64_t counter, uint64_t& previous) const {
+uint64_t HealthMonitor::rate_since_previous(uint64_t counter, uint64_t& previous) const {
   const uint64_t before = std::exchange(previous, counter);
   const uint64_t elapsed_us = now_us_ - measured_us_;
   // After CONFIG RESETSTAT the counters begin anew.
@@ -218,13 +218,13 @@ uint64_t Monitor::rate_since_previous(uint64_t counter, uint64_t& previous) cons
   return ((counter - before) * 1'000'000 + elapsed_us - 1) / elapsed_us;
 }
 
-void Monitor::update_members(uint64_t since_us) {
+void HealthMonitor::update_members(uint64_t since_us) {
   std::erase_if(member_since_us_, [this](const auto& one) { return !is_member(one.first); });
   for (const Member& member : host_.cluster.members())
     member_since_us_.try_emplace(member.id, since_us);
 }
 
-void Monitor::update_followers() {
+void HealthMonitor::update_followers() {
   const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
   own_.rolled_back = status.rolled_back;
@@ -237,7 +237,7 @@ void Monitor::update_followers() {
   }
 }
 
-void Monitor::update_unreachable() {
+void HealthMonitor::update_unreachable() {
   own_.unreachable_peers.clear();
   const auto before = std::exchange(unreachable_since_us_, {});
   const NodeReport* leader = report_of(own_.leader);
@@ -251,7 +251,7 @@ void Monitor::update_unreachable() {
   }
 }
 
-void Monitor::update_shard_links() {
+void HealthMonitor::update_shard_links() {
   own_.shard_links.clear();
   const auto before = std::exchange(awaited_versions_, {});
   ShardStatus shard = host_.dataset.shard();
@@ -272,7 +272,7 @@ void Monitor::update_shard_links() {
   }
 }
 
-void Monitor::update_disk_wait() {
+void HealthMonitor::update_disk_wait() {
   const raft::Status status = host_.cluster.raft_status();
   const bool progressed = std::exchange(durable_index_, status.durable) != status.durable;
   if (progressed || status.durable >= status.last) disk_progress_us_ = now_us_;
@@ -281,7 +281,7 @@ void Monitor::update_disk_wait() {
 
 // For how long the leader's oldest write has waited to be applied. It may be a second more, because
 // the time when an entry came is not known exactly.
-uint64_t Monitor::write_wait_us(const raft::Status& status) {
+uint64_t HealthMonitor::write_wait_us(const raft::Status& status) {
   const bool leads = status.role == raft::Role::kLeader;
   if (!leads || host_.dataset.applied_index() >= awaited_index_) {
     awaited_index_ = status.last;
@@ -290,7 +290,7 @@ uint64_t Monitor::write_wait_us(const raft::Status& status) {
   return leads ? now_us_ - awaited_since_us_ : 0;
 }
 
-bool Monitor::lacks_memory() {
+bool HealthMonitor::lacks_memory() {
   const auto& errors = host_.node.stats().errors;
   const auto found = errors.find("OOM");
   const uint64_t count = found == errors.end() ? 0 : found->second;
@@ -299,7 +299,7 @@ bool Monitor::lacks_memory() {
 }
 
 // Returns the p99 fsync latency of the last 30 to 60 s; 0 if there were fewer than 100 syncs.
-uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
+uint64_t HealthMonitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
   if (now_us_ >= half_minute_us_ + kHalfMinuteUs) {
     minute_syncs_ = std::exchange(half_minute_syncs_, histogram);
     half_minute_us_ = now_us_;
@@ -311,7 +311,7 @@ uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
   return sync_p99(histogram, minute_syncs_);
 }
 
-void Monitor::broadcast_report() {
+void HealthMonitor::broadcast_report() {
   own_.wall_us = host_.node.wall_us();
   const std::string message = encode_node_report(own_);
   for (const Member& member : host_.cluster.members()) {
@@ -320,12 +320,12 @@ void Monitor::broadcast_report() {
   std::erase_if(received_, [this](const auto& one) { return !is_member(one.first); });
 }
 
-bool Monitor::is_member(uint64_t id) const {
+bool HealthMonitor::is_member(uint64_t id) const {
   const std::vector<Member>& members = host_.cluster.members();
   return std::ranges::find(members, id, &Member::id) != members.end();
 }
 
-bool Monitor::on_side_message(uint64_t from, std::string_view message, uint64_t waited_us) {
+bool HealthMonitor::on_side_message(uint64_t from, std::string_view message, uint64_t waited_us) {
   auto report = decode_node_report(message);
   if (!report) return false;
   if (!is_member(from)) return true;
@@ -340,14 +340,14 @@ bool Monitor::on_side_message(uint64_t from, std::string_view message, uint64_t 
   return true;
 }
 
-const NodeReport* Monitor::report_of(uint64_t member) const {
+const NodeReport* HealthMonitor::report_of(uint64_t member) const {
   if (member == host_.cluster.self_id()) return &own_;
   const auto received = received_.find(member);
   const bool lately = received != received_.end() && now_us_ < received->second.at_us + kSilentUs;
   return lately ? &received->second.report : nullptr;
 }
 
-void Monitor::record_history_sample(uint64_t second) {
+void HealthMonitor::record_history_sample(uint64_t second) {
   Sample sample{.second = second, .leader = host_.cluster.raft_status().leader};
   for (const Member& member : host_.cluster.members()) {
     const NodeReport* report = report_of(member.id);
@@ -367,14 +367,14 @@ void Monitor::record_history_sample(uint64_t second) {
 }
 
 // Returns for how many seconds the leader's commit index has been above `applied`.
-uint64_t Monitor::behind_s(uint64_t applied) const {
+uint64_t HealthMonitor::behind_s(uint64_t applied) const {
   const auto& samples = history_.samples();
   const auto first = std::ranges::find_if(
       samples, [applied](const Sample& sample) { return sample.commit > applied; });
   return first == samples.end() ? 0 : samples.back().second - first->second;
 }
 
-MemberStatus Monitor::member_status(const Member& member, const raft::Status& status) const {
+MemberStatus HealthMonitor::member_status(const Member& member, const raft::Status& status) const {
   MemberStatus result{.id = member.id,
                       .role = member.role,
                       .address = client_endpoint(member).to_string(),
@@ -434,7 +434,7 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
   return result;
 }
 
-ClusterStatus Monitor::cluster() const {
+ClusterStatus HealthMonitor::cluster() const {
   const raft::Status status = host_.cluster.raft_status();
   const MembershipStatus membership = host_.cluster.membership();
   ClusterStatus result{.self = host_.cluster.self_id(),

@@ -18,12 +18,12 @@
 
 namespace raftkv::server {
 
-class Monitor {
+class HealthMonitor {
  public:
   using Send = std::function<void(uint64_t to, std::string message)>;
 
   // `http`: NodeReport::http.
-  Monitor(Host& host, const ProcessStatus& process, std::string http, Send send);
+  HealthMonitor(Host& host, const ProcessStatus& process, std::string http, Send send);
 
   // To be called twice a second, with the monotonic clock.
   void tick(uint64_t now_us);

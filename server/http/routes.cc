@@ -46,7 +46,7 @@ const Routes::Route Routes::kRoutes[] = {
 };
 
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
-                                     const Monitor& monitor) {
+                                     const HealthMonitor& monitor) {
   const MembershipState self = host.cluster.membership().self;
   std::vector<ReadyCheck> checks{
       {"member",

@@ -22,7 +22,7 @@ struct ReadyCheck {
   std::string_view failure_text;  // what is wrong if it has not passed
 };
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
-                                     const Monitor& monitor);
+                                     const HealthMonitor& monitor);
 
 // What the standby thread knows while the main thread is blocked.
 struct BusyStatus {
@@ -42,7 +42,7 @@ std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
 class Routes {
  public:
   // The arguments must outlive this object.
-  Routes(Host& host, const ProcessStatus& process, const Monitor& monitor)
+  Routes(Host& host, const ProcessStatus& process, const HealthMonitor& monitor)
       : host_(host), process_(process), monitor_(monitor) {}
 
   HttpResponse answer(const HttpRequest& request);
@@ -65,7 +65,7 @@ class Routes {
 
   Host& host_;
   const ProcessStatus& process_;
-  const Monitor& monitor_;
+  const HealthMonitor& monitor_;
   // The last response to /metrics. It is reused for a moment, because it is expensive to produce.
   std::string metrics_;
   uint64_t metrics_us_ = 0;  // when it was produced, by the wall clock

@@ -147,7 +147,7 @@ Json json_of(const History& history, uint64_t since_s) {
 
 }  // namespace
 
-std::string status_json(const Host& host, const Monitor& monitor, const EventLog& events,
+std::string status_json(const Host& host, const HealthMonitor& monitor, const EventLog& events,
                         uint64_t since_s, const std::string& forwarded_by) {
   const ClusterStatus cluster = monitor.cluster();
   Json found = Json::array();

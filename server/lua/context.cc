@@ -30,11 +30,11 @@ Context::~Context() {
   std::free(scratch_.data());
 }
 
-void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
+void Context::begin(ScriptHost& host, uint64_t random_seed, lua_State* lua, uint64_t run_us,
                     bool may_continue) {
   lua_ = lua;
   largest_block_bytes_ = 0;
-  caller_ = &caller;
+  host_ = &host;
   protocol = resp::Protocol::kResp2;
   random_state = mix_bits(random_seed);
   json = {};
@@ -48,7 +48,7 @@ void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64
 }
 
 void Context::end() {
-  caller_ = nullptr;
+  host_ = nullptr;
   ceiling_ = kNoCeiling;
   reply.clear();
   trim_scratch();
@@ -58,8 +58,8 @@ void Context::end() {
 
 bool Context::check_clock() {
   unchecked_ns_ = 0;
-  if (timed_out_ || caller_ == nullptr || now_ns() < deadline_ns_) return !timed_out_;
-  timed_out_ = !may_continue_ || !caller_->should_continue();
+  if (timed_out_ || host_ == nullptr || now_ns() < deadline_ns_) return !timed_out_;
+  timed_out_ = !may_continue_ || !host_->should_continue();
   deadline_ns_ = now_ns() + run_ns_;
   return !timed_out_;
 }
@@ -94,7 +94,7 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
   if (bytes > own.largest_block_bytes_) {
     own.largest_block_bytes_ = bytes;
     const int count = own.instructions_per_check();
-    if (own.caller_ != nullptr && count < lua_gethookcount(own.lua_)) {
+    if (own.host_ != nullptr && count < lua_gethookcount(own.lua_)) {
       lua_sethook(own.lua_, lua_gethook(own.lua_), lua_gethookmask(own.lua_), count);
     }
   }

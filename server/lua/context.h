@@ -41,7 +41,7 @@ class Context {
 
   // Begins a run of at most `run_us`. With `may_continue` the caller decides after that time
   // whether the run continues. The run may allocate Limits::memory_bytes more than `lua` has now.
-  void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
+  void begin(ScriptHost& host, uint64_t random_seed, lua_State* lua, uint64_t run_us,
              bool may_continue);
   // Between runs there are no limits, and no code of a script runs: no value has a finalizer.
   void end();
@@ -90,7 +90,7 @@ class Context {
   void trim_scratch();
 
   // --- of the script that runs
-  Caller& caller() { return *caller_; }
+  ScriptHost& host() { return *host_; }
   resp::Protocol protocol = resp::Protocol::kResp2;  // for redis.call(): see redis.setresp()
   uint64_t random_state = 0;
   JsonSettings json;                       // of the global cjson
@@ -105,7 +105,7 @@ class Context {
   static constexpr size_t kNoCeiling = SIZE_MAX;
 
   const Limits limits_;
-  Caller* caller_ = nullptr;
+  ScriptHost* host_ = nullptr;
   lua_State* lua_ = nullptr;
   size_t largest_block_bytes_ = 0;  // the largest block of memory that the run has allocated
   size_t bytes_ = 0;

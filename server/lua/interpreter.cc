@@ -159,7 +159,8 @@ class Interpreter::LuaVm {
   bool knows(std::string_view sha) const { return compiled_.contains(sha); }
 
   // Returns an empty string, or the error for the client.
-  std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library) {
+  std::string compile(std::string_view sha, std::string_view source, ScriptHost& host,
+                      bool library) {
     if (source.size() > kSourceBytesMax) {
       return fmt::format("ERR the {} has {} bytes, more than the {} that one may have",
                          library ? "library" : "script", source.size(), kSourceBytesMax);
@@ -168,7 +169,7 @@ class Interpreter::LuaVm {
         library ? "ERR Error compiling function: " : "ERR Error compiling script (new function): ";
     // Precompiled byte code is refused: Lua does not verify it safely, so it could corrupt memory.
     if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
-    context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
+    context_.begin(host, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
     const size_t bytes_before = bytes();
     const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
     context_.end();
@@ -186,12 +187,12 @@ class Interpreter::LuaVm {
     return status == LUA_ERRMEM ? script_memory_error(context_.limits()) : error;
   }
 
-  bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
+  bool run(const Run& run, ScriptHost& host, resp::ReplyWriter& reply) {
     const Limits& limits = context_.limits();
     const resp::ReplyBuffer::Position before = reply.buffer().end();
     const auto compiled = compiled_.find(run.sha);
     Record record;
-    begin(caller, run.random_seed, limits.run_us, /*may_continue=*/true);
+    begin(host, run.random_seed, limits.run_us, /*may_continue=*/true);
     int status = run.function.empty() ? run_protected([&] { push_script(run, compiled->second); })
                                       : push_function(run, compiled->second, record);
     if (status == 0)
@@ -217,10 +218,10 @@ class Interpreter::LuaVm {
 
   // Runs a compiled library and returns the functions that it registers, or the error reply for the
   // client. `done` becomes false if the time or memory limit was reached.
-  std::expected<Functions, std::string> load(std::string_view sha, Caller& caller, bool& done) {
+  std::expected<Functions, std::string> load(std::string_view sha, ScriptHost& host, bool& done) {
     Functions functions;
     Registrations registrations{.functions = &functions};
-    begin(caller, 0, context_.limits().load_us, /*may_continue=*/false);
+    begin(host, 0, context_.limits().load_us, /*may_continue=*/false);
     const int status = run_library(compiled_.find(sha)->second, registrations);
     end();
     std::string why;
@@ -335,8 +336,8 @@ class Interpreter::LuaVm {
     lua_setfield(lua_, -2, "__metatable");
   }
 
-  void begin(Caller& caller, uint64_t random_seed, uint64_t run_us, bool may_continue) {
-    context_.begin(caller, random_seed, lua_, run_us, may_continue);
+  void begin(ScriptHost& host, uint64_t random_seed, uint64_t run_us, bool may_continue) {
+    context_.begin(host, random_seed, lua_, run_us, may_continue);
     lua_sethook(lua_, check_limits, kHookMask, context_.instructions_per_check());
   }
 
@@ -478,40 +479,40 @@ class Interpreter::LuaVm {
 Interpreter::Interpreter(const Limits& limits) : limits_(limits) {}
 Interpreter::~Interpreter() = default;
 
-std::string Interpreter::compile(std::string_view sha, std::string_view source, Caller& caller) {
-  return compile(sha, source, caller, false);
+std::string Interpreter::compile(std::string_view sha, std::string_view source, ScriptHost& host) {
+  return compile(sha, source, host, false);
 }
 
-std::string Interpreter::compile(std::string_view sha, std::string_view source, Caller& caller,
+std::string Interpreter::compile(std::string_view sha, std::string_view source, ScriptHost& host,
                                  bool library) {
   if (machine_ != nullptr && machine_->knows(sha)) return {};
   // Reclaim memory here too, not only after runs: SCRIPT LOAD compiles scripts without running
   // them.
   if (machine_ != nullptr && !machine_->reclaim_memory()) drop_machine();
   if (machine_ == nullptr) machine_ = std::make_unique<LuaVm>(limits_);
-  return machine_->compile(sha, source, caller, library);
+  return machine_->compile(sha, source, host, library);
 }
 
-bool Interpreter::run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
-  if (const std::string error = compile(run.sha, run.source, caller, !run.function.empty());
+bool Interpreter::run(const Run& run, ScriptHost& host, resp::ReplyWriter& reply) {
+  if (const std::string error = compile(run.sha, run.source, host, !run.function.empty());
       !error.empty()) {
     reply.error(error);
     return !machine_->timed_out();
   }
   const uint64_t began = machine_->now_ns();
-  const bool done = machine_->run(run, caller, reply);
+  const bool done = machine_->run(run, host, reply);
   count_run(began, done);
   return done;
 }
 
 std::expected<Functions, std::string> Interpreter::load(std::string_view sha,
-                                                        std::string_view source, Caller& caller) {
-  if (std::string error = compile(sha, source, caller, true); !error.empty()) {
+                                                        std::string_view source, ScriptHost& host) {
+  if (std::string error = compile(sha, source, host, true); !error.empty()) {
     return std::unexpected(error);
   }
   const uint64_t began = machine_->now_ns();
   bool done = false;
-  auto functions = machine_->load(sha, caller, done);
+  auto functions = machine_->load(sha, host, done);
   count_run(began, done);
   return functions;
 }

@@ -1,5 +1,5 @@
 // A sandboxed Lua 5.1 interpreter that runs one script at a time, as Redis does. Not thread-safe.
-// It has no dataset: a Caller executes the commands that a script calls with redis.call().
+// It has no dataset: a ScriptHost executes the commands that a script calls with redis.call().
 //
 // No script can affect a later one: libraries are read-only, each run has its own globals, and byte
 // code is refused. A run that needs too much memory is stopped. If a run takes long, its caller
@@ -21,7 +21,7 @@
 namespace raftkv::lua {
 
 // The callbacks through which a script uses the server.
-class Caller {
+class ScriptHost {
  public:
   // Executes the command and writes one reply, which is an error if the command is refused.
   virtual void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) = 0;
@@ -34,7 +34,7 @@ class Caller {
   virtual bool should_continue() { return false; }
 
  protected:
-  ~Caller() = default;
+  ~ScriptHost() = default;
 };
 
 inline constexpr size_t kMemoryBytesMin = size_t{1} << 20;
@@ -72,15 +72,15 @@ class Interpreter {
   Interpreter& operator=(const Interpreter&) = delete;
 
   // Compiles a script. Returns an empty string, or the error for the client. If it takes long,
-  // `caller` decides whether it continues, here and in load() and run().
-  std::string compile(std::string_view sha, std::string_view source, Caller& caller);
+  // `host` decides whether it continues, here and in load() and run().
+  std::string compile(std::string_view sha, std::string_view source, ScriptHost& host);
   // Runs the code of a library to find out which functions it registers. `source` is the library
   // without its first line.
   std::expected<Functions, std::string> load(std::string_view sha, std::string_view source,
-                                             Caller& caller);
+                                             ScriptHost& host);
   // Runs a script or function and writes one reply. False if it was stopped at a limit: then the
   // reply names the limit, and the caller must discard all that the script has written.
-  bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply);
+  bool run(const Run& run, ScriptHost& host, resp::ReplyWriter& reply);
   // Returns the value of TIME for the next script. Many scripts run for one reading of the clock,
   // but applications build unique names from TIME. So each script gets a later microsecond than the
   // one before, unless the clock was set back.
@@ -91,7 +91,8 @@ class Interpreter {
 
  private:
   class LuaVm;
-  std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library);
+  std::string compile(std::string_view sha, std::string_view source, ScriptHost& host,
+                      bool library);
   void count_run(uint64_t began_ns, bool done);
   void drop_machine();
 

@@ -35,7 +35,7 @@ void call_redis_command(lua_State* lua, Context& context) {
   collect_arguments(lua, context);
   context.reply.clear();
   resp::ReplyWriter writer(context.reply, context.protocol);
-  context.caller().call(context.args, writer);
+  context.host().call(context.args, writer);
 }
 
 // The error if the values on the stack can't be the arguments of a command, else null.
@@ -114,10 +114,10 @@ int acl_check_cmd(lua_State* lua) {
   if (const char* wrong = check_arguments(lua)) return raise(lua, wrong);
   Context& context = context_of(lua);
   collect_arguments(lua, context);
-  if (!context.caller().knows(context.args)) {
+  if (!context.host().knows(context.args)) {
     return raise(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
   }
-  lua_pushboolean(lua, context.caller().permits(context.args) ? 1 : 0);
+  lua_pushboolean(lua, context.host().permits(context.args) ? 1 : 0);
   return 1;
 }
 
@@ -148,7 +148,7 @@ int log(lua_State* lua) {
     if (!line.view().empty()) line.add(' ');
     line.add(string_at(lua, i));
   }
-  context_of(lua).caller().log(static_cast<int>(level), line.view());
+  context_of(lua).host().log(static_cast<int>(level), line.view());
   return 0;
 }
 

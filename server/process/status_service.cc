@@ -47,8 +47,8 @@ std::expected<void, std::string> StatusService::start(Host& host, const std::str
     if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
-  monitor_ =
-      std::make_unique<Monitor>(host, process_, where, [this](uint64_t to, std::string message) {
+  monitor_ = std::make_unique<HealthMonitor>(
+      host, process_, where, [this](uint64_t to, std::string message) {
         replica_->consensus().send_side_message(to, std::move(message));
       });
   routes_ = std::make_unique<Routes>(host, process_, *monitor_);

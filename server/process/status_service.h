@@ -39,8 +39,8 @@ class StatusService {
   // Call this twice a second. Records the readiness, from which the standby answers /readyz, and
   // reports the logins that the standby has refused.
   void tick(const Host& host);
-  Monitor& monitor() { return *monitor_; }
-  const Monitor& monitor() const { return *monitor_; }
+  HealthMonitor& monitor() { return *monitor_; }
+  const HealthMonitor& monitor() const { return *monitor_; }
   uint16_t port() const { return http_->port(); }  // 0: there is none
 
   // --- under the consensus lock --------------------------------------------------------------
@@ -63,7 +63,7 @@ class StatusService {
   const Authentication& authentication_;
   const ProcessStatus& process_;
 
-  std::unique_ptr<Monitor> monitor_;
+  std::unique_ptr<HealthMonitor> monitor_;
   std::unique_ptr<Routes> routes_;
 
   // Under the consensus lock.

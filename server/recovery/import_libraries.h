@@ -11,14 +11,14 @@
 
 namespace raftkv::server {
 
-class ImportedLibraries final : private lua::Caller {
+class ImportedLibraries final : private lua::ScriptHost {
  public:
   // Adds the library. Returns the error, or an empty text.
   std::string add(std::string_view code);
   const LibrarySet& all() const { return libraries_; }
 
  private:
-  // lua::Caller. A library can't call commands while it is being loaded.
+  // lua::ScriptHost. A library can't call commands while it is being loaded.
   void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) override;
   bool knows(std::span<const std::string_view>) override { return false; }
   void log(int level, std::string_view text) override;

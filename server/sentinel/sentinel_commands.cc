@@ -23,7 +23,7 @@ template <ChannelKind kKind>
 void subscribe_to_events(Sentinel& sentinel, LocalContext& context) {
   const Args names = context.args.subspan(1);
   const auto is_long = [](std::string_view name) { return name.size() > kSentinelChannelBytesMax; };
-  if (context.client.listener->subscribed(kKind) + names.size() > kSentinelSubscriptionsMax ||
+  if (context.client.subscriber->subscribed(kKind) + names.size() > kSentinelSubscriptionsMax ||
       std::ranges::any_of(names, is_long)) {
     return context.reply.error(
         fmt::format("ERR a client of the Sentinel port may have {} subscriptions of {} bytes each",

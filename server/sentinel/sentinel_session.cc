@@ -19,7 +19,7 @@ constexpr size_t kUnreadEventBytesMax = size_t{1} << 20;
 SentinelSession::SentinelSession(Sentinel& sentinel, Host& host, SessionOwner& owner,
                                  ClientState state)
     : RequestSink(std::move(state)), sentinel_(sentinel), host_(host), owner_(owner) {
-  state_.listener = this;
+  state_.subscriber = this;
   state_.sentinel = true;
   state_.password_optional = !sentinel.options().requires_password;
   state_.last_command_us = state_.created_us;

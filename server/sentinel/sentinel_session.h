@@ -12,7 +12,7 @@
 
 namespace raftkv::server {
 
-class SentinelSession final : public RequestSink, public Listener {
+class SentinelSession final : public RequestSink, public Subscriber {
  public:
   // The connection owns the session until close(). The references must live until then.
   static SentinelSession* open(Sentinel& sentinel, Host& host, SessionOwner& owner,
@@ -25,7 +25,7 @@ class SentinelSession final : public RequestSink, public Listener {
   void protocol_error(std::string_view error) override;
   bool awaits_messages() const override { return subscribed_to_any(); }
 
-  // Listener
+  // Subscriber
   resp::Protocol push_protocol() const override { return state_.protocol; }
   void push(std::string_view bytes) override;
   void disconnect() override;

@@ -258,8 +258,8 @@ std::string transient_error(const CommandSpec& spec, std::string_view error) {
 }
 
 bool is_in_subscriber_mode(const ClientState& client) {
-  return client.protocol == resp::Protocol::kResp2 && client.listener != nullptr &&
-         client.listener->subscribed_to_any();
+  return client.protocol == resp::Protocol::kResp2 && client.subscriber != nullptr &&
+         client.subscriber->subscribed_to_any();
 }
 
 std::string subscriber_mode_error(std::string_view full_name) {

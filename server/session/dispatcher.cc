@@ -201,9 +201,9 @@ void Dispatcher::apply_reset() {
   ClientState& client = context_.client;
   if (!std::exchange(client.reset_requested, false)) return;
   transaction_.end();
-  replica.pub_sub().subscriptions().remove_all(*client.listener);
+  replica.pub_sub().subscriptions().remove_all(*client.subscriber);
   stop_tracking(replica.observers().tracking(), client);
-  replica.monitors().remove(*client.listener);
+  replica.monitors().remove(*client.subscriber);
   client.readonly = false;
   client.reply_mode = ReplyMode::kOn;
 }

@@ -14,7 +14,7 @@ Session::Session(Replica& replica, Host& host, SessionOwner& owner, ClientState 
       transaction_(context_, data_commands_),
       handlers_(context_, transaction_),
       dispatcher_(context_, data_commands_, transaction_, handlers_) {
-  state_.listener = this;
+  state_.subscriber = this;
 }
 
 Session* Session::open(Replica& replica, Host& host, SessionOwner& owner, ClientState state) {
@@ -68,7 +68,7 @@ void Session::prefetch_keys(Args keys) const {
 }
 
 size_t Session::buffer_bytes() const {
-  const Migration* migration = handlers_.migration();
+  const KeyMigration* migration = handlers_.migration();
   return context_.replies.buffer_bytes() + context_.multi.memory() +
          transaction_.watches().memory() + subscription_bytes() + data_commands_.memory() +
          (migration != nullptr ? migration->memory() : 0) +

@@ -30,7 +30,7 @@ namespace raftkv::server {
 
 class Replica;
 
-class Session final : public RequestSink, public Listener {
+class Session final : public RequestSink, public Subscriber {
  public:
   // The connection owns the session until close(). `owner` must live until close() returns.
   static Session* open(Replica& replica, Host& host, SessionOwner& owner, ClientState state);
@@ -53,7 +53,7 @@ class Session final : public RequestSink, public Listener {
   }
   bool may_wait_forever() const override;
 
-  // Listener
+  // Subscriber
   resp::Protocol push_protocol() const override { return transaction_.client_protocol(); }
   void push(std::string_view bytes) override;
   void disconnect() override;

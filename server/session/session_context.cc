@@ -114,10 +114,10 @@ void SessionContext::show_to_monitors(const CommandSpec& spec, Args args) {
 }
 
 void SessionContext::stop_push_messages() {
-  replica.pub_sub().subscriptions().remove_all(*client.listener);
+  replica.pub_sub().subscriptions().remove_all(*client.subscriber);
   replica.observers().tracking().on_disconnect(client.id);
   client.tracker = nullptr;
-  replica.monitors().remove(*client.listener);
+  replica.monitors().remove(*client.subscriber);
 }
 
 }  // namespace raftkv::server

@@ -217,8 +217,8 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
           "ERR this user has migrated to too many different targets; try again in a minute", &spec);
     }
     context_.begin_session_command(spec);
-    migration_ =
-        std::make_unique<Migration>(context_.replica, context_.requester, context_.replies, *call);
+    migration_ = std::make_unique<KeyMigration>(context_.replica, context_.requester,
+                                                context_.replies, *call);
     waiting_command_ = &spec;
   }
   if (const std::optional<WaitReason> reason = migration_->advance()) {
@@ -226,7 +226,7 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
   }
   context_.wait.end();
   waiting_command_ = nullptr;
-  const std::unique_ptr<Migration> over = std::move(migration_);
+  const std::unique_ptr<KeyMigration> over = std::move(migration_);
   if (!over->error().empty()) return context_.fail(spec, over->error());
   context_.replies.add_text(over->found_keys() ? "+OK\r\n" : "+NOKEY\r\n");
   return Execution::kDone;
@@ -297,7 +297,7 @@ Execution SessionHandlers::publish(const CommandSpec& spec, Args args) {
   context_.begin_session_command(spec);
   const Gate gate = context_.requester.last_gate;
   Publication publication{!spec.keys.empty(), std::string(args[1]), std::string(args[2])};
-  const size_t receivers = context_.replica.pub_sub().subscriptions().listeners_of(publication);
+  const size_t receivers = context_.replica.pub_sub().subscriptions().subscribers_of(publication);
   resp::ReplyBuffer out;
   resp::ReplyWriter(out).integer(static_cast<int64_t>(receivers));
   context_.replies.add(out, {gate}, command_slot(spec, args));

@@ -8,7 +8,7 @@
 
 #include "server/command/core/session_commands.h"
 #include "server/session/admin.h"
-#include "server/session/migration.h"
+#include "server/session/key_migration.h"
 #include "server/session/pending_operation.h"
 #include "server/session/session_context.h"
 #include "server/session/transaction.h"
@@ -36,7 +36,7 @@ class SessionHandlers final : private SessionCommands {
   // The external replica on this connection, which takes all input after SYNC or PSYNC; else null.
   ReplicaLink* link() const { return link_; }
   // Null except during MIGRATE.
-  const Migration* migration() const { return migration_.get(); }
+  const KeyMigration* migration() const { return migration_.get(); }
 
  private:
   struct ReplicaWait {
@@ -64,7 +64,7 @@ class SessionHandlers final : private SessionCommands {
   const CommandSpec* waiting_command_ = nullptr;
   ReplicaLink* link_ = nullptr;
   std::unique_ptr<PendingOperation> operation_;  // SAVE, or a change of the cluster
-  std::unique_ptr<Migration> migration_;
+  std::unique_ptr<KeyMigration> migration_;
   ReplicaWait replica_wait_;     // WAIT, WAITAOF
   uint64_t slept_since_us_ = 0;  // DEBUG SLEEP
 };

@@ -15,7 +15,7 @@
 
 namespace raftkv::fuzz {
 
-class LuaScript final : private lua::Caller {
+class LuaScript final : private lua::ScriptHost {
  public:
   // `source` must return a string, and raises an error if a promise is broken.
   explicit LuaScript(std::string source) : source_(std::move(source)) {}

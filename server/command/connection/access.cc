@@ -15,10 +15,10 @@ Login password_login(Credentials credentials) {
           .password_hash = hash_password(credentials.password)};
 }
 
-bool may_keep_subscriptions(const User& user, const Listener& listener) {
+bool may_keep_subscriptions(const User& user, const Subscriber& subscriber) {
   for (const ChannelKind kind :
        {ChannelKind::kChannel, ChannelKind::kPattern, ChannelKind::kShard}) {
-    for (const auto& subscription : listener.names(kind)) {
+    for (const auto& subscription : subscriber.names(kind)) {
       const auto permits = [&](const Selector& selector) {
         return selector.permits_channel(subscription.first, kind == ChannelKind::kPattern);
       };
@@ -155,8 +155,8 @@ bool Access::is_revoked(const ClientState& client) const {
   const User* user = accounts()->find(client.login);
   if (user == nullptr || has_stale_credentials(client.login)) return true;
   // ACL channel rules do not apply to subscriptions at the Sentinel port.
-  if (client.listener == nullptr || client.sentinel || user->is_unrestricted()) return false;
-  return !may_keep_subscriptions(*user, *client.listener);
+  if (client.subscriber == nullptr || client.sentinel || user->is_unrestricted()) return false;
+  return !may_keep_subscriptions(*user, *client.subscriber);
 }
 
 }  // namespace raftkv::server::acl

@@ -189,7 +189,7 @@ uint64_t seconds_between(uint64_t from_us, uint64_t to_us) {
 }
 
 std::string client_flags(const ClientState& client) {
-  const Listener* session = client.listener;
+  const Subscriber* session = client.subscriber;
   std::string flags;
   if (client.monitors) flags += 'O';
   if (client.is_replica) flags += 'S';
@@ -216,7 +216,7 @@ std::string client_line(const ClientState& client, uint64_t now_us) {
                                        ? std::string_view("NULL")
                                        : CommandTable::instance().full_name(*client.last_command);
   const auto names = [&client](ChannelKind kind) {
-    return client.listener == nullptr ? 0 : client.listener->names(kind).size();
+    return client.subscriber == nullptr ? 0 : client.subscriber->names(kind).size();
   };
   const size_t memory =
       sizeof(ClientState) + client.multi_bytes + client.input_bytes + client.output_bytes;

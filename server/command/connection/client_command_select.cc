@@ -61,7 +61,7 @@ void client_unblock(LocalContext& context) {
   if (in.failed()) return context.reply.error(in.error());
   const ClientState* client = context.host.clients.find(static_cast<uint64_t>(id));
   const bool done =
-      client != nullptr && client->listener != nullptr && client->listener->unblock(with_error);
+      client != nullptr && client->subscriber != nullptr && client->subscriber->unblock(with_error);
   context.reply.integer(done ? 1 : 0);
 }
 

@@ -38,7 +38,7 @@ ParsedPredicate by_type(const FilterArg& call) {
   }
   return [pubsub = type == "pubsub"](const ClientState& client) {
     return !client.is_replica &&
-           pubsub == (client.listener != nullptr && client.listener->subscribed_to_any());
+           pubsub == (client.subscriber != nullptr && client.subscriber->subscribed_to_any());
   };
 }
 

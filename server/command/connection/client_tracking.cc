@@ -18,7 +18,7 @@ namespace {
 
 struct ClientTrackingArgs {
   TrackingOptions options;
-  Listener* redirect = nullptr;
+  Subscriber* redirect = nullptr;
   std::vector<std::string_view> prefixes;
 };
 
@@ -27,7 +27,7 @@ void read_redirect(ArgReader& in, const ClientRegistry& clients, ClientTrackingA
     in.fail("ERR A client can only redirect to a single other client");
   call.options.redirect = static_cast<uint64_t>(in.integer());
   const ClientState* receiver = clients.find(call.options.redirect);
-  call.redirect = receiver != nullptr ? receiver->listener : nullptr;
+  call.redirect = receiver != nullptr ? receiver->subscriber : nullptr;
   if (call.redirect == nullptr) in.fail("ERR The client ID you want redirect to does not exist");
 }
 
@@ -141,8 +141,8 @@ void client_tracking(LocalContext& context) {
   call.options.user = [&access = context.host.services.access(), &client] {
     return access.accounts()->find(client.login);
   };
-  client.tracker = context.host.services.tracking().start(client.id, *client.listener, call.options,
-                                                          call.redirect, call.prefixes);
+  client.tracker = context.host.services.tracking().start(
+      client.id, *client.subscriber, call.options, call.redirect, call.prefixes);
   context.reply.ok();
 }
 

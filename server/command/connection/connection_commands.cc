@@ -23,8 +23,8 @@ constexpr char kHelloWithoutPassword[] =
 void ping(LocalContext& context) {
   if (context.args.size() > 2) {
     context.reply.error("ERR wrong number of arguments for 'ping' command");
-  } else if (context.client.protocol == resp::Protocol::kResp2 && context.client.listener &&
-             context.client.listener->subscribed_to_any()) {
+  } else if (context.client.protocol == resp::Protocol::kResp2 && context.client.subscriber &&
+             context.client.subscriber->subscribed_to_any()) {
     // In RESP2, a subscribed client expects an array, like a message.
     context.reply.array(2);
     context.reply.bulk("pong");

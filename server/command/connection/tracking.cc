@@ -21,8 +21,9 @@ size_t tracked_key_bytes(std::string_view key, size_t clients) {
 
 }  // namespace
 
-const Tracker* Tracking::start(uint64_t id, Listener& client, const TrackingOptions& options,
-                               Listener* redirect, const std::vector<std::string_view>& prefixes) {
+const Tracker* Tracking::start(uint64_t id, Subscriber& client, const TrackingOptions& options,
+                               Subscriber* redirect,
+                               const std::vector<std::string_view>& prefixes) {
   Tracker& tracker = trackers_[id];
   tracker.id = id;
   tracker.client = &client;
@@ -210,7 +211,7 @@ void Tracking::all_changed() {
 }
 
 void Tracking::send(Tracker& tracker, const Write& write) {
-  Listener* to = tracker.client;
+  Subscriber* to = tracker.client;
   const uint64_t redirect = tracker.options.redirect;
   if (redirect != 0) {
     const auto at = redirects_.find(redirect);

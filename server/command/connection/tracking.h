@@ -51,7 +51,7 @@ struct TrackingOptions {
 // A client with tracking on.
 struct Tracker {
   uint64_t id = 0;
-  Listener* client = nullptr;
+  Subscriber* client = nullptr;
   TrackingOptions options;
   std::set<std::string, std::less<>> prefixes;  // BCAST; all keys have the prefix ""
   size_t prefix_bytes = 0;
@@ -65,8 +65,8 @@ class Tracking {
   // Turns tracking on for the client. If it is on already, the options are replaced, and the
   // prefixes added to the existing ones. `redirect`: the client that the options name, or null. The
   // result is valid until stop().
-  const Tracker* start(uint64_t id, Listener& client, const TrackingOptions& options,
-                       Listener* redirect, const std::vector<std::string_view>& prefixes);
+  const Tracker* start(uint64_t id, Subscriber& client, const TrackingOptions& options,
+                       Subscriber* redirect, const std::vector<std::string_view>& prefixes);
   void stop(uint64_t id);
   // Call it for each connection that closes: it may track, and others may redirect to it.
   void on_disconnect(uint64_t id);
@@ -113,7 +113,7 @@ class Tracking {
   void send(Tracker& tracker, const Write& write);
 
   std::map<uint64_t, Tracker> trackers_;  // by id
-  std::map<uint64_t, Listener*> redirects_;
+  std::map<uint64_t, Subscriber*> redirects_;
   Keys keys_oldest_first_;
   std::unordered_map<std::string_view, Keys::iterator> keys_;
   size_t key_client_pairs_ = 0;

@@ -11,7 +11,7 @@
 namespace raftkv::server {
 
 struct CommandSpec;
-class Listener;
+class Subscriber;
 struct Tracker;
 
 enum class ReplyMode : uint8_t { kOn, kOff, kSkipNext, kSkipThis };
@@ -72,9 +72,9 @@ struct ClientState {
   ReplicaHandshake replica;
 
   // Set by the session.
-  bool is_replica = false;       // after SYNC or PSYNC
-  Listener* listener = nullptr;  // the session itself, to send it messages
-  uint64_t created_us = 0;       // monotonic
+  bool is_replica = false;           // after SYNC or PSYNC
+  Subscriber* subscriber = nullptr;  // the session itself, to send it messages
+  uint64_t created_us = 0;           // monotonic
   uint64_t last_command_us = 0;
   const CommandSpec* last_command = nullptr;
   int multi_queued = -1;  // commands queued in MULTI, -1 outside

@@ -1,4 +1,4 @@
-// The arguments of MIGRATE. The session executes it (server/session/migration.h).
+// The arguments of MIGRATE. The session executes it (server/session/key_migration.h).
 #pragma once
 
 #include <cstddef>

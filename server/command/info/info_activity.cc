@@ -24,7 +24,7 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   text.field("blocked_clients", host.services.blocked_client_count());
   text.field("proxied_clients", host.clients.proxied_count());
   text.field("tracking_clients", host.services.tracking().stats().clients);
-  text.field("pubsub_clients", host.services.subscriptions().listener_count());
+  text.field("pubsub_clients", host.services.subscriptions().subscriber_count());
   text.field("watching_clients", keys.watching_clients);
   text.field("clients_in_timeout_table", 0);
   text.field("total_watched_keys", keys.watched);

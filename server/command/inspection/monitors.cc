@@ -35,8 +35,9 @@ bool is_shown(const CommandSpec& spec) {
 
 }  // namespace
 
-void Monitors::add(Listener& listener) {
-  if (std::ranges::find(monitors_, &listener) == monitors_.end()) monitors_.push_back(&listener);
+void Monitors::add(Subscriber& subscriber) {
+  if (std::ranges::find(monitors_, &subscriber) == monitors_.end())
+    monitors_.push_back(&subscriber);
 }
 
 void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
@@ -56,7 +57,7 @@ void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
     line += '"';
   }
   line += "\r\n";
-  for (Listener* listener : monitors_) listener->push(line);
+  for (Subscriber* subscriber : monitors_) subscriber->push(line);
 }
 
 void monitor(LocalContext& context) {
@@ -65,7 +66,7 @@ void monitor(LocalContext& context) {
     return context.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   }
   client.monitors = true;
-  context.host.services.monitors().add(*client.listener);
+  context.host.services.monitors().add(*client.subscriber);
   context.reply.ok();
 }
 

@@ -10,21 +10,21 @@
 
 namespace raftkv::server {
 
-class Listener;
+class Subscriber;
 
 class Monitors {
  public:
   bool any() const { return !monitors_.empty(); }
-  void add(Listener& listener);
-  // Call it before the listener is destroyed.
-  void remove(const Listener& listener) { std::erase(monitors_, &listener); }
+  void add(Subscriber& subscriber);
+  // Call it before the subscriber is destroyed.
+  void remove(const Subscriber& subscriber) { std::erase(monitors_, &subscriber); }
 
   // Sends the line of a command to all monitors. It does not show passwords, nor commands that
   // administer the server. `source`: the client's address, or "lua".
   void show(const CommandSpec& spec, Args args, uint32_t database, std::string_view source) const;
 
  private:
-  std::vector<Listener*> monitors_;
+  std::vector<Subscriber*> monitors_;
 };
 
 // Handler of MONITOR.

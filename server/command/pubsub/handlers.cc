@@ -26,7 +26,7 @@ void reply_subscription_change(LocalContext& context, const char* word, ChannelK
   } else {
     context.reply.null();
   }
-  context.reply.integer(static_cast<int64_t>(context.client.listener->subscribed(kind)));
+  context.reply.integer(static_cast<int64_t>(context.client.subscriber->subscribed(kind)));
 }
 
 void reply_names(LocalContext& context, ChannelKind kind) {
@@ -46,8 +46,8 @@ void reply_subscriber_counts(LocalContext& context, ChannelKind kind) {
   context.reply.array(2 * names.size());  // not a map, in RESP3 either
   for (const std::string_view name : names) {
     context.reply.bulk(name);
-    const size_t listeners = context.host.services.subscriptions().listeners_of(kind, name);
-    context.reply.integer(static_cast<int64_t>(listeners));
+    const size_t subscribers = context.host.services.subscriptions().subscribers_of(kind, name);
+    context.reply.integer(static_cast<int64_t>(subscribers));
   }
 }
 
@@ -60,21 +60,21 @@ void subscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, Chan
   for (size_t i = 0; i < names.size(); ++i) {
     std::optional<Glob> pattern;
     if (!globs->empty()) pattern = std::move((*globs)[i]);
-    subscriptions.add(*context.client.listener, kind, names[i], std::move(pattern));
+    subscriptions.add(*context.client.subscriber, kind, names[i], std::move(pattern));
     reply_subscription_change(context, kSubscribeReplyWords[static_cast<size_t>(kind)], kind,
                               names[i]);
   }
 }
 
 void unsubscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
-  Listener& listener = *context.client.listener;
+  Subscriber& subscriber = *context.client.subscriber;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   if (names.empty()) {
-    for (const auto& [name, position] : listener.names(kind)) names.push_back(name);
+    for (const auto& [name, position] : subscriber.names(kind)) names.push_back(name);
   }
   const char* word = kUnsubscribeReplyWords[static_cast<size_t>(kind)];
   for (const std::string& name : names) {
-    subscriptions.remove(listener, kind, name);
+    subscriptions.remove(subscriber, kind, name);
     reply_subscription_change(context, word, kind, name);
   }
   if (names.empty()) reply_subscription_change(context, word, kind, std::nullopt);

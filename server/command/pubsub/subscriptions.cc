@@ -31,46 +31,46 @@ std::string encode_body(const Publication& publication) {
 
 }  // namespace
 
-size_t Listener::subscribed(ChannelKind kind) const {
+size_t Subscriber::subscribed(ChannelKind kind) const {
   if (kind == ChannelKind::kShard) return names(kind).size();
   return names(ChannelKind::kChannel).size() + names(ChannelKind::kPattern).size();
 }
 
-bool Listener::subscribed_to_any() const {
+bool Subscriber::subscribed_to_any() const {
   return std::ranges::any_of(names_, [](const auto& names) { return !names.empty(); });
 }
 
-void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view name,
+void Subscriptions::add(Subscriber& subscriber, ChannelKind kind, std::string_view name,
                         std::optional<Glob> compiled) {
-  Listener::Names& names = listener.names_[static_cast<size_t>(kind)];
+  Subscriber::Names& names = subscriber.names_[static_cast<size_t>(kind)];
   if (names.contains(name)) return;
   SubscriberGroup& audience = table(kind)[std::string(name)];
   if (kind == ChannelKind::kPattern && !audience.pattern) {
     audience.pattern = compiled ? *std::move(compiled) : Glob::compile(name).value();
   }
-  const bool is_first = !listener.subscribed_to_any();
-  listener.subscription_bytes_ += registered_bytes(name);
-  names.emplace(name, audience.listeners.insert(audience.listeners.end(), &listener));
-  if (is_first) ++listener_count_;
+  const bool is_first = !subscriber.subscribed_to_any();
+  subscriber.subscription_bytes_ += registered_bytes(name);
+  names.emplace(name, audience.subscribers.insert(audience.subscribers.end(), &subscriber));
+  if (is_first) ++subscriber_count_;
 }
 
-void Subscriptions::remove(Listener& listener, ChannelKind kind, std::string_view name) {
-  auto& names = listener.names_[static_cast<size_t>(kind)];
+void Subscriptions::remove(Subscriber& subscriber, ChannelKind kind, std::string_view name) {
+  auto& names = subscriber.names_[static_cast<size_t>(kind)];
   const auto at = names.find(name);
   if (at == names.end()) return;
-  listener.subscription_bytes_ -= registered_bytes(name);
+  subscriber.subscription_bytes_ -= registered_bytes(name);
   const auto audience = table(kind).find(name);
-  audience->second.listeners.erase(at->second);
-  if (audience->second.listeners.empty()) table(kind).erase(audience);
+  audience->second.subscribers.erase(at->second);
+  if (audience->second.subscribers.empty()) table(kind).erase(audience);
   names.erase(at);
-  if (!listener.subscribed_to_any()) --listener_count_;
+  if (!subscriber.subscribed_to_any()) --subscriber_count_;
 }
 
-void Subscriptions::remove_all(Listener& listener) {
+void Subscriptions::remove_all(Subscriber& subscriber) {
   for (size_t i = 0; i < kChannelKinds; ++i) {
     const auto kind = static_cast<ChannelKind>(i);
-    while (!listener.names(kind).empty()) {
-      remove(listener, kind, std::string(listener.names(kind).begin()->first));
+    while (!subscriber.names(kind).empty()) {
+      remove(subscriber, kind, std::string(subscriber.names(kind).begin()->first));
     }
   }
 }
@@ -82,39 +82,39 @@ void Subscriptions::for_each_match(const Publication& publication, Visit visit) 
   const Table& direct = table(to_shard ? ChannelKind::kShard : ChannelKind::kChannel);
   if (const auto at = direct.find(channel); at != direct.end()) {
     const std::string_view heading[] = {to_shard ? "smessage" : "message"};
-    visit(at->second.listeners, heading);
+    visit(at->second.subscribers, heading);
   }
   if (to_shard || matching_ns_left_ == 0) return;
   for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
     matching_ns_left_ -= std::min(matching_ns_left_, audience.pattern->cost_ns(channel.size()));
-    if (matching_ns_left_ == 0) return disconnect_pattern_listeners();
+    if (matching_ns_left_ == 0) return disconnect_pattern_subscribers();
     if (!audience.pattern->matches(channel)) continue;
     const std::string_view heading[] = {"pmessage", pattern};
-    visit(audience.listeners, heading);
+    visit(audience.subscribers, heading);
   }
 }
 
 void Subscriptions::end_shard_channels(const std::function<bool(std::string_view)>& ends) {
-  std::vector<std::pair<Listener*, std::string>> ended;
+  std::vector<std::pair<Subscriber*, std::string>> ended;
   for (const auto& [channel, audience] : table(ChannelKind::kShard)) {
     if (!ends(channel)) continue;
-    for (Listener* listener : audience.listeners) ended.emplace_back(listener, channel);
+    for (Subscriber* subscriber : audience.subscribers) ended.emplace_back(subscriber, channel);
   }
-  for (const auto& [listener, channel] : ended) {
-    remove(*listener, ChannelKind::kShard, channel);
+  for (const auto& [subscriber, channel] : ended) {
+    remove(*subscriber, ChannelKind::kShard, channel);
     resp::ReplyBuffer out;
-    resp::ReplyWriter push(out, listener->push_protocol());
+    resp::ReplyWriter push(out, subscriber->push_protocol());
     push.push(3);
     push.bulk("sunsubscribe");
     push.bulk(channel);
-    push.integer(static_cast<int64_t>(listener->subscribed(ChannelKind::kShard)));
-    listener->push(out.str());
+    push.integer(static_cast<int64_t>(subscriber->subscribed(ChannelKind::kShard)));
+    subscriber->push(out.str());
   }
 }
 
-void Subscriptions::disconnect_pattern_listeners() const {
+void Subscriptions::disconnect_pattern_subscribers() const {
   for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
-    for (Listener* listener : audience.listeners) listener->disconnect();
+    for (Subscriber* subscriber : audience.subscribers) subscriber->disconnect();
   }
 }
 
@@ -122,38 +122,38 @@ void Subscriptions::disconnect_pattern_listeners() const {
 size_t Subscriptions::deliver(const Publication& publication) const {
   size_t sent = 0;
   std::string body;
-  for_each_match(publication, [&](const std::list<Listener*>& listeners, Heading heading) {
+  for_each_match(publication, [&](const std::list<Subscriber*>& subscribers, Heading heading) {
     if (body.empty()) body = encode_body(publication);
     const std::string resp2 = encode_heading(heading, resp::Protocol::kResp2);
     const std::string resp3 = encode_heading(heading, resp::Protocol::kResp3);
-    for (Listener* listener : listeners) {
-      listener->push(listener->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
-      listener->push(body);
+    for (Subscriber* subscriber : subscribers) {
+      subscriber->push(subscriber->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
+      subscriber->push(body);
     }
-    sent += listeners.size();
+    sent += subscribers.size();
   });
   return sent;
 }
 
-size_t Subscriptions::listeners_of(const Publication& publication) const {
+size_t Subscriptions::subscribers_of(const Publication& publication) const {
   size_t count = 0;
-  for_each_match(publication, [&](const std::list<Listener*>& listeners, Heading) {
-    count += listeners.size();
+  for_each_match(publication, [&](const std::list<Subscriber*>& subscribers, Heading) {
+    count += subscribers.size();
   });
   return count;
 }
 
-size_t Subscriptions::listeners_of(ChannelKind kind, std::string_view name) const {
+size_t Subscriptions::subscribers_of(ChannelKind kind, std::string_view name) const {
   const auto at = table(kind).find(name);
-  return at == table(kind).end() ? 0 : at->second.listeners.size();
+  return at == table(kind).end() ? 0 : at->second.subscribers.size();
 }
 
 size_t Subscriptions::disconnect_all() const {
-  std::unordered_set<Listener*> disconnected;
+  std::unordered_set<Subscriber*> disconnected;
   for (const Table& of_kind : tables_) {
     for (const auto& [name, audience] : of_kind) {
-      for (Listener* listener : audience.listeners) {
-        if (disconnected.insert(listener).second) listener->disconnect();
+      for (Subscriber* subscriber : audience.subscribers) {
+        if (disconnected.insert(subscriber).second) subscriber->disconnect();
       }
     }
   }

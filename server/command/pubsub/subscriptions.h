@@ -33,13 +33,13 @@ struct Publication {
 };
 
 // A connection that can get messages between its replies.
-class Listener {
+class Subscriber {
  public:
-  // The channels or patterns subscribed to, each with this listener's position in that name's list
-  // of listeners, for removal in constant time.
-  using Names = std::map<std::string, std::list<Listener*>::iterator, std::less<>>;
+  // The channels or patterns subscribed to, each with this subscriber's position in that name's
+  // list of subscribers, for removal in constant time.
+  using Names = std::map<std::string, std::list<Subscriber*>::iterator, std::less<>>;
 
-  virtual ~Listener() = default;
+  virtual ~Subscriber() = default;
   virtual resp::Protocol push_protocol() const = 0;
   // Sends a message. A client that leaves too many bytes unread is disconnected.
   virtual void push(std::string_view bytes) = 0;
@@ -72,52 +72,52 @@ class Listener {
 
 class Subscriptions {
  public:
-  // It is fine to add a name that the listener has already, or to remove one that it does not have.
-  // A pattern must be one that Glob::compile() accepts. `compiled` saves compiling it again.
-  void add(Listener& listener, ChannelKind kind, std::string_view name,
+  // It is fine to add a name that the subscriber has already, or to remove one that it does not
+  // have. A pattern must be one that Glob::compile() accepts. `compiled` saves compiling it again.
+  void add(Subscriber& subscriber, ChannelKind kind, std::string_view name,
            std::optional<Glob> compiled = std::nullopt);
-  void remove(Listener& listener, ChannelKind kind, std::string_view name);
-  // Call it before the listener is destroyed.
-  void remove_all(Listener& listener);
+  void remove(Subscriber& subscriber, ChannelKind kind, std::string_view name);
+  // Call it before the subscriber is destroyed.
+  void remove_all(Subscriber& subscriber);
 
-  // Unsubscribes all listeners from the shard channels for which `ends` is true, and tells them.
+  // Unsubscribes all subscribers from the shard channels for which `ends` is true, and tells them.
   void end_shard_channels(const std::function<bool(std::string_view)>& ends);
 
-  // Sends the message to all listeners on this node, and returns how many times it was sent.
+  // Sends the message to all subscribers on this node, and returns how many times it was sent.
   size_t deliver(const Publication& publication) const;
   // Each message is matched against all patterns, and its delivery can't be stopped or refused. So
-  // matching may take about this long until the next call. After that the listeners of patterns are
-  // disconnected, because they would miss messages.
+  // matching may take about this long until the next call. After that the subscribers of patterns
+  // are disconnected, because they would miss messages.
   void limit_matching(uint64_t ns) { matching_ns_left_ = ns; }
   // How many times deliver() would send it.
-  size_t listeners_of(const Publication& publication) const;
-  // Disconnects all listeners that subscribe to anything, and returns their number.
+  size_t subscribers_of(const Publication& publication) const;
+  // Disconnects all subscribers that subscribe to anything, and returns their number.
   size_t disconnect_all() const;
 
-  size_t listeners_of(ChannelKind kind, std::string_view name) const;
-  // Calls visit(name) for the names that have listeners.
+  size_t subscribers_of(ChannelKind kind, std::string_view name) const;
+  // Calls visit(name) for the names that have subscribers.
   void for_each_name(ChannelKind kind, const std::function<void(std::string_view)>& visit) const;
   size_t names(ChannelKind kind) const { return table(kind).size(); }
-  size_t listener_count() const { return listener_count_; }  // of those with any subscription
+  size_t subscriber_count() const { return subscriber_count_; }  // of those with any subscription
   bool empty() const;
 
  private:
   struct SubscriberGroup {
-    std::list<Listener*> listeners;
+    std::list<Subscriber*> subscribers;
     std::optional<Glob> pattern;  // the compiled name; only for ChannelKind::kPattern
   };
   using Table = std::map<std::string, SubscriberGroup, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }
   const Table& table(ChannelKind kind) const { return tables_[static_cast<size_t>(kind)]; }
-  // Calls visit(listeners, heading) for the channel and for each pattern that matches. `heading`
+  // Calls visit(subscribers, heading) for the channel and for each pattern that matches. `heading`
   // has the words of the message before its channel, such as "pmessage" and the pattern.
   template <typename Visit>
   void for_each_match(const Publication& publication, Visit visit) const;
 
-  void disconnect_pattern_listeners() const;
+  void disconnect_pattern_subscribers() const;
 
   std::array<Table, kChannelKinds> tables_;
-  size_t listener_count_ = 0;
+  size_t subscriber_count_ = 0;
   mutable uint64_t matching_ns_left_ = UINT64_MAX;
 };
 

@@ -301,7 +301,7 @@ size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
   if (published_bytes_ > limit) stop(entry_too_large_error(limit));
-  const size_t receivers = pub_sub_.subscriptions().listeners_of(publication);
+  const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
   observers_.defer([this, kept = std::move(publication)]() mutable {
     pub_sub_.publish(std::move(kept), gates_.push_gate());
   });

@@ -15,7 +15,7 @@ namespace raftkv::server {
 
 class LibraryLoader {
  public:
-  LibraryLoader(lua::Interpreter& interpreter, lua::Caller& caller)
+  LibraryLoader(lua::Interpreter& interpreter, lua::ScriptHost& caller)
       : interpreter_(interpreter), caller_(caller) {}
 
   // Return the commands to log that apply `args` to the libraries `now`, or the client's error.
@@ -29,7 +29,7 @@ class LibraryLoader {
   std::expected<LibrarySet, std::string> run_all(const std::vector<std::string>& codes);
 
   lua::Interpreter& interpreter_;
-  lua::Caller& caller_;
+  lua::ScriptHost& caller_;
 };
 
 }  // namespace raftkv::server

@@ -26,7 +26,7 @@
 
 namespace raftkv::server {
 
-class ScriptRunner final : private lua::Caller {
+class ScriptRunner final : private lua::ScriptHost {
  public:
   ScriptRunner(const Consensus& consensus, StateMachine& state, const Evictions& evictions,
                Monitors& monitors, Item& item);

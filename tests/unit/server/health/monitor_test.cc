@@ -30,9 +30,9 @@ struct MonitorTest : testing::Test {
   test::FakeHost host;
   ProcessStatus process;
   std::vector<std::pair<uint64_t, std::string>> sent;
-  Monitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
-                    sent.emplace_back(to, std::move(note));
-                  }};
+  HealthMonitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
+                          sent.emplace_back(to, std::move(note));
+                        }};
 };
 
 TEST_F(MonitorTest, ReportsToEachOtherMemberTwiceASecond) {

@@ -56,7 +56,7 @@ struct ShardHealth : testing::Test {
   ShardContact& third = host.own.contacts.back();
   uint64_t behind = 0;
   ProcessStatus process;
-  Monitor monitor{host, process, "", [](uint64_t, const std::string&) {}};
+  HealthMonitor monitor{host, process, "", [](uint64_t, const std::string&) {}};
   std::vector<std::string> events;
   EventWatch watch{
       [this](Severity, std::string_view, std::string text) { events.push_back(text); }};

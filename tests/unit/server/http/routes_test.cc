@@ -26,7 +26,7 @@ struct RoutesTest : testing::Test {
 
   test::FakeHost host;
   ProcessStatus process;
-  Monitor monitor{host, process, "127.0.0.1:8001", [](uint64_t, const std::string&) {}};
+  HealthMonitor monitor{host, process, "127.0.0.1:8001", [](uint64_t, const std::string&) {}};
   Routes routes{host, process, monitor};
 };
 

@@ -19,7 +19,7 @@ namespace {
 using testing::HasSubstr;
 using testing::StartsWith;
 
-class Answers final : public Caller {
+class Answers final : public ScriptHost {
  public:
   void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) override {
     calls.emplace_back(args[0]);

@@ -14,7 +14,7 @@ namespace {
 
 using testing::HasSubstr;
 
-class OkAnswers final : public Caller {
+class OkAnswers final : public ScriptHost {
  public:
   void call(std::span<const std::string_view>, resp::ReplyWriter& reply) override {
     reply.simple(status);

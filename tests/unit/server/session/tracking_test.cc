@@ -42,7 +42,7 @@ class ClientTracking : public testing::Test {
   void track(Client& client, uint64_t id, const TrackingOptions& options = {},
              std::vector<std::string_view> prefixes = {}, Client* redirect = nullptr) {
     client.session().state().id = id;
-    server::Listener* to = redirect != nullptr ? &redirect->session() : nullptr;
+    server::Subscriber* to = redirect != nullptr ? &redirect->session() : nullptr;
     client.session().state().tracker =
         node.replica().observers().tracking().start(id, client.session(), options, to, prefixes);
   }
@@ -140,7 +140,7 @@ TEST(TrackingPrefixes, TheTreeAgreesWithASet) {
 }
 
 TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
-  struct Sink final : server::Listener {
+  struct Sink final : server::Subscriber {
     resp::Protocol push_protocol() const override { return resp::Protocol::kResp3; }
     void push(std::string_view bytes) override { last = bytes; }
     void disconnect() override {}

@@ -26,14 +26,14 @@ namespace raftkv::server {
 
 class Replica;
 
-class Migration {
+class KeyMigration {
  public:
   // Dumps the keys. No earlier reply may be waiting, and Executor::may_write() must be true.
-  Migration(Replica& replica, Requester& requester, ReplyQueue& replies,
-            const generic::MigrateCall& call);
-  ~Migration();
-  Migration(const Migration&) = delete;
-  Migration& operator=(const Migration&) = delete;
+  KeyMigration(Replica& replica, Requester& requester, ReplyQueue& replies,
+               const generic::MigrateCall& call);
+  ~KeyMigration();
+  KeyMigration(const KeyMigration&) = delete;
+  KeyMigration& operator=(const KeyMigration&) = delete;
 
   // Advances as far as it can, and returns what it waits for; nothing once it is over. kNone means
   // the target server: then it calls SessionOwner::may_resume() itself.

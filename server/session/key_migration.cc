@@ -1,4 +1,4 @@
-#include "server/session/migration.h"
+#include "server/session/key_migration.h"
 
 #include <fmt/format.h>
 
@@ -32,7 +32,7 @@ std::string key_changed_error(std::string_view key) {
 // Executes a step of MIGRATE, and queues an empty reply for it. ReplyQueue learns whether the step
 // commits or is rolled back, so the next step only has to wait until that queue is drained.
 template <typename Run>
-void Migration::execute(Run run, std::string error_if_undone) {
+void KeyMigration::execute(Run run, std::string error_if_undone) {
   const auto answer = [&](Item& item, const Outcome& outcome) {
     if (item.stopped())
       error_ = step_ == Step::kDumped ? item.error() : kMigratedButNotDeletedError;
@@ -42,8 +42,8 @@ void Migration::execute(Run run, std::string error_if_undone) {
   replica_.executor().execute(requester_, {View::Kind::kExecuted}, run, answer);
 }
 
-Migration::Migration(Replica& replica, Requester& requester, ReplyQueue& replies,
-                     const generic::MigrateCall& call)
+KeyMigration::KeyMigration(Replica& replica, Requester& requester, ReplyQueue& replies,
+                           const generic::MigrateCall& call)
     : replica_(replica),
       requester_(requester),
       replies_(replies),
@@ -64,11 +64,11 @@ Migration::Migration(Replica& replica, Requester& requester, ReplyQueue& replies
   bytes_ += login_.memory() + restore_commands_.memory();
 }
 
-Migration::~Migration() {
+KeyMigration::~KeyMigration() {
   for (Key& key : keys_) key.watch.clear();
 }
 
-std::optional<WaitReason> Migration::advance() {
+std::optional<WaitReason> KeyMigration::advance() {
   if (!replies_.drained()) return WaitReason::kDrained;
   if (step_ == Step::kDumped && error_.empty() && found_keys()) send();
   if (step_ == Step::kSending) return WaitReason::kNone;
@@ -77,7 +77,7 @@ std::optional<WaitReason> Migration::advance() {
 
 // --- the first step -----------------------------------------------------------------------------
 
-void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
+void KeyMigration::dump_keys(Item& item, const generic::MigrateCall& call) {
   const uint32_t database = requester_.client.database;
   resp::ReplyWriter restore(restore_commands_);
   std::unordered_set<std::string_view> seen;
@@ -100,7 +100,7 @@ void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
 }
 
 // Appends the dump as a bulk string, and returns the end of that, which has the checksum.
-std::string Migration::dump(Item& item, const Key& key, resp::ReplyBuffer& out) const {
+std::string KeyMigration::dump(Item& item, const Key& key, resp::ReplyBuffer& out) const {
   const std::string_view args[] = {"DUMP", key.name};
   resp::ReplyWriter writer(out);
   item.run(*CommandTable::instance().find("dump"), args, requester_.client.database, writer,
@@ -112,7 +112,7 @@ std::string Migration::dump(Item& item, const Key& key, resp::ReplyBuffer& out) 
 // --- the second step ----------------------------------------------------------------------------
 
 // The keys are sent only after SELECT has succeeded. Else they would land in database 0.
-void Migration::send() {
+void KeyMigration::send() {
   target_ = replica_.consensus().ports().connect_to(address_);
   if (target_ == nullptr) {
     error_ = "IOERR this node has too many connections for MIGRATE already; nothing was sent";
@@ -126,7 +126,7 @@ void Migration::send() {
   });
 }
 
-void Migration::on_sent(RemoteServer::Replies replies) {
+void KeyMigration::on_sent(RemoteServer::Replies replies) {
   acknowledged_ = std::move(replies.ok);
   error_ = std::move(replies.error);
   const bool deletes = !copy_ && std::ranges::count(acknowledged_, true) != 0;
@@ -136,7 +136,7 @@ void Migration::on_sent(RemoteServer::Replies replies) {
 
 // --- the third step -----------------------------------------------------------------------------
 
-std::optional<WaitReason> Migration::begin_deletion() {
+std::optional<WaitReason> KeyMigration::begin_deletion() {
   if (!replica_.is_leader()) {
     error_ = kMigratedButNotDeletedError;
     return std::nullopt;
@@ -148,7 +148,7 @@ std::optional<WaitReason> Migration::begin_deletion() {
   return advance();
 }
 
-void Migration::delete_keys(Item& item) {
+void KeyMigration::delete_keys(Item& item) {
   const uint32_t database = requester_.client.database;
   std::vector<std::string_view> del{"DEL"};
   for (size_t i = 0; i < acknowledged_.size(); ++i) {
@@ -175,7 +175,7 @@ void Migration::delete_keys(Item& item) {
 // True if the key has not changed since it was dumped. Checks both WATCH and a new dump: WATCH
 // misses what XREADGROUP and XACK change, and the dump misses a RESTORE of the same value, which
 // happens if the target is this cluster itself.
-bool Migration::is_unchanged(Item& item, const Key& key) const {
+bool KeyMigration::is_unchanged(Item& item, const Key& key) const {
   resp::ReplyBuffer again;
   return !key.watch.broken() && dump(item, key, again) == key.checksum;
 }
