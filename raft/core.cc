@@ -7,17 +7,17 @@
 
 namespace raftkv::raft {
 
-Core::Core(Options options_in, const RecoveredState& restored, const LogReader& reader,
+Core::Core(Options options_in, const RecoveredState& recovered, const LogReader& reader,
            MonotonicUs now_in)
     : options(std::move(options_in)),
-      log(restored, reader),
-      members(MembershipHistory::restored(restored, options.bootstrap)),
-      disk(restored.hard_state, restored.last_index),
-      hard(restored.hard_state),
-      applied(restored.snapshot.index),
+      log(recovered, reader),
+      members(MembershipHistory::recovered(recovered, options.bootstrap)),
+      disk(recovered.hard_state, recovered.last_index),
+      hard(recovered.hard_state),
+      applied(recovered.snapshot.index),
       now(now_in),
-      snapshot_(restored.snapshot),
-      lost_log_end_{restored.lost_term, restored.repair_until} {
+      snapshot_(recovered.snapshot),
+      lost_log_end_{recovered.lost_term, recovered.repair_until} {
   RAFTKV_CHECK(options.id != 0, "0 is not a node");
   RAFTKV_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
                "a heartbeat must come before the election timeout");

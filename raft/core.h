@@ -22,7 +22,7 @@ using Body = decltype(Message::body);
 
 class Core {
  public:
-  Core(Options options_in, const RecoveredState& restored, const LogReader& reader,
+  Core(Options options_in, const RecoveredState& recovered, const LogReader& reader,
        MonotonicUs now_in);
 
   NodeId self() const { return options.id; }

@@ -15,9 +15,9 @@ namespace raftkv::raft {
 
 class Durability {
  public:
-  Durability(const HardState& restored, Index last_index)
-      : submitted_state_(restored),
-        durable_state_(restored),
+  Durability(const HardState& recovered, Index last_index)
+      : submitted_state_(recovered),
+        durable_state_(recovered),
         submitted_index_(last_index),
         durable_index_(last_index) {}
 

@@ -28,7 +28,7 @@ Leader::Leader(Core& core)
       lease_us_(core.options.lease_us),
       next_heartbeat_(core.now + core.options.heartbeat_us),
       transfer_(core) {
-  append(EntryKind::kNoop, core_.options.opening, core_.log.last_time_us());
+  append(EntryKind::kNoop, core_.options.noop_payload, core_.log.last_time_us());
   // A removed member may not know of its removal until that is committed, so it still gets the log.
   for (NodeId id : core_.members.members_since(core_.commit())) {
     if (id != core_.self() && !knows(id)) {

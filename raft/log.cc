@@ -13,17 +13,17 @@ std::string to_text(Index index, Term term) {
 
 }  // namespace
 
-Log::Log(const RecoveredState& restored, const LogReader& reader)
+Log::Log(const RecoveredState& recovered, const LogReader& reader)
     : reader_(reader),
-      base_index_(restored.first_index - 1),
-      base_term_(restored.base_term),
-      term_starts_(restored.term_starts),
-      tail_first_(restored.last_index + 1),
-      last_index_(restored.last_index),
-      last_time_us_(restored.last_time_us) {
+      base_index_(recovered.first_index - 1),
+      base_term_(recovered.base_term),
+      term_starts_(recovered.term_starts),
+      tail_first_(recovered.last_index + 1),
+      last_index_(recovered.last_index),
+      last_time_us_(recovered.last_time_us) {
   RAFTKV_CHECK(
-      restored.first_index >= 1 && last_index_ >= base_index_,
-      "a log from " + std::to_string(restored.first_index) + " to " + std::to_string(last_index_));
+      recovered.first_index >= 1 && last_index_ >= base_index_,
+      "a log from " + std::to_string(recovered.first_index) + " to " + std::to_string(last_index_));
   RAFTKV_CHECK((base_index_ == 0) == (base_term_ == 0),
                "the log begins after " + to_text(base_index_, base_term_));
   RAFTKV_CHECK(term_starts_.empty() == (last_index_ == base_index_),

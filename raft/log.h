@@ -17,7 +17,7 @@ namespace raftkv::raft {
 class Log {
  public:
   // `reader` must outlive the log.
-  Log(const RecoveredState& restored, const LogReader& reader);
+  Log(const RecoveredState& recovered, const LogReader& reader);
 
   Index first_index() const { return base_index_ + 1; }  // last_index() + 1 if the log is empty
   // The entry before the first one: 0 and 0 if nothing was ever compacted.

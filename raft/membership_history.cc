@@ -18,15 +18,15 @@ MembershipHistory::MembershipHistory(MembershipAt base, std::vector<MembershipAt
   reconfigure();
 }
 
-MembershipHistory MembershipHistory::restored(const RecoveredState& restored,
-                                              const Membership& bootstrap) {
-  const SnapshotMeta& snapshot = restored.snapshot;
-  if (snapshot.index == 0) return {{0, normalized(bootstrap)}, restored.memberships};
+MembershipHistory MembershipHistory::recovered(const RecoveredState& recovered,
+                                               const Membership& bootstrap) {
+  const SnapshotMeta& snapshot = recovered.snapshot;
+  if (snapshot.index == 0) return {{0, normalized(bootstrap)}, recovered.memberships};
   // The entry that named the snapshot's membership may be gone. Its index is at most the
   // snapshot's.
   MembershipAt base{snapshot.index, snapshot.membership};
   std::vector<MembershipAt> in_log;
-  for (const MembershipAt& at : restored.memberships) {
+  for (const MembershipAt& at : recovered.memberships) {
     if (at.index > snapshot.index) {
       in_log.push_back(at);
     } else if (at.membership == snapshot.membership) {

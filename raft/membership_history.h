@@ -19,7 +19,7 @@ class MembershipHistory {
   MembershipHistory(MembershipAt base, std::vector<MembershipAt> in_log);
   // Rebuilds the history at a restart: the snapshot's membership, and those that the log has after
   // it.
-  static MembershipHistory restored(const RecoveredState& restored, const Membership& bootstrap);
+  static MembershipHistory recovered(const RecoveredState& recovered, const Membership& bootstrap);
 
   const MembershipAt& current() const { return in_log_.empty() ? base_ : in_log_.back(); }
   const Configuration& config() const { return config_; }

@@ -51,8 +51,8 @@ const char* change_error_text(ChangeError error) {
 // here; everything else is in the parts.
 class Node::Impl {
  public:
-  Impl(Options options, const RecoveredState& restored, const LogReader& reader, MonotonicUs now)
-      : core(std::move(options), restored, reader, now), election(core), remote_reads(core) {}
+  Impl(Options options, const RecoveredState& recovered, const LogReader& reader, MonotonicUs now)
+      : core(std::move(options), recovered, reader, now), election(core), remote_reads(core) {}
 
   void tick(MonotonicUs now);
   void step(Message message);
@@ -302,9 +302,9 @@ bool Node::Impl::has_ready(bool with_apply) const {
 
 // --- Node --------------------------------------------------------------------------------------
 
-Node::Node(Options options, const RecoveredState& restored, const LogReader& reader,
+Node::Node(Options options, const RecoveredState& recovered, const LogReader& reader,
            MonotonicUs now)
-    : impl_(std::make_unique<Impl>(std::move(options), restored, reader, now)) {}
+    : impl_(std::make_unique<Impl>(std::move(options), recovered, reader, now)) {}
 Node::~Node() = default;
 
 void Node::tick(MonotonicUs now) {

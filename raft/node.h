@@ -64,7 +64,7 @@ struct Options {
   size_t apply_bytes_max = size_t{4} << 20;
 
   // The payload of the no-op with which this node opens its terms as leader. Opaque, may be null.
-  Payload opening;
+  Payload noop_payload;
 
   // The initial value of set_electable().
   bool electable = true;
@@ -179,7 +179,7 @@ class Node {
   // `reader` must outlive the node. `now` starts the election timer. A node that has just started
   // grants no vote for one election timeout, because it may have promised that to a leader before
   // the restart. (The only voter of a group campaigns at once.)
-  Node(Options options, const RecoveredState& restored, const LogReader& reader, MonotonicUs now);
+  Node(Options options, const RecoveredState& recovered, const LogReader& reader, MonotonicUs now);
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;

@@ -28,8 +28,8 @@ class Reads {
   // would only split the reads into smaller batches.
   static constexpr uint64_t kRoundsInFlightMax = 2;
 
-  // `opening` is this term's no-op. Until it is committed, the commit index may be too low.
-  explicit Reads(Index opening) : noop_index_(opening) {}
+  // `noop_index` is this term's no-op. Until it is committed, the commit index may be too low.
+  explicit Reads(Index noop_index) : noop_index_(noop_index) {}
 
   // Registers a read. The log ends at `last`.
   void add(uint64_t number, Index last);

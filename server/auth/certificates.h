@@ -46,7 +46,7 @@ class Certificates {
     return context_.first_expiry(settings_.auth_clients != tls::Verify::kNo);
   }
   const TlsSettings& settings() const { return settings_; }
-  TlsPortConfig terms() const { return {settings_.mode, context_, settings_.auth_clients}; }
+  TlsPortConfig tls_config() const { return {settings_.mode, context_, settings_.auth_clients}; }
 
   friend bool operator==(const Certificates& one, const Certificates& other) {
     return one.settings_ == other.settings_ && one.files_ == other.files_;

@@ -187,11 +187,11 @@ std::expected<void, std::string> HttpServer::start(ListenRequest where) {
   return {};
 }
 
-void HttpServer::set_tls(const TlsPortConfig& terms) {
-  client_port_tls_ = terms;
-  tls_.terms = {.mode = std::min(terms.mode, TlsMode::kAllow),
-                .context = terms.context,
-                .clients = std::min(terms.clients, tls::Verify::kOptional)};
+void HttpServer::set_tls(const TlsPortConfig& config) {
+  client_port_tls_ = config;
+  tls_.config = {.mode = std::min(config.mode, TlsMode::kAllow),
+                 .context = config.context,
+                 .clients = std::min(config.clients, tls::Verify::kOptional)};
 }
 
 std::string_view HttpServer::tls_refusal(const tls::Session* session) const {

@@ -52,10 +52,10 @@ class HttpServer {
 
   // The error is one line for the operator.
   std::expected<void, std::string> start(ListenRequest where);
-  // Sets up TLS from `terms`, the TLS settings of the client port. Health checks must work without
+  // Sets up TLS from `config`, the TLS settings of the client port. Health checks must work without
   // TLS and without a client certificate, so this port accepts such connections, and only sets
   // HttpRequest::tls_refusal.
-  void set_tls(const TlsPortConfig& terms);
+  void set_tls(const TlsPortConfig& config);
   // Closes all connections. `done` is called from the loop, or at once if the server was not
   // started.
   void stop(std::function<void()> done);

@@ -598,7 +598,7 @@ void ListeningSocket::Port::offer(int status) {
   if (status != 0) return on_connection(status);
   uv_idle_start(&next_turn, [](uv_idle_t* idle) { static_cast<Port*>(idle->data)->begin_turn(); });
   if (++offered > kAcceptsPerTurn) return;
-  if (tls != nullptr && tls->terms.mode != TlsMode::kOff) return acceptor->accept(owner);
+  if (tls != nullptr && tls->config.mode != TlsMode::kOff) return acceptor->accept(owner);
   on_connection(0);
 }
 

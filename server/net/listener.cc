@@ -261,10 +261,10 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback) {
 std::string_view ClientListener::Impl::refusal_of_proxied(const ClientSource& source) const {
   if (source.password_required && !views_.services.access().password_required())
     return kLeaderLacksPassword;
-  if (tls_.terms.mode != TlsMode::kRequire) return {};
+  if (tls_.config.mode != TlsMode::kRequire) return {};
   if (source.channel == ClientChannel::kPlain) return kLeaderRequiresTls;
   const bool anonymous = source.channel == ClientChannel::kAnonymousTls;
-  return anonymous && tls_.terms.clients == tls::Verify::kYes ? kLeaderRequiresCertificate : "";
+  return anonymous && tls_.config.clients == tls::Verify::kYes ? kLeaderRequiresCertificate : "";
 }
 
 std::string_view ClientListener::Impl::reserve_proxy_slot(bool from_loopback) {

@@ -44,7 +44,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
       // Skip the costly signature for a client that hung up while queued. Under overload, that
       // work would keep the queue so long that the next clients give up, too.
       if (stream_.socket().has_hung_up()) return fail("it has closed the connection");
-      stream_.start_tls(tls::Session::accept(tls_terms_->context, tls_terms_->clients));
+      stream_.start_tls(tls::Session::accept(tls_config_->context, tls_config_->clients));
       begun_ms_ = uv_now(acceptor_.loop_);
       acceptor_.begun_.push(*this, source_of(remote_));
     }
@@ -60,10 +60,10 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   // that is still silent is served as plain text, unless TLS is required. All others are closed.
   void give_up(std::string_view why) {
     if (stream_.is_closing()) return;
-    if (tls_terms_) return fail(why);
-    if (terms().mode == TlsMode::kRequire) return close();
+    if (tls_config_) return fail(why);
+    if (tls_config().mode == TlsMode::kRequire) return close();
     on_input_waiting();
-    if (tls_terms_) return fail(why);
+    if (tls_config_) return fail(why);
     if (!stream_.is_closing()) hand_over();
   }
 
@@ -83,7 +83,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
  private:
   friend class TlsAcceptor;
 
-  const TlsPortConfig& terms() const { return acceptor_.policy_.terms; }
+  const TlsPortConfig& tls_config() const { return acceptor_.policy_.config; }
 
   std::list<Candidate*>& queue() {
     return stream_.tls() == nullptr ? acceptor_.first_steps_ : acceptor_.later_steps_;
@@ -91,7 +91,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   void leave_queue() { queue().erase(*std::exchange(queue_position_, std::nullopt)); }
 
   void on_input_waiting() override {
-    if (tls_terms_) return acceptor_.enqueue(*this);
+    if (tls_config_) return acceptor_.enqueue(*this);
     std::array<char, 3> first;
     const ssize_t bytes =
         ::recv(stream_.socket().descriptor(), first.data(), first.size(), MSG_PEEK);
@@ -101,14 +101,14 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     if (bytes <= 0) return close();
     // The third byte tells a peer's plain-text hello from an SSL 3 record. If TLS is required both
     // are refused, so both go to OpenSSL, which reads the whole record and answers with an alert.
-    const size_t telling = terms().mode == TlsMode::kRequire ? 2 : first.size();
+    const size_t telling = tls_config().mode == TlsMode::kRequire ? 2 : first.size();
     const bool is_tls =
         tls::begins_handshake({first.data(), std::min(telling, static_cast<size_t>(bytes))});
-    if (is_tls && terms().mode != TlsMode::kOff) {
-      tls_terms_ = terms();
+    if (is_tls && tls_config().mode != TlsMode::kOff) {
+      tls_config_ = tls_config();
       return acceptor_.enqueue(*this);
     }
-    if (terms().mode != TlsMode::kRequire) return hand_over();
+    if (tls_config().mode != TlsMode::kRequire) return hand_over();
     const ByteStream::Piece refusal = ByteStream::piece(acceptor_.policy_.plain_refusal);
     stream_.try_write({&refusal, 1});
     fail("it does not use TLS, which --tls=require demands");
@@ -145,7 +145,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   const uint64_t accepted_ms_;
   ByteStream stream_;
   sockaddr_storage remote_{};
-  std::optional<TlsPortConfig> tls_terms_;  // set if it speaks TLS
+  std::optional<TlsPortConfig> tls_config_;  // set if it speaks TLS
   uint64_t begun_ms_ = 0;
   std::optional<std::list<Candidate*>::iterator> queue_position_;  // in queue()
 };

@@ -23,7 +23,7 @@ struct TlsPortConfig {
 
 // Loop thread only. It must outlive its ports.
 struct TlsPolicy {
-  TlsPortConfig terms{};
+  TlsPortConfig config{};
   std::string_view plain_refusal{};  // the reply to plain text while TLS is required
   uint64_t handshake_timeout_ms = 30'000;
   // How many connections may be in their handshake now, on all of these ports together. Each port

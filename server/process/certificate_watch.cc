@@ -38,12 +38,12 @@ std::expected<void, std::string> CertificateWatch::use(const TlsSettings& settin
 
 void CertificateWatch::apply(Certificates certificates) {
   certificates_ = std::move(certificates);
-  const TlsPortConfig terms = certificates_.terms();
-  client_ports_.listener().tls().terms = terms;
+  const TlsPortConfig tls_config = certificates_.tls_config();
+  client_ports_.listener().tls().config = tls_config;
   process_.tls.expiry_s = static_cast<uint64_t>(certificates_.first_expiry().at_s);
   process_.tls.expiring_authority = certificates_.first_expiry().authority;
   process_.tls.reload_error.clear();
-  status_.set_tls(terms);
+  status_.set_tls(tls_config);
 }
 
 // Compares contents, not mtimes, because mounted secrets are swapped via a symlink. Reads in

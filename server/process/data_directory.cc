@@ -75,10 +75,10 @@ void DataDirectory::exit_as_rolled_back() const {
 
 // Refuses a log whose members are stored nowhere: taking them from the flags could lose data.
 std::expected<void, std::string> DataDirectory::check_members_are_stored(
-    const raft::RecoveredState& restored) const {
+    const raft::RecoveredState& recovered) const {
   const bool stored = !first_members(directory_.identity, {}).empty() ||
-                      restored.snapshot.index != 0 || !restored.memberships.empty();
-  if (stored || restored.last_index == 0 || config_.may_join()) return {};
+                      recovered.snapshot.index != 0 || !recovered.memberships.empty();
+  if (stored || recovered.last_index == 0 || config_.may_join()) return {};
   return std::unexpected(fmt::format(
       "the data directory {} has a log, but no members. If this node was being added, start it "
       "with --join again",

@@ -23,7 +23,7 @@ class DataDirectory {
   std::expected<void, std::string> open();
   // Fails if the log has entries, but neither the identity nor the log names the members.
   std::expected<void, std::string> check_members_are_stored(
-      const raft::RecoveredState& restored) const;
+      const raft::RecoveredState& recovered) const;
   // Records that the directory is an old copy (raft::Status::rolled_back), so that open() refuses
   // it while it belongs to this cluster. A new leader would not notice it.
   void mark_as_rolled_back() const;

@@ -36,13 +36,13 @@ void NodeStorage::add_peer_callbacks(PeerOptions& options) {
 
 std::expected<raft::RecoveredState, std::string> NodeStorage::recover() {
   if (auto opened = directory_.open(); !opened) return std::unexpected(opened.error());
-  raft::RecoveredState restored;
-  if (auto opened = open_log(restored); !opened) return std::unexpected(opened.error());
-  if (auto opened = open_crash_marker(restored); !opened) return std::unexpected(opened.error());
-  return restored;
+  raft::RecoveredState recovered;
+  if (auto opened = open_log(recovered); !opened) return std::unexpected(opened.error());
+  if (auto opened = open_crash_marker(recovered); !opened) return std::unexpected(opened.error());
+  return recovered;
 }
 
-std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& restored) {
+std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& recovered) {
   storage::RocksLogOptions log;
   log.memtable_bytes /= small_machine_divisor(usable_memory());
   log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
@@ -50,47 +50,47 @@ std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& res
   if (!store) return std::unexpected(store.error().text);
   store_ = std::move(*store);
   const raft::Options& node = config_.replica.raft;
-  auto recovered = recover_log(*store_, node);
-  if (!recovered) return std::unexpected(recovered.error());
-  if (!recovered->notice.empty()) events_.report(Severity::kError, "disk", recovered->notice);
-  restored = std::move(recovered->restored);
-  if (auto stored = directory_.check_members_are_stored(restored); !stored) return stored;
-  auto differences = discard_diverged_data(config_.data_dir, *store_, node, restored);
+  auto recovery = recover_log(*store_, node);
+  if (!recovery) return std::unexpected(recovery.error());
+  if (!recovery->notice.empty()) events_.report(Severity::kError, "disk", recovery->notice);
+  recovered = std::move(recovery->state);
+  if (auto stored = directory_.check_members_are_stored(recovered); !stored) return stored;
+  auto differences = discard_diverged_data(config_.data_dir, *store_, node, recovered);
   if (!differences) return std::unexpected(differences.error());
   differences_ = std::move(*differences);
-  const auto opened = snapshots_.open(config_.data_dir, *store_, node, restored);
+  const auto opened = snapshots_.open(config_.data_dir, *store_, node, recovered);
   if (!opened) return std::unexpected(opened.error());
   if (!opened->empty()) events_.report(Severity::kError, "disk", *opened);
-  LOG(INFO) << "data directory " << config_.data_dir << ": term " << restored.hard_state.term
-            << ", last index " << restored.last_index << ", committed at least "
-            << restored.hard_state.commit;
+  LOG(INFO) << "data directory " << config_.data_dir << ": term " << recovered.hard_state.term
+            << ", last index " << recovered.last_index << ", committed at least "
+            << recovered.hard_state.commit;
   return {};
 }
 
 std::expected<void, std::string> NodeStorage::open_crash_marker(
-    const raft::RecoveredState& restored) {
+    const raft::RecoveredState& recovered) {
   auto record = CrashMarker::open(config_.data_dir);
   if (!record) return std::unexpected(record.error());
   crash_marker_.emplace(std::move(*record));
   config_.replica.progress = crash_marker_->progress();
   if (const auto& crash = crash_marker_->crash()) {
-    events_.report(Severity::kWarning, "process", describe(*crash, *store_, restored));
+    events_.report(Severity::kWarning, "process", describe(*crash, *store_, recovered));
   }
   const std::vector<CommandPosition> named = config_.replica.skip_commands;
   std::erase_if(config_.replica.skip_commands, [&](const CommandPosition& wanted) {
     std::string notice;
-    const auto skipped = command_to_skip(wanted, named, *crash_marker_, *store_, restored, notice);
+    const auto skipped = command_to_skip(wanted, named, *crash_marker_, *store_, recovered, notice);
     events_.report(Severity::kWarning, "data", notice);
     return !skipped;
   });
   return {};
 }
 
-std::unique_ptr<Replica> NodeStorage::create_replica(const raft::RecoveredState& restored,
+std::unique_ptr<Replica> NodeStorage::create_replica(const raft::RecoveredState& recovered,
                                                      Stats& stats, ReplicaPorts& ports) {
   start_writer();
   config_.replica.snapshots.job.writer.on_progress = [this] { snapshots_.wake(); };
-  return std::make_unique<Replica>(config_.replica, restored, *store_, snapshots_.store(), stats,
+  return std::make_unique<Replica>(config_.replica, recovered, *store_, snapshots_.store(), stats,
                                    ports);
 }
 

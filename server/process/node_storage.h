@@ -43,7 +43,7 @@ class NodeStorage {
   std::expected<raft::RecoveredState, std::string> recover();
   // Starts the log writer thread, and creates the replica, which the caller puts into the
   // ReplicaSlot.
-  std::unique_ptr<Replica> create_replica(const raft::RecoveredState& restored, Stats& stats,
+  std::unique_ptr<Replica> create_replica(const raft::RecoveredState& recovered, Stats& stats,
                                           ReplicaPorts& ports);
   // Begins to load the chosen snapshot. The process exits or restarts if that fails.
   void start_snapshots(PeerTransport& peers);
@@ -67,8 +67,8 @@ class NodeStorage {
   SnapshotService& snapshots() { return snapshots_; }
 
  private:
-  std::expected<void, std::string> open_log(raft::RecoveredState& restored);
-  std::expected<void, std::string> open_crash_marker(const raft::RecoveredState& restored);
+  std::expected<void, std::string> open_log(raft::RecoveredState& recovered);
+  std::expected<void, std::string> open_crash_marker(const raft::RecoveredState& recovered);
   void start_writer();
 
   Config& config_;

@@ -139,10 +139,10 @@ std::expected<void, std::string> Server::start_peers() {
 }
 
 std::expected<void, std::string> Server::start_replica() {
-  const auto restored = storage_.recover();
-  if (!restored) return std::unexpected(restored.error());
+  const auto recovered = storage_.recover();
+  if (!recovered) return std::unexpected(recovered.error());
   if (auto known = peers_.restore(); !known) return known;
-  replica_ = storage_.create_replica(*restored, stats_, replica_environment_);
+  replica_ = storage_.create_replica(*recovered, stats_, replica_environment_);
   services_.tracking().set_keys_max(config_.clients.tracked_keys_max);
   storage_.start_snapshots(peers_.transport());
   return {};

@@ -89,9 +89,9 @@ void Server::record_turn(uint64_t began_us) {
   process_.turns.add(now_us - began_us);
   watch_.on_turn(now_us - began_us, now_us);
   replica_->state().timing().record_event(kLoopEvent, now_us - began_us);
-  const Consensus& node = replica_->consensus();
-  if (watch_.leader_changed(node.term(), node.leader())) {
-    watch_.on_leadership(node.status(), now_us);
+  const Consensus& consensus = replica_->consensus();
+  if (watch_.leader_changed(consensus.term(), consensus.leader())) {
+    watch_.on_leadership(consensus.status(), now_us);
   }
 }
 

@@ -67,9 +67,9 @@ std::jthread StatusService::serve_during_import() {
   });
 }
 
-void StatusService::set_tls(const TlsPortConfig& terms) {
+void StatusService::set_tls(const TlsPortConfig& tls_config) {
   const std::lock_guard lock(peer_loop_.lock());
-  http_->set_tls(terms);
+  http_->set_tls(tls_config);
 }
 
 void StatusService::tick(const Host& host) {

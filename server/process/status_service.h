@@ -35,7 +35,7 @@ class StatusService {
   std::expected<void, std::string> start(Host& host, const std::string& listen_host);
   // Before the loops run: answers health checks in a thread, until the result is destroyed.
   std::jthread serve_during_import();
-  void set_tls(const TlsPortConfig& terms);
+  void set_tls(const TlsPortConfig& tls_config);
   // Call this twice a second. Records the readiness, from which the standby answers /readyz, and
   // reports the logins that the standby has refused.
   void tick(const Host& host);

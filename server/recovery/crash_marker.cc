@@ -94,9 +94,9 @@ void CrashMarker::accept_skipping(const CommandPosition& command) {
 
 namespace {
 
-bool is_command_in_log(const CommandPosition& command, const raft::RecoveredState& restored) {
-  return command.index > restored.snapshot.index && command.index >= restored.first_index &&
-         command.index <= restored.last_index;
+bool is_command_in_log(const CommandPosition& command, const raft::RecoveredState& recovered) {
+  return command.index > recovered.snapshot.index && command.index >= recovered.first_index &&
+         command.index <= recovered.last_index;
 }
 
 // The command's name; empty if the entry has no such command.
@@ -115,9 +115,9 @@ std::string command_name(const raft::LogReader& log, const CommandPosition& comm
 }  // namespace
 
 std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
-                     const raft::RecoveredState& restored) {
+                     const raft::RecoveredState& recovered) {
   const CommandPosition& command = crash.command;
-  const std::string name = is_command_in_log(command, restored) ? command_name(log, command) : "";
+  const std::string name = is_command_in_log(command, recovered) ? command_name(log, command) : "";
   const std::string which = fmt::format("command {} of entry {}{}", command.ordinal, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
   if (crash.times < 2)
@@ -125,7 +125,7 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
   for (const CommandPosition& skipped : crash.skipped_earlier) {
-    if (is_command_in_log(skipped, restored))
+    if (is_command_in_log(skipped, recovered))
       earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
   }
   return fmt::format(
@@ -138,19 +138,19 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
                                                const std::vector<CommandPosition>& named,
                                                CrashMarker& record, const raft::LogReader& log,
-                                               const raft::RecoveredState& restored,
+                                               const raft::RecoveredState& recovered,
                                                std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.ordinal);
-  if (wanted.index <= restored.snapshot.index) {
+  if (wanted.index <= recovered.snapshot.index) {
     notice = fmt::format(
         "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
     return std::nullopt;
   }
-  if (!is_command_in_log(wanted, restored)) {
+  if (!is_command_in_log(wanted, recovered)) {
     notice = fmt::format(
         "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
         "may crash when it gets the entry, and then needs the flag to start",
-        flag, restored.last_index);
+        flag, recovered.last_index);
     return std::nullopt;
   }
   const std::string name = command_name(log, wanted);

@@ -52,7 +52,7 @@ class CrashMarker {
 
 // A message for the operator: which command it was, and what to do.
 std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
-                     const raft::RecoveredState& restored);
+                     const raft::RecoveredState& recovered);
 
 // Validates one command of --skip_command. Returns `wanted` if the log has it after the snapshot
 // from which the node starts, and `record.may_skip_in()` allows it; else nullopt. `named`: all
@@ -60,7 +60,7 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
                                                const std::vector<CommandPosition>& named,
                                                CrashMarker& record, const raft::LogReader& log,
-                                               const raft::RecoveredState& restored,
+                                               const raft::RecoveredState& recovered,
                                                std::string& notice);
 
 }  // namespace raftkv::server

@@ -94,15 +94,14 @@ std::expected<void, std::string> write_differences(const std::string& data_dir,
   return without_code(done);
 }
 
-std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
-                                                                   storage::LogStore& log,
-                                                                   const raft::Options& options,
-                                                                   raft::RecoveredState& restored) {
+std::expected<DifferenceRecord, std::string> discard_diverged_data(
+    const std::string& data_dir, storage::LogStore& log, const raft::Options& options,
+    raft::RecoveredState& recovered) {
   auto record = read_differences(data_dir);
   if (!record || !record->discard) return record;
   const std::string wrong =
       fmt::format("the data of {} are known to be wrong: {}", data_dir, record->last);
-  if (auto left = discard_log_for_repair(log, options, wrong, restored); !left) {
+  if (auto left = discard_log_for_repair(log, options, wrong, recovered); !left) {
     return std::unexpected(left.error());
   }
   LOG(ERROR) << wrong

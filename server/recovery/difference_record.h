@@ -28,13 +28,14 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
 [[nodiscard]] std::expected<void, std::string> write_differences(const std::string& data_dir,
                                                                  const DifferenceRecord& record);
 
-// Call this at a start, when `log` has been recovered and before anything else uses `restored`. If
-// the record asks for it, discards the log, and `restored` then says that the others have to repair
-// this node. Term and vote stay, and the node gives no vote that its discarded entries would forbid
-// (raft::RecoveredState::repair_until). After a crash in between, the next start does the rest.
+// Call this at a start, when `log` has been recovered and before anything else uses `recovered`. If
+// the record asks for it, discards the log, and `recovered` then says that the others have to
+// repair this node. Term and vote stay, and the node gives no vote that its discarded entries would
+// forbid (raft::RecoveredState::repair_until). After a crash in between, the next start does the
+// rest.
 std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
                                                                    storage::LogStore& log,
                                                                    const raft::Options& options,
-                                                                   raft::RecoveredState& restored);
+                                                                   raft::RecoveredState& recovered);
 
 }  // namespace raftkv::server

@@ -99,10 +99,10 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
   // No spare WAL files here: the node creates them when it opens the log after the import.
   const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
   if (!log) return Failure(log.error().text);
-  const auto restored = (*log)->recover();
-  if (!restored) return Failure(restored.error().text);
-  if (restored->snapshot.index != 0) return 0;  // the last start has crashed after this step
-  if (restored->hard_state.term != 0 || restored->repair_until != 0) {
+  const auto recovered = (*log)->recover();
+  if (!recovered) return Failure(recovered.error().text);
+  if (recovered->snapshot.index != 0) return 0;  // the last start has crashed after this step
+  if (recovered->hard_state.term != 0 || recovered->repair_until != 0) {
     return Failure(
         fmt::format("the log in {} was used or damaged before it had the imported data: "
                     "replace this node",

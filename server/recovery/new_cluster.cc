@@ -28,12 +28,12 @@ using Failure = std::unexpected<std::string>;
 // Checks that the snapshot exists after which the log continues.
 std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                                                 const storage::LogStore& log,
-                                                const raft::RecoveredState& restored) {
-  if (restored.snapshot.index == 0) return {};
+                                                const raft::RecoveredState& recovered) {
+  if (recovered.snapshot.index == 0) return {};
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return Failure(directory.error().text);
   for (const raft::SnapshotMeta& meta : log.snapshots()) {
-    const bool log_goes_on = restored.first_index <= meta.index + 1;
+    const bool log_goes_on = recovered.first_index <= meta.index + 1;
     if (log_goes_on &&
         (*directory)->open(storage::SnapshotId{.term = meta.term, .index = meta.index}))
       return {};
@@ -41,7 +41,7 @@ std::expected<void, std::string> check_snapshot(const std::string& data_dir,
   return Failure(
       fmt::format("the snapshot at index {}, which the log of {} needs, has no file: the data of "
                   "this directory are incomplete; use the directory of another node",
-                  restored.snapshot.index, data_dir));
+                  recovered.snapshot.index, data_dir));
 }
 
 std::expected<Member, std::string> own_member_record(const NewClusterOptions& options,
@@ -56,14 +56,14 @@ std::expected<Member, std::string> own_member_record(const NewClusterOptions& op
 }
 
 std::expected<void, std::string> append_membership(storage::LogStore& log,
-                                                   const raft::RecoveredState& restored,
+                                                   const raft::RecoveredState& recovered,
                                                    const Member& self) {
-  const raft::Term term = restored.hard_state.term + 1;
+  const raft::Term term = recovered.hard_state.term + 1;
   auto payload = std::make_shared<std::string>();
   raft::encode_membership(bootstrap_membership({self}), *payload);
   raft::Entry entry{.term = term,
-                    .index = restored.last_index + 1,
-                    .time_us = restored.last_time_us,
+                    .index = recovered.last_index + 1,
+                    .time_us = recovered.last_time_us,
                     .kind = raft::EntryKind::kMembership,
                     .payload = std::move(payload)};
   raft::DiskWrite persist;
@@ -88,9 +88,9 @@ std::expected<void, std::string> rename_cluster(const std::string& data_dir,
 
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
                    const std::string& old_id, const std::string& new_id, const Member& self) {
-  const raft::RecoveredState& restored = source.restored;
-  const raft::Index last = restored.last_index;
-  const raft::Index known = std::max(restored.hard_state.commit, restored.snapshot.index);
+  const raft::RecoveredState& recovered = source.recovered;
+  const raft::Index last = recovered.last_index;
+  const raft::Index known = std::max(recovered.hard_state.commit, recovered.snapshot.index);
   std::string text = fmt::format(
       "node {}, {}\n"
       "  old cluster id  {}\n"
@@ -99,7 +99,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
       "kept\n"
       "LOST: every acknowledged write that only the lost nodes had. Use the node with the highest "
       "term, and of these the one with the highest last log index.\n",
-      options.node_id, options.data_dir, old_id, last, restored.hard_state.term, known,
+      options.node_id, options.data_dir, old_id, last, recovered.hard_state.term, known,
       last - std::min(last, known));
   if (!source.damage.empty()) {
     text += fmt::format(
@@ -146,16 +146,16 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
                                                                const LogToKeep& source,
                                                                const storage::Identity& old) {
-  const raft::RecoveredState& restored = source.restored;
-  if (restored.last_index == 0) {
+  const raft::RecoveredState& recovered = source.recovered;
+  if (recovered.last_index == 0) {
     return Failure(
         fmt::format("{} holds no log: there is nothing to begin with", options.data_dir));
   }
-  if (auto whole = check_snapshot(options.data_dir, *source.log, restored); !whole) {
+  if (auto whole = check_snapshot(options.data_dir, *source.log, recovered); !whole) {
     return Failure(whole.error());
   }
   const auto history =
-      raft::MembershipHistory::restored(restored, bootstrap_membership(first_members(old, {})));
+      raft::MembershipHistory::recovered(recovered, bootstrap_membership(first_members(old, {})));
   auto self = own_member_record(options, history.current().membership);
   if (!self) return Failure(self.error());
   self->id = options.node_id;
@@ -176,7 +176,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
     if (auto renamed = rename_cluster(options.data_dir, identity); !renamed) {
       return Failure(renamed.error());
     }
-    if (auto appended = append_membership(*source.log, restored, *self); !appended) {
+    if (auto appended = append_membership(*source.log, recovered, *self); !appended) {
       return Failure(appended.error() + "; solve that, and run this again");
     }
   }

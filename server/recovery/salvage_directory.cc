@@ -61,16 +61,16 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
   std::vector<storage::LogPart> parts;
   {
     auto log = storage::open_log(data_dir);
-    auto restored = log ? (*log)->recover() : std::unexpected(log.error());
-    if (restored && restored->repair_until == 0) {
-      return LogToKeep{.log = *std::move(log), .restored = *std::move(restored)};
+    auto recovered = log ? (*log)->recover() : std::unexpected(log.error());
+    if (recovered && recovered->repair_until == 0) {
+      return LogToKeep{.log = *std::move(log), .recovered = *std::move(recovered)};
     }
-    parts = log_parts_to_salvage(path, restored ? &*restored : nullptr);
-    why = restored
+    parts = log_parts_to_salvage(path, recovered ? &*recovered : nullptr);
+    why = recovered
               ? fmt::format(
                     "the other nodes had not finished the repair of {}, which must reach entry {}",
-                    path, restored->repair_until)
-              : restored.error().text;
+                    path, recovered->repair_until)
+              : recovered.error().text;
   }
   if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
   const auto base = newest_whole_snapshot(data_dir);
@@ -85,10 +85,10 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
   }
   auto log = storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0});
   if (!log) return std::unexpected(log.error().text);
-  auto restored = (*log)->recover();
-  if (!restored) return std::unexpected(restored.error().text);
+  auto recovered = (*log)->recover();
+  if (!recovered) return std::unexpected(recovered.error().text);
   return LogToKeep{.log = *std::move(log),
-                   .restored = *std::move(restored),
+                   .recovered = *std::move(recovered),
                    .damage = why,
                    .lost = describe(*lost)};
 }

@@ -14,7 +14,7 @@ namespace raftkv::server {
 // The log with which the new cluster begins.
 struct LogToKeep {
   std::unique_ptr<storage::RocksLogStore> log;
-  raft::RecoveredState restored;
+  raft::RecoveredState recovered;
   // If not empty: what is wrong with the directory's log. Then `log` is a new one, without the
   // entries that `lost` names.
   std::string damage{};

@@ -353,10 +353,10 @@ bool AdminWait::outcome_timed_out(const Replica& replica) {
 // that removes itself does not lead any more when its removal is committed.
 std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
   using Kind = raft::MemberChange::Kind;
-  const Consensus& node = replica.consensus();
-  const raft::MembershipAt& at = node.membership();
+  const Consensus& consensus = replica.consensus();
+  const raft::MembershipAt& at = consensus.membership();
   const raft::Membership& now = at.membership;
-  if (at.index >= index_ && at.index <= node.commit_index() && !now.joint()) {
+  if (at.index >= index_ && at.index <= consensus.commit_index() && !now.joint()) {
     const auto context = now.contexts.find(change_->id);
     const bool member = context != now.contexts.end();
     switch (change_->kind) {
@@ -374,10 +374,11 @@ std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
         break;
     }
   }
-  if (node.is_leader() && node.term() == term_) return std::nullopt;
+  if (consensus.is_leader() && consensus.term() == term_) return std::nullopt;
   // Redirects the client if a later leader has overwritten the change's entry, but only once that
   // index is committed. Until then a third leader may still commit the original entry.
-  if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
+  if (at.index < index_ && consensus.commit_index() >= index_)
+    return replica.leadership().redirect(0);
   if (!outcome_timed_out(replica)) return std::nullopt;
   return std::string(kChangeOutcomeUnknownError);
 }
@@ -391,8 +392,8 @@ std::optional<std::string> AdminWait::barrier_outcome(const Replica& replica) co
 }
 
 std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
-  const Consensus& node = replica.consensus();
-  if (node.is_leader() && node.term() == term_) {
+  const Consensus& consensus = replica.consensus();
+  if (consensus.is_leader() && consensus.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
     if (replica.executor().scripts().running() != nullptr) {
       return "ERR leadership stays here, because a script is running; wait for it, or end it with "
@@ -401,7 +402,7 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
     return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "
            "yet";
   }
-  const raft::NodeId leader = node.leader();
+  const raft::NodeId leader = consensus.leader();
   if (leader == 0) {
     if (!outcome_timed_out(replica)) return std::nullopt;
     return std::string(kTransferOutcomeUnknownError);

@@ -23,14 +23,14 @@ void Databases::set_count(uint32_t count) {
 
 Keyspace& Databases::make(uint32_t number) const {
   RAFTKV_CHECK(number < kMax, "the caller has looked at the number of the database");
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   if (number >= all_.size()) all_.resize(number + 1);
   all_[number] = std::make_unique<Keyspace>(hash_seed_, undo_.get());
   return *all_[number];
 }
 
 void Databases::swap(uint32_t one, uint32_t other) {
-  const MemoryCeiling::UninterruptibleScope whole(0);
+  const MemoryCeiling::UninterruptibleScope uninterruptible(0);
   at(one);
   at(other);  // may resize `all_`
   std::swap(all_[one], all_[other]);

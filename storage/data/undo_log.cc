@@ -25,7 +25,7 @@ class CallbackRecord final : public UndoLog::Record {
 void UndoLog::set_recording(bool on) {
   recording_ = on;
   if (on && changed_at_.empty()) [[unlikely]] {
-    const MemoryCeiling::UninterruptibleScope whole;
+    const MemoryCeiling::UninterruptibleScope uninterruptible;
     changed_at_.resize(kKeySlots);
   }
 }
@@ -38,7 +38,7 @@ void UndoLog::append(std::unique_ptr<Record> record, size_t bytes) {
 }
 
 void UndoLog::add(std::move_only_function<void()> undo, size_t bytes) {
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   append(std::make_unique<CallbackRecord>(std::move(undo)), bytes);
 }
 
@@ -67,7 +67,7 @@ void UndoLog::roll_back(Position savepoint) {
   if (savepoint == position_) return;
   RAFTKV_CHECK(savepoint >= committed_, "what is committed can't be rolled back");
   RAFTKV_CHECK(savepoint <= savepoint_, "that is no savepoint, or it was rolled back already");
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   for (; position_ > savepoint; --position_) {
     if (records_.back().record) records_.back().record->undo();
     bytes_ -= records_.back().bytes;
@@ -80,7 +80,7 @@ void UndoLog::roll_back(Position savepoint) {
 void UndoLog::commit(Position savepoint) {
   RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back");
   savepoint_ = std::max(savepoint_, savepoint);
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   for (; committed_ < savepoint; ++committed_) {
     if (records_.front().record) records_.front().record->commit();
     bytes_ -= records_.front().bytes;

@@ -176,19 +176,19 @@ bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored) {
   return persist.hard_state->term != stored.term || persist.hard_state->vote != stored.vote;
 }
 
-RestoredLog::RestoredLog(const LogExtent& extent) {
-  restored_.first_index = extent.first_index;
-  restored_.base_term = extent.base_term;
-  restored_.last_index = extent.first_index - 1;
+LogRecovery::LogRecovery(const LogExtent& extent) {
+  recovered_.first_index = extent.first_index;
+  recovered_.base_term = extent.base_term;
+  recovered_.last_index = extent.first_index - 1;
 }
 
-std::expected<void, Error> RestoredLog::add(const raft::Entry& entry) {
-  if (entry.index != restored_.last_index + 1) {
+std::expected<void, Error> LogRecovery::add(const raft::Entry& entry) {
+  if (entry.index != recovered_.last_index + 1) {
     return make_error(ErrorCode::kCorruption,
-                      restored_.last_index + 2 == entry.index
-                          ? fmt::format("log entry {} is missing", restored_.last_index + 1)
+                      recovered_.last_index + 2 == entry.index
+                          ? fmt::format("log entry {} is missing", recovered_.last_index + 1)
                           : fmt::format("log entries {} to {} are missing",
-                                        restored_.last_index + 1, entry.index - 1));
+                                        recovered_.last_index + 1, entry.index - 1));
   }
   if (entry.term < last_term()) {
     return make_error(ErrorCode::kCorruption,
@@ -202,24 +202,24 @@ std::expected<void, Error> RestoredLog::add(const raft::Entry& entry) {
                         fmt::format("the membership in log entry {} makes no sense: {}",
                                     entry.index, membership.error()));
     }
-    restored_.memberships.push_back({.index = entry.index, .membership = *std::move(membership)});
+    recovered_.memberships.push_back({.index = entry.index, .membership = *std::move(membership)});
   }
-  if (restored_.term_starts.empty() || entry.term != last_term()) {
-    restored_.term_starts.push_back({.term = entry.term, .first_index = entry.index});
+  if (recovered_.term_starts.empty() || entry.term != last_term()) {
+    recovered_.term_starts.push_back({.term = entry.term, .first_index = entry.index});
   }
-  restored_.last_index = entry.index;
-  restored_.last_time_us = entry.time_us;
+  recovered_.last_index = entry.index;
+  recovered_.last_time_us = entry.time_us;
   return {};
 }
 
-raft::RecoveredState RestoredLog::finish(const raft::HardState& hard_state,
+raft::RecoveredState LogRecovery::finish(const raft::HardState& hard_state,
                                          const LogState& state) && {
-  restored_.hard_state = hard_state;
-  if (!state.snapshots().empty()) restored_.snapshot = state.snapshots().front();
-  if (restored_.term_starts.empty()) restored_.last_time_us = restored_.snapshot.time_us;
-  restored_.repair_until = state.extent().repair_until;
-  restored_.lost_term = state.extent().lost_term;
-  return std::move(restored_);
+  recovered_.hard_state = hard_state;
+  if (!state.snapshots().empty()) recovered_.snapshot = state.snapshots().front();
+  if (recovered_.term_starts.empty()) recovered_.last_time_us = recovered_.snapshot.time_us;
+  recovered_.repair_until = state.extent().repair_until;
+  recovered_.lost_term = state.extent().lost_term;
+  return std::move(recovered_);
 }
 
 }  // namespace raftkv::storage

@@ -58,24 +58,25 @@ bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored);
 
 // Collects the result of recover(), entry by entry in order of index, and finds entries that
 // contradict each other.
-class RestoredLog {
+class LogRecovery {
  public:
   // For a log that begins where `extent` says.
-  explicit RestoredLog(const LogExtent& extent);
+  explicit LogRecovery(const LogExtent& extent);
 
   // Fails with kCorruption if `entry` does not fit to the entry before, and with
   // kUnsupportedFormat if this release does not understand its membership.
   [[nodiscard]] std::expected<void, Error> add(const raft::Entry& entry);
-  raft::Index last_index() const { return restored_.last_index; }
+  raft::Index last_index() const { return recovered_.last_index; }
   raft::Term last_term() const {
-    return restored_.term_starts.empty() ? restored_.base_term : restored_.term_starts.back().term;
+    return recovered_.term_starts.empty() ? recovered_.base_term
+                                          : recovered_.term_starts.back().term;
   }
-  const std::vector<raft::TermStart>& terms() const { return restored_.term_starts; }
+  const std::vector<raft::TermStart>& terms() const { return recovered_.term_starts; }
 
   raft::RecoveredState finish(const raft::HardState& hard_state, const LogState& state) &&;
 
  private:
-  raft::RecoveredState restored_;
+  raft::RecoveredState recovered_;
 };
 
 }  // namespace raftkv::storage

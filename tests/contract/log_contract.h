@@ -22,8 +22,8 @@ class LogStoreContract : public testing::TestWithParam<Kind> {
 
   LogStore& store() { return world_->store(); }
   void start() {
-    const auto restored = store().recover();
-    ASSERT_TRUE(restored) << restored.error();
+    const auto recovered = store().recover();
+    ASSERT_TRUE(recovered) << recovered.error();
   }
   // A restart finds the entry damaged, and gives up the entries of the log.
   raft::RecoveredState give_up_damaged(raft::Index index) {

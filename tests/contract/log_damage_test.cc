@@ -43,27 +43,27 @@ TEST_P(DamagedStore, ADamagedLogThatIsGivenUpRemembersItsVoteAndHowFarItWent) {
   start();
   fill(store(), 9);
   write(store(), Write().hard_state(5, 3, 8));
-  const raft::RecoveredState restored = give_up_damaged(4);
-  EXPECT_EQ(restored.repair_until, 9);
-  EXPECT_EQ(restored.first_index, 1);
-  EXPECT_EQ(restored.last_index, 0);
-  EXPECT_EQ(restored.hard_state, (raft::HardState{.term = 5, .vote = 3, .commit = 0}));
-  EXPECT_THAT(contents(store(), restored).entries, IsEmpty());
+  const raft::RecoveredState recovered = give_up_damaged(4);
+  EXPECT_EQ(recovered.repair_until, 9);
+  EXPECT_EQ(recovered.first_index, 1);
+  EXPECT_EQ(recovered.last_index, 0);
+  EXPECT_EQ(recovered.hard_state, (raft::HardState{.term = 5, .vote = 3, .commit = 0}));
+  EXPECT_THAT(contents(store(), recovered).entries, IsEmpty());
   EXPECT_FALSE(store().damage());
 }
 
 TEST_P(DamagedStore, ADamagedLogBeginsBehindTheNewestSnapshot) {
   start();
   fill(store(), 9);
-  write(store(), Write().hard_state(1, 1, 8).cut(6, 1, 5));
-  const raft::RecoveredState restored = give_up_damaged(8);
-  EXPECT_EQ(restored.snapshot, snapshot(6, 1));
-  EXPECT_EQ(restored.first_index, 7);
-  EXPECT_EQ(restored.last_index, 6);
-  EXPECT_EQ(restored.base_term, 1);
-  EXPECT_EQ(restored.last_time_us, time_of(6));
-  EXPECT_EQ(restored.repair_until, 9);
-  EXPECT_EQ(restored.hard_state.commit, 6);
+  write(store(), Write().hard_state(1, 1, 8).compact(6, 1, 5));
+  const raft::RecoveredState recovered = give_up_damaged(8);
+  EXPECT_EQ(recovered.snapshot, snapshot(6, 1));
+  EXPECT_EQ(recovered.first_index, 7);
+  EXPECT_EQ(recovered.last_index, 6);
+  EXPECT_EQ(recovered.base_term, 1);
+  EXPECT_EQ(recovered.last_time_us, time_of(6));
+  EXPECT_EQ(recovered.repair_until, 9);
+  EXPECT_EQ(recovered.hard_state.commit, 6);
 }
 
 TEST_P(DamagedStore, WhatWasLostIsRememberedUntilTheLogHasReachedItAgain) {
@@ -73,10 +73,10 @@ TEST_P(DamagedStore, WhatWasLostIsRememberedUntilTheLogHasReachedItAgain) {
   EXPECT_EQ(world_->reopen().repair_until, 9) << "an emptied log lost its memory";
   for (raft::Index index = 1; index <= 8; ++index) {
     write(store(), Write().append(index, 1, "again"));
-    const raft::RecoveredState restored = world_->reopen();
-    EXPECT_EQ(restored.repair_until, 9);
-    EXPECT_EQ(restored.lost_term, 1);
-    EXPECT_EQ(restored.last_index, index);
+    const raft::RecoveredState recovered = world_->reopen();
+    EXPECT_EQ(recovered.repair_until, 9);
+    EXPECT_EQ(recovered.lost_term, 1);
+    EXPECT_EQ(recovered.last_index, index);
   }
   write(store(), Write().append(9, 1, "again"));
   EXPECT_EQ(world_->reopen().repair_until, 0);
@@ -110,27 +110,27 @@ TEST_P(DamagedStore, DamageInTheSecondLifeOfADamagedLogForgetsNothing) {
   fill(store(), 9);
   give_up_damaged(2);
   write(store(), Write().append(1, 1).append(2, 1).append(3, 1));
-  const raft::RecoveredState restored = give_up_damaged(3);
-  EXPECT_EQ(restored.repair_until, 9);
-  EXPECT_EQ(restored.lost_term, 1);
-  EXPECT_EQ(restored.last_index, 0);
+  const raft::RecoveredState recovered = give_up_damaged(3);
+  EXPECT_EQ(recovered.repair_until, 9);
+  EXPECT_EQ(recovered.lost_term, 1);
+  EXPECT_EQ(recovered.last_index, 0);
 }
 
 TEST_P(DamagedStore, ADiscardedLogIsEmptyFromItsBeginningAndRemembersWhatItHeld) {
   start();
   fill(store(), 9);
-  write(store(), Write().hard_state(4, 2, 9).cut(8, 1, 6));
+  write(store(), Write().hard_state(4, 2, 9).compact(8, 1, 6));
   world_->reopen();
   const auto discarded = store().discard_log(Discard::kAll);
   ASSERT_TRUE(discarded) << discarded.error();
   const auto again = store().recover();
   ASSERT_TRUE(again) << again.error();
-  for (const raft::RecoveredState& restored : {*again, world_->reopen()}) {
-    EXPECT_EQ(restored.repair_until, 9);
-    EXPECT_EQ(restored.first_index, 1);
-    EXPECT_EQ(restored.last_index, 0);
-    EXPECT_EQ(restored.snapshot.index, 0);
-    EXPECT_EQ(restored.hard_state, (raft::HardState{.term = 4, .vote = 2, .commit = 0}));
+  for (const raft::RecoveredState& recovered : {*again, world_->reopen()}) {
+    EXPECT_EQ(recovered.repair_until, 9);
+    EXPECT_EQ(recovered.first_index, 1);
+    EXPECT_EQ(recovered.last_index, 0);
+    EXPECT_EQ(recovered.snapshot.index, 0);
+    EXPECT_EQ(recovered.hard_state, (raft::HardState{.term = 4, .vote = 2, .commit = 0}));
   }
   EXPECT_THAT(store().snapshots(), IsEmpty());
   write(store(), Write().append(1, 5, "anew"));

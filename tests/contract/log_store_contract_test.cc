@@ -18,12 +18,12 @@ using testing::SizeIs;
 INSTANTIATE_TEST_SUITE_P(Stores, LogStoreContract, all_stores(), name_of_store);
 
 TEST_P(LogStoreContract, ANewStoreIsEmpty) {
-  const auto restored = store().recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->hard_state, raft::HardState{});
-  EXPECT_EQ(restored->last_index, 0);
-  EXPECT_EQ(restored->last_time_us, 0);
-  EXPECT_THAT(restored->term_starts, IsEmpty());
+  const auto recovered = store().recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->hard_state, raft::HardState{});
+  EXPECT_EQ(recovered->last_index, 0);
+  EXPECT_EQ(recovered->last_time_us, 0);
+  EXPECT_THAT(recovered->term_starts, IsEmpty());
   EXPECT_EQ(store().stats().first_index, 0);
   EXPECT_EQ(store().stats().last_index, 0);
 }
@@ -144,9 +144,9 @@ TEST_P(LogStoreContract, AHardStateWithoutEntriesLeavesTheLogAlone) {
   start();
   fill(store(), 3);
   write(store(), Write().hard_state(7, 2));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.last_index, 3);
-  EXPECT_EQ(restored.hard_state.vote, 2);
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.last_index, 3);
+  EXPECT_EQ(recovered.hard_state.vote, 2);
 }
 
 TEST_P(LogStoreContract, EntriesWithoutAHardStateLeaveItAlone) {
@@ -163,9 +163,9 @@ TEST_P(LogStoreContract, ACommitIndexAloneIsKeptWithTheNextWrite) {
   write(store(), Write().hard_state(1, 1, 2));
   write(store(), Write().append(4, 1));
   world_->crash();
-  const auto restored = store().recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->hard_state, (raft::HardState{.term = 1, .vote = 1, .commit = 2}));
+  const auto recovered = store().recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->hard_state, (raft::HardState{.term = 1, .vote = 1, .commit = 2}));
 }
 
 TEST_P(LogStoreContract, ACommitIndexAloneSurvivesACleanEnd) {
@@ -212,11 +212,11 @@ TEST_P(LogStoreContract, ReadDeliversExactlyTheRangeAndAppendsToWhatIsThere) {
 TEST_P(LogStoreContract, TermsAndTheirStartsAreRestored) {
   start();
   write(store(), Write().append(1, 1).append(2, 1).append(3, 4).append(4, 4).append(5, 9));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_THAT(restored.term_starts, ElementsAre(raft::TermStart{.term = 1, .first_index = 1},
-                                                raft::TermStart{.term = 4, .first_index = 3},
-                                                raft::TermStart{.term = 9, .first_index = 5}));
-  EXPECT_EQ(restored.last_time_us, time_of(5));
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_THAT(recovered.term_starts, ElementsAre(raft::TermStart{.term = 1, .first_index = 1},
+                                                 raft::TermStart{.term = 4, .first_index = 3},
+                                                 raft::TermStart{.term = 9, .first_index = 5}));
+  EXPECT_EQ(recovered.last_time_us, time_of(5));
 }
 
 TEST_P(LogStoreContract, StatsReportTheExtentAndTheBytes) {
@@ -234,9 +234,9 @@ TEST_P(LogStoreContract, AManyTimesReopenedStoreForgetsNothing) {
   start();
   for (raft::Index index = 1; index <= 8; ++index) {
     write(store(), Write().hard_state(index, 1).append(index, index, std::string(20'000, 'x')));
-    const raft::RecoveredState restored = world_->reopen();
-    EXPECT_EQ(restored.last_index, index);
-    EXPECT_EQ(restored.hard_state.term, index);
+    const raft::RecoveredState recovered = world_->reopen();
+    EXPECT_EQ(recovered.last_index, index);
+    EXPECT_EQ(recovered.hard_state.term, index);
   }
 }
 
@@ -244,10 +244,10 @@ TEST_P(LogStoreContract, WrittenWorkSurvivesACrash) {
   start();
   write(store(), Write().hard_state(2, 1).append(1, 1).append(2, 2));
   world_->crash();
-  const auto restored = store().recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->last_index, 2);
-  EXPECT_EQ(restored->hard_state.vote, 1);
+  const auto recovered = store().recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->last_index, 2);
+  EXPECT_EQ(recovered->hard_state.vote, 1);
 }
 
 // --- cutting the log ---------------------------------------------------------------------------
@@ -263,34 +263,34 @@ std::vector<std::string> entries_of(raft::Index first, raft::Index last, raft::T
 TEST_P(LogStoreContract, ACompactionDropsWhatIsBeforeItAndRecordsTheSnapshot) {
   start();
   write(store(), Write().append(1, 1).append(2, 1).append(3, 2).append(4, 2).append(5, 3));
-  write(store(), Write().cut(4, 2, 4));
+  write(store(), Write().compact(4, 2, 4));
   EXPECT_EQ(store().stats().first_index, 4);
   EXPECT_THAT(describe(read(store(), 4, 5)),
               ElementsAre(describe(entry(4, 2)), describe(entry(5, 3))));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.first_index, 4);
-  EXPECT_EQ(restored.base_term, 2);
-  EXPECT_EQ(restored.last_index, 5);
-  EXPECT_EQ(restored.snapshot, snapshot(4, 2));
-  EXPECT_THAT(restored.term_starts, ElementsAre(raft::TermStart{.term = 2, .first_index = 4},
-                                                raft::TermStart{.term = 3, .first_index = 5}));
-  EXPECT_EQ(restored.repair_until, 0);
-  EXPECT_THAT(contents(store(), restored).entries,
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.first_index, 4);
+  EXPECT_EQ(recovered.base_term, 2);
+  EXPECT_EQ(recovered.last_index, 5);
+  EXPECT_EQ(recovered.snapshot, snapshot(4, 2));
+  EXPECT_THAT(recovered.term_starts, ElementsAre(raft::TermStart{.term = 2, .first_index = 4},
+                                                 raft::TermStart{.term = 3, .first_index = 5}));
+  EXPECT_EQ(recovered.repair_until, 0);
+  EXPECT_THAT(contents(store(), recovered).entries,
               ElementsAre(describe(entry(4, 2)), describe(entry(5, 3))));
 }
 
 TEST_P(LogStoreContract, ACompactionMayKeepATailBeforeTheSnapshotOrNothingAtAll) {
   start();
   fill(store(), 9);
-  write(store(), Write().cut(8, 1, 3));
+  write(store(), Write().compact(8, 1, 3));
   EXPECT_EQ(log(), entries_of(3, 9));
-  write(store(), Write().cut(9, 1, 10));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.first_index, 10);
-  EXPECT_EQ(restored.last_index, 9);
-  EXPECT_EQ(restored.base_term, 1);
-  EXPECT_EQ(restored.last_time_us, time_of(9)) << "the snapshot's";
-  EXPECT_THAT(restored.term_starts, IsEmpty());
+  write(store(), Write().compact(9, 1, 10));
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.first_index, 10);
+  EXPECT_EQ(recovered.last_index, 9);
+  EXPECT_EQ(recovered.base_term, 1);
+  EXPECT_EQ(recovered.last_time_us, time_of(9)) << "the snapshot's";
+  EXPECT_THAT(recovered.term_starts, IsEmpty());
   EXPECT_EQ(store().stats().first_index, 0);
   EXPECT_EQ(store().stats().last_index, 9);
   write(store(), Write().append(10, 4));
@@ -300,18 +300,19 @@ TEST_P(LogStoreContract, ACompactionMayKeepATailBeforeTheSnapshotOrNothingAtAll)
 TEST_P(LogStoreContract, AnEarlierCompactionIsNotUndone) {
   start();
   fill(store(), 9);
-  write(store(), Write().cut(6, 1, 5));
-  write(store(), Write().cut(8, 1, 2));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.first_index, 5);
-  EXPECT_EQ(restored.snapshot.index, 8);
+  write(store(), Write().compact(6, 1, 5));
+  write(store(), Write().compact(8, 1, 2));
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.first_index, 5);
+  EXPECT_EQ(recovered.snapshot.index, 8);
 }
 
 TEST_P(LogStoreContract, ACompactionAndTheEntriesOfItsPersistAreOneWrite) {
   start();
   fill(store(), 5);
-  write_group(store(), {Write().append(6, 1), Write().hard_state(3, 2).cut(5, 1, 4).append(6, 3),
-                        Write().append(7, 3)});
+  write_group(store(),
+              {Write().append(6, 1), Write().hard_state(3, 2).compact(5, 1, 4).append(6, 3),
+               Write().append(7, 3)});
   const Contents found = world_->reopened_contents();
   EXPECT_EQ(found.first_index, 4);
   EXPECT_EQ(found.hard_state.term, 3);
@@ -323,34 +324,34 @@ TEST_P(LogStoreContract, ACompactionAndTheEntriesOfItsPersistAreOneWrite) {
 TEST_P(LogStoreContract, ASnapshotMayStandForEntriesOfItsOwnWrite) {
   start();
   fill(store(), 5);
-  write(store(), Write().append(5, 2).append(6, 2).append(7, 2).cut(6, 2, 3));
+  write(store(), Write().append(5, 2).append(6, 2).append(7, 2).compact(6, 2, 3));
   EXPECT_EQ(store().stats().first_index, 3);
   const Contents found = world_->reopened_contents();
   EXPECT_EQ(found.first_index, 3);
   EXPECT_THAT(found.entries,
               ElementsAre(describe(entry(3, 1)), describe(entry(4, 1)), describe(entry(5, 2)),
                           describe(entry(6, 2)), describe(entry(7, 2))));
-  write(store(), Write().append(8, 2).append(9, 3).cut(9, 3, 8));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.snapshot, snapshot(9, 3));
-  EXPECT_EQ(restored.first_index, 8);
-  EXPECT_EQ(restored.base_term, 2);
+  write(store(), Write().append(8, 2).append(9, 3).compact(9, 3, 8));
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.snapshot, snapshot(9, 3));
+  EXPECT_EQ(recovered.first_index, 8);
+  EXPECT_EQ(recovered.base_term, 2);
 }
 
 TEST_P(LogStoreContract, AnInstalledSnapshotRestartsTheLogAfterIt) {
   start();
   fill(store(), 5);
   write(store(), Write().install(100, 7));
-  raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.first_index, 101);
-  EXPECT_EQ(restored.last_index, 100);
-  EXPECT_EQ(restored.base_term, 7);
-  EXPECT_EQ(restored.snapshot, snapshot(100, 7));
-  EXPECT_EQ(restored.last_time_us, time_of(100));
+  raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.first_index, 101);
+  EXPECT_EQ(recovered.last_index, 100);
+  EXPECT_EQ(recovered.base_term, 7);
+  EXPECT_EQ(recovered.snapshot, snapshot(100, 7));
+  EXPECT_EQ(recovered.last_time_us, time_of(100));
   write(store(), Write().append(101, 7).append(102, 8));
-  restored = world_->reopen();
-  EXPECT_EQ(restored.last_index, 102);
-  EXPECT_THAT(contents(store(), restored).entries,
+  recovered = world_->reopen();
+  EXPECT_EQ(recovered.last_index, 102);
+  EXPECT_THAT(contents(store(), recovered).entries,
               ElementsAre(describe(entry(101, 7)), describe(entry(102, 8))));
 }
 
@@ -377,11 +378,11 @@ TEST_P(LogStoreContract, TheNewestSnapshotAndTheOneBeforeAreRecorded) {
   start();
   EXPECT_THAT(store().snapshots(), IsEmpty());
   fill(store(), 9);
-  write(store(), Write().cut(3, 1, 1));
-  write(store(), Write().cut(5, 1, 1));
-  write(store(), Write().cut(5, 1, 2));  // recorded twice
+  write(store(), Write().compact(3, 1, 1));
+  write(store(), Write().compact(5, 1, 1));
+  write(store(), Write().compact(5, 1, 2));  // recorded twice
   EXPECT_THAT(store().snapshots(), ElementsAre(snapshot(5, 1), snapshot(3, 1)));
-  write(store(), Write().cut(9, 1, 4));
+  write(store(), Write().compact(9, 1, 4));
   world_->reopen();
   EXPECT_THAT(store().snapshots(), ElementsAre(snapshot(9, 1), snapshot(5, 1)));
   write(store(), Write().install(50, 6));
@@ -395,21 +396,21 @@ TEST_P(LogStoreContract, MembershipsOfTheLogAreRestored) {
   write(store(), Write().append(membership_entry(3, 1, 71)).append(4, 1));
   write(store(), Write().append(membership_entry(5, 1, 72)).append(6, 1));
   write(store(), Write().append(5, 2));  // replaces the entry with the membership
-  write(store(), Write().cut(2, 1, 2));
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_THAT(restored.memberships,
+  write(store(), Write().compact(2, 1, 2));
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_THAT(recovered.memberships,
               ElementsAre(raft::MembershipAt{.index = 3, .membership = membership(71)}));
 }
 
 TEST_P(LogStoreContract, ACompactionIsDurable) {
   start();
   fill(store(), 9);
-  write(store(), Write().cut(7, 1, 6));
+  write(store(), Write().compact(7, 1, 6));
   world_->crash();
-  const auto restored = store().recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->first_index, 6);
-  EXPECT_EQ(restored->snapshot.index, 7);
+  const auto recovered = store().recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->first_index, 6);
+  EXPECT_EQ(recovered->snapshot.index, 7);
 }
 
 TEST_P(LogStoreContract, BytesStayBoundedUnderEndlessWriting) {
@@ -419,15 +420,15 @@ TEST_P(LogStoreContract, BytesStayBoundedUnderEndlessWriting) {
   uint64_t most = 0;
   for (raft::Index index = 1; index <= kCount; ++index) {
     write(store(), Write().append(index, 1, std::string(4000, 'x')));
-    if (index % 100 == 0) write(store(), Write().cut(index, 1, index - kTail));
+    if (index % 100 == 0) write(store(), Write().compact(index, 1, index - kTail));
     if (index % 100 == 99) most = std::max(most, store().stats().bytes_on_disk);
   }
   // Write-ahead logs, spare files, and table files with dropped entries take a few times the 1 MB
   // of a memtable.
   EXPECT_LT(most, 12 << 20);
-  const raft::RecoveredState restored = world_->reopen();
-  EXPECT_EQ(restored.first_index, kCount - kTail);
-  EXPECT_EQ(restored.last_index, kCount);
+  const raft::RecoveredState recovered = world_->reopen();
+  EXPECT_EQ(recovered.first_index, kCount - kTail);
+  EXPECT_EQ(recovered.last_index, kCount);
   EXPECT_EQ(read(store(), kCount - kTail, kCount).size(), kTail + 1);
 }
 
@@ -487,7 +488,7 @@ TEST_P(LogStoreContractDeathTest, AnEntryThatIsNotThereCannotBeRead) {
 TEST_P(LogStoreContractDeathTest, WhatWasCompactedCannotBeReadOrWritten) {
   start();
   fill(store(), 9);
-  write(store(), Write().cut(8, 1, 6));
+  write(store(), Write().compact(8, 1, 6));
   EXPECT_DEATH(read(store(), 5, 7), "the log.* begins at 6");
   EXPECT_DEATH(write(store(), Write().append(5, 2)), "a log that begins at 6");
 }
@@ -495,11 +496,12 @@ TEST_P(LogStoreContractDeathTest, WhatWasCompactedCannotBeReadOrWritten) {
 TEST_P(LogStoreContractDeathTest, ACompactionThatDoesNotFitIsAContractViolation) {
   start();
   fill(store(), 5);
-  EXPECT_DEATH(write(store(), Write().cut(4, 1, 6)), "begin at 6 behind a snapshot at 4");
-  EXPECT_DEATH(write(store(), Write().cut(6, 1, 3)), "snapshot at 6 .* which has 1 to 5");
-  EXPECT_DEATH(write(store(), Write().cut(4, 2, 3)), "at 4 has term 2, but the entry has term 1");
-  write(store(), Write().cut(4, 1, 3));
-  EXPECT_DEATH(write(store(), Write().cut(3, 1, 3)), "snapshot at 3 was to follow one at 4");
+  EXPECT_DEATH(write(store(), Write().compact(4, 1, 6)), "begin at 6 behind a snapshot at 4");
+  EXPECT_DEATH(write(store(), Write().compact(6, 1, 3)), "snapshot at 6 .* which has 1 to 5");
+  EXPECT_DEATH(write(store(), Write().compact(4, 2, 3)),
+               "at 4 has term 2, but the entry has term 1");
+  write(store(), Write().compact(4, 1, 3));
+  EXPECT_DEATH(write(store(), Write().compact(3, 1, 3)), "snapshot at 3 was to follow one at 4");
   EXPECT_DEATH(write(store(), Write().install(3, 1)), "snapshot at 3 was to follow one at 4");
 }
 

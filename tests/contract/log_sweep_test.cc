@@ -51,7 +51,7 @@ TEST(LogSweepToTheEnd, AllTablesBeforeACompactionGo) {
     for (int i = 0; i < 10; ++i) write(*store, Write().append(++last, 1, std::string(4000, 'x')));
     return tables_in(path) >= kTables;
   }));
-  write(*store, Write().cut(last, 1, last + 1));
+  write(*store, Write().compact(last, 1, last + 1));
   // The tables must be removed without another write. Up to four tables of the facts may stay: more
   // than four are compacted to one.
   await("tables stay", [&] { return tables_in(path) <= 4; });
@@ -60,10 +60,10 @@ TEST(LogSweepToTheEnd, AllTablesBeforeACompactionGo) {
 // The table files of the log that a cut can drop, by their last entry.
 std::map<raft::Index, std::string> tables_by_last_entry(const std::string& path) {
   const auto database = *RocksDatabase::open(path, RocksDatabase::Mode::kReadOnly, {});
-  rocksdb::ColumnFamilyMetaData facts;
-  database->db().GetColumnFamilyMetaData(database->log(), &facts);
+  rocksdb::ColumnFamilyMetaData info;
+  database->db().GetColumnFamilyMetaData(database->log(), &info);
   std::map<raft::Index, std::string> tables;
-  for (const rocksdb::LevelMetaData& level : facts.levels) {
+  for (const rocksdb::LevelMetaData& level : info.levels) {
     if (level.level == 0) continue;
     for (const rocksdb::SstFileMetaData& table : level.files) {
       tables[*parse_entry_key(table.largestkey)] = path + table.name;
@@ -98,7 +98,7 @@ class LogSweep : public testing::Test {
 TEST_F(LogSweep, TheTableThatEndsWithTheFirstEntryKeptStays) {
   const auto& [first_end, first_table] = *tables_.begin();
   const auto& [second_end, second_table] = *std::next(tables_.begin());
-  write(*store_, Write().cut(last_, 1, second_end));
+  write(*store_, Write().compact(last_, 1, second_end));
   await("the first table stays", [&] { return !fs::exists(first_table); });
   EXPECT_TRUE(fs::exists(second_table));
   EXPECT_EQ(read(*store_, second_end, last_).size(), last_ - second_end + 1);
@@ -108,7 +108,7 @@ TEST_F(LogSweep, TheBlocksOfATableGoStepByStep) {
   const auto& [first_end, first_table] = *tables_.begin();
   const uintmax_t bytes = uintmax_t{1} << 40;  // sparse; takes a million steps
   fs::resize_file(first_table, bytes);
-  write(*store_, Write().cut(last_, 1, last_ + 1));
+  write(*store_, Write().compact(last_, 1, last_ + 1));
   await("the table stays", [&] { return !fs::exists(first_table); });
   await("nothing is freed", [&] { return test::size_of_unnamed(first_table).value_or(0) < bytes; });
   EXPECT_TRUE(test::size_of_unnamed(first_table)) << "it went at once";

@@ -201,7 +201,7 @@ raft::SnapshotMeta snapshot(raft::Index index, raft::Term term) {
   return {.index = index, .term = term, .time_us = time_of(index), .membership = membership(index)};
 }
 
-Write& Write::cut(raft::Index index, raft::Term term, raft::Index first_index) {
+Write& Write::compact(raft::Index index, raft::Term term, raft::Index first_index) {
   persist_.compaction = raft::LogCompaction{
       .snapshot = snapshot(index, term), .first_index = first_index, .replaces_log = false};
   return *this;
@@ -267,24 +267,24 @@ std::vector<raft::Entry> read(const LogStore& store, raft::Index first, raft::In
   return out;
 }
 
-Contents contents(const LogStore& store, const raft::RecoveredState& restored) {
-  Contents found{.hard_state = restored.hard_state,
-                 .first_index = restored.first_index,
-                 .base_term = restored.base_term,
-                 .snapshot = restored.snapshot,
-                 .repair_until = restored.repair_until,
+Contents contents(const LogStore& store, const raft::RecoveredState& recovered) {
+  Contents found{.hard_state = recovered.hard_state,
+                 .first_index = recovered.first_index,
+                 .base_term = recovered.base_term,
+                 .snapshot = recovered.snapshot,
+                 .repair_until = recovered.repair_until,
                  .entries = {}};
   std::vector<raft::Entry> entries;
-  if (restored.last_index >= restored.first_index) {
-    entries = read(store, restored.first_index, restored.last_index);
+  if (recovered.last_index >= recovered.first_index) {
+    entries = read(store, recovered.first_index, recovered.last_index);
   }
   found.entries = describe(entries);
 
-  EXPECT_EQ(restored.first_index + entries.size(), restored.last_index + 1);
-  EXPECT_EQ(restored.last_time_us,
-            entries.empty() ? restored.snapshot.time_us : entries.back().time_us);
-  EXPECT_LE(restored.first_index, restored.snapshot.index + 1);
-  EXPECT_TRUE(entries.empty() || entries.front().term >= restored.base_term);
+  EXPECT_EQ(recovered.first_index + entries.size(), recovered.last_index + 1);
+  EXPECT_EQ(recovered.last_time_us,
+            entries.empty() ? recovered.snapshot.time_us : entries.back().time_us);
+  EXPECT_LE(recovered.first_index, recovered.snapshot.index + 1);
+  EXPECT_TRUE(entries.empty() || entries.front().term >= recovered.base_term);
   std::vector<raft::TermStart> starts;
   std::vector<raft::Index> memberships;
   for (const raft::Entry& entry : entries) {
@@ -293,21 +293,21 @@ Contents contents(const LogStore& store, const raft::RecoveredState& restored) {
     }
     if (entry.kind == raft::EntryKind::kMembership) memberships.push_back(entry.index);
   }
-  EXPECT_EQ(restored.memberships.size(), memberships.size());
-  EXPECT_EQ(restored.term_starts, starts);
+  EXPECT_EQ(recovered.memberships.size(), memberships.size());
+  EXPECT_EQ(recovered.term_starts, starts);
   return found;
 }
 
 raft::RecoveredState StoreWorld::reopen() {
   restart();
-  auto restored = store().recover();
-  if (!restored) throw std::runtime_error(restored.error().text);
-  return *restored;
+  auto recovered = store().recover();
+  if (!recovered) throw std::runtime_error(recovered.error().text);
+  return *recovered;
 }
 
 Contents StoreWorld::reopened_contents() {
-  const raft::RecoveredState restored = reopen();
-  return contents(store(), restored);
+  const raft::RecoveredState recovered = reopen();
+  return contents(store(), recovered);
 }
 
 std::unique_ptr<StoreWorld> rocks_world(size_t memtable_bytes, size_t spare_wal_files) {

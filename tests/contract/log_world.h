@@ -55,7 +55,7 @@ class Write {
   Write& append(raft::Index index, raft::Term term, const std::string& payload = "payload");
   Write& append(raft::Entry entry);
   // Records a snapshot at `index`, and drops the entries before `first_index`.
-  Write& cut(raft::Index index, raft::Term term, raft::Index first_index);
+  Write& compact(raft::Index index, raft::Term term, raft::Index first_index);
   // Replaces the whole log by a snapshot at `index`.
   Write& install(raft::Index index, raft::Term term);
   Write& sequence(uint64_t sequence);
@@ -86,8 +86,8 @@ std::string describe(const raft::Entry& entry);
 std::vector<std::string> describe(const std::vector<raft::Entry>& entries);
 std::vector<raft::Entry> read(const LogStore& store, raft::Index first, raft::Index last,
                               size_t bytes_limit = SIZE_MAX);
-// `restored` is what recover() of `store` returned. Fails the test if the two disagree.
-Contents contents(const LogStore& store, const raft::RecoveredState& restored);
+// `recovered` is what recover() of `store` returned. Fails the test if the two disagree.
+Contents contents(const LogStore& store, const raft::RecoveredState& recovered);
 
 // Flips a bit in the record of an entry, in the closed RocksDB store at `path`. The checksums of
 // RocksDB's blocks stay valid.

@@ -16,9 +16,9 @@ class MemoryStore : public testing::Test {
   MemoryStore() { recover(); }
 
   raft::RecoveredState recover() {
-    auto restored = store_.recover();
-    EXPECT_TRUE(restored) << restored.error();
-    return *restored;
+    auto recovered = store_.recover();
+    EXPECT_TRUE(recovered) << recovered.error();
+    return *recovered;
   }
   raft::RecoveredState crash(size_t survivors) {
     store_.crash(survivors);
@@ -34,9 +34,9 @@ TEST_F(MemoryStore, WhatWasOnlyStagedIsLostInACrash) {
   stage(Write().sequence(1).append(1, 1));
   sync();
   stage(Write().sequence(2).hard_state(2, 3).append(2, 2));
-  const raft::RecoveredState restored = crash(0);
-  EXPECT_EQ(restored.last_index, 1);
-  EXPECT_EQ(restored.hard_state, raft::HardState{});
+  const raft::RecoveredState recovered = crash(0);
+  EXPECT_EQ(recovered.last_index, 1);
+  EXPECT_EQ(recovered.hard_state, raft::HardState{});
 }
 
 TEST_F(MemoryStore, AChosenPrefixOfWhatWasStagedMaySurvive) {
@@ -100,13 +100,13 @@ TEST_F(MemoryStore, AFailedSyncLeavesNothingDurableAndTheStoreUnusableUntilACras
 TEST_F(MemoryStore, AStagedCompactionIsLostInACrash) {
   stage(Write().sequence(1).append(1, 1).append(2, 1).append(3, 1));
   sync();
-  stage(Write().sequence(2).cut(2, 1, 3));
+  stage(Write().sequence(2).compact(2, 1, 3));
   EXPECT_EQ(store_.stats().first_index, 1) << "what is staged is not there yet";
   EXPECT_EQ(crash(0).first_index, 1);
-  stage(Write().sequence(3).cut(2, 1, 3));
-  const raft::RecoveredState restored = crash(1);
-  EXPECT_EQ(restored.first_index, 3);
-  EXPECT_EQ(restored.snapshot, snapshot(2, 1));
+  stage(Write().sequence(3).compact(2, 1, 3));
+  const raft::RecoveredState recovered = crash(1);
+  EXPECT_EQ(recovered.first_index, 3);
+  EXPECT_EQ(recovered.snapshot, snapshot(2, 1));
 }
 
 TEST_F(MemoryStore, AStagedInstallIsLostInACrash) {
@@ -124,9 +124,9 @@ TEST_F(MemoryStore, DamagedMetadataIsRefused) {
   fill(store_, 3);
   store_.damage_metadata();
   store_.crash(0);
-  const auto restored = store_.recover();
-  ASSERT_FALSE(restored);
-  EXPECT_THAT(restored.error().text, HasSubstr("remove the node from the cluster"));
+  const auto recovered = store_.recover();
+  ASSERT_FALSE(recovered);
+  EXPECT_THAT(recovered.error().text, HasSubstr("remove the node from the cluster"));
 }
 
 TEST_F(MemoryStore, OnAFullDiskWhatIsStagedStaysStaged) {
@@ -144,7 +144,7 @@ TEST_F(MemoryStore, OnAFullDiskWhatIsStagedStaysStaged) {
 TEST_F(MemoryStore, ADroppedEntryTakesItsDamageWithIt) {
   fill(store_, 5);
   store_.damage(2);
-  write(store_, Write().cut(4, 1, 4));
+  write(store_, Write().compact(4, 1, 4));
   EXPECT_EQ(crash(0).repair_until, 0);
   store_.damage(5);
   write(store_, Write().install(9, 2));

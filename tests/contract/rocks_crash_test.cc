@@ -68,7 +68,7 @@ std::vector<Write> group_of(uint64_t step, LogEnd end) {
       front -= std::min<raft::Index>(draw(7), end.last - std::max(end.snapshot, end.first - 1));
     } else if (kind == 2 && end.last > 0) {
       const raft::Index first = end.last + 1 - draw(std::min<raft::Index>(end.last, 5));
-      write.cut(end.last, end.term, first);
+      write.compact(end.last, end.term, first);
       end.first = std::max(end.first, first);
       end.snapshot = end.last;
     } else if (kind == 3) {  // installs a snapshot that is newer than the log or contradicts it
@@ -183,9 +183,9 @@ class Model {
 
  private:
   static Contents recover(MemoryLogStore& store) {
-    const auto restored = store.recover();
-    EXPECT_TRUE(restored) << restored.error();
-    return contents(store, *restored);
+    const auto recovered = store.recover();
+    EXPECT_TRUE(recovered) << recovered.error();
+    return contents(store, *recovered);
   }
 
   MemoryLogStore losing_;
@@ -196,9 +196,9 @@ class Model {
 Contents contents_on_disk(const std::string& directory) {
   auto opened = RocksLogStore::open(directory, {.memtable_bytes = kMemtableBytes});
   EXPECT_TRUE(opened) << opened.error();
-  const auto restored = (*opened)->recover();
-  EXPECT_TRUE(restored) << restored.error();
-  return contents(**opened, *restored);
+  const auto recovered = (*opened)->recover();
+  EXPECT_TRUE(recovered) << recovered.error();
+  return contents(**opened, *recovered);
 }
 
 TEST(RocksCrash, EverythingAcknowledgedBeforeAKillIsThereAndNothingElse) {
@@ -369,10 +369,10 @@ TEST_F(FailingDisk, RocksDbThatFilledTheDiskResumesOnceThereIsRoom) {
   store_.reset();
   auto opened = RocksLogStore::open(dir_ / "log", {.spare_wal_files = 0});
   ASSERT_TRUE(opened) << opened.error();
-  const auto restored = (*opened)->recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->hard_state, (raft::HardState{.term = 2, .vote = 3, .commit = 0}));
-  EXPECT_EQ(contents(**opened, *restored).entries,
+  const auto recovered = (*opened)->recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->hard_state, (raft::HardState{.term = 2, .vote = 3, .commit = 0}));
+  EXPECT_EQ(contents(**opened, *recovered).entries,
             (std::vector{describe(entry(1, 1, "kept")), describe(entry(2, 2, "waits")),
                          describe(entry(3, 2, "too")), describe(entry(4, 2, "behind"))}));
 }
@@ -395,9 +395,9 @@ TEST_F(FailingDisk, AWriteOfWhichAPartOrAllReachedAFullDiskIsWrittenAgainAndOnce
   store_.reset();
   auto opened = RocksLogStore::open(dir_ / "log", {.spare_wal_files = 0});
   ASSERT_TRUE(opened) << opened.error();
-  const auto restored = (*opened)->recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->last_index, 4);
+  const auto recovered = (*opened)->recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->last_index, 4);
 }
 
 TEST_F(FailingDisk, AfterAFailureANewLifeFindsWhatWasDurable) {
@@ -408,9 +408,9 @@ TEST_F(FailingDisk, AfterAFailureANewLifeFindsWhatWasDurable) {
   faults_.append_fails = false;
   auto opened = RocksLogStore::open(dir_ / "log", {.spare_wal_files = 0});
   ASSERT_TRUE(opened) << opened.error();
-  const auto restored = (*opened)->recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->last_index, 1);
+  const auto recovered = (*opened)->recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->last_index, 1);
 }
 
 }  // namespace

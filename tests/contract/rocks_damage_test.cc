@@ -43,8 +43,8 @@ class DamagedRocks : public testing::Test {
   void live(const std::function<void(LogStore&)>& work, size_t memtable_bytes = size_t{1} << 20) {
     auto opened = RocksLogStore::open(path_, options(memtable_bytes));
     ASSERT_TRUE(opened) << opened.error();
-    const auto restored = (*opened)->recover();
-    ASSERT_TRUE(restored) << restored.error();
+    const auto recovered = (*opened)->recover();
+    ASSERT_TRUE(recovered) << recovered.error();
     work(**opened);
   }
 
@@ -54,14 +54,14 @@ class DamagedRocks : public testing::Test {
   static std::expected<Contents, Error> find(const std::string& path) {
     auto opened = RocksLogStore::open(path, options());
     if (!opened) return std::unexpected(opened.error());
-    auto restored = (*opened)->recover();
-    if (!restored && (*opened)->damage()) {
+    auto recovered = (*opened)->recover();
+    if (!recovered && (*opened)->damage()) {
       const auto discarded = (*opened)->discard_log(Discard::kEntries);
       if (!discarded) return std::unexpected(discarded.error());
-      restored = (*opened)->recover();
+      recovered = (*opened)->recover();
     }
-    if (!restored) return std::unexpected(restored.error());
-    return contents(**opened, *restored);
+    if (!recovered) return std::unexpected(recovered.error());
+    return contents(**opened, *recovered);
   }
   // The damage that a restart reports. A second restart must report the same.
   std::string find_damage() const {
@@ -69,12 +69,13 @@ class DamagedRocks : public testing::Test {
     for (int life = 0; life < 2; ++life) {
       auto opened = RocksLogStore::open(path_, options());
       if (!opened) return opened.error().text;
-      const auto restored = (*opened)->recover();
-      EXPECT_FALSE(restored);
+      const auto recovered = (*opened)->recover();
+      EXPECT_FALSE(recovered);
       EXPECT_TRUE((*opened)->damage());
-      if (restored) return "";
-      EXPECT_TRUE(damage.empty() || damage == restored.error().text) << "it has become another one";
-      damage = restored.error().text;
+      if (recovered) return "";
+      EXPECT_TRUE(damage.empty() || damage == recovered.error().text)
+          << "it has become another one";
+      damage = recovered.error().text;
     }
     return damage;
   }
@@ -492,7 +493,7 @@ TEST_F(DamagedRocks, AMembershipThatMakesNoSenseIsNotThrownAway) {
 TEST_F(DamagedRocks, ADamagedOrVanishedRecordOfSnapshotsIsRefused) {
   live([](LogStore& store) {
     fill(store, 5);
-    write(store, Write().cut(4, 1, 3));
+    write(store, Write().compact(4, 1, 3));
   });
   std::string record;
   tamper([&](rocksdb::DB& db, auto*, auto* meta) {

@@ -178,13 +178,13 @@ std::vector<Write> scenario() {
           Write().append(4, 1, big()).append(5, 1),
           Write().hard_state(2, 2).append(3, 2, "a new tail"),
           Write().append(4, 2, big()).append(5, 2, big()),
-          Write().cut(4, 2, 4),
+          Write().compact(4, 2, 4),
           Write().append(6, 2, big()).append(7, 2, big()),
           Write().hard_state(3, 0).install(20, 3).append(21, 3, big()),
           Write().append(22, 3, big()).append(23, 3, big()),
           Write().hard_state(4, 3).install(22, 4),  // contradicts entries 22 and 23
           Write().append(23, 4, "new").append(24, 4, big()),
-          Write().cut(24, 4, 25),
+          Write().compact(24, 4, 25),
           Write().hard_state(9, 1)};
 }
 
@@ -195,9 +195,9 @@ Contents expected_after(size_t count) {
   const std::vector<Write> writes = scenario();
   for (size_t i = 0; i < count; ++i) write(model, writes[i]);
   model.crash(0);
-  const auto restored = model.recover();
-  EXPECT_TRUE(restored) << restored.error();
-  return contents(model, *restored);
+  const auto recovered = model.recover();
+  EXPECT_TRUE(recovered) << recovered.error();
+  return contents(model, *recovered);
 }
 
 // What the process finds when it starts again.
@@ -205,13 +205,13 @@ std::optional<Contents> contents_at(const std::string& path) {
   auto opened = RocksLogStore::open(path, options(nullptr));
   EXPECT_TRUE(opened) << opened.error();
   if (!opened) return std::nullopt;
-  const auto restored = (*opened)->recover();
-  EXPECT_TRUE(restored) << restored.error();
-  if (!restored) return std::nullopt;
-  Contents found = contents(**opened, *restored);
+  const auto recovered = (*opened)->recover();
+  EXPECT_TRUE(recovered) << recovered.error();
+  if (!recovered) return std::nullopt;
+  Contents found = contents(**opened, *recovered);
   // The store must also accept new writes.
-  write(**opened, Write().append(restored->last_index + 1, 99));
-  EXPECT_EQ(read(**opened, restored->last_index + 1, restored->last_index + 1).size(), 1);
+  write(**opened, Write().append(recovered->last_index + 1, 99));
+  EXPECT_EQ(read(**opened, recovered->last_index + 1, recovered->last_index + 1).size(), 1);
   return found;
 }
 
@@ -222,8 +222,8 @@ constexpr char kChildPowerFails[] = "RAFTKV_STEPS_CHILD_POWER_FAILS";
 
 // Does what a node does that has other voters: it discards damaged entries.
 std::expected<raft::RecoveredState, Error> recover_or_give_up(LogStore& store) {
-  auto restored = store.recover();
-  if (restored || !store.damage()) return restored;
+  auto recovered = store.recover();
+  if (recovered || !store.damage()) return recovered;
   if (auto discarded = store.discard_log(Discard::kEntries); !discarded) {
     return std::unexpected(discarded.error());
   }
@@ -327,13 +327,13 @@ void die_in_task(const std::string& original, bool power_fails, const char* task
     survived = !run_child(task, path, steps, power_fails).died;
     auto opened = RocksLogStore::open(path, options(nullptr));
     ASSERT_TRUE(opened) << "step " << steps << ": " << opened.error();
-    const auto restored = recover_or_give_up(**opened);
-    ASSERT_TRUE(restored) << "step " << steps << ": " << restored.error();
-    check(*restored);
+    const auto recovered = recover_or_give_up(**opened);
+    ASSERT_TRUE(recovered) << "step " << steps << ": " << recovered.error();
+    check(*recovered);
     ASSERT_FALSE(testing::Test::HasFailure()) << "step " << steps;
     ASSERT_FALSE(fs::exists(path + ".rebuilt"));
     ASSERT_FALSE(fs::exists(path + ".replaced"));
-    ASSERT_EQ(fs::exists(path + ".damaged"), restored->repair_until != 0) << "step " << steps;
+    ASSERT_EQ(fs::exists(path + ".damaged"), recovered->repair_until != 0) << "step " << steps;
     ASSERT_LT(steps, 5000);
   }
 }
@@ -344,7 +344,7 @@ void make_original(const std::string& path) {
   ASSERT_TRUE(opened) << opened.error();
   ASSERT_TRUE((*opened)->recover());
   fill(**opened, 9);
-  write(**opened, Write().hard_state(7, 2).cut(6, 1, 4));
+  write(**opened, Write().hard_state(7, 2).compact(6, 1, 4));
 }
 
 TEST(RocksSteps, ACrashAtAnyStepOfARepairLeavesItToTheNextStart) {
@@ -353,12 +353,12 @@ TEST(RocksSteps, ACrashAtAnyStepOfARepairLeavesItToTheNextStart) {
   make_original(original);
   damage_entry(original, 8);
   for (const bool power_fails : {false, true}) {
-    die_in_task(original, power_fails, "repair", [](const raft::RecoveredState& restored) {
-      EXPECT_EQ(restored.repair_until, 9);
-      EXPECT_EQ(restored.first_index, 7);
-      EXPECT_EQ(restored.last_index, 6);
-      EXPECT_EQ(restored.snapshot, snapshot(6, 1));
-      EXPECT_EQ(restored.hard_state.vote, 2);
+    die_in_task(original, power_fails, "repair", [](const raft::RecoveredState& recovered) {
+      EXPECT_EQ(recovered.repair_until, 9);
+      EXPECT_EQ(recovered.first_index, 7);
+      EXPECT_EQ(recovered.last_index, 6);
+      EXPECT_EQ(recovered.snapshot, snapshot(6, 1));
+      EXPECT_EQ(recovered.hard_state.vote, 2);
     });
   }
 }
@@ -370,18 +370,18 @@ TEST(RocksSteps, ACrashAtAnyStepOfDiscardingALogLeavesTheOldOneOrNone) {
   size_t old_ones = 0;
   size_t discarded = 0;
   for (const bool power_fails : {false, true}) {
-    die_in_task(original, power_fails, "discard", [&](const raft::RecoveredState& restored) {
-      EXPECT_EQ(restored.hard_state.vote, 2);
-      if (restored.repair_until == 0) {
+    die_in_task(original, power_fails, "discard", [&](const raft::RecoveredState& recovered) {
+      EXPECT_EQ(recovered.hard_state.vote, 2);
+      if (recovered.repair_until == 0) {
         ++old_ones;
-        EXPECT_EQ(restored.first_index, 4);
-        EXPECT_EQ(restored.last_index, 9);
+        EXPECT_EQ(recovered.first_index, 4);
+        EXPECT_EQ(recovered.last_index, 9);
       } else {
         ++discarded;
-        EXPECT_EQ(restored.repair_until, 9);
-        EXPECT_EQ(restored.first_index, 1);
-        EXPECT_EQ(restored.last_index, 0);
-        EXPECT_EQ(restored.snapshot.index, 0);
+        EXPECT_EQ(recovered.repair_until, 9);
+        EXPECT_EQ(recovered.first_index, 1);
+        EXPECT_EQ(recovered.last_index, 0);
+        EXPECT_EQ(recovered.snapshot.index, 0);
       }
     });
   }

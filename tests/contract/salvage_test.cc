@@ -47,8 +47,8 @@ class Salvage : public testing::Test {
   void live(const std::function<void(LogStore&)>& work, const std::string& name = "log") {
     auto opened = RocksLogStore::open(dir_ / name, options());
     ASSERT_TRUE(opened) << opened.error();
-    const auto restored = (*opened)->recover();
-    ASSERT_TRUE(restored) << restored.error();
+    const auto recovered = (*opened)->recover();
+    ASSERT_TRUE(recovered) << recovered.error();
     work(**opened);
   }
   // Makes a log with entries of one term, which are in table files.

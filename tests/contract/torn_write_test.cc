@@ -94,9 +94,9 @@ class TornWrite {
     auto opened = RocksLogStore::open(path, options());
     EXPECT_TRUE(opened) << opened.error();
     if (!opened) return {};
-    const auto restored = (*opened)->recover();
-    EXPECT_TRUE(restored) << restored.error();
-    return restored ? contents(**opened, *restored) : Contents{};
+    const auto recovered = (*opened)->recover();
+    EXPECT_TRUE(recovered) << recovered.error();
+    return recovered ? contents(**opened, *recovered) : Contents{};
   }
 
   TempDir dir_;

@@ -129,9 +129,9 @@ TEST_F(Space, ADeletedLogBecomesASpareOfZerosAgain) {
   space_->start();
   await_spares(2);
   const auto inode_of = [](const std::string& file) {
-    struct stat facts = {};
-    EXPECT_EQ(::stat(file.c_str(), &facts), 0) << file;
-    return facts.st_ino;
+    struct stat info = {};
+    EXPECT_EQ(::stat(file.c_str(), &info), 0) << file;
+    return info.st_ino;
   };
   const ino_t inode = inode_of(used);
   // Two spares are missing now, and at most one new file is being made at a time.
@@ -251,9 +251,9 @@ TEST(WalPreallocatorUnderRocksDb, LogsRotateThroughSparesAndNothingIsLost) {
   }
   auto opened = RocksLogStore::open(path, options);
   ASSERT_TRUE(opened) << opened.error();
-  const auto restored = (*opened)->recover();
-  ASSERT_TRUE(restored) << restored.error();
-  EXPECT_EQ(restored->last_index, kCount);
+  const auto recovered = (*opened)->recover();
+  ASSERT_TRUE(recovered) << recovered.error();
+  EXPECT_EQ(recovered->last_index, kCount);
 }
 
 TEST(WalReaderChecksum, IsThatOfRocksDb) {

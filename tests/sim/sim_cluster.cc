@@ -131,10 +131,10 @@ void SimCluster::watch(SimNode& node) {
     if (applications_) applications_->started(started);
     if (peers_) peers_->started(started);
   };
-  node.after_membership = [this, &node](const auto& facts, const auto& members) {
+  node.after_membership = [this, &node](const auto& membership, const auto& members) {
     if (!peers_) return;
-    peers_->set_members(node.id(), members, facts);
-    if (!facts.committed && !facts.joint) restart_sole_voter(node);
+    peers_->set_members(node.id(), members, membership);
+    if (!membership.committed && !membership.joint) restart_sole_voter(node);
   };
   node.after_turn = [this](SimNode& turned) {
     safety_.after_turn(turned);

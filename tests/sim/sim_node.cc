@@ -67,21 +67,21 @@ void SimNode::start() {
   identity_ = server::identity_at_start(identity_, flags_).value();
   options.raft.bootstrap =
       server::bootstrap_membership(server::first_members(identity_, flags_.listed));
-  auto recovered = server::recover_log(disk_, options.raft);
-  if (!recovered) throw std::runtime_error(recovered.error());
-  raft::RecoveredState* const restored = &recovered->restored;
+  auto recovery = server::recover_log(disk_, options.raft);
+  if (!recovery) throw std::runtime_error(recovery.error());
+  raft::RecoveredState* const recovered = &recovery->state;
   if (std::exchange(discard_, false)) {
     const auto left =
-        server::discard_log_for_repair(disk_, options.raft, "its data differ", *restored);
+        server::discard_log_for_repair(disk_, options.raft, "its data differ", *recovered);
     if (!left) throw std::runtime_error(left.error());
     damaged_ = true;
   }
-  const auto start = server::find_start_point(disk_, snapshots_, options.raft, *restored);
+  const auto start = server::find_start_point(disk_, snapshots_, options.raft, *recovered);
   if (!start) throw std::runtime_error(start.error());
-  const bool as_it_was = start->notice.empty() && recovered->notice.empty();
+  const bool as_it_was = start->notice.empty() && recovery->notice.empty();
   // After a repair, a start may still report the old damage, until there is a new snapshot.
   if (!damaged_ && counts_.repairs == 0 && !as_it_was) {
-    throw std::runtime_error("nobody damaged this disk, but: " + start->notice + recovered->notice);
+    throw std::runtime_error("nobody damaged this disk, but: " + start->notice + recovery->notice);
   }
   if (world_.random().chance(profile_.wrong_at_start)) {
     const int64_t off =
@@ -90,11 +90,12 @@ void SimNode::start() {
     world_.after(world_.random().below(kSetRightUsMax), [this, off] { shift_wall_clock(-off); });
   }
   ++life_;
-  trace_.say("node {} starts: term {}, log {} to {}, snapshot {}{}", id_, restored->hard_state.term,
-             restored->first_index, restored->last_index, restored->snapshot.index,
-             restored->repair_until == 0
+  trace_.say("node {} starts: term {}, log {} to {}, snapshot {}{}", id_,
+             recovered->hard_state.term, recovered->first_index, recovered->last_index,
+             recovered->snapshot.index,
+             recovered->repair_until == 0
                  ? ""
-                 : fmt::format(", lost what it held up to {}", restored->repair_until));
+                 : fmt::format(", lost what it held up to {}", recovered->repair_until));
   stats_ = {};
   told_ = {};
   options.raft.random_seed = world_.random().next();
@@ -105,7 +106,7 @@ void SimNode::start() {
   options.snapshots.job.writer.on_progress = [this, life = life_] {
     if (life == life_ && up()) schedule_turn();
   };
-  replica_ = std::make_unique<server::Replica>(options, std::move(*restored), disk_, snapshots_,
+  replica_ = std::make_unique<server::Replica>(options, std::move(*recovered), disk_, snapshots_,
                                                stats_, *this);
   forwarded_.emplace(*replica_, host_.get());
   run_id_ = fmt::format("{:08x}{:016x}{:016x}", id_, life_, 0);
@@ -383,17 +384,17 @@ void SimNode::leadership_changed(const raft::Status& status) {
   }
 }
 
-void SimNode::membership_changed(const server::MembershipStatus& facts,
+void SimNode::membership_changed(const server::MembershipStatus& membership,
                                  const std::vector<server::Member>& members) {
-  if (after_membership) after_membership(facts, members);
+  if (after_membership) after_membership(membership, members);
   if (!trace_.on()) return;
   std::string text;
   for (const server::Member& member : members) {
     constexpr const char* kRoles[] = {"", " (learner)", " (leaving)"};
     text += fmt::format(" {}{}", member.id, kRoles[static_cast<size_t>(member.role)]);
   }
-  trace_.say("node {} has the members{}, of index {}{}{}", id_, text, facts.index,
-             facts.joint ? ", joint" : "", facts.committed ? "" : ", not committed");
+  trace_.say("node {} has the members{}, of index {}{}{}", id_, text, membership.index,
+             membership.joint ? ", joint" : "", membership.committed ? "" : ", not committed");
 }
 
 void SimNode::arm_timer() {

@@ -260,7 +260,7 @@ class SimNode final : public server::ReplicaPorts {
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
   void leadership_changed(const raft::Status& status) override;
-  void membership_changed(const server::MembershipStatus& facts,
+  void membership_changed(const server::MembershipStatus& membership,
                           const std::vector<server::Member>& members) override;
   void load_snapshot(const raft::SnapshotMeta& meta) override;
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override;

@@ -53,9 +53,9 @@ void SimPeers::close(Ends ends) {
 
 // An id may belong to another node now, so the book judges the open connections again.
 void SimPeers::set_members(uint64_t id, const std::vector<server::Member>& members,
-                           const server::MembershipStatus& facts) {
+                           const server::MembershipStatus& membership) {
   server::PeerRegistry& registry = processes_.at(id).registry;
-  if (registry.set_members(members, facts)) {
+  if (registry.set_members(members, membership)) {
     for (const auto& [other, process] : processes_) close({id, other});
   }
   for (const server::Member& member : members) {

@@ -27,7 +27,7 @@ class SimPeers {
   void started(SimNode& node);
   void ends(uint64_t id);
   void set_members(uint64_t id, const std::vector<server::Member>& members,
-                   const server::MembershipStatus& facts);
+                   const server::MembershipStatus& membership);
   // Each node dials the peers to which it has no connection, except across `cut`.
   void dial_all(const std::set<Ends>& cut);
   // Whether messages get from one node to the other.

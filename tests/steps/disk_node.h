@@ -132,18 +132,18 @@ class DiskNode final : public server::ReplicaPorts {
     EXPECT_TRUE(store) << store.error();
     if (!store) return false;
     store_ = std::move(*store);
-    auto restored = store_->recover();
-    EXPECT_TRUE(restored) << restored.error();
-    if (!restored) return false;
+    auto recovered = store_->recover();
+    EXPECT_TRUE(recovered) << recovered.error();
+    if (!recovered) return false;
     recorded_ = store_->snapshots();
-    const raft::SnapshotMeta newest = restored->snapshot;
-    const auto opened = service_.open(directory_, *store_, options_.raft, *restored);
+    const raft::SnapshotMeta newest = recovered->snapshot;
+    const auto opened = service_.open(directory_, *store_, options_.raft, *recovered);
     EXPECT_TRUE(opened) << opened.error();
     if (!opened) return false;
-    EXPECT_EQ(restored->snapshot.index, newest.index) << "the newest recorded file is not there";
-    EXPECT_EQ(restored->repair_until, 0) << "what it held is lost";
+    EXPECT_EQ(recovered->snapshot.index, newest.index) << "the newest recorded file is not there";
+    EXPECT_EQ(recovered->repair_until, 0) << "what it held is lost";
     started_at_ = newest.index;
-    replica_ = std::make_unique<server::Replica>(options_, std::move(*restored), *store_,
+    replica_ = std::make_unique<server::Replica>(options_, std::move(*recovered), *store_,
                                                  service_.store(), stats_, *this);
     service_.start(*replica_, peer_loop_, peers_,
                    [](const Error& error) { ADD_FAILURE() << error; });

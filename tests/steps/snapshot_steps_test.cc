@@ -175,8 +175,8 @@ void expect_whole_files(DiskNode& node) {
   for (const storage::SnapshotInfo& each : *files) {
     const auto file = node.files().open(each.id);
     ASSERT_TRUE(file) << file.error();
-    const auto facts = storage::verify_snapshot(**file, each.id, "");
-    EXPECT_TRUE(facts) << facts.error();
+    const auto header = storage::verify_snapshot(**file, each.id, "");
+    EXPECT_TRUE(header) << header.error();
     whole.insert(storage::snapshot_name(each.id));
   }
   EXPECT_THAT(names(node.recorded()), IsSubsetOf(whole));

@@ -25,7 +25,7 @@ std::expected<raft::RecoveredState, Error> MemoryLogStore::recover() {
                         .membership = newest_intact_membership()};
     return make_error(ErrorCode::kCorruption, damage_->text);
   }
-  RestoredLog log(synced_.extent());
+  LogRecovery log(synced_.extent());
   for (const raft::Entry& entry : entries_) {
     if (auto added = log.add(entry); !added) return std::unexpected(added.error());
   }

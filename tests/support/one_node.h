@@ -68,10 +68,10 @@ class OneNode final : public server::ReplicaPorts {
     answers_.clear();
     disk_.crash(0);
     snapshots_.crash();
-    raft::RecoveredState restored = *disk_.recover();
+    raft::RecoveredState recovered = *disk_.recover();
     server::StartPoint start =
-        *server::find_start_point(disk_, snapshots_, options_.raft, restored);
-    replica_ = std::make_unique<server::Replica>(options_, std::move(restored), disk_, snapshots_,
+        *server::find_start_point(disk_, snapshots_, options_.raft, recovered);
+    replica_ = std::make_unique<server::Replica>(options_, std::move(recovered), disk_, snapshots_,
                                                  stats_, *this);
     return start;
   }

@@ -160,11 +160,11 @@ class PeerTransportTest : public testing::Test {
   // Connects to a node, sends `hello` and proves it. The node's answer has not been read yet.
   Socket dial(uint64_t id, const Hello& hello, const std::vector<std::string>& secrets = kSecrets) {
     Socket socket = Socket::connect(port(id));
-    OutgoingHandshake greeting(hello, secrets);
-    socket.send(frame_bytes(FrameType::kHello, greeting.hello()));
+    OutgoingHandshake handshake(hello, secrets);
+    socket.send(frame_bytes(FrameType::kHello, handshake.hello()));
     EXPECT_TRUE(until(socket, [&] { return !frames_in(socket.incoming).empty(); }));
     const auto [type, payload] = frames_in(std::exchange(socket.incoming, {})).at(0);
-    const auto step = greeting.on_frame({type, payload});
+    const auto step = handshake.on_frame({type, payload});
     EXPECT_TRUE(step) << step.error().message();
     if (step) socket.send(frame_bytes(FrameType::kProof, step->proof));
     return socket;

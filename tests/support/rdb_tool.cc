@@ -93,16 +93,16 @@ class Beside final : public SnapshotPart {
 void write(Databases& databases, const std::string& path) {
   auto store = SnapshotDirectory::open(path);
   if (!store) fail(store.error().text);
-  SnapshotHeader facts;
-  facts.meta.index = 7;
-  facts.meta.term = 3;
-  facts.meta.time_us = 1'700'000'000'000'000;
-  facts.meta.membership.voters = {1};
-  facts.meta.membership.contexts[1] = "127.0.0.1:7001";
-  facts.cluster_id = std::string(40, 'c');
+  SnapshotHeader header;
+  header.meta.index = 7;
+  header.meta.term = 3;
+  header.meta.time_us = 1'700'000'000'000'000;
+  header.meta.membership.voters = {1};
+  header.meta.membership.contexts[1] = "127.0.0.1:7001";
+  header.cluster_id = std::string(40, 'c');
   const auto begun = Clock::now();
   Beside beside;
-  SnapshotJob job(databases, **store, facts, {}, {&beside});
+  SnapshotJob job(databases, **store, header, {}, {&beside});
   double longest = 0;
   while (job.state() == SnapshotJob::State::kScanning ||
          job.state() == SnapshotJob::State::kWriting) {

@@ -25,9 +25,9 @@ inline std::string unnamed(const std::string& path) {
 
 inline std::optional<uintmax_t> size_of_unnamed(const std::string& path) {
   const std::string descriptor = unnamed(path);
-  struct stat facts = {};
-  if (descriptor.empty() || ::stat(descriptor.c_str(), &facts) != 0) return std::nullopt;
-  return static_cast<uintmax_t>(facts.st_size);
+  struct stat info = {};
+  if (descriptor.empty() || ::stat(descriptor.c_str(), &info) != 0) return std::nullopt;
+  return static_cast<uintmax_t>(info.st_size);
 }
 
 }  // namespace raftkv::test

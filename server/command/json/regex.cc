@@ -47,7 +47,7 @@ size_t bytes_to_compile(std::string_view pattern) {
 // RE2 is not exception safe, so the ceiling must not stop it.
 Regex::Regex(std::string_view pattern, Syntax syntax) {
   if (pattern.size() > kPatternBytesMax) return;
-  const MemoryCeiling::UninterruptibleScope whole(bytes_to_compile(pattern));
+  const MemoryCeiling::UninterruptibleScope uninterruptible(bytes_to_compile(pattern));
   RE2::Options options(RE2::Quiet);
   options.set_max_mem(kRegexMemoryMax);
   options.set_never_capture(true);
@@ -56,7 +56,7 @@ Regex::Regex(std::string_view pattern, Syntax syntax) {
 }
 
 Regex::~Regex() {
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   compiled_.reset();
 }
 
@@ -65,12 +65,12 @@ uint64_t Regex::size() const {
 }
 
 bool Regex::matches_all_of(std::string_view subject) const {
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   return compiled_ && RE2::FullMatch({subject.data(), subject.size()}, *compiled_);
 }
 
 bool Regex::matches_part_of(std::string_view subject) const {
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   return compiled_ && RE2::PartialMatch({subject.data(), subject.size()}, *compiled_);
 }
 

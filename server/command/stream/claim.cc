@@ -21,7 +21,7 @@ struct ClaimOptions {
 };
 
 struct Claim {
-  ClaimOptions terms;
+  ClaimOptions options;
   StreamId last_id;
   std::vector<StreamId> ids;
   // Only in an import, from another shard: the consumer's times there.
@@ -36,42 +36,42 @@ struct ClaimResult {
 };
 
 ClaimOptions read_min_idle_time(ArgReader& in, const DataContext& context, const char* error) {
-  ClaimOptions terms;
-  terms.min_idle_ms = std::max<int64_t>(in.integer(error), 0);
-  terms.time_ms = context.clock.now;
-  return terms;
+  ClaimOptions options;
+  options.min_idle_ms = std::max<int64_t>(in.integer(error), 0);
+  options.time_ms = context.clock.now;
+  return options;
 }
 
 Claim read_claim(ArgReader& in, const DataContext& context) {
   const data::TimeMs now = context.clock.now;
   Claim claim;
-  ClaimOptions& terms = claim.terms;
-  terms = read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XCLAIM");
+  ClaimOptions& options = claim.options;
+  options = read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XCLAIM");
   for (; const auto id = parse_id(in.peek()); in.word()) claim.ids.push_back(*id);
   if (repeats_too_often(claim.ids)) in.fail("ERR XCLAIM can claim the same entry 16 times at most");
   while (in.more()) {
     if (in.option("IDLE", 1)) {
       const int64_t idle = in.integer("ERR Invalid IDLE option argument for XCLAIM");
-      if (__builtin_sub_overflow(now, idle, &terms.time_ms)) terms.time_ms = -1;
+      if (__builtin_sub_overflow(now, idle, &options.time_ms)) options.time_ms = -1;
     } else if (in.option("TIME", 1)) {
       const int64_t time = in.integer("ERR Invalid TIME option argument for XCLAIM");
-      terms.time_ms = time < 0 ? -1 : context.from_unix(time);
+      options.time_ms = time < 0 ? -1 : context.from_unix(time);
     } else if (in.option("RETRYCOUNT", 1)) {
       const int64_t count = in.integer("ERR Invalid RETRYCOUNT option argument for XCLAIM");
-      if (count >= 0) terms.count = count;
+      if (count >= 0) options.count = count;
     } else if (in.option("LASTID", 1)) {
       claim.last_id = read_id(in);
     } else if (context.clock.imported && in.option("SEEN", 1)) {
       claim.seen_ms = context.from_unix(in.integer());
     } else if (context.clock.imported && in.option("ACTIVE", 1)) {
       claim.active_ms = context.from_unix(in.integer());
-    } else if (!in.flag("FORCE", terms.force) && !in.flag("JUSTID", terms.only_ids)) {
+    } else if (!in.flag("FORCE", options.force) && !in.flag("JUSTID", options.only_ids)) {
       in.fail(fmt::format("ERR Unrecognized XCLAIM option '{}'", in.peek()));
     }
   }
   // Replace a negative or future delivery time by now: the client's clock may be ahead of the
   // log's. That of another shard stays as it is.
-  if (terms.time_ms < 0 || (terms.time_ms > now && !claim.seen_ms)) terms.time_ms = now;
+  if (options.time_ms < 0 || (options.time_ms > now && !claim.seen_ms)) options.time_ms = now;
   return claim;
 }
 
@@ -93,20 +93,21 @@ ClaimResult begin_claim(DataContext& context, Stream::Editor& stream, uint64_t g
 
 // Makes the entry `id` pending for the claiming consumer, if min-idle-time and FORCE allow it.
 void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, StreamId id,
-                 const ClaimOptions& terms, ClaimResult& outcome) {
+                 const ClaimOptions& options, ClaimResult& outcome) {
   StreamGroups::Editor groups = stream.groups();
   const auto delivery = groups.delivery(group, id);
   if (!stream.find(id)) {
     if (groups.acknowledge(group, id)) outcome.deleted.push_back(id);
     return;
   }
-  if (delivery ? !is_idle(context, *delivery, terms.min_idle_ms) : !terms.force) return;
+  if (delivery ? !is_idle(context, *delivery, options.min_idle_ms) : !options.force) return;
   // An entry that was not pending counts as delivered once before, as in Redis.
   const uint64_t before = delivery ? delivery->count : 1;
-  const uint64_t count = terms.count.value_or(terms.only_ids ? before : one_more_delivery(before));
+  const uint64_t count =
+      options.count.value_or(options.only_ids ? before : one_more_delivery(before));
   // Set active-time for the first entry only: it rewrites the consumer's name, which may be long.
   if (outcome.claimed.empty()) groups.set_active(group, outcome.consumer, context.clock.now);
-  groups.deliver(group, id, {outcome.consumer, terms.time_ms, count});
+  groups.deliver(group, id, {outcome.consumer, options.time_ms, count});
   outcome.claimed.push_back(id);
 }
 
@@ -132,7 +133,7 @@ void xclaim(DataContext& context) {
   const Claim claim = read_claim(in, context);
   if (in.failed()) return context.reply.error(in.error());
   if (!consumer_name_or_reply(context, *found, args[3])) return;
-  if (!claim.terms.only_ids && exceeds_repeated_entry_limit(found->stream, claim.ids)) {
+  if (!claim.options.only_ids && exceeds_repeated_entry_limit(found->stream, claim.ids)) {
     return context.reply.error(RepeatedBytesBudget::kError);
   }
   StreamGroups::Group group = found->group;
@@ -143,31 +144,31 @@ void xclaim(DataContext& context) {
   }
   ClaimResult outcome = begin_claim(context, *stream, group.number);
   for (const StreamId id : claim.ids) {
-    claim_entry(context, *stream, group.number, id, claim.terms, outcome);
+    claim_entry(context, *stream, group.number, id, claim.options, outcome);
   }
   if (claim.seen_ms) stream->groups().touch_consumer(group.number, args[3], *claim.seen_ms);
   if (claim.active_ms)
     stream->groups().set_active(group.number, outcome.consumer, *claim.active_ms);
-  reply_claimed(context, *stream, outcome, claim.terms.only_ids);
+  reply_claimed(context, *stream, outcome, claim.options.only_ids);
 }
 
 namespace {
 
 struct AutoClaim {
-  ClaimOptions terms;
+  ClaimOptions options;
   StreamId from;
   uint64_t count = 100;
 };
 
 AutoClaim read_auto_claim(ArgReader& in, const DataContext& context) {
   AutoClaim claim;
-  claim.terms =
+  claim.options =
       read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
   claim.from = bound_of(in, in.word(), RangeEnd::kFirst);
   while (in.more()) {
     if (in.option("COUNT", 1)) {
       claim.count = in.number({1, INT64_MAX / 16}, "ERR COUNT must be > 0");
-    } else if (!in.flag("JUSTID", claim.terms.only_ids)) {
+    } else if (!in.flag("JUSTID", claim.options.only_ids)) {
       in.fail(kSyntaxError);
     }
   }
@@ -195,7 +196,7 @@ void xautoclaim(DataContext& context) {
     const auto entry = stream->groups().pending(group, *next);
     if (!entry) break;
     const StreamId id = entry.id();
-    claim_entry(context, *stream, group, id, claim.terms, outcome);
+    claim_entry(context, *stream, group, id, claim.options, outcome);
     next = data::id_after(id);
   }
   if (next) {
@@ -204,7 +205,7 @@ void xautoclaim(DataContext& context) {
   }
   context.reply.array(3);
   reply_id(context, next.value_or(StreamId{}));
-  reply_claimed(context, *stream, outcome, claim.terms.only_ids);
+  reply_claimed(context, *stream, outcome, claim.options.only_ids);
   context.reply.array(outcome.deleted.size());
   for (const StreamId id : outcome.deleted) reply_id(context, id);
 }

@@ -91,11 +91,11 @@ SnapshotService::~SnapshotService() = default;
 std::expected<std::string, std::string> SnapshotService::open(const std::string& data_dir,
                                                               storage::LogStore& log,
                                                               const raft::Options& options,
-                                                              raft::RecoveredState& restored) {
+                                                              raft::RecoveredState& recovered) {
   auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return std::unexpected(directory.error().text);
   directory_ = std::move(*directory);
-  auto start = find_start_point(log, *directory_, options, restored);
+  auto start = find_start_point(log, *directory_, options, recovered);
   if (!start) return std::unexpected(start.error());
   awaited_ = start->snapshot;
   return std::move(start->notice);

@@ -33,13 +33,13 @@ class SnapshotService {
   SnapshotService& operator=(const SnapshotService&) = delete;
 
   // Opens `<data_dir>/snapshots`, and chooses what this node starts from (start_point.h): the
-  // newest recorded snapshot whose file exists, if the log continues after it. `restored` is
+  // newest recorded snapshot whose file exists, if the log continues after it. `recovered` is
   // changed to say so. If there is no such snapshot, the log is useless and is discarded, and the
   // others repair this node. Returns a problem that the operator should know of, or an empty text.
   // The error is one line for the operator.
   std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
                                                const raft::Options& options,
-                                               raft::RecoveredState& restored);
+                                               raft::RecoveredState& recovered);
   storage::SnapshotStore& store() { return *directory_; }
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&wake_handle_); }

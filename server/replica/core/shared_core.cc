@@ -14,7 +14,7 @@ raft::Options core_options(const ReplicaOptions& options, bool electable) {
   raft::Options core = options.raft;
   core.electable = electable;
   core.lease_us = options.read_mode == ReadMode::kLease ? options.lease_us : 0;
-  core.opening = std::make_shared<const std::string>(
+  core.noop_payload = std::make_shared<const std::string>(
       LeaderNoopPayload{.hash_seed = options.hash_seed,
                         .databases = options.databases,
                         .cluster_version = options.cluster_version_max}

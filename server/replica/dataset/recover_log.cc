@@ -36,18 +36,18 @@ std::expected<raft::RecoveredState, std::string> discard_and_recover(
   if (auto discarded = log.discard_log(what); !discarded) {
     return std::unexpected(discarded.error().text);
   }
-  auto recovered = log.recover();
-  if (!recovered) return std::unexpected(recovered.error().text);
-  return *std::move(recovered);
+  auto state = log.recover();
+  if (!state) return std::unexpected(state.error().text);
+  return *std::move(state);
 }
 
 }  // namespace
 
 std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
                                                      const raft::Options& options) {
-  auto recovered = log.recover();
-  if (recovered) return RecoveredLog{.restored = *std::move(recovered), .notice = ""};
-  if (!log.damage()) return std::unexpected(recovered.error().text);
+  auto state = log.recover();
+  if (state) return RecoveredLog{.state = *std::move(state), .notice = ""};
+  if (!log.damage()) return std::unexpected(state.error().text);
   const storage::LogDamage damage = *log.damage();
   const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
   const raft::Membership& older =
@@ -56,19 +56,19 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
                                      damage.membership.value_or(older), options.id, damage.text);
   if (!emptied) return std::unexpected(emptied.error());
   return RecoveredLog{
-      .restored = *std::move(emptied),
+      .state = *std::move(emptied),
       .notice = damage.text + "; this node can't lead until the others have repaired it"};
 }
 
 std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
                                                         const raft::Options& options,
                                                         const std::string& lost,
-                                                        raft::RecoveredState& restored) {
-  const auto history = raft::MembershipHistory::restored(restored, options.bootstrap);
-  auto recovered = discard_and_recover(log, storage::Discard::kAll, history.current().membership,
-                                       options.id, lost);
-  if (!recovered) return std::unexpected(recovered.error());
-  restored = *std::move(recovered);
+                                                        raft::RecoveredState& recovered) {
+  const auto history = raft::MembershipHistory::recovered(recovered, options.bootstrap);
+  auto state = discard_and_recover(log, storage::Discard::kAll, history.current().membership,
+                                   options.id, lost);
+  if (!state) return std::unexpected(state.error());
+  recovered = *std::move(state);
   return {};
 }
 

@@ -12,7 +12,7 @@
 namespace raftkv::server {
 
 struct RecoveredLog {
-  raft::RecoveredState restored;
+  raft::RecoveredState state;
   std::string notice;  // a problem that the operator should know of; else empty
 };
 
@@ -22,7 +22,7 @@ struct RecoveredLog {
 std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
                                                      const raft::Options& options);
 
-// `restored` is the result of recovering `log`, and `lost` describes what is missing. Discards the
+// `recovered` is the result of recovering `log`, and `lost` describes what is missing. Discards the
 // log, so that the other voters repair this node, and recovers it again. Term and vote stay. Until
 // the repair is done, the node grants no vote that its lost entries would forbid
 // (RecoveredState::repair_until). The error is one line for the operator. If there is no other
@@ -30,6 +30,6 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
 std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
                                                         const raft::Options& options,
                                                         const std::string& lost,
-                                                        raft::RecoveredState& restored);
+                                                        raft::RecoveredState& recovered);
 
 }  // namespace raftkv::server

@@ -52,8 +52,8 @@ bool SnapshotManager::is_wanted(const StateMachine& state) const {
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);
 }
 
-bool SnapshotManager::begin(const Consensus& node, StateMachine& state, uint64_t wall_us) {
-  raft::SnapshotMeta meta = node.snapshot_meta(state.applied_index());
+bool SnapshotManager::begin(const Consensus& consensus, StateMachine& state, uint64_t wall_us) {
+  raft::SnapshotMeta meta = consensus.snapshot_meta(state.applied_index());
   // A new node may apply entries from before it was added, when it does not know any members yet.
   // No node could install a snapshot of that state.
   if (meta.membership.voters.empty()) return false;
@@ -84,9 +84,9 @@ uint64_t SnapshotManager::write_rate(uint64_t dataset_bytes, uint64_t most) {
   return std::min(most, std::max(dataset_bytes / kTargetWriteSeconds, kWriteRateMin));
 }
 
-bool SnapshotManager::advance(Consensus& node, StateMachine& state, uint64_t wall_us) {
+bool SnapshotManager::advance(Consensus& consensus, StateMachine& state, uint64_t wall_us) {
   if (job_ == nullptr) {
-    if (!wants_to_begin(state) || !begin(node, state, wall_us)) return false;
+    if (!wants_to_begin(state) || !begin(consensus, state, wall_us)) return false;
   }
   if (abandoned_) {
     delete_abandoned_job();
@@ -100,7 +100,7 @@ bool SnapshotManager::advance(Consensus& node, StateMachine& state, uint64_t wal
   slice_budget_.ended(now);
   status_.keys_done = job_->keys_done();
   if (job_->state() == storage::SnapshotJob::State::kDone) {
-    on_job_finished(node, wall_us);
+    on_job_finished(consensus, wall_us);
     return false;
   }
   if (job_->state() == storage::SnapshotJob::State::kFailed) {
@@ -132,13 +132,13 @@ bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
   return true;
 }
 
-void SnapshotManager::on_job_finished(Consensus& node, uint64_t wall_us) {
+void SnapshotManager::on_job_finished(Consensus& consensus, uint64_t wall_us) {
   replace_newest(meta_, wall_us);
   status_.bytes = job_->bytes_written();
   status_.took_us = clock_() - began_us_;
   ++status_.saves;
   job_.reset();
-  compact_log(node);
+  compact_log(consensus);
 }
 
 void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
@@ -151,11 +151,11 @@ void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wa
   status_.error.clear();
 }
 
-void SnapshotManager::recorded(Consensus& node, raft::Index index) {
+void SnapshotManager::recorded(Consensus& consensus, raft::Index index) {
   if (newest_in_log_metadata_ || index < newest_.index) return;
   newest_in_log_metadata_ = true;
   status_.recorded_index = newest_.index;
-  compact_log(node);
+  compact_log(consensus);
   remove_old_files();
 }
 
@@ -177,38 +177,38 @@ uint64_t SnapshotManager::snapshot_file_bytes(const raft::SnapshotMeta& meta) co
   return file ? (*file)->size() : 0;
 }
 
-void SnapshotManager::compact_log(Consensus& node, bool for_followers) {
+void SnapshotManager::compact_log(Consensus& consensus, bool for_followers) {
   const raft::Index first = trigger_.first_kept(newest_.index);
-  const raft::Index needed = for_followers ? first_index_to_retain(node) : first;
+  const raft::Index needed = for_followers ? first_index_to_retain(consensus) : first;
   retains_log_ = needed < first;
   const raft::Index never_kept = std::min(newest_.index, compact_through_);
-  node.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
-  trigger_.log_begins_at(node.first_index());
+  consensus.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
+  trigger_.log_begins_at(consensus.first_index());
 }
 
-void SnapshotManager::compact_retained_log(Consensus& node, bool disk_full) {
+void SnapshotManager::compact_retained_log(Consensus& consensus, bool disk_full) {
   if (!retains_log_ || newest_.index == 0) return;
   // A compaction records its snapshot, and the log must not record an older one than the lost one.
   if (newest_.index < lost_snapshot_index_) return;
-  if (disk_full || first_index_to_retain(node) >= trigger_.first_kept(newest_.index)) {
-    compact_log(node, /*for_followers=*/false);
+  if (disk_full || first_index_to_retain(consensus) >= trigger_.first_kept(newest_.index)) {
+    compact_log(consensus, /*for_followers=*/false);
   }
 }
 
 // The first entry that is kept for followers: for those that answer, and are behind the newest
 // snapshot.
-raft::Index SnapshotManager::first_index_to_retain(const Consensus& node) const {
+raft::Index SnapshotManager::first_index_to_retain(const Consensus& consensus) const {
   const SnapshotLimits& limits = options_.limits;
   const uint64_t most = std::max({kRetainedLogPerThreshold * limits.log_bytes,
                                   kRetainedLogPerSnapshotSize * newest_bytes_, limits.tail_bytes});
   const auto worth_keeping = [&](raft::Index has) {
-    return has + 1 >= node.first_index() && trigger_.bytes_applied_after(has) <= most;
+    return has + 1 >= consensus.first_index() && trigger_.bytes_applied_after(has) <= most;
   };
   raft::Index first = newest_.index + 1;
   for (const raft::Index needed : reader_next_indexes_) {
     if (worth_keeping(needed - 1)) first = std::min(first, needed);
   }
-  for (const raft::PeerStatus& peer : node.status().peers) {
+  for (const raft::PeerStatus& peer : consensus.status().peers) {
     if (peer.silent_us >= limits.patience_us) continue;
     const auto found = transfers_.find(peer.id);
     const Transfer transfer = found == transfers_.end() ? Transfer() : found->second;
@@ -245,13 +245,14 @@ void SnapshotManager::abandon() {
   status_.in_progress = false;
 }
 
-void SnapshotManager::restored(Consensus& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
+void SnapshotManager::restored(Consensus& consensus, const raft::SnapshotMeta& meta,
+                               uint64_t wall_us) {
   status_.requested = false;
   trigger_.restored(meta.index);
   transfers_.clear();
   replace_newest(meta, wall_us);
   ++status_.installs;
-  compact_log(node);
+  compact_log(consensus);
 }
 
 }  // namespace raftkv::server

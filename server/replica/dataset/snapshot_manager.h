@@ -61,14 +61,14 @@ class SnapshotManager {
     return is_due(state) && state.databases().undo().empty();
   }
   // Begins a snapshot. False if none can be taken yet.
-  bool begin(const Consensus& node, StateMachine& state, uint64_t wall_us);
+  bool begin(const Consensus& consensus, StateMachine& state, uint64_t wall_us);
   // Returns the write rate for a dataset of this size, in bytes per second: at most `most`, or 0
   // (unlimited) if that is 0.
   static uint64_t write_rate(uint64_t dataset_bytes, uint64_t most);
   // Call this once a turn. Advances the scan, and tells the core of a finished snapshot. True if
   // there is more to do at once. After a wait for the disk, SnapshotWriterOptions::on_progress says
   // when to go on.
-  bool advance(Consensus& node, StateMachine& state, uint64_t wall_us);
+  bool advance(Consensus& consensus, StateMachine& state, uint64_t wall_us);
   // True if the writer's backlog is full, so no entry may be applied (back-pressure).
   bool stalled() const;
   // Bytes of the large values that the writer has yet to write. They are copy-on-write, so they
@@ -89,10 +89,10 @@ class SnapshotManager {
   void end() { job_.reset(); }
   // The dataset was replaced by a snapshot from another node, whose file is in the store. Compacts
   // the log as after a snapshot of this node.
-  void restored(Consensus& node, const raft::SnapshotMeta& meta, uint64_t wall_us);
+  void restored(Consensus& consensus, const raft::SnapshotMeta& meta, uint64_t wall_us);
   // The log's metadata now name the snapshot at `index` as the newest one. Compacts the log again,
   // since more entries may be durable by now.
-  void recorded(Consensus& node, raft::Index index);
+  void recorded(Consensus& consensus, raft::Index index);
 
   // The newest snapshot, whose file can be sent to others. Index 0: there is none.
   const raft::SnapshotMeta& newest() const { return newest_; }
@@ -108,7 +108,7 @@ class SnapshotManager {
   }
   // Call this once a turn. Compacts the entries that were retained for followers and are no longer
   // needed, or all of them if the disk is full.
-  void compact_retained_log(Consensus& node, bool disk_full);
+  void compact_retained_log(Consensus& consensus, bool disk_full);
   // Compacts the log through `index` once a snapshot covers it, even if a follower needs it.
   void compact_log_through(raft::Index index) {
     compact_through_ = std::max(compact_through_, index);
@@ -123,15 +123,15 @@ class SnapshotManager {
     raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
   };
 
-  void on_job_finished(Consensus& node, uint64_t wall_us);
+  void on_job_finished(Consensus& consensus, uint64_t wall_us);
   void failed(const std::string& why);
   void delete_abandoned_job();
   void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
   void remove_old_files();
   uint64_t snapshot_file_bytes(const raft::SnapshotMeta& meta) const;
   // Compacts the log up to the newest snapshot, except its tail and what followers need.
-  void compact_log(Consensus& node, bool for_followers = true);
-  raft::Index first_index_to_retain(const Consensus& node) const;
+  void compact_log(Consensus& consensus, bool for_followers = true);
+  raft::Index first_index_to_retain(const Consensus& consensus) const;
 
   SnapshotManagerOptions options_;
   storage::SnapshotStore& store_;

@@ -17,12 +17,12 @@ bool snapshot_file_exists(const storage::SnapshotStore& snapshots, storage::Snap
 std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
                                                         const storage::SnapshotStore& snapshots,
                                                         const raft::Options& options,
-                                                        raft::RecoveredState& restored) {
+                                                        raft::RecoveredState& recovered) {
   StartPoint start;
-  if (restored.snapshot.index == 0) return start;
+  if (recovered.snapshot.index == 0) return start;
   for (const raft::SnapshotMeta& meta : log.snapshots()) {
     const storage::SnapshotId id{.term = meta.term, .index = meta.index};
-    const bool log_goes_on = restored.first_index <= meta.index + 1;
+    const bool log_goes_on = recovered.first_index <= meta.index + 1;
     if (!log_goes_on) continue;
     if (auto file = snapshots.open(id); !file) {
       if (!snapshot_file_exists(snapshots, id)) continue;
@@ -32,20 +32,20 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
                              "; give its rights to the user that runs this server, or mend the "
                              "disk, and start again");
     }
-    if (meta.index != restored.snapshot.index) {
+    if (meta.index != recovered.snapshot.index) {
       start.notice = "the file of the newest snapshot, at index " +
-                     std::to_string(restored.snapshot.index) +
+                     std::to_string(recovered.snapshot.index) +
                      ", is missing or damaged; this node starts from the one at index " +
                      std::to_string(meta.index) + " and the log after it";
-      restored.lost_snapshot = restored.snapshot.index;
+      recovered.lost_snapshot = recovered.snapshot.index;
     }
     start.snapshot = id;
-    restored.snapshot = meta;
+    recovered.snapshot = meta;
     return start;
   }
   const std::string lost =
       "the log begins after a snapshot, but no recorded snapshot has a whole file";
-  if (auto left = discard_log_for_repair(log, options, lost, restored); !left) {
+  if (auto left = discard_log_for_repair(log, options, lost, recovered); !left) {
     return std::unexpected(left.error());
   }
   start.notice = lost + "; this node can't lead until the others have repaired it";

@@ -16,13 +16,13 @@ struct StartPoint {
 };
 
 // Finds the newest snapshot in the metadata of `log` whose file exists, and which the log
-// continues. `restored` is the result of recovering `log`. It is changed to begin with this
+// continues. `recovered` is the result of recovering `log`. It is changed to begin with this
 // snapshot, and to name a newer one that is lost. If there is no such snapshot, the log is useless
-// and is discarded, and `restored` says that the others have to repair this node. The error is one
+// and is discarded, and `recovered` says that the others have to repair this node. The error is one
 // line for the operator.
 std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
                                                         const storage::SnapshotStore& snapshots,
                                                         const raft::Options& options,
-                                                        raft::RecoveredState& restored);
+                                                        raft::RecoveredState& recovered);
 
 }  // namespace raftkv::server

@@ -156,9 +156,9 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   if (operation != StateOperation::kOpenSession)
     return run_write(spec, args, database, reply, caller);
   if (rejects_excess_session(reply)) return;
-  const auto opening = session_open_for_log(args, consensus_.options().once,
-                                            requester_->client.protocol, session_owner());
-  run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
+  const auto record = session_open_for_log(args, consensus_.options().once,
+                                           requester_->client.protocol, session_owner());
+  run_write(spec, std::vector<std::string_view>(record.begin(), record.end()), database, reply,
             caller);
 }
 

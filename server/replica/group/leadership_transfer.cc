@@ -4,9 +4,9 @@
 
 namespace raftkv::server {
 
-bool LeadershipTransfer::begin(const Consensus& node, raft::NodeId target, raft::MonotonicUs now,
-                               uint64_t timeout_us) {
-  const raft::Status status = node.status();
+bool LeadershipTransfer::begin(const Consensus& consensus, raft::NodeId target,
+                               raft::MonotonicUs now, uint64_t timeout_us) {
+  const raft::Status status = consensus.status();
   if (status.role != raft::Role::kLeader) return false;
   if (active_) return target == 0 || target == target_;
   const bool possible = std::ranges::any_of(status.peers, [target](const raft::PeerStatus& peer) {
@@ -21,16 +21,16 @@ bool LeadershipTransfer::begin(const Consensus& node, raft::NodeId target, raft:
   return true;
 }
 
-void LeadershipTransfer::advance(Consensus& node, bool drained, raft::MonotonicUs now) {
+void LeadershipTransfer::advance(Consensus& consensus, bool drained, raft::MonotonicUs now) {
   if (!active_) return;
   if (started_in_core_) {
     // The core gives up by itself after some time.
-    active_ = node.status().transfer_target != 0;
+    active_ = consensus.status().transfer_target != 0;
     return;
   }
   if (drained) {
-    started_in_core_ = active_ = node.transfer(target_);
-    successor_ = active_ ? node.status().transfer_target : 0;
+    started_in_core_ = active_ = consensus.transfer(target_);
+    successor_ = active_ ? consensus.status().transfer_target : 0;
   } else if (now >= deadline_) {
     active_ = false;
   }

@@ -14,12 +14,12 @@ class LeadershipTransfer {
   // Begins a transfer to `target`, or to the voter with the most recent log if that is 0. False if
   // no such voter answers, or if a transfer to another node is in progress. The transfer is
   // abandoned if the writes do not drain within `timeout_us`.
-  bool begin(const Consensus& node, raft::NodeId target, raft::MonotonicUs now,
+  bool begin(const Consensus& consensus, raft::NodeId target, raft::MonotonicUs now,
              uint64_t timeout_us);
   // While this is true, this node executes no write.
   bool active() const { return active_; }
   // Call this once a turn while this node leads. `drained`: all its entries are applied.
-  void advance(Consensus& node, bool drained, raft::MonotonicUs now);
+  void advance(Consensus& consensus, bool drained, raft::MonotonicUs now);
   // When advance() must be called even if nothing else happens (0: now). UINT64_MAX: never.
   raft::MonotonicUs deadline(bool drained) const {
     if (!active_ || started_in_core_) return UINT64_MAX;

@@ -18,15 +18,15 @@ namespace {
 
 void open_session(OnceTable& table, Args args, uint64_t now_us, uint32_t shard,
                   resp::ReplyWriter& reply) {
-  const std::optional<SessionOpenRecord> opening = parse_logged_session_open(args);
-  RAFTKV_CHECK(opening,
+  const std::optional<SessionOpenRecord> record = parse_logged_session_open(args);
+  RAFTKV_CHECK(record,
                "the log opens a session in a form that this version does not know; "
                "upgrade this node");
-  if (const std::optional<uint64_t> id = table.open(*opening, now_us, shard)) {
+  if (const std::optional<uint64_t> id = table.open(*record, now_us, shard)) {
     return reply.integer(static_cast<int64_t>(*id));
   }
   const std::string full =
-      table.count() >= opening->sessions_max
+      table.count() >= record->sessions_max
           ? fmt::format("{} sessions are open, as many as --sessions_max allows", table.count())
           : fmt::format("the open sessions take {} bytes, as many as --sessions_bytes_max allows",
                         table.bytes());

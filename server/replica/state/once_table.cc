@@ -34,15 +34,15 @@ uint64_t session_owner_for(std::string_view user, uint64_t user_id) {
   return user == acl::kDefaultUser ? 0 : XXH3_64bits_withSeed(user.data(), user.size(), user_id);
 }
 
-std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64_t now_us,
+std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& record, uint64_t now_us,
                                         uint32_t shard) {
-  if (bytes_max_ != opening.table_bytes_max) {
+  if (bytes_max_ != record.table_bytes_max) {
     data::record_undo(undo_, 0, [this, before = bytes_max_] { bytes_max_ = before; });
-    bytes_max_ = opening.table_bytes_max;
+    bytes_max_ = record.table_bytes_max;
   }
   // An expired session must not take the place of a new one.
-  if (sessions_.size() >= opening.sessions_max) expire(now_us, 1);
-  if (sessions_.size() >= opening.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
+  if (sessions_.size() >= record.sessions_max) expire(now_us, 1);
+  if (sessions_.size() >= record.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
   uint64_t id = std::max(last_id_ + 1, now_us);
   if (shard != 0) id += (kShardsMax + shard - id % kShardsMax) % kShardsMax;
   data::record_undo(undo_, 0, [this, id, last_id = last_id_] {
@@ -52,12 +52,12 @@ std::optional<uint64_t> OnceTable::open(const SessionOpenRecord& opening, uint64
   last_id_ = id;
   SessionEntry& added = *sessions_.try_emplace(id).first;
   OnceSession& session = added.second;
-  session.ttl_us = opening.ttl_s * 1'000'000;
+  session.ttl_us = record.ttl_s * 1'000'000;
   session.used_us = now_us;
-  session.protocol = opening.protocol;
-  session.replies_max = opening.replies_max;
-  session.reply_bytes_max = opening.reply_bytes_max;
-  session.owner = opening.owner;
+  session.protocol = record.protocol;
+  session.replies_max = record.replies_max;
+  session.reply_bytes_max = record.reply_bytes_max;
+  session.owner = record.owner;
   ++counts_by_owner_[session.owner];
   by_expiry_.insert(expiry_key_of(added));
   bytes_ += session.memory();

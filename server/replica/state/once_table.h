@@ -57,7 +57,7 @@ class OnceTable final : public storage::SnapshotPart {
   // at least the current time in microseconds. So the number of a session in another cluster, or
   // from before this cluster's data was wiped, is not taken for one of ours. Unless `shard` is
   // 0, the number is congruent to it modulo kShardsMax, so no two shards give out the same.
-  std::optional<uint64_t> open(const SessionOpenRecord& opening, uint64_t now_us,
+  std::optional<uint64_t> open(const SessionOpenRecord& record, uint64_t now_us,
                                uint32_t shard = 0);
   // False if the session was not open.
   bool close(uint64_t id, uint64_t now_us);

@@ -130,10 +130,10 @@ std::string LeaderNoopPayload::encode() const {
 }
 
 LeaderNoopPayload LeaderNoopPayload::decode(std::string_view bytes) {
-  LeaderNoopPayload opening;
-  RAFTKV_CHECK(bytes.size() == sizeof opening, "a term begins in an unknown form");
-  std::memcpy(&opening, bytes.data(), sizeof opening);
-  return opening;
+  LeaderNoopPayload noop;
+  RAFTKV_CHECK(bytes.size() == sizeof noop, "a term begins in an unknown form");
+  std::memcpy(&noop, bytes.data(), sizeof noop);
+  return noop;
 }
 
 namespace {
@@ -170,12 +170,12 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   log_time_us_ = entry.time_us;
   ++counter_.stats().entries_applied;
   if (entry.kind != raft::EntryKind::kNoop || !entry.payload) return;
-  const LeaderNoopPayload opening = LeaderNoopPayload::decode(*entry.payload);
+  const LeaderNoopPayload noop = LeaderNoopPayload::decode(*entry.payload);
   if (entry.index == 1) {
-    databases_.set_hash_seed(opening.hash_seed);
-    databases_.set_cluster_version(opening.cluster_version);
+    databases_.set_hash_seed(noop.hash_seed);
+    databases_.set_cluster_version(noop.cluster_version);
   }
-  databases_.set_count(opening.databases);
+  databases_.set_count(noop.databases);
 }
 
 size_t StateMachine::expire(size_t limit, KeyListener* listener) {

@@ -122,7 +122,8 @@ void BTree::replace(const Cursor& at, const Record& record) {
 
 void BTree::apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces) {
   RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
-  const MemoryCeiling::UninterruptibleScope whole(record.key.size() + record.value.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(record.key.size() +
+                                                            record.value.size());
   if (Journal* journal = Journal::of(*this)) {
     replaces ? journal->replacing(*this, at) : journal->inserting(*this, at, record.key);
   }
@@ -148,7 +149,7 @@ void BTree::erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free) {
 }
 
 void BTree::erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free) {
-  const MemoryCeiling::UninterruptibleScope whole(0);
+  const MemoryCeiling::UninterruptibleScope uninterruptible(0);
   if (Journal* journal = Journal::of(*this)) journal->erasing(*this, first, number);
   if (number == size()) {
     BTree none(form());

@@ -66,7 +66,7 @@ LazyFreeQueue::~LazyFreeQueue() {
 size_t LazyFreeQueue::take(Page* page) {
   if (!page->references.drop()) return 0;
   if (page->level != 0) {
-    const MemoryCeiling::UninterruptibleScope whole;
+    const MemoryCeiling::UninterruptibleScope uninterruptible;
     pages_.push_back(page);
     return 0;
   }

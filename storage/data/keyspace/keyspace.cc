@@ -101,18 +101,18 @@ std::optional<int64_t> integer_of(const Entry& entry) {
 
 void Keyspace::set_string(std::string_view key, std::string_view value, TimeMs expiry) {
   if (const auto integer = canonical_integer(value)) return set_integer(key, *integer, expiry);
-  const MemoryCeiling::UninterruptibleScope whole(key.size() + value.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size() + value.size());
   impl_->assign(key, Entry::room_for_string(key.size(), value.size()), expiry,
                 [&](Entry& entry) { entry.set_string(value); });
 }
 
 void Keyspace::set_integer(std::string_view key, int64_t value, TimeMs expiry) {
-  const MemoryCeiling::UninterruptibleScope whole(key.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size());
   impl_->assign(key, Entry::kIntegerRoom, expiry, [&](Entry& entry) { entry.set_integer(value); });
 }
 
 void Keyspace::replace_integer(std::string_view key, int64_t value) {
-  const MemoryCeiling::UninterruptibleScope whole(key.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size());
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->must_find(key, hash);
   impl_->before_change(**slot, hash);
@@ -126,7 +126,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->live->table.find(key, hash);
   if (slot == nullptr) {
-    const MemoryCeiling::UninterruptibleScope whole(key.size() + end);
+    const MemoryCeiling::UninterruptibleScope uninterruptible(key.size() + end);
     Entry* fresh = Entry::create(key, Entry::room_for_string(key.size(), end), false);
     fresh->write_range(offset, bytes);
     Impl::mark_new(*fresh);
@@ -137,7 +137,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   const size_t old_length = (*slot)->string_length();
   const bool in_place = old_length > Entry::kEmbeddedMax && !(*slot)->copies_string(end) &&
                         !impl_->scan_needs(**slot, hash);
-  const MemoryCeiling::UninterruptibleScope whole(
+  const MemoryCeiling::UninterruptibleScope uninterruptible(
       key.size() + (in_place ? bytes.size() : (*slot)->capacity_for(end)));
   if (in_place) {
     if (impl_->must_record(key, hash)) impl_->record_range(**slot, hash, offset, bytes.size());
@@ -173,7 +173,7 @@ std::span<const BTree> trees_of(const Entry* entry, Type type) {
 Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type type)
     : impl_(*keyspace.impl_), hash_(impl_.look_up(key)) {
   notify_watcher<&EditWatcher::on_edit_begin>(key);
-  const MemoryCeiling::UninterruptibleScope whole(key.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size());
   Entry** slot = impl_.live->table.find(key, hash_);
   created_ = slot == nullptr;
   if (created_) {
@@ -193,7 +193,7 @@ Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type ty
 // Puts the trees back into the entry. Also runs if the memory ceiling interrupted the edit: the
 // container may then be inconsistent until the rollback.
 Keyspace::EditScope::~EditScope() {
-  const MemoryCeiling::UninterruptibleScope whole;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   if (journal_) impl_.record_edit(*entry_, hash_, *journal_);
   journal_.reset();
   const Type type = entry_->type();
@@ -221,14 +221,14 @@ LazyFreeQueue& Keyspace::EditScope::lazy_free() {
 void Keyspace::set_value(std::string_view key, ValueRef value, TimeMs expiry) {
   const Type type = value.type();
   if (type == Type::kString) return set_string(key, value.string(), expiry);
-  const MemoryCeiling::UninterruptibleScope whole(key.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size());
   const size_t room = Entry::room_for_container(key.size(), type, value.trees());
   impl_->assign(key, room, expiry,
                 [&](Entry& entry) { entry.set_container(type, value.take_trees()); });
 }
 
 bool Keyspace::erase(std::string_view key) {
-  const MemoryCeiling::UninterruptibleScope whole(0);
+  const MemoryCeiling::UninterruptibleScope uninterruptible(0);
   return impl_->erase(key, impl_->look_up(key));
 }
 
@@ -239,7 +239,7 @@ bool Keyspace::erase_if_due(std::string_view key, TimeMs now) {
 }
 
 bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
-  const MemoryCeiling::UninterruptibleScope whole(key.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(key.size());
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->live->table.find(key, hash);
   if (slot == nullptr) return false;
@@ -252,7 +252,7 @@ bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
 
 void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to) {
   if (from == to && &into == this) return;
-  const MemoryCeiling::UninterruptibleScope whole(from.size() + to.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(from.size() + to.size());
   const uint64_t hash = impl_->look_up(from);
   Entry* old = impl_->unlink(from, hash);
   RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
@@ -271,7 +271,7 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
 void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) {
   const Entry* old = *impl_->must_find(from, impl_->look_up(from));
   if (from == to && &into == this) return;
-  const MemoryCeiling::UninterruptibleScope whole(to.size());
+  const MemoryCeiling::UninterruptibleScope uninterruptible(to.size());
   Entry* copied = Entry::create_copy(*old, to);
   Impl::mark_new(*copied);
   const uint64_t to_hash = into.impl_->look_up(to);
@@ -280,7 +280,7 @@ void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) 
 }
 
 void Keyspace::clear() {
-  const MemoryCeiling::UninterruptibleScope whole(0);
+  const MemoryCeiling::UninterruptibleScope uninterruptible(0);
   auto old = std::exchange(impl_->live, std::make_unique<Impl::Contents>(impl_->seed));
   impl_->records() ? impl_->record_contents(std::move(old)) : impl_->retire(std::move(old));
 }

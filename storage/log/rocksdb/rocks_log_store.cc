@@ -322,7 +322,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   }
   const std::optional<Position>& position = metadata->position;
   const LogExtent extent = position ? position->extent : LogExtent{};
-  RestoredLog log(extent);
+  LogRecovery log(extent);
   if (!database_) {
     auto assessed = assess_damaged_database(path_, extent, unreadable_);
     if (!assessed)

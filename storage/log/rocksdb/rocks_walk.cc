@@ -17,7 +17,7 @@ std::unexpected<Error> damage(std::string text) {
 }
 
 std::expected<void, Error> add_record(std::string_view key, std::string_view record,
-                                      RestoredLog& log) {
+                                      LogRecovery& log) {
   const auto index = parse_entry_key(key);
   if (!index) return damage(fmt::format("the log holds {}", index.error()));
   const auto entry = decode_entry_record(*index, record);
@@ -38,7 +38,7 @@ std::expected<void, Error> add_record(std::string_view key, std::string_view rec
 
 std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
                                     const std::function<void(raft::Index)>& progress,
-                                    RestoredLog& log) {
+                                    LogRecovery& log) {
   rocksdb::ReadOptions options;
   options.verify_checksums = true;
   options.fill_cache = false;

@@ -16,6 +16,6 @@ namespace raftkv::storage {
 // that entries are lost. After other errors they may still be there.
 std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
                                     const std::function<void(raft::Index)>& progress,
-                                    RestoredLog& log);
+                                    LogRecovery& log);
 
 }  // namespace raftkv::storage

@@ -48,7 +48,7 @@ TEST(MemoryCeiling, CountsButDoesNotStopOutsideOfAGuardOrWithinANoStop) {
   std::string text(2 * kAllowance, 'v');
   EXPECT_TRUE(ceiling.exceeded());
   EXPECT_TRUE(ceiling.guard([&] {
-    const MemoryCeiling::UninterruptibleScope whole;
+    const MemoryCeiling::UninterruptibleScope uninterruptible;
     text.resize(8 * kAllowance);
   }));
   EXPECT_FALSE(ceiling.guard([] { MemoryCeiling::check_point(0); }));

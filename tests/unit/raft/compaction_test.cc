@@ -27,14 +27,14 @@ TEST(Compaction, GoesOutWithThePersistThatRecordsTheSnapshot) {
   EXPECT_TRUE(host->has_ready());
   host.pump();
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
-  const auto& cut = host.disk().pending().front().compaction;
-  ASSERT_TRUE(cut);
-  EXPECT_EQ(cut->snapshot.index, 5U);
-  EXPECT_EQ(cut->snapshot.term, 3U);
-  EXPECT_EQ(cut->snapshot.time_us, 5U);
-  EXPECT_EQ(cut->snapshot.membership, members(kThree));
-  EXPECT_EQ(cut->first_index, 4U);
-  EXPECT_FALSE(cut->replaces_log);
+  const auto& compaction = host.disk().pending().front().compaction;
+  ASSERT_TRUE(compaction);
+  EXPECT_EQ(compaction->snapshot.index, 5U);
+  EXPECT_EQ(compaction->snapshot.term, 3U);
+  EXPECT_EQ(compaction->snapshot.time_us, 5U);
+  EXPECT_EQ(compaction->snapshot.membership, members(kThree));
+  EXPECT_EQ(compaction->first_index, 4U);
+  EXPECT_FALSE(compaction->replaces_log);
   EXPECT_EQ(host->first_index(), 4U);
   EXPECT_EQ(host->snapshot_index(), 5U);
   EXPECT_EQ(host->status().first, 4U);
@@ -171,7 +171,7 @@ TEST(CompactionDeathTest, ALeaderThatContradictsWhatWasCompactedIsFatal) {
 
 // --- an invalid log on the disk ----------------------------------------------------------------
 
-RecoveredState restored_with_snapshot() {
+RecoveredState recovered_with_snapshot() {
   return {.hard_state = {.term = 3, .vote = 0, .commit = 0},
           .snapshot = snapshot_of(5, 2, members({1})),
           .first_index = 4,
@@ -185,19 +185,19 @@ RecoveredState restored_with_snapshot() {
 
 TEST(CompactionDeathTest, ADiskThatContradictsItselfIsFatal) {
   FakeDisk disk;
-  const auto start = [&](const RecoveredState& restored) {
-    Node node(options_for(1, {1}), restored, disk, kStart);
+  const auto start = [&](const RecoveredState& recovered) {
+    Node node(options_for(1, {1}), recovered, disk, kStart);
   };
-  start(restored_with_snapshot());
-  RecoveredState gap = restored_with_snapshot();
+  start(recovered_with_snapshot());
+  RecoveredState gap = recovered_with_snapshot();
   gap.first_index = 7;
   gap.last_index = 6;
   gap.term_starts = {};
   EXPECT_DEATH(start(gap), "the newest snapshot is at 5, the log goes from 7 to 6");
-  RecoveredState other = restored_with_snapshot();
+  RecoveredState other = recovered_with_snapshot();
   other.snapshot.term = 3;
   EXPECT_DEATH(start(other), "the snapshot at 5 has term 3, the log has 2");
-  RecoveredState hole = restored_with_snapshot();
+  RecoveredState hole = recovered_with_snapshot();
   hole.term_starts = {{3, 6}};
   EXPECT_DEATH(start(hole), "do not cover the log from index 4");
 }

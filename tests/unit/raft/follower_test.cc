@@ -267,7 +267,7 @@ TEST_F(Follower, ACommitHintBeyondTheLogIsClampedToIt) {
   EXPECT_EQ(host->commit_index(), 2U);
 }
 
-TEST_F(Follower, AppliesARestoredLogInSlices) {
+TEST_F(Follower, AppliesALogRecoveryInSlices) {
   Options options = options_for(1, {1, 2, 3});
   options.apply_bytes_max = 2 * (Entry::kEntryOverhead + 3);
   Host host(options, kStart, {1, 1, 1, 1, 1}, {.term = 1, .vote = 0, .commit = 5});

@@ -97,22 +97,22 @@ std::optional<DiskWrite> FakeDisk::sync_one() {
   pending_.pop_front();
   if (persist.hard_state) state_ = *persist.hard_state;
   if (persist.compaction) {
-    const LogCompaction& cut = *persist.compaction;
-    EXPECT_LE(cut.first_index, cut.snapshot.index + 1);
-    EXPECT_GT(cut.snapshot.index, 0U);
-    if (cut.replaces_log) {
-      EXPECT_EQ(cut.first_index, cut.snapshot.index + 1);
+    const LogCompaction& compaction = *persist.compaction;
+    EXPECT_LE(compaction.first_index, compaction.snapshot.index + 1);
+    EXPECT_GT(compaction.snapshot.index, 0U);
+    if (compaction.replaces_log) {
+      EXPECT_EQ(compaction.first_index, compaction.snapshot.index + 1);
       entries_.clear();
-      base_term_ = cut.snapshot.term;
+      base_term_ = compaction.snapshot.term;
     } else {
-      EXPECT_GE(cut.first_index, first_index_) << "a cut was undone";
-      EXPECT_LE(cut.first_index, last_index() + 1) << "a cut leaves a hole";
-      base_term_ = term_at(cut.first_index - 1);
-      const auto dropped = static_cast<std::ptrdiff_t>(cut.first_index - first_index_);
+      EXPECT_GE(compaction.first_index, first_index_) << "a cut was undone";
+      EXPECT_LE(compaction.first_index, last_index() + 1) << "a cut leaves a hole";
+      base_term_ = term_at(compaction.first_index - 1);
+      const auto dropped = static_cast<std::ptrdiff_t>(compaction.first_index - first_index_);
       entries_.erase(entries_.begin(), entries_.begin() + dropped);
     }
-    first_index_ = cut.first_index;
-    snapshot_ = cut.snapshot;
+    first_index_ = compaction.first_index;
+    snapshot_ = compaction.snapshot;
   }
   if (!persist.entries.empty()) {
     const Index first = persist.entries.front().index;
@@ -134,27 +134,27 @@ void FakeDisk::lose_log() {
   if (end() >= lost_) lost_ = {};
 }
 
-RecoveredState FakeDisk::restored() const {
-  RecoveredState restored{.hard_state = state_,
-                          .snapshot = snapshot_,
-                          .first_index = first_index_,
-                          .base_term = base_term_,
-                          .last_index = last_index(),
-                          .last_time_us = snapshot_.time_us,
-                          .term_starts = {},
-                          .memberships = {},
-                          .repair_until = lost_.index,
-                          .lost_term = lost_.term};
+RecoveredState FakeDisk::recovered() const {
+  RecoveredState recovered{.hard_state = state_,
+                           .snapshot = snapshot_,
+                           .first_index = first_index_,
+                           .base_term = base_term_,
+                           .last_index = last_index(),
+                           .last_time_us = snapshot_.time_us,
+                           .term_starts = {},
+                           .memberships = {},
+                           .repair_until = lost_.index,
+                           .lost_term = lost_.term};
   for (const Entry& entry : entries_) {
-    restored.last_time_us = entry.time_us;
-    if (restored.term_starts.empty() || restored.term_starts.back().term != entry.term) {
-      restored.term_starts.push_back({entry.term, entry.index});
+    recovered.last_time_us = entry.time_us;
+    if (recovered.term_starts.empty() || recovered.term_starts.back().term != entry.term) {
+      recovered.term_starts.push_back({entry.term, entry.index});
     }
     if (entry.kind == EntryKind::kMembership) {
-      restored.memberships.push_back({entry.index, *decode_membership(*entry.payload)});
+      recovered.memberships.push_back({entry.index, *decode_membership(*entry.payload)});
     }
   }
-  return restored;
+  return recovered;
 }
 
 // --- Host --------------------------------------------------------------------------------------
@@ -175,7 +175,7 @@ Host::Host(Options options, MonotonicUs now, const SnapshotMeta& snapshot,
 }
 
 void Host::boot() {
-  node_ = std::make_unique<Node>(options_, disk_.restored(), disk_, now_);
+  node_ = std::make_unique<Node>(options_, disk_.recovered(), disk_, now_);
   applied_.clear();
   applied_index_ = disk_.snapshot().index;
 }
@@ -259,11 +259,11 @@ void Host::compact(Index first) {
 }
 
 bool Host::restore(const SnapshotMeta& meta) {
-  const bool restored = node_->restore(meta);
-  if (restored) applied_index_ = meta.index;
+  const bool recovered = node_->restore(meta);
+  if (recovered) applied_index_ = meta.index;
   EXPECT_EQ(node_->check_invariants(), "");
   pump();
-  return restored;
+  return recovered;
 }
 
 std::vector<std::string> Host::commands() const {

@@ -47,7 +47,7 @@ class FakeDisk : public LogReader {
   void lose_pending() { pending_.clear(); }
   // Damages the log: all of it is lost, but not the snapshot.
   void lose_log();
-  RecoveredState restored() const;
+  RecoveredState recovered() const;
 
   const std::vector<Entry>& entries() const { return entries_; }  // from first_index() on
   Index first_index() const { return first_index_; }

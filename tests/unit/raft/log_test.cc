@@ -30,7 +30,7 @@ void append_entries(Log& log, const std::vector<Term>& terms, Index first) {
 TEST(Log, KnowsTheTermOfEveryIndex) {
   FakeDisk disk;
   disk.hold({1, 1, 3}, {.term = 3, .vote = 0, .commit = 0});
-  Log log(disk.restored(), disk);
+  Log log(disk.recovered(), disk);
   append_entries(log, {3, 4}, 4);
   std::vector<Term> terms;
   for (Index i = 0; i <= 5; i++) terms.push_back(log.term_at(i));
@@ -44,7 +44,7 @@ TEST(Log, KnowsTheTermOfEveryIndex) {
 TEST(Log, FindsTheLastIndexOfASmallEnoughTerm) {
   FakeDisk disk;
   disk.hold({1, 1, 3, 3, 5}, {.term = 5, .vote = 0, .commit = 0});
-  const Log log(disk.restored(), disk);
+  const Log log(disk.recovered(), disk);
   EXPECT_EQ(log.last_with_term_at_most(5, 9), 5U);
   EXPECT_EQ(log.last_with_term_at_most(5, 4), 4U);
   EXPECT_EQ(log.last_with_term_at_most(4, 2), 2U);
@@ -56,7 +56,7 @@ TEST(Log, FindsTheLastIndexOfASmallEnoughTerm) {
 TEST(Log, ReadsAcrossTheEdgeOfMemory) {
   FakeDisk disk;
   disk.hold({1, 1, 1}, {.term = 1, .vote = 0, .commit = 0});
-  Log log(disk.restored(), disk);
+  Log log(disk.recovered(), disk);
   append_entries(log, {1, 1}, 4);
   EXPECT_EQ(log.first_in_memory(), 4U);
   EXPECT_THAT(read(log, 2, 5), ElementsAre(2, 3, 4, 5));
@@ -91,7 +91,7 @@ TEST(Log, TrimsOnlyWhatMayGoAndIsTooMuch) {
 TEST(Log, WhatIsTruncatedBelowMemoryLeavesAnEmptyTail) {
   FakeDisk disk;
   disk.hold({1, 1, 2, 2}, {.term = 2, .vote = 0, .commit = 0});
-  Log log(disk.restored(), disk);
+  Log log(disk.recovered(), disk);
   append_entries(log, {2}, 5);
   append_entries(log, {3}, 3);
   EXPECT_EQ(log.last_index(), 3U);
@@ -103,7 +103,7 @@ TEST(Log, WhatIsTruncatedBelowMemoryLeavesAnEmptyTail) {
 TEST(Log, ThatIsCompactedKnowsTheTermBeforeItsFirstEntry) {
   FakeDisk disk;
   disk.hold({1, 1, 3, 3, 5}, {.term = 5, .vote = 0, .commit = 0});
-  Log log(disk.restored(), disk);
+  Log log(disk.recovered(), disk);
   log.compact(4);
   EXPECT_EQ(log.first_index(), 4U);
   EXPECT_EQ(log.base_term(), 3U);
@@ -151,7 +151,7 @@ TEST(Log, RestartsAfterASnapshot) {
 TEST(Log, LooksForASmallTermNoFurtherThanItKnows) {
   FakeDisk disk;
   disk.hold(snapshot_of(10, 4, members({1})), {5, 6}, {.term = 6, .vote = 0, .commit = 10});
-  const Log log(disk.restored(), disk);
+  const Log log(disk.recovered(), disk);
   EXPECT_EQ(log.last_with_term_at_most(12, 5), 11U);
   EXPECT_EQ(log.last_with_term_at_most(12, 4), 10U);
   EXPECT_EQ(log.last_with_term_at_most(12, 3), 9U) << "perhaps";
@@ -204,7 +204,7 @@ TEST(Log, BehavesLikeAPlainVector) {
 TEST(LogDeathTest, RefusesAGapAndAHostThatContradictsItself) {
   FakeDisk disk;
   disk.hold({1, 1}, {.term = 1, .vote = 0, .commit = 0});
-  Log log(disk.restored(), disk);
+  Log log(disk.recovered(), disk);
   EXPECT_DEATH(append_entries(log, {1}, 4), "would leave a gap");
   disk.hold({7, 7}, {});
   EXPECT_DEATH(read(log, 1, 2), "the host's log has index 1 term 7 in place of index 1 term 1");

@@ -41,7 +41,7 @@ MonotonicUs World::clock(const Member& member) const {
 
 void World::start(Member& member) {
   member.node =
-      std::make_unique<Node>(member.options, member.disk.restored(), member.disk, clock(member));
+      std::make_unique<Node>(member.options, member.disk.recovered(), member.disk, clock(member));
   member.applied = member.commit_checked = member.disk.snapshot().index;
   member.repairing = member.node->status().repairing;
   member.reads.clear();

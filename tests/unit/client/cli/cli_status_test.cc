@@ -16,7 +16,7 @@ using namespace std::chrono_literals;
 using ::testing::HasSubstr;
 using Json = nlohmann::json;
 
-struct Facts {
+struct InfoFields {
   int id;
   std::string role = "follower";
   int term = 4;
@@ -26,7 +26,7 @@ struct Facts {
   std::string peers = "";
 };
 
-Answer info_of(const Facts& facts) {
+Answer info_of(const InfoFields& fields) {
   return bulk(fmt::format(
       "# Server\r\nraftkv_version:0.1.0\r\n# Keyspace\r\ndb0:keys=10,expires=0,avg_ttl=0\r\n"
       "db7:keys=2,expires=0,avg_ttl=0\r\n# "
@@ -34,17 +34,18 @@ Answer info_of(const Facts& facts) {
       "raft_leader_id:{}\r\nraft_commit_index:99\r\nraft_applied_index:98\r\nraft_last_index:{}\r\n"
       "raft_snapshot_index:30\r\nraft_digest_mismatches:2\r\n"
       "raft_digest_last_ok_time:1700000001\r\n{}",
-      facts.id, facts.members, facts.role, facts.term, facts.leader, facts.last, facts.peers));
+      fields.id, fields.members, fields.role, fields.term, fields.leader, fields.last,
+      fields.peers));
 }
 
-FakeNode::Handler answers(const Facts& facts, const std::vector<Known>& members = {}) {
+FakeNode::Handler answers(const InfoFields& fields, const std::vector<Known>& members = {}) {
   return [=](const Args& args) {
-    return args.at(0) == "INFO" ? info_of(facts) : members_of(facts.id, facts.leader, members);
+    return args.at(0) == "INFO" ? info_of(fields) : members_of(fields.id, fields.leader, members);
   };
 }
 
-std::unique_ptr<FakeNode> node(const Facts& facts) {
-  return std::make_unique<FakeNode>(answers(facts));
+std::unique_ptr<FakeNode> node(const InfoFields& fields) {
+  return std::make_unique<FakeNode>(answers(fields));
 }
 
 std::string peer(int number, int id, const Address& address, int lag) {

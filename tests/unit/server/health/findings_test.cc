@@ -15,21 +15,21 @@ using testing::StartsWith;
 
 // The facts about a cluster of so many voters, as its leader, node 1, sees them.
 ClusterStatus cluster_of(uint64_t nodes) {
-  ClusterStatus facts{.self = 1, .leader = 1};
+  ClusterStatus cluster{.self = 1, .leader = 1};
   for (uint64_t id = 1; id <= nodes; ++id)
-    facts.members.push_back({.id = id, .report = NodeReport{}});
-  return facts;
+    cluster.members.push_back({.id = id, .report = NodeReport{}});
+  return cluster;
 }
 
-void silence(ClusterStatus& facts, std::initializer_list<uint64_t> ids, uint64_t seconds = 12) {
+void silence(ClusterStatus& cluster, std::initializer_list<uint64_t> ids, uint64_t seconds = 12) {
   for (uint64_t id : ids) {
-    facts.members[id - 1].answers = false;
-    facts.members[id - 1].silent_us = seconds * 1'000'000;
+    cluster.members[id - 1].answers = false;
+    cluster.members[id - 1].silent_us = seconds * 1'000'000;
   }
 }
 
-Finding first(const ClusterStatus& facts) {
-  return findings(facts).front();
+Finding first(const ClusterStatus& cluster) {
+  return findings(cluster).front();
 }
 
 TEST(Findings, AQuietClusterIsReportedInOneSentence) {
@@ -43,150 +43,150 @@ TEST(Findings, AQuietClusterIsReportedInOneSentence) {
 }
 
 TEST(Findings, ANamedNodeReplacesItself) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  facts.members[2].name = "kv-2";
-  EXPECT_THAT(first(facts).advice, HasSubstr("Its name is kv-2. If its disk is lost, start it"));
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  cluster.members[2].name = "kv-2";
+  EXPECT_THAT(first(cluster).advice, HasSubstr("Its name is kv-2. If its disk is lost, start it"));
 }
 
 TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  EXPECT_EQ(first(facts).severity, Severity::kWarning);
-  EXPECT_EQ(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  EXPECT_EQ(first(cluster).severity, Severity::kWarning);
+  EXPECT_EQ(first(cluster).what,
             "n3 has not answered for 12 s. n1 leads, 2 of 3 nodes answer. No other node may be "
             "taken down.");
-  facts = cluster_of(5);
-  silence(facts, {2}, 300);
-  EXPECT_EQ(first(facts).what,
+  cluster = cluster_of(5);
+  silence(cluster, {2}, 300);
+  EXPECT_EQ(first(cluster).what,
             "n2 has not answered for 5 min. n1 leads, 4 of 5 nodes answer. One more may be taken "
             "down.");
 }
 
 TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
-  ClusterStatus facts = cluster_of(3);
-  facts.leader = 0;
-  silence(facts, {2, 3});
-  EXPECT_EQ(first(facts).severity, Severity::kError);
-  EXPECT_EQ(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  silence(cluster, {2, 3});
+  EXPECT_EQ(first(cluster).severity, Severity::kError);
+  EXPECT_EQ(first(cluster).what,
             "No quorum: n2 and n3 have not answered for 12 s. Nothing can be read or written "
             "through n1.");
-  EXPECT_THAT(first(facts).advice, StartsWith("Start one of n2 and n3"));
-  EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster"));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Start one of n2 and n3"));
+  EXPECT_THAT(first(cluster).advice, HasSubstr("--force_new_cluster"));
   // A leader that has not noticed this yet can't write either.
-  facts.leader = 1;
-  EXPECT_THAT(first(facts).what, HasSubstr("No quorum"));
-  facts = cluster_of(2);
-  silence(facts, {2});
-  EXPECT_THAT(first(facts).advice, HasSubstr("Start n2,"));
+  cluster.leader = 1;
+  EXPECT_THAT(first(cluster).what, HasSubstr("No quorum"));
+  cluster = cluster_of(2);
+  silence(cluster, {2});
+  EXPECT_THAT(first(cluster).advice, HasSubstr("Start n2,"));
 }
 
 TEST(Findings, AnElectionIsNoReasonToActUnlessItLasts) {
-  ClusterStatus facts = cluster_of(3);
-  facts.leader = 0;
-  facts.leaderless_us = 500'000;
-  EXPECT_EQ(first(facts).severity, Severity::kWarning);
-  EXPECT_THAT(first(facts).what, HasSubstr("electing"));
-  facts.leaderless_us = 7'000'000;
-  EXPECT_EQ(first(facts).severity, Severity::kError);
-  EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  cluster.leaderless_us = 500'000;
+  EXPECT_EQ(first(cluster).severity, Severity::kWarning);
+  EXPECT_THAT(first(cluster).what, HasSubstr("electing"));
+  cluster.leaderless_us = 7'000'000;
+  EXPECT_EQ(first(cluster).severity, Severity::kError);
+  EXPECT_THAT(first(cluster).what, HasSubstr("No leader for 7 s"));
 }
 
 TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
-  ClusterStatus facts = cluster_of(3);
-  facts.leader = 0;
-  facts.leaderless_us = 7'000'000;
-  silence(facts, {2}, 7);
-  facts.members[2].report->leader = 2;
-  EXPECT_EQ(first(facts).severity, Severity::kWarning);
-  EXPECT_EQ(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  cluster.leaderless_us = 7'000'000;
+  silence(cluster, {2}, 7);
+  cluster.members[2].report->leader = 2;
+  EXPECT_EQ(first(cluster).severity, Severity::kWarning);
+  EXPECT_EQ(first(cluster).what,
             "n1 has not heard the leader, n2, for 7 s. Nothing can be read or written through n1.");
-  facts.members[2].report->leader = 0;
-  EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
+  cluster.members[2].report->leader = 0;
+  EXPECT_THAT(first(cluster).what, HasSubstr("No leader for 7 s"));
 }
 
 TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
-  ClusterStatus facts = cluster_of(3);
-  facts.leader = 2;
-  silence(facts, {3}, 0);
-  EXPECT_EQ(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 2;
+  silence(cluster, {3}, 0);
+  EXPECT_EQ(first(cluster).what,
             "n3 does not answer the leader. n2 leads, 2 of 3 nodes answer. No other node may be "
             "taken down.");
-  EXPECT_EQ(first(facts).advice, "Fix the network between n3 and n2.");
+  EXPECT_EQ(first(cluster).advice, "Fix the network between n3 and n2.");
 }
 
 TEST(Findings, AllIsNotWellWhileWritesWait) {
-  ClusterStatus facts = cluster_of(3);
-  NodeReport& leader = *facts.members[0].report;
+  ClusterStatus cluster = cluster_of(3);
+  NodeReport& leader = *cluster.members[0].report;
   leader.leader = 1;
   leader.write_wait_us = 2'900'000;
-  EXPECT_EQ(first(facts).severity, Severity::kGood);
+  EXPECT_EQ(first(cluster).severity, Severity::kGood);
   leader.write_wait_us = 22'000'000;
-  EXPECT_EQ(first(facts).severity, Severity::kError);
-  EXPECT_EQ(first(facts).what, "Writes are stalled: the oldest has waited for 22 s.");
-  EXPECT_THAT(first(facts).advice, HasSubstr("a long command"));
-  facts.members[1].behind = facts.members[2].behind = 1;
-  EXPECT_THAT(first(facts).advice, HasSubstr("n2 and n3 have not stored it"));
+  EXPECT_EQ(first(cluster).severity, Severity::kError);
+  EXPECT_EQ(first(cluster).what, "Writes are stalled: the oldest has waited for 22 s.");
+  EXPECT_THAT(first(cluster).advice, HasSubstr("a long command"));
+  cluster.members[1].behind = cluster.members[2].behind = 1;
+  EXPECT_THAT(first(cluster).advice, HasSubstr("n2 and n3 have not stored it"));
   leader.pauses_writes = true;
-  EXPECT_THAT(first(facts).what, HasSubstr("n1 has paused all writes"));
+  EXPECT_THAT(first(cluster).what, HasSubstr("n1 has paused all writes"));
   leader.long_script = true;
-  EXPECT_THAT(first(facts).advice, HasSubstr("SCRIPT KILL"));
+  EXPECT_THAT(first(cluster).advice, HasSubstr("SCRIPT KILL"));
   // What a node said of its writes before another one led.
-  facts.members[0].report->leader = 2;
-  EXPECT_EQ(first(facts).severity, Severity::kGood);
+  cluster.members[0].report->leader = 2;
+  EXPECT_EQ(first(cluster).severity, Severity::kGood);
 }
 
 TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
-  ClusterStatus facts = cluster_of(3);
-  facts.members[1].report->unreachable_peers = {3};
-  facts.members[2].report->unreachable_peers = {2};
-  EXPECT_EQ(first(facts).severity, Severity::kWarning);
-  EXPECT_THAT(first(facts).what, HasSubstr("n2 can't reach n3; n3 can't reach n2."));
-  facts.members[2].role = MemberRole::kLearner;
-  EXPECT_EQ(first(facts).severity, Severity::kGood) << "no election needs a learner";
-  facts.members[2].role = MemberRole::kVoter;
-  silence(facts, {3});
-  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[1].report->unreachable_peers = {3};
+  cluster.members[2].report->unreachable_peers = {2};
+  EXPECT_EQ(first(cluster).severity, Severity::kWarning);
+  EXPECT_THAT(first(cluster).what, HasSubstr("n2 can't reach n3; n3 can't reach n2."));
+  cluster.members[2].role = MemberRole::kLearner;
+  EXPECT_EQ(first(cluster).severity, Severity::kGood) << "no election needs a learner";
+  cluster.members[2].role = MemberRole::kVoter;
+  silence(cluster, {3});
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
 }
 
 TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
-  ClusterStatus facts = cluster_of(5);
-  facts.members[2].report->disk_full = true;
-  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
-  silence(facts, {2});
-  EXPECT_THAT(first(facts).what, HasSubstr("No other node may be taken down."));
+  ClusterStatus cluster = cluster_of(5);
+  cluster.members[2].report->disk_full = true;
+  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
+  silence(cluster, {2});
+  EXPECT_THAT(first(cluster).what, HasSubstr("No other node may be taken down."));
 }
 
 TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
-  ClusterStatus facts = cluster_of(3);
-  facts.members[1].report->open_to_network = true;
-  EXPECT_THAT(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[1].report->open_to_network = true;
+  EXPECT_THAT(first(cluster).what,
               HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
-  facts.members[1].report->unreachable_peers = {3};
-  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
-  facts = cluster_of(4);
-  facts.members[3].report->loading = true;
-  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
-  facts.members[3].role = MemberRole::kLearner;
-  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+  cluster.members[1].report->unreachable_peers = {3};
+  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  cluster = cluster_of(4);
+  cluster.members[3].report->loading = true;
+  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  cluster.members[3].role = MemberRole::kLearner;
+  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
 }
 
 TEST(Findings, LearnersDoNotCount) {
-  ClusterStatus facts = cluster_of(4);
-  facts.members[3].role = MemberRole::kLearner;
-  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
-  silence(facts, {4});
-  EXPECT_EQ(first(facts).what,
+  ClusterStatus cluster = cluster_of(4);
+  cluster.members[3].role = MemberRole::kLearner;
+  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
+  silence(cluster, {4});
+  EXPECT_EQ(first(cluster).what,
             "n4, a learner, has not answered for 12 s. n1 leads, 3 of 3 voters answer. One may be "
             "taken down.");
 }
 
 TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
-  ClusterStatus facts = cluster_of(4);
-  facts.members[3].role = MemberRole::kLearner;
-  silence(facts, {3, 4});
-  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  const auto all = findings(facts);
+  ClusterStatus cluster = cluster_of(4);
+  cluster.members[3].role = MemberRole::kLearner;
+  silence(cluster, {3, 4});
+  cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
+  const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(2));
   EXPECT_THAT(all[0].what,
               StartsWith("n4, a learner, has not answered for 12 s. n1 leads, 2 of 3"));
@@ -194,134 +194,135 @@ TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
 }
 
 TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(facts).advice, StartsWith("Start n3 again."));
-  facts.members[2].last_error = peer_failure("no connection in time");
-  EXPECT_THAT(first(facts).advice, StartsWith("If n3 runs, fix the network"));
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
+  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3 again."));
+  cluster.members[2].last_error = peer_failure("no connection in time");
+  EXPECT_THAT(first(cluster).advice, StartsWith("If n3 runs, fix the network"));
 }
 
 TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
-  ClusterStatus facts = cluster_of(3);
-  facts.members[2].report->disk_wait_us = 6'000'000;
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[2].report->disk_wait_us = 6'000'000;
   const auto only_the_disk = ElementsAre(
       Field(&Finding::what, HasSubstr("The disk of n3 hangs: it has finished no write for 6 s.")));
-  facts.members[2].behind_s = 42;
-  EXPECT_THAT(findings(facts), only_the_disk);
-  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
-  facts.leader = 0;
-  EXPECT_THAT(findings(facts), only_the_disk) << "it has stepped down";
-  facts.leader = 1;
-  silence(facts, {3}, 0);
-  EXPECT_THAT(findings(facts), only_the_disk)
+  cluster.members[2].behind_s = 42;
+  EXPECT_THAT(findings(cluster), only_the_disk);
+  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  cluster.leader = 0;
+  EXPECT_THAT(findings(cluster), only_the_disk) << "it has stepped down";
+  cluster.leader = 1;
+  silence(cluster, {3}, 0);
+  EXPECT_THAT(findings(cluster), only_the_disk)
       << "it can't store the new term, so it does not reply";
-  silence(facts, {3}, 12);
-  EXPECT_EQ(first(facts).rule, Rule::kSilent) << "its last report is out of date";
+  silence(cluster, {3}, 12);
+  EXPECT_EQ(first(cluster).rule, Rule::kSilent) << "its last report is out of date";
 }
 
 TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  facts.members[2].last_error =
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  cluster.members[2].last_error =
       peer_refusal("we refuse it: its data directory was replaced", "replace the node");
-  EXPECT_THAT(first(facts).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
-                                            "it: its data directory was replaced). n1 leads"));
-  EXPECT_EQ(first(facts).advice, "Replace the node.");
-  facts.members[2].last_error = peer_refusal("two nodes claim the id 1");
-  EXPECT_THAT(first(facts).advice, StartsWith("Correct that"));
-  facts.members[2].last_error = peer_refusal("another secret", "give both the same");
-  silence(facts, {2});
-  EXPECT_THAT(first(facts).what, StartsWith("No quorum: n3 runs, but"));
-  EXPECT_EQ(first(facts).advice, "Give both the same.");
+  EXPECT_THAT(first(cluster).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
+                                              "it: its data directory was replaced). n1 leads"));
+  EXPECT_EQ(first(cluster).advice, "Replace the node.");
+  cluster.members[2].last_error = peer_refusal("two nodes claim the id 1");
+  EXPECT_THAT(first(cluster).advice, StartsWith("Correct that"));
+  cluster.members[2].last_error = peer_refusal("another secret", "give both the same");
+  silence(cluster, {2});
+  EXPECT_THAT(first(cluster).what, StartsWith("No quorum: n3 runs, but"));
+  EXPECT_EQ(first(cluster).advice, "Give both the same.");
 }
 
 TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
-  ClusterStatus facts = cluster_of(3);
-  facts.leader = 0;
-  silence(facts, {2, 3});
-  facts.members[1].last_error = {PeerError::Code::kLostData, 2};
-  EXPECT_THAT(first(facts).what, StartsWith("No quorum: n2 has lost its data directory, and n3 "
-                                            "has not answered for 12 s."));
-  EXPECT_THAT(first(facts).advice, StartsWith("Start n3. If the original directory of n2"));
-  facts.members[2].last_error = {PeerError::Code::kLostData, 3};
-  EXPECT_THAT(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  silence(cluster, {2, 3});
+  cluster.members[1].last_error = {PeerError::Code::kLostData, 2};
+  EXPECT_THAT(first(cluster).what, StartsWith("No quorum: n2 has lost its data directory, and n3 "
+                                              "has not answered for 12 s."));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3. If the original directory of n2"));
+  cluster.members[2].last_error = {PeerError::Code::kLostData, 3};
+  EXPECT_THAT(first(cluster).what,
               StartsWith("No quorum: n2 and n3 have lost their data directories."));
-  EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster on n1"));
-  facts.members[2].last_error = peer_refusal("another secret", "give both the same");
-  EXPECT_EQ(first(facts).advice, "Give both the same.") << "that brings the majority back";
+  EXPECT_THAT(first(cluster).advice, HasSubstr("--force_new_cluster on n1"));
+  cluster.members[2].last_error = peer_refusal("another secret", "give both the same");
+  EXPECT_EQ(first(cluster).advice, "Give both the same.") << "that brings the majority back";
 }
 
 TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  facts.members[2].address = "c:7001";
-  facts.members[2].peer_address = "c:17001";
-  facts.members[2].last_error = {PeerError::Code::kOtherNode, 4};
-  EXPECT_THAT(first(facts).what, StartsWith("n4 waits at the address of n3. n1 leads"));
-  EXPECT_THAT(first(facts).advice,
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  cluster.members[2].address = "c:7001";
+  cluster.members[2].peer_address = "c:17001";
+  cluster.members[2].last_error = {PeerError::Code::kOtherNode, 4};
+  EXPECT_THAT(first(cluster).what, StartsWith("n4 waits at the address of n3. n1 leads"));
+  EXPECT_THAT(first(cluster).advice,
               HasSubstr("members replace --id 3 --new_id 4 --client c:7001 --peer c:17001"));
-  silence(facts, {2});
-  EXPECT_EQ(first(facts).rule, Rule::kMajority) << "a replacement needs a quorum";
-  facts.members[1].answers = true;
-  facts.members[2].last_error = {PeerError::Code::kOtherNode, 2};
-  EXPECT_EQ(first(facts).rule, Rule::kRefused) << "n2 is a member";
+  silence(cluster, {2});
+  EXPECT_EQ(first(cluster).rule, Rule::kMajority) << "a replacement needs a quorum";
+  cluster.members[1].answers = true;
+  cluster.members[2].last_error = {PeerError::Code::kOtherNode, 2};
+  EXPECT_EQ(first(cluster).rule, Rule::kRefused) << "n2 is a member";
 }
 
 TEST(Findings, ASilenceOfLessThanASecondHasNoDuration) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3}, 0);
-  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(facts).what, StartsWith("n3 has not answered (connection refused)."));
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3}, 0);
+  cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
+  EXPECT_THAT(first(cluster).what, StartsWith("n3 has not answered (connection refused)."));
 }
 
 TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
-  ClusterStatus facts = cluster_of(3);
-  facts.changing = true;
-  EXPECT_EQ(findings(facts).back().rule, Rule::kChanging);
-  facts.leader = 0;
-  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::rule, Rule::kLeader)));
+  ClusterStatus cluster = cluster_of(3);
+  cluster.changing = true;
+  EXPECT_EQ(findings(cluster).back().rule, Rule::kChanging);
+  cluster.leader = 0;
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kLeader)));
 }
 
 TEST(Findings, AFounderSaysWhichNodeToStart) {
-  ClusterStatus facts = cluster_of(3);
-  facts.awaited_founders = "n3";
-  EXPECT_THAT(first(facts).advice, Not(HasSubstr("Start n")));
-  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(facts).advice, StartsWith("Start n3. "));
+  ClusterStatus cluster = cluster_of(3);
+  cluster.awaited_founders = "n3";
+  EXPECT_THAT(first(cluster).advice, Not(HasSubstr("Start n")));
+  cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
+  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3. "));
 }
 
 TEST(Findings, ANodeThatLoadsIsNotElecting) {
-  ClusterStatus facts = cluster_of(1);
-  facts.leader = 0;
-  facts.members[0].report->loading = true;
+  ClusterStatus cluster = cluster_of(1);
+  cluster.leader = 0;
+  cluster.members[0].report->loading = true;
   for (const uint64_t seconds : {0, 40}) {
-    facts.leaderless_us = seconds * 1'000'000;
-    EXPECT_THAT(findings(facts), SizeIs(1));
-    EXPECT_EQ(first(facts).what,
+    cluster.leaderless_us = seconds * 1'000'000;
+    EXPECT_THAT(findings(cluster), SizeIs(1));
+    EXPECT_EQ(first(cluster).what,
               "n1 is loading its data. There is no leader, so nothing can be read or written.");
-    EXPECT_THAT(first(facts).advice, StartsWith("Wait: INFO persistence"));
+    EXPECT_THAT(first(cluster).advice, StartsWith("Wait: INFO persistence"));
   }
-  facts = cluster_of(3);
-  facts.leader = 0;
-  facts.members[0].report->loading = true;
-  EXPECT_EQ(first(facts).rule, Rule::kLeader) << "the others can be elected";
+  cluster = cluster_of(3);
+  cluster.leader = 0;
+  cluster.members[0].report->loading = true;
+  EXPECT_EQ(first(cluster).rule, Rule::kLeader) << "the others can be elected";
 }
 
 TEST(Findings, ANonMemberGetsOnlyThatFinding) {
-  ClusterStatus facts = cluster_of(0);
-  facts.own_state = MembershipState::kWaiting;
-  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
-  facts.own_state = MembershipState::kRemoved;
-  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::severity, Severity::kError)));
+  ClusterStatus cluster = cluster_of(0);
+  cluster.own_state = MembershipState::kWaiting;
+  EXPECT_THAT(findings(cluster),
+              ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
+  cluster.own_state = MembershipState::kRemoved;
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::severity, Severity::kError)));
 }
 
 TEST(Findings, TheGravestComesFirst) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {2});
-  facts.members[2].report->loading = true;
-  facts.members[0].report->disk_full = true;
-  const auto all = findings(facts);
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {2});
+  cluster.members[2].report->loading = true;
+  cluster.members[0].report->disk_full = true;
+  const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(3));
   EXPECT_THAT(all[0].what, HasSubstr("The disk of n1 is full or nearly so: writes are refused."));
   EXPECT_THAT(all[1].what, HasSubstr("n2 has not answered"));
@@ -329,10 +330,10 @@ TEST(Findings, TheGravestComesFirst) {
 }
 
 TEST(Findings, NotesLeaveTheClusterHealthy) {
-  ClusterStatus facts = cluster_of(4);
-  facts.members[0].report->release = "0.1.0";
-  facts.members[1].report->release = "0.2.0";
-  const auto all = findings(facts);
+  ClusterStatus cluster = cluster_of(4);
+  cluster.members[0].report->release = "0.1.0";
+  cluster.members[1].report->release = "0.2.0";
+  const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(3));
   EXPECT_EQ(all[0].severity, Severity::kGood);
   EXPECT_THAT(all[1].what, HasSubstr("4 voters survive"));
@@ -341,11 +342,11 @@ TEST(Findings, NotesLeaveTheClusterHealthy) {
 
 // The findings about a cluster of three, without those that say that all is well.
 struct FindingsOfThree : testing::Test {
-  FindingsOfThree() { facts.now_s = 1'700'000'000; }
-  NodeReport& told(uint64_t id) { return *facts.members[id - 1].report; }
+  FindingsOfThree() { cluster.now_s = 1'700'000'000; }
+  NodeReport& told(uint64_t id) { return *cluster.members[id - 1].report; }
   // The only finding, without the words on who leads.
   Finding only() {
-    std::vector<Finding> all = findings(facts);
+    std::vector<Finding> all = findings(cluster);
     std::erase_if(all, [](const Finding& one) { return one.severity == Severity::kGood; });
     EXPECT_THAT(all, SizeIs(1));
     if (all.empty()) return {};
@@ -353,50 +354,50 @@ struct FindingsOfThree : testing::Test {
     return all[0];
   }
 
-  ClusterStatus facts = cluster_of(3);
+  ClusterStatus cluster = cluster_of(3);
 };
 
 TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
-  facts.members[1].behind = 3;
-  facts.members[1].behind_s = 10;
-  EXPECT_THAT(findings(facts), SizeIs(1));
-  facts.members[1].behind_s = 42;
+  cluster.members[1].behind = 3;
+  cluster.members[1].behind_s = 10;
+  EXPECT_THAT(findings(cluster), SizeIs(1));
+  cluster.members[1].behind_s = 42;
   EXPECT_EQ(only().what, "n2 is 3 log entries and 42 s behind.");
   EXPECT_EQ(only().rule, Rule::kBehind);
   EXPECT_EQ(only().node, 2);
-  facts.members[1] = {.id = 2, .behind = 200'000, .report = NodeReport{}};
+  cluster.members[1] = {.id = 2, .behind = 200'000, .report = NodeReport{}};
   EXPECT_EQ(only().what, "n2 is 200000 log entries behind.");
 }
 
 TEST_F(FindingsOfThree, TheClockThatDiffersFromMostIsNamed) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).wall_us = 1;
-  facts.members[0].clock_us = 0;
-  facts.members[1].clock_us = 100'000;
-  facts.members[2].clock_us = 2'300'000;
+  cluster.members[0].clock_us = 0;
+  cluster.members[1].clock_us = 100'000;
+  cluster.members[2].clock_us = 2'300'000;
   EXPECT_EQ(only().what, "The clock of n3 is 2.2 s ahead of that of n2.");
   // What n1 sees if its own clock is wrong.
-  facts.members[1].clock_us = 9'000'000;
-  facts.members[2].clock_us = 9'010'000;
+  cluster.members[1].clock_us = 9'000'000;
+  cluster.members[2].clock_us = 9'010'000;
   EXPECT_EQ(only().what, "The clock of n1 is 9.0 s behind that of n2.");
   // An older release does not send the time of its clock.
   told(1).wall_us = 0;
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
 }
 
 TEST_F(FindingsOfThree, TheClustersTimeIsWrongIfAQuorumOfClocksSaysSo) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).wall_us = 1;
-  facts.clock_skew_us = 60'000'000;
+  cluster.clock_skew_us = 60'000'000;
   EXPECT_THAT(only().what,
               testing::StartsWith("The cluster's time is 60 s ahead of the voters' clocks"));
   EXPECT_THAT(only().advice, HasSubstr("RAFT.RESETCLOCK CONFIRM"));
   EXPECT_THAT(only().advice, HasSubstr("If they are wrong, set them"));
-  facts.members[1].clock_us = facts.members[2].clock_us = 60'000'000;
+  cluster.members[1].clock_us = cluster.members[2].clock_us = 60'000'000;
   EXPECT_EQ(only().what, "The clock of n1 is 60.0 s behind that of n2.");
 }
 
 TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).settings = {{"maxclients", "10000"}};
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
   told(2).settings["maxclients"] = "500";
   EXPECT_EQ(only().what,
             "The setting maxclients is not the same on all nodes: 10000 on n1 and n3, 500 on n2.");
@@ -408,7 +409,7 @@ TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
   told(3).settings.erase("max_entry_bytes");
   // A release that does not know a setting does not count as different.
   told(2).settings.clear();
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
   for (uint64_t id = 1; id <= 3; ++id) {
     told(id).settings = {{"requirepass", id == 3 ? "(none)" : "(not shown)"}};
   }
@@ -418,7 +419,7 @@ TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
 TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
   told(1).memory_bytes = 950;
   told(1).memory_max_bytes = 4000;
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
   told(3).memory_max_bytes = 1000;
   EXPECT_EQ(only().what, "The data take 950B of the 1000B that n3 allows.");
   EXPECT_EQ(only().severity, Severity::kWarning);
@@ -426,7 +427,7 @@ TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
   EXPECT_THAT(only().what, HasSubstr("writes that need memory are refused"));
   EXPECT_EQ(only().severity, Severity::kError);
   told(3).settings["maxmemory-policy"] = "allkeys-lru";
-  EXPECT_THAT(findings(facts), SizeIs(1)) << "a cache is meant to be full";
+  EXPECT_THAT(findings(cluster), SizeIs(1)) << "a cache is meant to be full";
 }
 
 TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
@@ -447,15 +448,15 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
   told(1).machine = "a";
   told(2).machine = "b";
   told(3).machine = "c";
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
   told(3).machine = "b";
   EXPECT_EQ(only().what, "n2 and n3 run on one machine: if it fails, nothing can be written.");
   told(1).machine = "b";
   EXPECT_THAT(only().what, HasSubstr("All voters run on one machine"));
   // In a cluster of five, two voters may fail.
-  facts = cluster_of(5);
+  cluster = cluster_of(5);
   told(1).machine = told(2).machine = "a";
-  EXPECT_THAT(findings(facts), SizeIs(1));
+  EXPECT_THAT(findings(cluster), SizeIs(1));
   told(3).machine = "a";
   EXPECT_EQ(only().rule, Rule::kOneMachine);
 }
@@ -477,7 +478,7 @@ TEST_F(FindingsOfThree, NodesWithTheSameLimitOnOpenFilesShareANote) {
 
 TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   const auto rule_of = [this](auto set) {
-    facts.members[1].report = NodeReport{};
+    cluster.members[1].report = NodeReport{};
     set(told(2));
     const Finding finding = only();
     EXPECT_EQ(finding.node, 2);
@@ -513,65 +514,65 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.repairing = true; }), "repairing");
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.differed_s = 1'699'990'000; }), "differed");
   told(2) = {.differed_s = 1'600'000'000};
-  EXPECT_THAT(findings(facts), SizeIs(1)) << "that is long ago";
+  EXPECT_THAT(findings(cluster), SizeIs(1)) << "that is long ago";
 }
 
 TEST(Findings, WhyANodeIsSilentIsReportedIfItIsKnown) {
-  ClusterStatus facts = cluster_of(3);
-  silence(facts, {3});
-  facts.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(facts).what,
+  ClusterStatus cluster = cluster_of(3);
+  silence(cluster, {3});
+  cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
+  EXPECT_THAT(first(cluster).what,
               HasSubstr("n3 has not answered for 12 s (connection refused). n1 leads"));
-  EXPECT_EQ(first(facts).node, 3);
+  EXPECT_EQ(first(cluster).node, 3);
 }
 
 TEST(NodeReport, SurviveTheirJourney) {
-  const NodeReport facts{.release = "0.1.0",
-                         .http = "127.0.0.1:8001",
-                         .uptime_s = 1,
-                         .applied = 2,
-                         .commit = 3,
-                         .free_bytes = 4,
-                         .memory_bytes = 5,
-                         .loading = true,
-                         .disk_full = true,
-                         .commands = 6,
-                         .median_us = 7,
-                         .p99_us = 8,
-                         .sync_p99_us = 9,
-                         .followers = {{2, 10}, {3, 11}},
-                         .wall_us = 12,
-                         .sync_minute_p99_us = 13,
-                         .memory_max_bytes = 14,
-                         .resident_bytes = 15,
-                         .usable_bytes = 16,
-                         .clients = 17,
-                         .log_bytes = 18,
-                         .snapshot_log_bytes = 19,
-                         .differed_s = 20,
-                         .open_to_network = true,
-                         .repairing = true,
-                         .machine = "0f8d",
-                         .snapshot_error = "no room",
-                         .proxy_error = "it refuses us",
-                         .proxy_lacks_secret = true,
-                         .clients_max_by_fd_limit = 21,
-                         .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
-                         .leader = 22,
-                         .write_wait_us = 23,
-                         .pauses_writes = true,
-                         .lacks_memory = true,
-                         .long_script = true,
-                         .unreachable_peers = {24, 25},
-                         .disk_wait_us = 26,
-                         .replica_problem = "it lags",
-                         .rolled_back = true,
-                         .tls_expiring_authority = "CN=ca",
-                         .tls_missing_host = "n1",
-                         .keys = 27,
-                         .errors = 0};
-  const std::string note = encode_node_report(facts);
-  EXPECT_EQ(decode_node_report(note), facts);
+  const NodeReport cluster{.release = "0.1.0",
+                           .http = "127.0.0.1:8001",
+                           .uptime_s = 1,
+                           .applied = 2,
+                           .commit = 3,
+                           .free_bytes = 4,
+                           .memory_bytes = 5,
+                           .loading = true,
+                           .disk_full = true,
+                           .commands = 6,
+                           .median_us = 7,
+                           .p99_us = 8,
+                           .sync_p99_us = 9,
+                           .followers = {{2, 10}, {3, 11}},
+                           .wall_us = 12,
+                           .sync_minute_p99_us = 13,
+                           .memory_max_bytes = 14,
+                           .resident_bytes = 15,
+                           .usable_bytes = 16,
+                           .clients = 17,
+                           .log_bytes = 18,
+                           .snapshot_log_bytes = 19,
+                           .differed_s = 20,
+                           .open_to_network = true,
+                           .repairing = true,
+                           .machine = "0f8d",
+                           .snapshot_error = "no room",
+                           .proxy_error = "it refuses us",
+                           .proxy_lacks_secret = true,
+                           .clients_max_by_fd_limit = 21,
+                           .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
+                           .leader = 22,
+                           .write_wait_us = 23,
+                           .pauses_writes = true,
+                           .lacks_memory = true,
+                           .long_script = true,
+                           .unreachable_peers = {24, 25},
+                           .disk_wait_us = 26,
+                           .replica_problem = "it lags",
+                           .rolled_back = true,
+                           .tls_expiring_authority = "CN=ca",
+                           .tls_missing_host = "n1",
+                           .keys = 27,
+                           .errors = 0};
+  const std::string note = encode_node_report(cluster);
+  EXPECT_EQ(decode_node_report(note), cluster);
   // Another kind of message, and one that is cut off.
   EXPECT_EQ(decode_node_report("\x01" + note.substr(1)), std::nullopt);
   EXPECT_EQ(decode_node_report(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);

@@ -23,8 +23,8 @@ struct MonitorTest : testing::Test {
     monitor.tick(host.monotonic_us_field);
   }
   // Gives the monitor the facts that node `from` sends.
-  void hear(uint64_t from, const NodeReport& facts) {
-    monitor.on_side_message(from, encode_node_report(facts));
+  void hear(uint64_t from, const NodeReport& report) {
+    monitor.on_side_message(from, encode_node_report(report));
   }
 
   test::FakeHost host;

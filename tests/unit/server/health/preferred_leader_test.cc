@@ -13,8 +13,8 @@ class LeaderPriority : public testing::Test {
  protected:
   LeaderPriority() {
     for (const uint64_t priority : {50, 60, 70}) {
-      facts_.members.push_back(
-          {.id = facts_.members.size() + 1, .report = NodeReport{.leader_priority = priority}});
+      cluster_.members.push_back(
+          {.id = cluster_.members.size() + 1, .report = NodeReport{.leader_priority = priority}});
     }
   }
 
@@ -24,12 +24,12 @@ class LeaderPriority : public testing::Test {
     for (uint64_t second = 0; second < 3600; ++second) {
       each_second(second);
       now_us_ += 1'000'000;
-      if (const uint64_t id = preferred_.successor(facts_, 400'000, now_us_)) return {id, second};
+      if (const uint64_t id = preferred_.successor(cluster_, 400'000, now_us_)) return {id, second};
     }
     return {};
   }
 
-  ClusterStatus facts_{.self = 1, .leader = 1};
+  ClusterStatus cluster_{.self = 1, .leader = 1};
   PreferredLeader preferred_;
   uint64_t now_us_ = 0;
 };
@@ -39,12 +39,12 @@ TEST_F(LeaderPriority, TheHighestTakesOverAfterTenSeconds) {
 }
 
 TEST_F(LeaderPriority, ALeaderStaysAmongEquals) {
-  facts_.members[0].report->leader_priority = 70;
+  cluster_.members[0].report->leader_priority = 70;
   EXPECT_EQ(next_choice(), Choice());
 }
 
 TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
-  const MemberStatus healthy = facts_.members[2];
+  const MemberStatus healthy = cluster_.members[2];
   const std::function<void(MemberStatus&)> troubles[] = {
       [](MemberStatus& n3) { n3.role = MemberRole::kLearner; },
       [](MemberStatus& n3) { n3.answers = false; },
@@ -57,26 +57,26 @@ TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
       [](MemberStatus& n3) { n3.report->disk_wait_us = 400'000; },
       [](MemberStatus& n3) { n3.report->unreachable_peers = {2}; }};
   for (const auto& trouble : troubles) {
-    trouble(facts_.members[2] = healthy);
+    trouble(cluster_.members[2] = healthy);
     EXPECT_EQ(next_choice().first, 2u) << &trouble - troubles;
   }
 }
 
 TEST_F(LeaderPriority, VotersThatComeAndGoAreNeverChosen) {
   const auto flap = [this](uint64_t second) {
-    facts_.members[1].answers = facts_.members[2].answers = second % 10 != 0;
+    cluster_.members[1].answers = cluster_.members[2].answers = second % 10 != 0;
   };
   EXPECT_EQ(next_choice(flap), Choice());
 }
 
 TEST_F(LeaderPriority, OnlyAnUndisturbedLeaderTransfersLeadership) {
-  facts_.leader = 2;
+  cluster_.leader = 2;
   EXPECT_EQ(next_choice(), Choice());
-  facts_.leader = 1;
-  facts_.changing = true;
+  cluster_.leader = 1;
+  cluster_.changing = true;
   EXPECT_EQ(next_choice(), Choice());
-  facts_.changing = false;
-  facts_.members[0].report->pauses_writes = true;
+  cluster_.changing = false;
+  cluster_.members[0].report->pauses_writes = true;
   EXPECT_EQ(next_choice(), Choice());
 }
 

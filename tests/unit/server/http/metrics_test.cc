@@ -33,7 +33,7 @@ struct BusyHost : test::FakeHost {
   ProcessStatus process;
 };
 
-std::set<std::string> known_facts() {
+std::set<std::string> known_fields() {
   std::set<std::string> known;
   for (const MetricSpec& spec : metric_specs()) known.emplace(spec.fact);
   for (std::string_view fact : info_fields_without_metric()) {
@@ -45,7 +45,7 @@ std::set<std::string> known_facts() {
 // This fails for a new number in INFO until server/http/metric_specs.cc says whether it is a
 // metric.
 TEST(Metrics, EachNumberOfInfoIsAMetricOrLeftOut) {
-  const std::set<std::string> known = known_facts();
+  const std::set<std::string> known = known_fields();
   BusyHost host;
   const ClientState nobody;
   for (uint64_t leader : {1, 2, 0}) {

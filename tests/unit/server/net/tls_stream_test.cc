@@ -33,7 +33,7 @@ class TlsStream : public testing::Test {
   }
 
   std::unique_ptr<tls::Session> client_session() const {
-    return tls::Session::connect(policy_.terms.context, "a", tls::Verify::kNo);
+    return tls::Session::connect(policy_.config.context, "a", tls::Verify::kNo);
   }
   std::string client_hello() const {
     const auto session = client_session();
@@ -53,7 +53,7 @@ class TlsStream : public testing::Test {
   }
 
   Loop loop_;
-  TlsPolicy policy_{.terms = {.mode = TlsMode::kRequire, .context = tls::Context::self_signed()},
+  TlsPolicy policy_{.config = {.mode = TlsMode::kRequire, .context = tls::Context::self_signed()},
                     .plain_refusal = "no"};
   ListeningSocket port_;
   std::deque<End> accepted_;
@@ -204,7 +204,7 @@ TEST_F(TlsStream, PlainTextIsRefusedOrPassedOnWhole) {
   EXPECT_EQ(refused.incoming, "no");
   EXPECT_TRUE(accepted_.empty());
 
-  policy_.terms.mode = TlsMode::kAllow;
+  policy_.config.mode = TlsMode::kAllow;
   // Like the hello of a peer with 790 bytes.
   const std::string bytes("\x16\x03\x00\x00", 4);
   Socket allowed = Socket::connect(port_.port());
@@ -216,7 +216,7 @@ TEST_F(TlsStream, PlainTextIsRefusedOrPassedOnWhole) {
 }
 
 TEST_F(TlsStream, ASilentClientHasPlainTextWhereThatIsAllowed) {
-  policy_.terms.mode = TlsMode::kAllow;
+  policy_.config.mode = TlsMode::kAllow;
   policy_.handshake_timeout_ms = 20;
   const Socket silent = Socket::connect(port_.port());
   ASSERT_TRUE(loop_.until([&] { return !accepted_.empty(); }));

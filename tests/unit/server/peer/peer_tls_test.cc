@@ -50,12 +50,12 @@ TEST_F(PeerTlsTest, AManInTheMiddleIsRefused) {
   moved.members[0].peer_port = port(5);  // so it can't tell node 1 where it is
   const auto two = start(std::move(moved));
 
-  TlsPolicy policy{.terms = {.mode = TlsMode::kRequire, .context = tls::Context::self_signed()}};
+  TlsPolicy policy{.config = {.mode = TlsMode::kRequire, .context = tls::Context::self_signed()}};
   End front(loop_);
   End back(loop_);
   ASSERT_EQ(back.stream.connect(*numeric_address("127.0.0.1", port(4))), 0);
   ASSERT_TRUE(until([&] { return back.connected == 0; }));
-  back.stream.start_tls(tls::Session::connect(policy.terms.context, "a", tls::Verify::kNo));
+  back.stream.start_tls(tls::Session::connect(policy.config.context, "a", tls::Verify::kNo));
   ASSERT_TRUE(until([&] { return back.stream.step_handshake().value(); }));
   back.stream.set_reading(true);
   ListeningSocket middle;

@@ -440,13 +440,13 @@ TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsDisconnected) {
 
 TEST_F(PeerSecretTest, WhatAMemberOnceSaidCanNotBeSaidAgain) {
   const auto one = start(knowing(1, {secret_}));
-  OutgoingHandshake greeting(hello_from(2, 1), {secret_});
-  const std::string hello = frame_bytes(FrameType::kHello, greeting.hello());
+  OutgoingHandshake handshake(hello_from(2, 1), {secret_});
+  const std::string hello = frame_bytes(FrameType::kHello, handshake.hello());
   Socket member = Socket::connect(port(1));
   member.send(hello);
   ASSERT_TRUE(until(member, [&] { return !frames_in(member.incoming).empty(); }));
   const auto challenge = frames_in(std::exchange(member.incoming, {})).at(0);
-  const auto step = greeting.on_frame({challenge.first, challenge.second});
+  const auto step = handshake.on_frame({challenge.first, challenge.second});
   const std::string rest =
       frame_bytes(FrameType::kProof, step->proof) + message_bytes(heartbeat(2, 1, 1));
   member.send(rest);
@@ -473,7 +473,7 @@ TEST_F(PeerSecretTest, ASecretIsChangedWhileTheNodesRun) {
 // The test plays node 2, up to its welcome.
 class FakePeerTest : public PeerTransportTest {
  protected:
-  using Answer = std::function<std::string(const IncomingHandshake& greeting)>;
+  using Answer = std::function<std::string(const IncomingHandshake& handshake)>;
 
   // Accepts the connection of node 1, checks its proof, and sends `answer`.
   Socket accept_and_answer(const Answer& answer) {
@@ -482,10 +482,10 @@ class FakePeerTest : public PeerTransportTest {
       socket = acceptor_.accept();
       return socket.open();
     }));
-    IncomingHandshake greeting(kSecrets);
-    socket.send(frame_bytes(FrameType::kChallenge, greeting.challenge(next_frame(socket))));
-    EXPECT_TRUE(greeting.check(next_frame(socket)));
-    socket.send(answer(greeting));
+    IncomingHandshake handshake(kSecrets);
+    socket.send(frame_bytes(FrameType::kChallenge, handshake.challenge(next_frame(socket))));
+    EXPECT_TRUE(handshake.check(next_frame(socket)));
+    socket.send(answer(handshake));
     return socket;
   }
   std::string next_frame(Socket& socket) {
@@ -493,8 +493,8 @@ class FakePeerTest : public PeerTransportTest {
     return frames_in(std::exchange(socket.incoming, {})).at(0).second;
   }
   static Answer welcome_of(uint64_t id, const std::string& and_then = "") {
-    return [=](const IncomingHandshake& greeting) {
-      return frame_bytes(FrameType::kWelcome, greeting.welcome(hello_from(id, 1))) + and_then;
+    return [=](const IncomingHandshake& handshake) {
+      return frame_bytes(FrameType::kWelcome, handshake.welcome(hello_from(id, 1))) + and_then;
     };
   }
 
@@ -551,8 +551,8 @@ TEST_F(FakePeerTest, APeerThatNeverAnswersTheHelloIsGivenUp) {
 TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
   const auto one = start(1);
   const std::string pong = frame_bytes(FrameType::kPong, std::string(8, '\0'));
-  const auto refusal = [](const IncomingHandshake& greeting) {
-    return frame_bytes(FrameType::kRefusal, greeting.refusal(peer_refusal("not today\n\x1b[2J")));
+  const auto refusal = [](const IncomingHandshake& handshake) {
+    return frame_bytes(FrameType::kRefusal, handshake.refusal(peer_refusal("not today\n\x1b[2J")));
   };
   const auto bytes = [](const std::string& text) {
     return [=](const IncomingHandshake&) { return text; };

@@ -37,7 +37,7 @@ class TwoEntries final : public raft::LogReader {
 
 class CrashMarkers : public testing::Test {
  protected:
-  CrashMarkers() { restored.last_index = 20; }
+  CrashMarkers() { recovered.last_index = 20; }
 
   std::optional<CrashMarker::Crash> start() { return CrashMarker::open(dir.path())->crash(); }
   // Runs a process that is killed while it applies this command.
@@ -56,7 +56,7 @@ class CrashMarkers : public testing::Test {
 
   test::TempDir dir;
   TwoEntries log;
-  raft::RecoveredState restored;
+  raft::RecoveredState recovered;
 };
 
 TEST_F(CrashMarkers, NameTheCommandDuringWhichAProcessCrashedWhateverTheCause) {
@@ -67,7 +67,7 @@ TEST_F(CrashMarkers, NameTheCommandDuringWhichAProcessCrashedWhateverTheCause) {
   ASSERT_TRUE(crash);
   EXPECT_EQ(crash->command, (CommandPosition{12, 3}));
   EXPECT_EQ(crash->times, 1u);
-  EXPECT_THAT(describe(*crash, log, restored),
+  EXPECT_THAT(describe(*crash, log, recovered),
               HasSubstr("crashed while it applied command 3 of entry 12 (append)"));
   EXPECT_FALSE(start()) << "the start before this one ended well";
 }
@@ -76,9 +76,9 @@ TEST_F(CrashMarkers, CountConsecutiveCrashesAtOneCommand) {
   for (int i = 0; i < 3; ++i) die_within({.index = 12, .ordinal = 2});
   const auto crash = start();
   EXPECT_EQ(crash->times, 3u);
-  EXPECT_THAT(describe(*crash, log, restored),
+  EXPECT_THAT(describe(*crash, log, recovered),
               HasSubstr("CRASHED 3 TIMES WHILE IT APPLIED command 2 of entry 12 (SET)"));
-  EXPECT_THAT(describe(*crash, log, restored), HasSubstr("--skip_command=12:2"));
+  EXPECT_THAT(describe(*crash, log, recovered), HasSubstr("--skip_command=12:2"));
   die_within({.index = 13, .ordinal = 2});
   EXPECT_EQ(start()->times, 1u);
 }
@@ -88,7 +88,7 @@ TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
   auto record = CrashMarker::open(dir.path());
   std::string notice;
   const auto skipped = [&](CommandPosition wanted) {
-    return command_to_skip(wanted, {wanted}, *record, log, restored, notice);
+    return command_to_skip(wanted, {wanted}, *record, log, recovered, notice);
   };
   EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
   EXPECT_THAT(notice, HasSubstr("waits in front of that command (append)"));
@@ -102,7 +102,7 @@ TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
   die_within({.index = 13, .ordinal = 1});
   record = CrashMarker::open(dir.path());
   EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
-  restored.snapshot.index = 12;
+  recovered.snapshot.index = 12;
   EXPECT_EQ(skipped({12, 3}), std::nullopt);
   EXPECT_THAT(notice, HasSubstr("leave the flag out"));
 }
@@ -114,7 +114,7 @@ TEST_F(CrashMarkers, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatCras
   const auto accepted = [&](const std::vector<CommandPosition>& named) {
     std::vector<CommandPosition> result;
     for (const CommandPosition& wanted : named) {
-      if (command_to_skip(wanted, named, *record, log, restored, notice)) result.push_back(wanted);
+      if (command_to_skip(wanted, named, *record, log, recovered, notice)) result.push_back(wanted);
     }
     return result;
   };

@@ -57,7 +57,7 @@ class DifferenceRecordTest : public testing::Test {
 
   std::string folder;
   storage::MemoryLogStore log;
-  const raft::Options options{.id = 1, .bootstrap = membership_of({1, 2, 3}), .opening = {}};
+  const raft::Options options{.id = 1, .bootstrap = membership_of({1, 2, 3}), .noop_payload = {}};
   const DifferenceRecord different{.discard = true, .count = 3, .last = "at index 5"};
 };
 
@@ -95,34 +95,34 @@ TEST_F(DifferenceRecordTest, AFileThatCannotBeWrittenIsAnError) {
 }
 
 TEST_F(DifferenceRecordTest, AStartThatHasNothingToDiscardLeavesTheLogAlone) {
-  raft::RecoveredState restored = make_log();
+  raft::RecoveredState recovered = make_log();
   ASSERT_TRUE(write_differences(folder, {.discard = false, .count = 1, .last = "x"}));
-  const auto record = discard_diverged_data(folder, log, options, restored);
+  const auto record = discard_diverged_data(folder, log, options, recovered);
   ASSERT_TRUE(record) << record.error();
   EXPECT_EQ(record->count, 1U);
-  EXPECT_EQ(restored.last_index, 5U);
-  EXPECT_EQ(restored.repair_until, 0U);
+  EXPECT_EQ(recovered.last_index, 5U);
+  EXPECT_EQ(recovered.repair_until, 0U);
 }
 
 TEST_F(DifferenceRecordTest, WhatDiffersIsDiscardedAndTheVoteIsKept) {
-  raft::RecoveredState restored = make_log();
+  raft::RecoveredState recovered = make_log();
   ASSERT_TRUE(write_differences(folder, different));
-  const auto record = discard_diverged_data(folder, log, options, restored);
+  const auto record = discard_diverged_data(folder, log, options, recovered);
   ASSERT_TRUE(record) << record.error();
   EXPECT_FALSE(record->discard);
   EXPECT_EQ(record->count, 3U);
-  EXPECT_EQ(restored.last_index, 0U);
-  EXPECT_EQ(restored.repair_until, 5U) << "others may count on what it had acknowledged";
-  EXPECT_EQ(restored.hard_state.term, 4U);
-  EXPECT_EQ(restored.hard_state.vote, 2U);
+  EXPECT_EQ(recovered.last_index, 0U);
+  EXPECT_EQ(recovered.repair_until, 5U) << "others may count on what it had acknowledged";
+  EXPECT_EQ(recovered.hard_state.term, 4U);
+  EXPECT_EQ(recovered.hard_state.vote, 2U);
   EXPECT_EQ(read_differences(folder), *record) << "once is enough";
 }
 
 TEST_F(DifferenceRecordTest, ANodeWithNoPeerToResyncFromKeepsItsData) {
-  raft::RecoveredState restored = make_log();
+  raft::RecoveredState recovered = make_log();
   ASSERT_TRUE(write_differences(folder, different));
-  const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .opening = {}};
-  const auto record = discard_diverged_data(folder, log, alone, restored);
+  const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .noop_payload = {}};
+  const auto record = discard_diverged_data(folder, log, alone, recovered);
   ASSERT_FALSE(record);
   EXPECT_THAT(record.error(), HasSubstr("at index 5; this node is the only voter"));
   log.crash(0);
@@ -131,14 +131,14 @@ TEST_F(DifferenceRecordTest, ANodeWithNoPeerToResyncFromKeepsItsData) {
 }
 
 TEST_F(DifferenceRecordTest, ACrashBeforeItIsRecordedDiscardsOnceMore) {
-  raft::RecoveredState restored = make_log();
+  raft::RecoveredState recovered = make_log();
   ASSERT_TRUE(write_differences(folder, different));
-  ASSERT_TRUE(discard_diverged_data(folder, log, options, restored));
+  ASSERT_TRUE(discard_diverged_data(folder, log, options, recovered));
   ASSERT_TRUE(write_differences(folder, different));  // as if the second write had been lost
   log.crash(0);
-  restored = *log.recover();
-  ASSERT_TRUE(discard_diverged_data(folder, log, options, restored));
-  EXPECT_EQ(restored.repair_until, 5U);
+  recovered = *log.recover();
+  ASSERT_TRUE(discard_diverged_data(folder, log, options, recovered));
+  EXPECT_EQ(recovered.repair_until, 5U);
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ const Member kOther{5, "127.0.0.1", 7002, "127.0.0.1", 17002};
 class ImportRdb : public testing::Test {
  protected:
   struct Started {
-    raft::RecoveredState restored;
+    raft::RecoveredState recovered;
     storage::SnapshotId snapshot;
     std::vector<raft::SnapshotMeta> recorded;
   };
@@ -39,10 +39,10 @@ class ImportRdb : public testing::Test {
     auto log = storage::RocksLogStore::open(options_.data_dir + "/log", {.spare_wal_files = 0});
     EXPECT_TRUE(log.has_value()) << log.error();
     Started started;
-    started.restored = *(*log)->recover();
+    started.recovered = *(*log)->recover();
     started.recorded = (*log)->snapshots();
     const auto files = storage::SnapshotDirectory::open(options_.data_dir + "/snapshots");
-    started.snapshot = find_start_point(**log, **files, {}, started.restored)->snapshot;
+    started.snapshot = find_start_point(**log, **files, {}, started.recovered)->snapshot;
     return started;
   }
   storage::LoadedSnapshot load(storage::SnapshotId id) {
@@ -117,10 +117,10 @@ TEST_F(ImportRdb, TheFileBecomesTheFirstStateOfAClusterOfOneNode) {
   EXPECT_EQ(report->keys, 2u);
   const Started started = start();
   EXPECT_EQ(started.snapshot, (storage::SnapshotId{.term = 1, .index = 1}));
-  EXPECT_EQ(started.restored.first_index, 2u);
-  EXPECT_EQ(started.restored.last_index, 1u);
-  EXPECT_EQ(started.restored.hard_state.term, 1u);
-  EXPECT_EQ(started.restored.hard_state.commit, 1u);
+  EXPECT_EQ(started.recovered.first_index, 2u);
+  EXPECT_EQ(started.recovered.last_index, 1u);
+  EXPECT_EQ(started.recovered.hard_state.term, 1u);
+  EXPECT_EQ(started.recovered.hard_state.commit, 1u);
   ASSERT_EQ(started.recorded.size(), 1u);
   EXPECT_EQ(started.recorded[0].membership, bootstrap_membership({kSelf}));
   const storage::LoadedSnapshot loaded = load(started.snapshot);

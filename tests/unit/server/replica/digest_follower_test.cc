@@ -29,8 +29,8 @@ DigestReport report_in(const raft::Message& message) {
 // Member 1 of three has some hundred keys, and follows node 2.
 class DigestFollower : public testing::Test {
  protected:
-  explicit DigestFollower(const server::ReplicaOptions& how = test::digest_options())
-      : node(how, 3) {
+  explicit DigestFollower(const server::ReplicaOptions& options = test::digest_options())
+      : node(options, 3) {
     Client client(node);
     for (int i = 0; i < 300; ++i) client.call("SET key:" + std::to_string(i) + " value");
     node.depose();
@@ -105,9 +105,9 @@ TEST_F(DigestFollower, TheDigestIsThatOfExactlyTheEntryOfTheCheck) {
 class DigestFollowerInSlices : public DigestFollower {
  protected:
   static server::ReplicaOptions in_slices() {
-    server::ReplicaOptions how = test::digest_options(0);
-    how.snapshots.slice_us = 0;
-    return how;
+    server::ReplicaOptions options = test::digest_options(0);
+    options.snapshots.slice_us = 0;
+    return options;
   }
   DigestFollowerInSlices() : DigestFollower(in_slices()) {}
 };
@@ -300,10 +300,10 @@ class DigestFollowerBeforeASnapshot : public DigestFollower {
  protected:
   static constexpr uint64_t kEntries = 400;
   static server::ReplicaOptions with_snapshots() {
-    server::ReplicaOptions how = test::digest_options();
-    how.snapshots.limits.log_bytes = 0;
-    how.snapshots.limits.log_entries = kEntries;
-    return how;
+    server::ReplicaOptions options = test::digest_options();
+    options.snapshots.limits.log_bytes = 0;
+    options.snapshots.limits.log_entries = kEntries;
+    return options;
   }
   DigestFollowerBeforeASnapshot() : DigestFollower(with_snapshots()) {
     while (node.replica().state().applied_index() + 2 < kEntries) {

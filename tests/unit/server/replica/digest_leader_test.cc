@@ -269,12 +269,12 @@ TEST_F(DigestLeader, AWriteAfterTheVerdictIsNotExecutedOnTheWrongData) {
 class DigestLeaderWithShortLog : public testing::Test {
  protected:
   static server::ReplicaOptions short_log() {
-    server::ReplicaOptions how = digest_options();
-    how.snapshots.limits.log_bytes = 0;
-    how.snapshots.limits.log_entries = 20;
-    how.snapshots.limits.tail_entries = 0;
-    how.snapshots.limits.patience_us = 0;
-    return how;
+    server::ReplicaOptions options = digest_options();
+    options.snapshots.limits.log_bytes = 0;
+    options.snapshots.limits.log_entries = 20;
+    options.snapshots.limits.tail_entries = 0;
+    options.snapshots.limits.patience_us = 0;
+    return options;
   }
   // Follower 3 has been away so long that the log no longer has its next entry.
   DigestLeaderWithShortLog() : node(short_log(), 3), client(node) {

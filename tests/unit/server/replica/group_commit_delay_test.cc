@@ -24,22 +24,22 @@ constexpr uint64_t kNow = 30'000;
 // Clients have written one after the other, each `every_us` after the one before, until kNow. One
 // of their batches took `commit_us`, and another one has just been proposed.
 GroupCommitDelay after_even_load(size_t clients, uint64_t every_us, uint64_t commit_us = kSyncUs) {
-  GroupCommitDelay gathering(kLongest);
+  GroupCommitDelay delay(kLongest);
   std::vector<GroupCommitDelay::LastWritePeriod> wrote(clients);
   size_t next = 0;
   for (uint64_t now = 0; now < kNow; now += every_us) {
-    gathering.record_write(wrote[next++ % clients], now);
+    delay.record_write(wrote[next++ % clients], now);
   }
-  gathering.record_commit_latency(commit_us);
-  gathering.proposed(kNow);
-  return gathering;
+  delay.record_commit_latency(commit_us);
+  delay.proposed(kNow);
+  return delay;
 }
 
 TEST(GroupCommitDelay, WaitsTwiceACommitFromOneBatchToTheNext) {
-  GroupCommitDelay gathering = after_even_load(50, 100, 300);
-  EXPECT_EQ(gathering.until_us(), kNow + 600);
-  EXPECT_TRUE(gathering.waits(kNow + 599, 5));
-  EXPECT_FALSE(gathering.waits(kNow + 600, 5));
+  GroupCommitDelay delay = after_even_load(50, 100, 300);
+  EXPECT_EQ(delay.until_us(), kNow + 600);
+  EXPECT_TRUE(delay.waits(kNow + 599, 5));
+  EXPECT_FALSE(delay.waits(kNow + 600, 5));
 }
 
 TEST(GroupCommitDelay, ASlowDiskMakesNoLongerPauseThanTheLongest) {
@@ -47,26 +47,26 @@ TEST(GroupCommitDelay, ASlowDiskMakesNoLongerPauseThanTheLongest) {
 }
 
 TEST(GroupCommitDelay, ACommitIsOneOfManyThatItIsJudgedBy) {
-  GroupCommitDelay gathering(kLongest);
-  gathering.record_commit_latency(80);
-  gathering.record_commit_latency(400);
-  gathering.proposed(0);
-  EXPECT_EQ(gathering.until_us(), 2U * (7 * 80 + 400) / 8);
+  GroupCommitDelay delay(kLongest);
+  delay.record_commit_latency(80);
+  delay.record_commit_latency(400);
+  delay.proposed(0);
+  EXPECT_EQ(delay.until_us(), 2U * (7 * 80 + 400) / 8);
 }
 
 // So one stalled commit does not decide how the next ones are judged.
 TEST(GroupCommitDelay, AStalledCommitCountsAsTheLongest) {
-  GroupCommitDelay gathering(kLongest);
-  gathering.record_commit_latency(80);
-  gathering.record_commit_latency(1'000'000);
-  gathering.proposed(0);
-  EXPECT_EQ(gathering.until_us(), 2U * (7 * 80 + kLongest) / 8);
+  GroupCommitDelay delay(kLongest);
+  delay.record_commit_latency(80);
+  delay.record_commit_latency(1'000'000);
+  delay.proposed(0);
+  EXPECT_EQ(delay.until_us(), 2U * (7 * 80 + kLongest) / 8);
 }
 
 TEST(GroupCommitDelay, ThereIsNoDelayWhenAThirdOfTheClientsWait) {
-  GroupCommitDelay gathering = after_even_load(21, 100);
-  EXPECT_TRUE(gathering.waits(kNow, 6));
-  EXPECT_FALSE(gathering.waits(kNow, 7));
+  GroupCommitDelay delay = after_even_load(21, 100);
+  EXPECT_TRUE(delay.waits(kNow, 6));
+  EXPECT_FALSE(delay.waits(kNow, 7));
 }
 
 TEST(GroupCommitDelay, ALoneClientNeverWaits) {
@@ -80,16 +80,16 @@ TEST(GroupCommitDelay, AFewInfrequentWritersAreNotWaitedFor) {
 }
 
 TEST(GroupCommitDelay, AClientThatWroteLongAgoIsNotExpected) {
-  GroupCommitDelay gathering = after_even_load(50, 100);
+  GroupCommitDelay delay = after_even_load(50, 100);
   constexpr uint64_t kLater = kNow + 20'000;
-  gathering.proposed(kLater);
-  EXPECT_FALSE(gathering.waits(kLater, 1));
+  delay.proposed(kLater);
+  EXPECT_FALSE(delay.waits(kLater, 1));
   // Clients are not expected either if it is not known yet how often they write.
   for (int client = 0; client < 5; ++client) {
     GroupCommitDelay::LastWritePeriod wrote = 0;
-    gathering.record_write(wrote, kLater);
+    delay.record_write(wrote, kLater);
   }
-  EXPECT_FALSE(gathering.waits(kLater, 1));
+  EXPECT_FALSE(delay.waits(kLater, 1));
 }
 
 // Twenty clients take turns, one each 100 us, on a disk that takes kSyncUs. The last write is being

@@ -196,31 +196,32 @@ TEST(Lease, IsNotJudgedByATimeFromBeforeALongCommand) {
   leader.win();
   leader.settle();
   leader.silence_others();
-  server::Consensus& node = leader.replica().consensus();
-  ASSERT_NE(node.read(), 0u);
-  ASSERT_EQ(node.take_ready().reads.size(), 1u);
+  server::Consensus& consensus = leader.replica().consensus();
+  ASSERT_NE(consensus.read(), 0u);
+  ASSERT_EQ(consensus.take_ready().reads.size(), 1u);
   leader.pass_ms(5000);
-  node.read();
-  EXPECT_TRUE(node.take_ready().reads.empty());
+  consensus.read();
+  EXPECT_TRUE(consensus.take_ready().reads.empty());
 }
 
 TEST(Absence, TheStandbyKeepsTheTermAndCommitsButAppliesNothing) {
   Member leader;
   leader.win();
   leader.settle();
-  const server::Consensus& node = leader.replica().consensus();
-  const raft::Term term = node.term();
+  const server::Consensus& consensus = leader.replica().consensus();
+  const raft::Term term = consensus.term();
   leader.send_command({"SET", "x", "1"});
   leader.replica().end_turn();
   leader.be_away_ms(10'000);
-  EXPECT_EQ(leader.core().node().commit_index(), node.last_index());
-  EXPECT_LT(node.commit_index(), node.last_index()) << "the main thread's copy has not changed";
+  EXPECT_EQ(leader.core().node().commit_index(), consensus.last_index());
+  EXPECT_LT(consensus.commit_index(), consensus.last_index())
+      << "the main thread's copy has not changed";
   EXPECT_EQ(leader.replies(), "");
   leader.replica().visit_core();
   leader.replica().end_turn();
   EXPECT_EQ(leader.replies(), "+OK\r\n");
-  EXPECT_TRUE(node.is_leader());
-  EXPECT_EQ(node.term(), term);
+  EXPECT_TRUE(consensus.is_leader());
+  EXPECT_EQ(consensus.term(), term);
 }
 
 TEST(Absence, MessagesOfTheStandbyCarryThePresentTime) {
@@ -254,11 +255,11 @@ TEST(Absence, GrantsWaitForTheMainThread) {
   Member leader;
   leader.win();
   leader.settle();
-  server::Consensus& node = leader.replica().consensus();
-  const uint64_t read = node.read();
+  server::Consensus& consensus = leader.replica().consensus();
+  const uint64_t read = consensus.read();
   leader.be_away_ms(100);
-  ASSERT_TRUE(node.has_ready());
-  const raft::Ready ready = node.take_ready();
+  ASSERT_TRUE(consensus.has_ready());
+  const raft::Ready ready = consensus.take_ready();
   ASSERT_EQ(ready.reads.size(), 1u);
   EXPECT_EQ(ready.reads.front().last, read);
 }
@@ -305,11 +306,11 @@ TEST(Absence, NothingIsProposedOrReadInATermThatTheMainThreadDoesNotKnow) {
   member.pass_ms(1000);
   member.be_away_ms(100);
   ASSERT_TRUE(member.core().node().is_leader());
-  server::Consensus& node = member.replica().consensus();
-  EXPECT_FALSE(node.propose(nullptr, 0).has_value());
-  EXPECT_EQ(node.read(), 0u);
+  server::Consensus& consensus = member.replica().consensus();
+  EXPECT_FALSE(consensus.propose(nullptr, 0).has_value());
+  EXPECT_EQ(consensus.read(), 0u);
   member.replica().visit_core();
-  EXPECT_NE(node.read(), 0u);
+  EXPECT_NE(consensus.read(), 0u);
 }
 
 }  // namespace

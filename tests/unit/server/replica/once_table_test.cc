@@ -224,13 +224,13 @@ TEST_F(Once, ListReportsSessionsFromANumberOn) {
   execute(two, 3);
   ASSERT_EQ(table.list(0, 10, now).size(), 2u);
   EXPECT_EQ(table.list(0, 1, now)[0].id, one);
-  const OnceTable::SessionInfo facts = table.list(one + 1, 10, now)[0];
-  EXPECT_EQ(facts.id, two);
-  EXPECT_EQ(facts.executed, 1u);
-  EXPECT_EQ(facts.next, 4u);
-  EXPECT_EQ(facts.replies, 1u);
-  EXPECT_EQ(facts.reply_bytes, 4u);
-  EXPECT_EQ(facts.used_us, now);
+  const OnceTable::SessionInfo info = table.list(one + 1, 10, now)[0];
+  EXPECT_EQ(info.id, two);
+  EXPECT_EQ(info.executed, 1u);
+  EXPECT_EQ(info.next, 4u);
+  EXPECT_EQ(info.replies, 1u);
+  EXPECT_EQ(info.reply_bytes, 4u);
+  EXPECT_EQ(info.used_us, now);
 }
 
 // --- the limit of the table's bytes --------------------------------------------------------------

@@ -61,11 +61,11 @@ class RecoverLog : public testing::Test {
                                                               const raft::Membership& bootstrap) {
     log_.damage(index);
     log_.crash(0);
-    return recover_log(log_, {.id = 1, .bootstrap = bootstrap, .opening = {}});
+    return recover_log(log_, {.id = 1, .bootstrap = bootstrap, .noop_payload = {}});
   }
   void expect_left_to_others(const std::expected<RecoveredLog, std::string>& recovered) {
     ASSERT_TRUE(recovered) << recovered.error();
-    EXPECT_EQ(recovered->restored.repair_until, last_);
+    EXPECT_EQ(recovered->state.repair_until, last_);
     EXPECT_THAT(recovered->notice, AllOf(HasSubstr("is damaged"), HasSubstr("can't lead")));
   }
   void expect_kept(const std::expected<RecoveredLog, std::string>& recovered) {
@@ -83,9 +83,9 @@ class RecoverLog : public testing::Test {
 TEST_F(RecoverLog, AnIntactOneIsRecovered) {
   append();
   log_.crash(0);
-  const auto recovered = recover_log(log_, {.id = 1, .bootstrap = voters({1}), .opening = {}});
+  const auto recovered = recover_log(log_, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}});
   ASSERT_TRUE(recovered) << recovered.error();
-  EXPECT_EQ(recovered->restored.last_index, 1U);
+  EXPECT_EQ(recovered->state.last_index, 1U);
   EXPECT_EQ(recovered->notice, "");
 }
 
@@ -152,10 +152,10 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsALogWhoseSnapshotIsMissing) {
   append();
   snapshot(1, voters({1}));
   log_.crash(0);
-  raft::RecoveredState restored = *log_.recover();
+  raft::RecoveredState recovered = *log_.recover();
   storage::SnapshotMemory none;
-  const auto start =
-      find_start_point(log_, none, {.id = 1, .bootstrap = voters({1}), .opening = {}}, restored);
+  const auto start = find_start_point(
+      log_, none, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}}, recovered);
   ASSERT_FALSE(start);
   EXPECT_THAT(start.error(), AllOf(HasSubstr("whole file"), HasSubstr("only voter")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);
@@ -178,10 +178,10 @@ TEST_F(RecoverLog, ASnapshotThatCannotBeReadNowIsNotTakenForLost) {
   append();
   snapshot(1, voters({1, 2, 3}));
   log_.crash(0);
-  raft::RecoveredState restored = *log_.recover();
+  raft::RecoveredState recovered = *log_.recover();
   const Unreadable files;
-  const auto start =
-      find_start_point(log_, files, {.id = 1, .bootstrap = voters({1}), .opening = {}}, restored);
+  const auto start = find_start_point(
+      log_, files, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}}, recovered);
   ASSERT_FALSE(start);
   EXPECT_THAT(start.error(), AllOf(HasSubstr("Permission denied"), HasSubstr("rights")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);

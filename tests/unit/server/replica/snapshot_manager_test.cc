@@ -348,22 +348,22 @@ TEST(SnapshotLifecycle, WhatAnInstalledOneHoldsIsCompactedFromALogThatAgreesWith
   follower.depose();
   follower.settle();
   // The follower has ten entries, and does not know yet that they are committed.
-  const server::Consensus& node = follower.replica().consensus();
+  const server::Consensus& consensus = follower.replica().consensus();
   raft::Append append{
-      .prev_index = node.last_index(), .prev_term = before, .commit = 0, .entries = {}};
+      .prev_index = consensus.last_index(), .prev_term = before, .commit = 0, .entries = {}};
   for (uint64_t i = 1; i <= 10; ++i) {
-    append.entries.push_back({.term = node.term(),
+    append.entries.push_back({.term = consensus.term(),
                               .index = append.prev_index + i,
                               .time_us = 1'800'000'000'000'000,
                               .kind = raft::EntryKind::kCommands,
                               .payload = std::make_shared<const std::string>()});
   }
-  follower.replica().step({.from = 2, .to = 1, .term = node.term(), .body = append});
+  follower.replica().step({.from = 2, .to = 1, .term = consensus.term(), .body = append});
   follower.settle();
   raft::SnapshotMeta& meta = snapshot->meta;
-  meta.term = node.term();
-  meta.index = node.last_index() - 2;
-  meta.membership = node.membership().membership;
+  meta.term = consensus.term();
+  meta.index = consensus.last_index() - 2;
+  meta.membership = consensus.membership().membership;
   const raft::Index index = meta.index;
   ASSERT_TRUE(follower.install(std::move(*snapshot)));
   follower.settle();

@@ -60,9 +60,9 @@ TEST(FileRemover, AFileThatIsBeingReadStaysWhole) {
   const std::string next = make_file(dir, "next", kMiB);
   ASSERT_TRUE(remover.remove(next).has_value());
   wait_until([&] { return !size_of_unnamed(next); });
-  struct stat facts = {};
-  ASSERT_EQ(::fstat(reader, &facts), 0);
-  EXPECT_EQ(static_cast<uintmax_t>(facts.st_size), 64 * kMiB);
+  struct stat info = {};
+  ASSERT_EQ(::fstat(reader, &info), 0);
+  EXPECT_EQ(static_cast<uintmax_t>(info.st_size), 64 * kMiB);
   ::close(reader);
 }
 
@@ -91,9 +91,9 @@ TEST(FileRemover, TheEndDoesNotWaitForTheFiles) {
     observer = ::open(unnamed(path).c_str(), O_RDONLY | O_CLOEXEC);
     ASSERT_GE(observer, 0) << "it is gone already";
   }
-  struct stat facts = {};
-  ASSERT_EQ(::fstat(observer, &facts), 0);
-  EXPECT_GT(facts.st_size, 0);
+  struct stat info = {};
+  ASSERT_EQ(::fstat(observer, &info), 0);
+  EXPECT_GT(info.st_size, 0);
   ::close(observer);
 }
 

@@ -42,16 +42,16 @@ class TempDir {
 
 inline const std::string kCluster(40, 'c');
 
-inline storage::SnapshotHeader facts(raft::Index index, raft::Term term) {
-  storage::SnapshotHeader facts;
-  facts.meta.index = index;
-  facts.meta.term = term;
-  facts.meta.time_us = 1'700'000'000'000'000 + index;
-  facts.meta.membership.voters = {1, 2, 3};
-  for (const raft::NodeId id : facts.meta.membership.voters)
-    facts.meta.membership.contexts[id] = "";
-  facts.cluster_id = kCluster;
-  return facts;
+inline storage::SnapshotHeader header(raft::Index index, raft::Term term) {
+  storage::SnapshotHeader header;
+  header.meta.index = index;
+  header.meta.term = term;
+  header.meta.time_us = 1'700'000'000'000'000 + index;
+  header.meta.membership.voters = {1, 2, 3};
+  for (const raft::NodeId id : header.meta.membership.voters)
+    header.meta.membership.contexts[id] = "";
+  header.cluster_id = kCluster;
+  return header;
 }
 
 // Replicated state beside the keys: rows of bytes, which a cut walks in their order.

@@ -52,7 +52,7 @@ TEST(Snapshot, WhatWasSavedIsLoadedWithItsMetadata) {
     Databases databases(count);
     Keyspace& keyspace = databases.at(0);
     fill(keyspace, count);
-    const storage::SnapshotHeader of = facts(100 + count, 7);
+    const storage::SnapshotHeader of = header(100 + count, 7);
     take_snapshot(databases, *store, of);
     const auto file = *store->open(id_of(100 + count, 7));
     auto loaded = load_snapshot(*file, id_of(100 + count, 7), kCluster);
@@ -70,7 +70,7 @@ TEST(Snapshot, WhatWasSavedIsLoadedWithItsMetadata) {
 TEST(Snapshot, ANodeThatDoesNotKnowItsGroupHasNone) {
   SnapshotMemory store;
   Databases databases(1);
-  storage::SnapshotHeader of = facts(1, 1);
+  storage::SnapshotHeader of = header(1, 1);
   of.meta.membership = {};
   take_snapshot(databases, store, of);
   EXPECT_EQ(verify_snapshot(**store.open(id_of(1, 1)), id_of(1, 1), kCluster), of);
@@ -86,7 +86,7 @@ TEST(Snapshot, HoldsEachKeyInItsDatabaseAlsoOnesThatAreWrittenToMeanwhile) {
   }
   databases.at(5);
   const Keyspace::Digest before = databases.digest(0);
-  storage::SnapshotHeader of = facts(10, 1);
+  storage::SnapshotHeader of = header(10, 1);
   of.databases = 1001;
   SnapshotJob job(databases, store, of);
   for (int i = 0; i < 1000; i += 7) {
@@ -113,7 +113,7 @@ TEST(Snapshot, WritesDuringItAreNotInIt) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 30'000);
   const Dataset before = dataset_of(keyspace);
-  SnapshotJob job(databases, *store, facts(10, 1), {.block_bytes = 4096});
+  SnapshotJob job(databases, *store, header(10, 1), {.block_bytes = 4096});
   std::mt19937_64 random(1);
   wait_until([&] {
     job.advance(100);
@@ -155,7 +155,7 @@ TEST(Snapshot, APartThatIsNoKeyIsWrittenInPiecesWhateverItsSize) {
   Rows small("small", {std::string("\0\x01", 2), "", "12345678"});
   Rows large("large", std::vector<std::string>(50, std::string(100'000, 'x')));
   Rows one_row("one-row", {std::string(3'000'001, 'y')});
-  SnapshotJob job(databases, store, facts(10, 1), {}, {&empty, &small, &large, &one_row});
+  SnapshotJob job(databases, store, header(10, 1), {}, {&empty, &small, &large, &one_row});
   finish(job);
   ASSERT_EQ(job.state(), State::kDone) << job.error();
   const auto file = *store.open(id_of(10, 1));
@@ -179,7 +179,7 @@ TEST(Snapshot, APartIsWrittenInSlicesAndIsWhatItWasWhenItBegan) {
   Rows part("part", std::vector<std::string>(1000, "as it was;"));
   const std::string before = part.joined();
   const Dataset keys_before = dataset_of(keyspace);
-  SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
+  SnapshotJob job(databases, store, header(10, 1), {}, {&part});
   EXPECT_TRUE(job.advance(100));
   EXPECT_TRUE(part.scan_active());
   EXPECT_EQ(job.keys_done(), 0u);
@@ -199,14 +199,14 @@ TEST(Snapshot, OneThatFailsEndsTheScansOfItsParts) {
   Databases databases(1);
   Rows part("part", std::vector<std::string>(1000, "row"));
   {
-    SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
+    SnapshotJob job(databases, store, header(10, 1), {}, {&part});
     job.advance(1);
     job.abandon();
     EXPECT_FALSE(part.scan_active());
   }
   while (databases.work_slice(100)) {
   }
-  { const SnapshotJob ended_with_its_owner(databases, store, facts(11, 1), {}, {&part}); }
+  { const SnapshotJob ended_with_its_owner(databases, store, header(11, 1), {}, {&part}); }
   EXPECT_FALSE(part.scan_active());
 }
 
@@ -218,7 +218,7 @@ TEST(Snapshot, WaitsForTheDiskAndStallsWhenOldValuesPileUp) {
   const Dataset before = dataset_of(keyspace);
   SnapshotJobOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
   options.writer.queue_bytes = 10'000;
-  SnapshotJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, header(10, 1), options);
   while (job.advance(100)) {
   }
   // The walk stops by itself when the writer has no room.
@@ -255,7 +255,7 @@ TEST(Snapshot, LargeValuesAreHeldAndNotCopiedWhenTheyAreWrittenTo) {
   const Dataset before = dataset_of(keyspace);
   SnapshotJobOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
   options.writer.queue_bytes = 10'000;
-  SnapshotJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, header(10, 1), options);
   for (size_t i = 0; i < 20; ++i) keyspace.write_range("key:" + std::to_string(i), 7, "x");
   EXPECT_EQ(job.keys_done(), 20u);
   EXPECT_LT(job.backlog_bytes(), 3000u);
@@ -279,7 +279,7 @@ TEST(Snapshot, LargeValuesAreReadByTheWriterWhileTheyAreWrittenTo) {
     keyspace.set_string("key:" + std::to_string(i), value);
   }
   const Dataset before = dataset_of(keyspace);
-  SnapshotJob job(databases, *store, facts(10, 1));
+  SnapshotJob job(databases, *store, header(10, 1));
   wait_until([&] {
     job.advance(1);
     for (size_t i = 0; i < 50; i += 7) {
@@ -298,7 +298,7 @@ TEST(Snapshot, ASliceEndsAtItsLimitOfBytes) {
   for (int i = 0; i < 1000; ++i) keyspace.set_string(std::to_string(i), std::string(10'000, 'x'));
   SnapshotJobOptions options;
   options.slice_bytes = 100'000;
-  SnapshotJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, header(10, 1), options);
   EXPECT_TRUE(job.advance(1'000'000));
   EXPECT_LT(job.keys_done(), 70u);
 }
@@ -309,7 +309,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
   {
-    SnapshotJob job(databases, store, facts(10, 1), {.block_bytes = 1000});
+    SnapshotJob job(databases, store, header(10, 1), {.block_bytes = 1000});
     job.advance(100);
     for (int i = 0; i < 100; ++i) keyspace.set_string("key:" + std::to_string(i), "changed");
     store.fail_next_write("disk full");
@@ -320,7 +320,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
   EXPECT_FALSE(keyspace.scan_active(data::ScanKind::kSnapshot));
   while (databases.work_slice(100)) {
   }
-  take_snapshot(databases, store, facts(11, 1));
+  take_snapshot(databases, store, header(11, 1));
   EXPECT_EQ(load(store, id_of(11, 1)), dataset_of(keyspace));
   EXPECT_EQ(store.list()->size(), 1u);
 }
@@ -332,7 +332,7 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
   {
-    SnapshotJob job(databases, *store, facts(10, 1));
+    SnapshotJob job(databases, *store, header(10, 1));
     job.advance(100);
     job.abandon();
     EXPECT_EQ(job.state(), State::kFailed);
@@ -343,7 +343,7 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
   {
     while (databases.work_slice(100)) {
     }
-    const SnapshotJob ended_with_its_owner(databases, *store, facts(11, 1));
+    const SnapshotJob ended_with_its_owner(databases, *store, header(11, 1));
   }
   EXPECT_FALSE(keyspace.scan_active(data::ScanKind::kSnapshot));
   EXPECT_TRUE(std::filesystem::is_empty(dir / "snapshots"));
@@ -356,7 +356,7 @@ TEST(SnapshotLoad, OnlyTheRightSnapshotOfTheRightClusterIsTaken) {
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 10);
-  take_snapshot(databases, store, facts(10, 2));
+  take_snapshot(databases, store, header(10, 2));
   const auto file = *store.open(id_of(10, 2));
   EXPECT_THAT(load_snapshot(*file, id_of(11, 2), kCluster).error().text,
               HasSubstr("index 10 and term 2"));
@@ -372,7 +372,7 @@ TEST(SnapshotLoad, AFlippedBitAnywhereIsNoticed) {
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 12);
-  take_snapshot(databases, store, facts(10, 2));
+  take_snapshot(databases, store, header(10, 2));
   const uint64_t size = store.list()->front().bytes;
   for (uint64_t byte = 0; byte < size; ++byte) {
     const auto bit = static_cast<unsigned>(byte % 8);
@@ -440,7 +440,7 @@ TEST(SnapshotLoad, InTheBackgroundItShowsItsProgressAndWakesTheOwner) {
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 20'000);
-  take_snapshot(databases, store, facts(10, 2));
+  take_snapshot(databases, store, header(10, 2));
   std::atomic<bool> woken = false;
   SnapshotLoader loader(*store.open(id_of(10, 2)), id_of(10, 2), kCluster, [&] { woken = true; });
   wait_until([&] { return woken.load(); });
@@ -468,7 +468,7 @@ TEST(SnapshotLoad, CanBeCancelled) {
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 20'000);
-  take_snapshot(databases, store, facts(10, 2));
+  take_snapshot(databases, store, header(10, 2));
   storage::LoadProgress progress;
   progress.cancel = true;
   const auto loaded = load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster, &progress);
