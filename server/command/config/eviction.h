@@ -32,8 +32,6 @@ struct EvictionSettings {
   uint32_t samples = 5;   // maxmemory-samples: keys compared to choose one to evict
   // lfu-log-factor and lfu-decay-time; whether accesses are counted follows from the policy.
   data::AccessMeterRules access{};
-
-  bool evicts() const { return policy.keys != EvictionPolicy::Keys::kNone; }
 };
 
 // RAFT.EVICT ALLKEYS|VOLATILE key. With VOLATILE, the TTL is checked when the command is
