@@ -7,7 +7,7 @@
 
 #include "server/http/metrics.h"
 #include "server/net/sockets.h"
-#include "server/node/system_clocks.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
 namespace {
@@ -47,8 +47,8 @@ std::expected<void, std::string> StatusService::start(Host& host, const std::str
     if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
-  monitor_ =
-      std::make_unique<Monitor>(host, process_, where, [this](uint64_t to, std::string message) {
+  monitor_ = std::make_unique<HealthMonitor>(
+      host, process_, where, [this](uint64_t to, std::string message) {
         replica_->consensus().send_side_message(to, std::move(message));
       });
   routes_ = std::make_unique<Routes>(host, process_, *monitor_);
@@ -67,9 +67,9 @@ std::jthread StatusService::serve_during_import() {
   });
 }
 
-void StatusService::set_tls(const TlsPortConfig& terms) {
+void StatusService::set_tls(const TlsPortConfig& tls_config) {
   const std::lock_guard lock(peer_loop_.lock());
-  http_->set_tls(terms);
+  http_->set_tls(tls_config);
 }
 
 void StatusService::tick(const Host& host) {

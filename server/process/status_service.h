@@ -1,5 +1,6 @@
 // The health monitor, and the HTTP port that shows its results. The port runs in the peer loop
-// (server/node/peer_loop.h), so that health checks get an answer while the main thread is blocked.
+// (server/process/loop/peer_loop.h), so that health checks get an answer while the main thread is
+// blocked.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +15,8 @@
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
-#include "server/node/peer_loop.h"
 #include "server/process/authentication.h"
+#include "server/process/loop/peer_loop.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
 
@@ -34,12 +35,12 @@ class StatusService {
   std::expected<void, std::string> start(Host& host, const std::string& listen_host);
   // Before the loops run: answers health checks in a thread, until the result is destroyed.
   std::jthread serve_during_import();
-  void set_tls(const TlsPortConfig& terms);
+  void set_tls(const TlsPortConfig& tls_config);
   // Call this twice a second. Records the readiness, from which the standby answers /readyz, and
   // reports the logins that the standby has refused.
   void tick(const Host& host);
-  Monitor& monitor() { return *monitor_; }
-  const Monitor& monitor() const { return *monitor_; }
+  HealthMonitor& monitor() { return *monitor_; }
+  const HealthMonitor& monitor() const { return *monitor_; }
   uint16_t port() const { return http_->port(); }  // 0: there is none
 
   // --- under the consensus lock --------------------------------------------------------------
@@ -62,7 +63,7 @@ class StatusService {
   const Authentication& authentication_;
   const ProcessStatus& process_;
 
-  std::unique_ptr<Monitor> monitor_;
+  std::unique_ptr<HealthMonitor> monitor_;
   std::unique_ptr<Routes> routes_;
 
   // Under the consensus lock.

@@ -39,7 +39,7 @@ Needs needs_of(const CommandSpec& spec, bool script_reads) {
            (may_write ? kNeedsDisk : 0) | (spec.flags & kDenyOom ? kNeedsMemory : 0) |
            (spec.runs_script() ? kNeedsScripts : 0);
   }
-  if (spec.session == nullptr) return 0;
+  if (spec.session == SessionOperation::kNone) return 0;
   return (may_write ? kNeedsDisk : 0) | (spec.flags & kLeaderOnly ? kNeedsLeader : 0) |
          (spec.flags & kLoading ? 0 : kNeedsLoaded);
 }
@@ -201,7 +201,7 @@ Route Admission::route(const ClientState& client, Needs needs) const {
   if (mode == FollowerReads::kStale && client.readonly) return Route::kStale;
   // A follower uses ReadIndex only for single reads, not within MULTI, and only if it knows a
   // leader.
-  const bool may_ask = !in_transaction(client) && replica_.node().leader() != 0;
+  const bool may_ask = !in_transaction(client) && replica_.consensus().leader() != 0;
   return may_ask ? Route::kAskLeader : Route::kElsewhere;
 }
 
@@ -224,7 +224,7 @@ bool Admission::blocked_by_script(const CommandSpec& spec) const {
 // instead that it is loading, because clients wait for that.
 bool Admission::redirects(Route route) const {
   return route == Route::kElsewhere &&
-         (!replica_.dataset().loading() || replica_.node().leader() != 0);
+         (!replica_.dataset().loading() || replica_.consensus().leader() != 0);
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.
@@ -258,8 +258,8 @@ std::string transient_error(const CommandSpec& spec, std::string_view error) {
 }
 
 bool is_in_subscriber_mode(const ClientState& client) {
-  return client.protocol == resp::Protocol::kResp2 && client.listener != nullptr &&
-         client.listener->subscribed_to_any();
+  return client.protocol == resp::Protocol::kResp2 && client.subscriber != nullptr &&
+         client.subscriber->subscribed_to_any();
 }
 
 std::string subscriber_mode_error(std::string_view full_name) {

@@ -154,7 +154,7 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
 
 Execution Dispatcher::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
-  if (spec.session != nullptr) return handlers_.run(spec, args);
+  if (spec.session != SessionOperation::kNone) return handlers_.run(spec, args);
   // While a script is paused, FUNCTION STATS reports on that script, and needs no data.
   const bool beside =
       spec.local != nullptr && context_.replica.executor().scripts().running() != nullptr;
@@ -165,7 +165,7 @@ Execution Dispatcher::run(const Verdict& verdict, Args args) {
 // their replies. Others are shown when they come, and only once, even if they have to wait.
 Execution Dispatcher::run_monitored(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
-  const bool local = !spec.is_data() && spec.session == nullptr;
+  const bool local = !spec.is_data() && spec.session == SessionOperation::kNone;
   if (!local && !std::exchange(context_.shown_to_monitors, true))
     context_.show_to_monitors(spec, args);
   const Execution execution = run(verdict, args);
@@ -201,9 +201,9 @@ void Dispatcher::apply_reset() {
   ClientState& client = context_.client;
   if (!std::exchange(client.reset_requested, false)) return;
   transaction_.end();
-  replica.pub_sub().subscriptions().remove_all(*client.listener);
+  replica.pub_sub().subscriptions().remove_all(*client.subscriber);
   stop_tracking(replica.observers().tracking(), client);
-  replica.monitors().remove(*client.listener);
+  replica.monitors().remove(*client.subscriber);
   client.readonly = false;
   client.reply_mode = ReplyMode::kOn;
 }
@@ -258,7 +258,7 @@ bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
 // ReadIndex round, and returns false once that is confirmed or has timed out.
 bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
-  if (replica.executor().is_ready_leader() || replica.node().leader() == 0) return false;
+  if (replica.executor().is_ready_leader() || replica.consensus().leader() == 0) return false;
   return !context_.ticket.request_view(replica, context_.client) &&
          replica.monotonic_us() < context_.ticket.deadline_us();
 }

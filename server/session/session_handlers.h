@@ -8,7 +8,7 @@
 
 #include "server/command/core/session_commands.h"
 #include "server/session/admin.h"
-#include "server/session/migration.h"
+#include "server/session/key_migration.h"
 #include "server/session/pending_operation.h"
 #include "server/session/session_context.h"
 #include "server/session/transaction.h"
@@ -36,7 +36,7 @@ class SessionHandlers final : private SessionCommands {
   // The external replica on this connection, which takes all input after SYNC or PSYNC; else null.
   ReplicaLink* link() const { return link_; }
   // Null except during MIGRATE.
-  const Migration* migration() const { return migration_.get(); }
+  const KeyMigration* migration() const { return migration_.get(); }
 
  private:
   struct ReplicaWait {
@@ -44,28 +44,16 @@ class SessionHandlers final : private SessionCommands {
     bool unblocked_with_error = false;
   };
 
-  Execution multi(const CommandSpec& spec, Args args) override;
-  Execution exec(const CommandSpec& spec, Args args) override;
-  Execution discard(const CommandSpec& spec, Args args) override;
-  Execution watch(const CommandSpec& spec, Args args) override;
-  Execution unwatch(const CommandSpec& spec, Args args) override;
-  Execution wait(const CommandSpec& spec, Args args) override;
-  Execution save(const CommandSpec& spec, Args args) override;
-  Execution sync(const CommandSpec& spec, Args args) override;
-  Execution migrate(const CommandSpec& spec, Args args) override;
-  Execution publish(const CommandSpec& spec, Args args) override;
-  Execution debug(const CommandSpec& spec, Args args) override;
-  Execution add_member(const CommandSpec& spec, Args args) override;
-  Execution remove_member(const CommandSpec& spec, Args args) override;
-  Execution promote_member(const CommandSpec& spec, Args args) override;
-  Execution update_member(const CommandSpec& spec, Args args) override;
-  Execution transfer_leadership(const CommandSpec& spec, Args args) override;
-  Execution reset_clock(const CommandSpec& spec, Args args) override;
-  Execution finish_upgrade(const CommandSpec& spec, Args args) override;
-  Execution pause_for_handoff(const CommandSpec& spec, Args args) override;
-  void unwatch_in_exec(Args args, resp::ReplyWriter& reply) override;
-  void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
-  void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
+  Execution dispatch(const CommandSpec& spec, Args args);
+  Execution wait(const CommandSpec& spec, Args args);
+  Execution save(const CommandSpec& spec);
+  Execution sync(const CommandSpec& spec, Args args);
+  Execution migrate(const CommandSpec& spec, Args args);
+  Execution publish(const CommandSpec& spec, Args args);
+  Execution debug(const CommandSpec& spec, Args args);
+  void run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) override;
+  void wait_in_exec(Args args, resp::ReplyWriter& reply);
+  void debug_in_exec(Args args, resp::ReplyWriter& reply);
 
   Execution run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin);
   Execution forward_shared_change(const CommandSpec& spec, Args args);
@@ -76,7 +64,7 @@ class SessionHandlers final : private SessionCommands {
   const CommandSpec* waiting_command_ = nullptr;
   ReplicaLink* link_ = nullptr;
   std::unique_ptr<PendingOperation> operation_;  // SAVE, or a change of the cluster
-  std::unique_ptr<Migration> migration_;
+  std::unique_ptr<KeyMigration> migration_;
   ReplicaWait replica_wait_;     // WAIT, WAITAOF
   uint64_t slept_since_us_ = 0;  // DEBUG SLEEP
 };

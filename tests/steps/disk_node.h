@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "raft/codec.h"
-#include "server/node/snapshot_service.h"
 #include "server/peer/transport/transport.h"
+#include "server/process/persistence/snapshot_service.h"
 #include "server/replica/replica.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
@@ -84,7 +84,7 @@ struct History {
     }
   }
   void gather(OneNode& leader) {
-    leader.log_store().read(entries.size() + 1, leader.replica().node().last_index(), SIZE_MAX,
+    leader.log_store().read(entries.size() + 1, leader.replica().consensus().last_index(), SIZE_MAX,
                             entries);
   }
   void take_file(OneNode& leader) {
@@ -132,18 +132,18 @@ class DiskNode final : public server::ReplicaPorts {
     EXPECT_TRUE(store) << store.error();
     if (!store) return false;
     store_ = std::move(*store);
-    auto restored = store_->recover();
-    EXPECT_TRUE(restored) << restored.error();
-    if (!restored) return false;
+    auto recovered = store_->recover();
+    EXPECT_TRUE(recovered) << recovered.error();
+    if (!recovered) return false;
     recorded_ = store_->snapshots();
-    const raft::SnapshotMeta newest = restored->snapshot;
-    const auto opened = service_.open(directory_, *store_, options_.raft, *restored);
+    const raft::SnapshotMeta newest = recovered->snapshot;
+    const auto opened = service_.open(directory_, *store_, options_.raft, *recovered);
     EXPECT_TRUE(opened) << opened.error();
     if (!opened) return false;
-    EXPECT_EQ(restored->snapshot.index, newest.index) << "the newest recorded file is not there";
-    EXPECT_EQ(restored->repair_until, 0) << "what it held is lost";
+    EXPECT_EQ(recovered->snapshot.index, newest.index) << "the newest recorded file is not there";
+    EXPECT_EQ(recovered->repair_until, 0) << "what it held is lost";
     started_at_ = newest.index;
-    replica_ = std::make_unique<server::Replica>(options_, std::move(*restored), *store_,
+    replica_ = std::make_unique<server::Replica>(options_, std::move(*recovered), *store_,
                                                  service_.store(), stats_, *this);
     service_.start(*replica_, peer_loop_, peers_,
                    [](const Error& error) { ADD_FAILURE() << error; });
@@ -213,7 +213,7 @@ class DiskNode final : public server::ReplicaPorts {
     return installed;
   }
 
-  raft::Index last() const { return replica_->node().last_index(); }
+  raft::Index last() const { return replica_->consensus().last_index(); }
   server::Replica& replica() { return *replica_; }
   storage::LogStore& log() { return *store_; }
   storage::SnapshotStore& files() { return service_.store(); }
@@ -259,7 +259,7 @@ class DiskNode final : public server::ReplicaPorts {
     const raft::Index prev = last();
     const raft::Index commit = prev + entries.size();
     raft::Message message{.from = 2, .to = 1, .term = term, .body = {}};
-    if (term == 0) message.term = std::max(replica_->node().term(), history_.term_of(commit));
+    if (term == 0) message.term = std::max(replica_->consensus().term(), history_.term_of(commit));
     message.body = raft::Append{.prev_index = prev,
                                 .prev_term = history_.term_of(prev),
                                 .commit = commit,

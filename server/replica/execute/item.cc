@@ -156,9 +156,9 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   if (operation != StateOperation::kOpenSession)
     return run_write(spec, args, database, reply, caller);
   if (rejects_excess_session(reply)) return;
-  const auto opening = session_open_for_log(args, consensus_.options().once,
-                                            requester_->client.protocol, session_owner());
-  run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
+  const auto record = session_open_for_log(args, consensus_.options().once,
+                                           requester_->client.protocol, session_owner());
+  run_write(spec, std::vector<std::string_view>(record.begin(), record.end()), database, reply,
             caller);
 }
 
@@ -301,7 +301,7 @@ size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
   if (published_bytes_ > limit) stop(entry_too_large_error(limit));
-  const size_t receivers = pub_sub_.subscriptions().listeners_of(publication);
+  const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
   observers_.defer([this, kept = std::move(publication)]() mutable {
     pub_sub_.publish(std::move(kept), gates_.push_gate());
   });

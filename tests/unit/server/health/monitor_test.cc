@@ -23,16 +23,16 @@ struct MonitorTest : testing::Test {
     monitor.tick(host.monotonic_us_field);
   }
   // Gives the monitor the facts that node `from` sends.
-  void hear(uint64_t from, const NodeReport& facts) {
-    monitor.on_side_message(from, encode_node_report(facts));
+  void hear(uint64_t from, const NodeReport& report) {
+    monitor.on_side_message(from, encode_node_report(report));
   }
 
   test::FakeHost host;
   ProcessStatus process;
   std::vector<std::pair<uint64_t, std::string>> sent;
-  Monitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
-                    sent.emplace_back(to, std::move(note));
-                  }};
+  HealthMonitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
+                          sent.emplace_back(to, std::move(note));
+                        }};
 };
 
 TEST_F(MonitorTest, ReportsToEachOtherMemberTwiceASecond) {

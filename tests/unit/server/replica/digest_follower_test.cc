@@ -29,8 +29,8 @@ DigestReport report_in(const raft::Message& message) {
 // Member 1 of three has some hundred keys, and follows node 2.
 class DigestFollower : public testing::Test {
  protected:
-  explicit DigestFollower(const server::ReplicaOptions& how = test::digest_options())
-      : node(how, 3) {
+  explicit DigestFollower(const server::ReplicaOptions& options = test::digest_options())
+      : node(options, 3) {
     Client client(node);
     for (int i = 0; i < 300; ++i) client.call("SET key:" + std::to_string(i) + " value");
     node.depose();
@@ -46,7 +46,7 @@ class DigestFollower : public testing::Test {
     node.follow_entry(node.now_ms() * 1000, server::encode_internal_entry(entry),
                       raft::EntryKind::kInternal);
   }
-  raft::Index last() { return node.replica().node().last_index(); }
+  raft::Index last() { return node.replica().consensus().last_index(); }
   Digest digest() { return node.replica().state().digest(); }
   const server::DigestStatus& status() { return node.replica().digests().status(); }
   // Node 2 sends heartbeats, so that this node goes on following it.
@@ -55,7 +55,7 @@ class DigestFollower : public testing::Test {
       node.pass_ms(100);
       node.replica().step({.from = 2,
                            .to = 1,
-                           .term = node.replica().node().term(),
+                           .term = node.replica().consensus().term(),
                            .body = raft::Heartbeat{.commit = last(), .round = 1}});
       node.settle();
     }
@@ -105,9 +105,9 @@ TEST_F(DigestFollower, TheDigestIsThatOfExactlyTheEntryOfTheCheck) {
 class DigestFollowerInSlices : public DigestFollower {
  protected:
   static server::ReplicaOptions in_slices() {
-    server::ReplicaOptions how = test::digest_options(0);
-    how.snapshots.slice_us = 0;
-    return how;
+    server::ReplicaOptions options = test::digest_options(0);
+    options.snapshots.slice_us = 0;
+    return options;
   }
   DigestFollowerInSlices() : DigestFollower(in_slices()) {}
 };
@@ -202,7 +202,7 @@ TEST_F(DigestFollower, AReportIsRepeatedEverMoreRarelyUntilTheVerdict) {
 TEST_F(DigestFollower, ANewLeaderIsNotifiedAtOnce) {
   check();
   const auto lead = [this](raft::NodeId leader) {
-    const raft::Term term = node.replica().node().term() + 1;
+    const raft::Term term = node.replica().consensus().term() + 1;
     node.replica().step(
         {.from = leader, .to = 1, .term = term, .body = raft::Heartbeat{.commit = 0, .round = 1}});
     node.settle();
@@ -240,9 +240,9 @@ TEST_F(DigestFollower, ANodeThatDiffersFromTheMajorityTakesItselfOut) {
   const DigestReport report = check();
   const Digest theirs{.low = report.digest.low + 1, .high = report.digest.high};
   const raft::SnapshotMeta offer{.index = last() + 5,
-                                 .term = node.replica().node().term(),
+                                 .term = node.replica().consensus().term(),
                                  .time_us = node.now_ms() * 1000,
-                                 .membership = node.replica().node().membership().membership};
+                                 .membership = node.replica().consensus().membership().membership};
   ASSERT_TRUE(node.replica().dataset().wants_snapshot(offer));
   tell(DigestVerdict{.index = report.index, .digest = theirs});
   const raft::Index verdict = last();
@@ -262,8 +262,8 @@ TEST_F(DigestFollower, ANodeThatDiffersFromTheMajorityTakesItselfOut) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_FALSE(node.replica().node().is_leader()) << "whoever leads serves";
-  EXPECT_EQ(node.replica().node().status().elections_started, 1U) << "that of its first term";
+  EXPECT_FALSE(node.replica().consensus().is_leader()) << "whoever leads serves";
+  EXPECT_EQ(node.replica().consensus().status().elections_started, 1U) << "that of its first term";
 }
 
 TEST_F(DigestFollower, AVerdictOnAnotherCheckSaysNothing) {
@@ -300,10 +300,10 @@ class DigestFollowerBeforeASnapshot : public DigestFollower {
  protected:
   static constexpr uint64_t kEntries = 400;
   static server::ReplicaOptions with_snapshots() {
-    server::ReplicaOptions how = test::digest_options();
-    how.snapshots.limits.log_bytes = 0;
-    how.snapshots.limits.log_entries = kEntries;
-    return how;
+    server::ReplicaOptions options = test::digest_options();
+    options.snapshots.limits.log_bytes = 0;
+    options.snapshots.limits.log_entries = kEntries;
+    return options;
   }
   DigestFollowerBeforeASnapshot() : DigestFollower(with_snapshots()) {
     while (node.replica().state().applied_index() + 2 < kEntries) {
@@ -367,8 +367,8 @@ server::LoadedState another_state() {
   }
   EXPECT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
-  auto snapshot = leader.read_snapshot(
-      {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});
+  auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
+                                        .index = leader.replica().snapshot_status().index});
   EXPECT_TRUE(snapshot.has_value());
   return std::move(*snapshot);
 }

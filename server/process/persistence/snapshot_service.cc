@@ -1,0 +1,311 @@
+#include "server/process/persistence/snapshot_service.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "raft/codec.h"
+#include "server/net/on_pool.h"
+#include "server/peer/snapshot/snapshot_files.h"
+#include "server/replica/dataset/start_point.h"
+#include "storage/disk/sync_directory.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr uint64_t kProgressIntervalMs = 2000;
+constexpr char kDamagedSuffix[] = ".damaged";
+
+storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
+  return {.term = meta.term, .index = meta.index};
+}
+
+std::expected<void, Error> rename_if_undamaged(const storage::SnapshotFile& file,
+                                               const std::string& from, const std::string& to) {
+  if (!storage::is_undamaged(file)) {
+    return make_error(ErrorCode::kCorruption, "its checksum is wrong");
+  }
+  std::error_code error;
+  std::filesystem::rename(from, to, error);
+  if (error) return make_error(ErrorCode::kIo, to + " can't be named: " + error.message());
+  return storage::sync_directory(std::filesystem::path(to).parent_path());
+}
+
+}  // namespace
+
+// Loads the file of a snapshot, and decodes its state, in a thread of its own.
+class SnapshotService::Load {
+ public:
+  // Accepts the file of any cluster. The nodes have compared their cluster ids before, and after
+  // --force_new_cluster the files still have the old id.
+  Load(std::shared_ptr<const storage::SnapshotFile> file, storage::SnapshotId id,
+       std::function<void()> on_done)
+      : loader_(std::move(file), id, "", std::move(on_done),
+                [this](storage::LoadedSnapshot& snapshot) -> std::expected<void, std::string> {
+                  auto state = decode_loaded_state(std::move(snapshot));
+                  if (!state) return std::unexpected(state.error());
+                  state_ = std::move(*state);
+                  return {};
+                }) {}
+
+  const storage::LoadProgress& progress() const { return loader_.progress(); }
+  bool done() const { return loader_.done(); }
+  // Call this once, when done().
+  std::expected<LoadedState, std::string> take() {
+    if (auto loaded = loader_.take(); !loaded) return std::unexpected(loaded.error().text);
+    return std::move(*state_);
+  }
+
+ private:
+  std::optional<LoadedState> state_;  // used by the thread until done()
+  storage::SnapshotLoader loader_;
+};
+
+// A snapshot that has come from another node and is being installed.
+struct SnapshotService::Install {
+  uint64_t from = 0;
+  raft::SnapshotMeta meta;
+  std::string partial_name;  // of its file, before that has the name of a snapshot
+  std::unique_ptr<SnapshotSink> sink;
+  std::function<void(SnapshotResult)> respond;
+};
+
+SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
+  wake_handle_.data = progress_timer_.data = this;
+  uv_async_init(loop_, &wake_handle_, [](uv_async_t* async) {
+    auto& service = *static_cast<SnapshotService*>(async->data);
+    if (!service.stopped_ && service.load_ != nullptr && service.load_->done())
+      service.finish_load();
+  });
+  uv_timer_init(loop_, &progress_timer_);
+}
+
+SnapshotService::~SnapshotService() = default;
+
+// --- the start ---------------------------------------------------------------------------------
+
+std::expected<std::string, std::string> SnapshotService::open(const std::string& data_dir,
+                                                              storage::LogStore& log,
+                                                              const raft::Options& options,
+                                                              raft::RecoveredState& recovered) {
+  auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
+  if (!directory) return std::unexpected(directory.error().text);
+  directory_ = std::move(*directory);
+  auto start = find_start_point(log, *directory_, options, recovered);
+  if (!start) return std::unexpected(start.error());
+  awaited_ = start->snapshot;
+  return std::move(start->notice);
+}
+
+void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
+                            OnLoadError on_load_error) {
+  peer_loop_ = &peer_loop;
+  replica_ = &replica;
+  peers_ = &peers;
+  on_load_error_ = std::move(on_load_error);
+  if (awaited_.index != 0) begin_load(awaited_);
+}
+
+void SnapshotService::load(const raft::SnapshotMeta& meta) {
+  if (!stopped_) begin_load(snapshot_id_from_meta(meta));
+}
+
+void SnapshotService::begin_load(storage::SnapshotId id) {
+  awaited_ = id;
+  auto file = directory_->open(awaited_);
+  if (!file) return on_load_error_(file.error());
+  LOG(INFO) << "loading " << path_of(awaited_) << ", " << (*file)->size() << " bytes";
+  load_began_us_ = uv_hrtime() / 1000;
+  load_ = std::make_unique<Load>(std::move(*file), awaited_, [this] { wake(); });
+  uv_timer_start(
+      &progress_timer_,
+      [](uv_timer_t* timer) {
+        const auto status = static_cast<SnapshotService*>(timer->data)->load_progress();
+        if (!status || status->bytes_total == 0) return;
+        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total
+                  << " % of the snapshot, " << status->keys << " keys";
+      },
+      kProgressIntervalMs, kProgressIntervalMs);
+}
+
+std::optional<LoadStatus> SnapshotService::load_progress() const {
+  if (load_ == nullptr) return std::nullopt;
+  const storage::LoadProgress& progress = load_->progress();
+  return LoadStatus{.bytes = progress.bytes,
+                    .bytes_total = progress.bytes_total,
+                    .keys = progress.keys,
+                    .keys_total = progress.keys_total,
+                    .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
+}
+
+void SnapshotService::finish_load() {
+  uv_timer_stop(&progress_timer_);
+  auto loaded = load_->take();
+  load_.reset();
+  if (!loaded) return fail_load(loaded.error());
+  LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
+            << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
+  replica_->loaded(std::move(*loaded));
+}
+
+// Handles a snapshot that failed to load. The file is renamed to *.damaged only if it is
+// corrupt. An intact file from another release stays: it may have data that no other node has.
+void SnapshotService::fail_load(const std::string& why) {
+  auto damaged = std::make_shared<bool>(true);
+  on_pool(
+      loop_,
+      [damaged, path = path_of(awaited_), file = directory_->open(awaited_)] {
+        *damaged = !file || !storage::is_undamaged(**file);
+        std::error_code error;
+        if (*damaged) std::filesystem::rename(path, path + kDamagedSuffix, error);
+        if (auto synced = storage::sync_directory(std::filesystem::path(path).parent_path());
+            !synced) {
+          LOG(ERROR) << synced.error();
+        }
+      },
+      [this, damaged, why] {
+        if (stopped_) return;
+        const std::string path = path_of(awaited_);
+        const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
+        if (*damaged) {
+          return on_load_error_(
+              {ErrorCode::kCorruption, unusable + "; it is kept as " + path + kDamagedSuffix});
+        }
+        on_load_error_(
+            {ErrorCode::kUnsupportedFormat,
+             unusable +
+                 "; its bytes are as they were written, so nothing was changed: start the release "
+                 "that wrote it, or move the file away"});
+      });
+}
+
+// --- to other nodes ----------------------------------------------------------------------------
+
+void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
+  std::string bytes;
+  raft::encode_snapshot_meta(meta, bytes);
+  const std::lock_guard lock(peer_loop_->lock());
+  FileSnapshotSource::open(
+      peer_loop_->get(), path_of(snapshot_id_from_meta(meta)), std::move(bytes),
+      [this, to,
+       index = meta.index](std::expected<std::shared_ptr<SnapshotSource>, std::string> source) {
+        if (stopped_) return;
+        if (!source) {
+          LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
+                     << source.error();
+          return sent(to, 0);
+        }
+        LOG(INFO) << "sending node " << to << " the snapshot at index " << index << ", "
+                  << (*source)->offer().size << " bytes";
+        peers_->send_snapshot(to, std::move(*source), [this, to, index](SnapshotResult result) {
+          if (stopped_) return;
+          if (result) {
+            LOG(INFO) << "node " << to << " has installed the snapshot at index " << *result;
+          } else {
+            LOG(WARNING) << "the snapshot at index " << index << " did not reach node " << to
+                         << ": " << result.error();
+          }
+          sent(to, result.value_or(0));
+        });
+      });
+}
+
+// Reports the end of a snapshot transfer to the main thread (`index` 0: it failed). Peer loop only.
+void SnapshotService::sent(raft::NodeId to, raft::Index index) {
+  peer_loop_->post([this, to, index] {
+    if (!stopped_) replica_->dataset().snapshot_sent(to, index);
+  });
+}
+
+// --- from other nodes --------------------------------------------------------------------------
+
+std::expected<std::unique_ptr<SnapshotSink>, std::string> SnapshotService::offered(
+    uint64_t from, const SnapshotOffer& offer) {
+  if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
+  const auto meta = raft::decode_snapshot_meta(offer.meta);
+  if (!meta) return std::unexpected("its description is damaged: " + meta.error());
+  const raft::Node& core = replica_->consensus().shared().node();
+  if (core.is_leader() || !core.wants_snapshot(*meta)) {
+    return std::unexpected(fmt::format("this node has index {} already", meta->index));
+  }
+  LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
+            << offer.size << " bytes";
+  return std::make_unique<FileSnapshotSink>(
+      peer_loop_->get(), directory_->path() + "/" + partial_snapshot_name(offer), offer);
+}
+
+void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
+                               std::unique_ptr<SnapshotSink> sink,
+                               std::function<void(SnapshotResult)> respond) {
+  const auto meta = raft::decode_snapshot_meta(offer.meta);
+  if (!meta || stopped_ || std::exchange(installing_, true)) {
+    return respond(std::unexpected(std::string("another snapshot is being installed")));
+  }
+  auto install = std::make_unique<Install>(Install{.from = from,
+                                                   .meta = *meta,
+                                                   .partial_name = partial_snapshot_name(offer),
+                                                   .sink = std::move(sink),
+                                                   .respond = std::move(respond)});
+  peer_loop_->post([this, install = std::move(install)]() mutable {
+    if (!stopped_) begin_install(std::move(install));
+  });
+}
+
+// The file gets the name of a snapshot only after its checksum was verified. This node may have
+// taken a snapshot at the same index, and a damaged file must not replace that.
+void SnapshotService::begin_install(std::unique_ptr<Install> install) {
+  install_ = std::move(install);
+  auto named = std::make_shared<std::expected<void, Error>>();
+  on_pool(
+      loop_,
+      [named, file = directory_->open_by_path(install_->partial_name),
+       partial = directory_->path() + "/" + install_->partial_name,
+       path = path_of(snapshot_id_from_meta(install_->meta))] {
+        *named = file ? rename_if_undamaged(**file, partial, path) : std::unexpected(file.error());
+        std::error_code ignored;
+        if (!*named) std::filesystem::remove(partial, ignored);
+      },
+      [this, named] {
+        if (stopped_) return;
+        if (*named) return finish_install();
+        LOG(ERROR) << "the snapshot at index " << install_->meta.index << " of node "
+                   << install_->from << " can't be installed: " << named->error().text;
+        end_install(std::unexpected(named->error().text));
+      });
+}
+
+void SnapshotService::finish_install() {
+  if (replica_->install(install_->meta)) {
+    LOG(INFO) << "installed the snapshot at index " << install_->meta.index << " of node "
+              << install_->from;
+    // The snapshot that is being loaded, if any, is outdated.
+    uv_timer_stop(&progress_timer_);
+    load_.reset();
+  }
+  // If install() declined, the replica has reached that index by itself, and its SnapshotManager
+  // removes the file later. The sender is told of success in both cases.
+  end_install(install_->meta.index);
+}
+
+// Sends `result` to the snapshot's sender. Takes the consensus lock, because the sink and the
+// `respond` callback belong to the peer loop.
+void SnapshotService::end_install(const SnapshotResult& result) {
+  const std::lock_guard lock(peer_loop_->lock());
+  installing_ = false;
+  std::exchange(install_, nullptr)->respond(result);
+}
+
+void SnapshotService::stop() {
+  stopped_ = true;
+  // Joins the loader thread before wake_handle_ is closed, because it signals that.
+  load_.reset();
+  install_.reset();
+  uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);
+  uv_close(reinterpret_cast<uv_handle_t*>(&wake_handle_), nullptr);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,103 @@
+// Snapshot I/O of the server: the files, the threads that write and load them, and transfers
+// between nodes. Main thread only, unless a function says otherwise. Slow work happens in other
+// threads.
+#pragma once
+
+#include <uv.h>
+
+#include <atomic>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/error.h"
+#include "raft/node.h"
+#include "server/peer/snapshot_io.h"
+#include "server/peer/transport/transport.h"
+#include "server/process/loop/peer_loop.h"
+#include "server/replica/replica.h"
+#include "storage/log/log_store.h"
+#include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_loader.h"
+
+namespace raftkv::server {
+
+class SnapshotService {
+ public:
+  explicit SnapshotService(uv_loop_t* loop);
+  ~SnapshotService();
+  SnapshotService(const SnapshotService&) = delete;
+  SnapshotService& operator=(const SnapshotService&) = delete;
+
+  // Opens `<data_dir>/snapshots`, and chooses what this node starts from (start_point.h): the
+  // newest recorded snapshot whose file exists, if the log continues after it. `recovered` is
+  // changed to say so. If there is no such snapshot, the log is useless and is discarded, and the
+  // others repair this node. Returns a problem that the operator should know of, or an empty text.
+  // The error is one line for the operator.
+  std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
+                                               const raft::Options& options,
+                                               raft::RecoveredState& recovered);
+  storage::SnapshotStore& store() { return *directory_; }
+  // Wakes the loop, because a thread has made progress. May be called from any thread.
+  void wake() { uv_async_send(&wake_handle_); }
+
+  // Called when the snapshot that this node awaits can't be used. kCorruption: its file
+  // has been renamed, so that the next start ignores it. Else the file is unchanged: it can't be
+  // opened, or this release does not understand it.
+  using OnLoadError = std::function<void(const Error& error)>;
+  // The references must outlive the service. Begins to load the snapshot that open() has chosen, if
+  // any, in another thread.
+  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
+             OnLoadError on_load_error);
+  // Begins to load a snapshot that the replica has installed.
+  void load(const raft::SnapshotMeta& meta);
+  // The progress while a snapshot is being loaded, for INFO.
+  std::optional<LoadStatus> load_progress() const;
+
+  // --- to and from other nodes -----------------------------------------------------------------
+
+  void send(raft::NodeId to, const raft::SnapshotMeta& meta);
+  // These two are callbacks of the peer loop.
+  std::expected<std::unique_ptr<SnapshotSink>, std::string> offered(uint64_t from,
+                                                                    const SnapshotOffer& offer);
+  void received(uint64_t from, const SnapshotOffer& offer, std::unique_ptr<SnapshotSink> sink,
+                std::function<void(SnapshotResult)> respond);
+
+  // No more callbacks after this. The handles close with the loop's next iteration.
+  void stop();
+
+ private:
+  class Load;
+  struct Install;
+
+  void sent(raft::NodeId to, raft::Index index);
+  void begin_load(storage::SnapshotId id);
+  void finish_load();
+  void fail_load(const std::string& why);
+  void begin_install(std::unique_ptr<Install> install);
+  void finish_install();
+  void end_install(const SnapshotResult& result);
+  std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
+
+  uv_loop_t* loop_;
+  uv_async_t wake_handle_{};
+  std::atomic<bool> stopped_ = false;
+
+  std::unique_ptr<storage::SnapshotDirectory> directory_;
+  storage::SnapshotId awaited_;  // the last snapshot to be loaded; index 0: an empty dataset
+  Replica* replica_ = nullptr;
+  PeerLoop* peer_loop_ = nullptr;
+  PeerTransport* peers_ = nullptr;
+  OnLoadError on_load_error_;
+
+  std::unique_ptr<Load> load_;  // loads awaited_
+  uint64_t load_began_us_ = 0;
+  uv_timer_t progress_timer_{};
+  std::unique_ptr<Install> install_;
+  bool installing_ = false;  // under the consensus lock: install_ is set, or about to be
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,126 @@
+// Samples what is too expensive to measure per request: disk, memory, links and rates.
+#include <fmt/format.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "base/heap.h"
+#include "base/machine_id.h"
+#include "server/net/fd_limit.h"
+#include "server/net/loopback_name.h"
+#include "server/net/on_pool.h"
+#include "server/process/server.h"
+#include "server/settings/machine_memory.h"
+
+namespace raftkv::server {
+namespace {
+
+// Returns the resident set size.
+uint64_t resident_bytes() {
+  uint64_t total_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+}  // namespace
+
+// Collects the values that do not change. The data directory must be open.
+void Server::sample_at_start() {
+  process_.usable_bytes = usable_memory();
+  heap::set_limit(process_.usable_bytes);
+  // Containers share the kernel of their machine, so this id is the same in all of them.
+  process_.machine = machine_id();
+  struct stat file {};
+  const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
+  if (storage_.differences().count != 0 && stat(record.c_str(), &file) == 0) {
+    process_.differed_s = static_cast<uint64_t>(file.st_mtime);
+  }
+}
+
+void Server::sample_process() {
+  report_disk_full();
+  measure_disk();
+  process_.sync_us = storage_.writer().stats().sync_us;
+  process_.replies = client_ports_.listener().reply_times();
+  process_.resident_bytes = resident_bytes();
+  rlimit files{};
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur);
+  }
+  const bool in_network =
+      !is_loopback_name(config_.listen_host) ||
+      (!config_.standalone_host.empty() && !is_loopback_name(config_.standalone_host));
+  process_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
+                             !replica_->access().password_required();
+  process_.admits_operator = authentication_.admits_operator();
+  process_.proxy_error = client_ports_.standalone_port().proxy_error();
+  process_.replica_problem = replica_->feed().problem();
+  process_.links.clear();
+  for (PeerLinkStatus& link : peers_.link_status()) {
+    if (!link.member) continue;
+    process_.links.push_back({.id = link.id,
+                              .connected = link.connected,
+                              .round_trip_us = link.round_trip_us,
+                              .last_error = std::move(link.last_error)});
+  }
+}
+
+void Server::report_disk_full() {
+  const bool full = storage_.disk_full();
+  if (full == disk_full_reported_) return;
+  disk_full_reported_ = full;
+  if (full) {
+    events_.report(
+        Severity::kError, "disk",
+        fmt::format("the disk of {} is full or nearly so: writes are refused until there is room "
+                    "again",
+                    config_.data_dir));
+  } else {
+    events_.report(Severity::kGood, "disk",
+                   fmt::format("there is room on the disk of {} again", config_.data_dir));
+  }
+}
+
+// Measures the free disk space in the thread pool, because a network file system may hang.
+void Server::measure_disk() {
+  if (std::exchange(measuring_disk_, true)) return;
+  auto free_bytes = std::make_shared<std::optional<uint64_t>>();
+  on_pool(
+      &loop_,
+      [free_bytes, directory = config_.data_dir] {
+        std::error_code unknown;
+        const auto space = std::filesystem::space(directory, unknown);
+        if (!unknown) *free_bytes = space.available;
+      },
+      [this, free_bytes] {
+        measuring_disk_ = false;
+        if (*free_bytes) process_.disk_free_bytes = **free_bytes;
+      });
+}
+
+void Server::sample_rates(uint64_t now_us) {
+  if (sampled_.time_us != 0 && sampled_.resets == stats_.resets && now_us > sampled_.time_us) {
+    const double seconds = static_cast<double>(now_us - sampled_.time_us) / 1e6;
+    const auto rate = [seconds](uint64_t value, uint64_t before) {
+      return static_cast<double>(value - before) / seconds;
+    };
+    stats_.ops_per_second = rate(stats_.commands_processed, sampled_.commands);
+    stats_.input_kbps = rate(stats_.input_bytes, sampled_.input_bytes) / 1024;
+    stats_.output_kbps = rate(stats_.output_bytes, sampled_.output_bytes) / 1024;
+  }
+  sampled_ = {.time_us = now_us,
+              .resets = stats_.resets,
+              .commands = stats_.commands_processed,
+              .input_bytes = stats_.input_bytes,
+              .output_bytes = stats_.output_bytes};
+}
+
+}  // namespace raftkv::server
