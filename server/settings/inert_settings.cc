@@ -56,7 +56,7 @@ constexpr InertSettingSpec kInertSettingSpecs[] = {
     {"lazyfree-lazy-user-del", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"lazyfree-lazy-user-flush", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"stop-writes-on-bgsave-error", "", InertValueKind::kSwitch, 0, 1, 1,
-     "Writes are durable in the log, also while snapshots fail."},
+     "Writes are durable in the log, even while snapshots fail."},
 };
 
 const InertSettingSpec* find(std::string_view name) {

@@ -91,7 +91,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = kShardsMax,
      .field = FIELD(replica.shard),
-     .meaning = "The number of this cluster among several shards. From 2 on it serves no keys "
+     .meaning = "The number of this cluster among several shards. A shard numbered 2 or higher "
+                "serves no keys "
                 "until `raftkv-cli shards create` or `shards add` has joined it to the others."},
     {.name = "node_name",
      .kind = Kind::kText,
@@ -147,8 +148,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "0",
      .max = 0777,
      .field = FIELD(unix_socket_mode),
-     .meaning = "The permissions of that socket's file in octal digits, such as `770`. A client "
-                "needs the permission to write. 0: only the server's user."},
+     .meaning = "The unix socket's permissions in octal, such as `770`. A client needs write "
+                "permission. 0: only the server's user."},
     {.name = "sentinel_listen",
      .kind = Kind::kText,
      .default_value = "",
@@ -161,13 +162,14 @@ constexpr SettingSpec kSettingSpecs[] = {
      .kind = Kind::kText,
      .default_value = "mymaster",
      .field = FIELD(sentinel.name),
-     .meaning = "The name of the master that clients ask for at that port."},
+     .meaning = "The master name that clients ask for at the Sentinel port."},
     {.name = "sentinel_requirepass",
      .kind = Kind::kSwitch,
      .default_value = "false",
      .field = FIELD(sentinel.requires_password),
-     .meaning = "Whether clients need the password for all commands at that port. Otherwise only "
-                "`SENTINEL FAILOVER` needs it, and anybody may learn the addresses of the nodes."},
+     .meaning =
+         "Whether clients need the password for all commands at the Sentinel port. Otherwise only "
+         "`SENTINEL FAILOVER` needs it, and anybody may learn the addresses of the nodes."},
     {.name = "standalone_announce",
      .kind = Kind::kText,
      .default_value = "",
@@ -183,7 +185,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_description = "`--sentinel_listen`",
      .unit = "host:port",
      .field = FIELD(unparsed.sentinel_announce),
-     .meaning = "The same for this node's Sentinel port."},
+     .meaning = "Like `--standalone_announce`, but for this node's Sentinel port."},
     {.name = "peer_listen",
      .kind = Kind::kText,
      .default_value = "",
@@ -224,7 +226,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tcp-keepalive",
      .field = FIELD(clients.keepalive_s),
-     .meaning = "After this time of silence the kernel checks whether a client is still there. A "
+     .meaning = "After this idle time the kernel checks whether a client is still there. A "
                 "change applies to new connections. 0: never."},
     {.name = "tls",
      .kind = Kind::kChoice,
@@ -232,7 +234,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .choices = "off allow require",
      .change = SettingSpec::Change::kAtOnce,
      .field = FIELD(tls.mode),
-     .meaning = "TLS on the ports for clients and HTTP. `allow`: TLS and plain text share each "
+     .meaning = "TLS on the client and HTTP ports. `allow`: TLS and plain text share each "
                 "port. `require`: new plain connections get an error."},
     {.name = "tls_cert_file",
      .kind = Kind::kText,
@@ -242,7 +244,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .redis_name = "tls-cert-file",
      .field = FIELD(tls.cert_file),
      .meaning = "This node's certificate, followed by those of intermediate authorities (PEM). The "
-                "files for TLS are read again when they change."},
+                "TLS files are reloaded when they change."},
     {.name = "tls_key_file",
      .kind = Kind::kText,
      .default_value = "",
@@ -250,7 +252,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tls-key-file",
      .field = FIELD(tls.key_file),
-     .meaning = "The private key of that certificate (PEM, not encrypted)."},
+     .meaning = "The private key of this node's certificate (PEM, not encrypted)."},
     {.name = "tls_ca_cert_file",
      .kind = Kind::kText,
      .default_value = "",
@@ -258,7 +260,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tls-ca-cert-file",
      .field = FIELD(tls.ca_cert_file),
-     .meaning = "The authorities that issue the certificates of clients (PEM)."},
+     .meaning = "The authorities that issue client certificates (PEM)."},
     {.name = "tls_auth_clients",
      .kind = Kind::kChoice,
      .default_value = "yes",
@@ -266,8 +268,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tls-auth-clients",
      .field = FIELD(tls.auth_clients),
-     .meaning = "Whether a TLS client needs a certificate. `optional`: no, but one that it shows "
-                "must be valid."},
+     .meaning = "Whether a TLS client needs a certificate. `optional`: no, but a certificate that "
+                "it presents must be valid."},
     {.name = "tls_auth_clients_user",
      .kind = Kind::kChoice,
      .default_value = "off",
@@ -283,7 +285,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tls-protocols",
      .field = FIELD(tls.algorithms.protocols),
-     .meaning = "The versions of TLS for clients: one of these two, or both."},
+     .meaning = "The TLS versions offered to clients: 1.2, 1.3 or both."},
     {.name = "tls_ciphers",
      .kind = Kind::kText,
      .default_value = tls::kDefaultCiphers,
@@ -304,7 +306,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "",
      .unit = "path",
      .field = FIELD(cluster_secret_file),
-     .meaning = "A file with the secret of the cluster, at least 32 bytes, the same on every node. "
+     .meaning = "A file with the cluster's secret, at least 32 bytes, the same on every node. "
                 "Without it a node accepts no other node. One secret per line: the "
                 "node uses the first one and accepts all of them."},
     {.name = "data_dir",
@@ -337,8 +339,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 60'000,
      .scale = 1000,
      .field = FIELD(replica.lease_us),
-     .meaning = "The length of the lease with `read_mode = lease`. It saves every round trip if it "
-                "is three times as long as one. The failover after a crash takes up to this much "
+     .meaning = "The length of the lease with `read_mode = lease`. If it lasts three round trips, "
+                "steady reads never wait for one. The failover after a crash takes up to this much "
                 "longer. At most `election_timeout_ms`."},
     {.name = "follower_reads",
      .kind = Kind::kChoice,
@@ -468,7 +470,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "",
      .unit = "path",
      .field = FIELD(acl_file),
-     .meaning = "A file of users, as in Redis. It applies until the first change of the cluster's "
+     .meaning = "An ACL file, as in Redis. It applies until the first change of the cluster's "
                 "users, and later only for `ACL LOAD` and `ACL SAVE`."},
     {.name = "acllog_max_len",
      .default_value = "128",
@@ -561,8 +563,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "false",
      .change = Change::kAtOnce,
      .field = FIELD(replica.external_replica_modules),
-     .meaning = "Whether external replicas have the modules for JSON and Bloom filters, which they "
-                "do not tell. Otherwise a replica is dropped at the first such key."},
+     .meaning = "Whether external replicas have the JSON and Bloom filter modules, which they do "
+                "not report. Otherwise a replica is dropped at the first such key."},
     {.name = "client_query_bytes",
      .kind = Kind::kBytes,
      .default_value = "1GiB",
@@ -572,7 +574,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .change = Change::kAtOnce,
      .redis_name = "client-query-buffer-limit",
      .field = FIELD(clients.query_buffer_bytes_max),
-     .meaning = "Size of the requests of one client that may be buffered, also while its commands "
+     .meaning = "Size of the requests of one client that may be buffered, even while its commands "
                 "wait because it does not read their replies."},
     {.name = "maxmemory_clients",
      .kind = Kind::kMemory,
@@ -616,7 +618,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .redis_alias = "lua-time-limit",
      .field = FIELD(replica.busy_reply_ms),
      .meaning = "Once a script has run for this time, other clients get `BUSY` instead of waiting "
-                "for its end. 0: never."},
+                "for it to finish. 0: never."},
     {.name = "script_memory",
      .kind = Kind::kBytes,
      .default_value = "0",
@@ -696,8 +698,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = kSessionTtlMaxS,
      .field = FIELD(replica.once.ttl_s),
-     .meaning = "A session of `RAFT.ONCE` ends if it is not used for this time, unless "
-                "`RAFT.SESSION OPEN` sets another one. Measured by the log's clock."},
+     .meaning = "A `RAFT.ONCE` session expires after this idle time, unless `RAFT.SESSION OPEN` "
+                "sets a different TTL. Measured by the log's clock."},
     {.name = "session_replies",
      .default_value = "1024",
      .unit = "replies",
@@ -743,7 +745,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning =
          "Once entries of this size were applied since the last snapshot, or of that snapshot's "
          "size if it is larger, the node takes the next one and compacts the log. The first "
-         "snapshot of a new node comes earlier, and at another time on each node, so that they "
+         "snapshot of a new node comes earlier, and at a different time on each node, so that they "
          "don't write at once. It also takes one once the entries have taken 30 s to apply, or 30 "
          "s "
          "for each GiB of the last snapshot, which bounds the replay at a start. 0: the size does "
@@ -815,7 +817,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = UINT32_MAX,
      .field = FIELD(replica.cluster_version_max),
      .meaning = "Makes the node act like a release that supports only this [cluster "
-                "version](../operating/upgrades.md), to found a cluster that can go back to that "
+                "version](../operating/upgrades.md), to found a cluster that can roll back to that "
                 "release. 0: the newest version of this release."},
     {.name = "skip_command",
      .kind = Kind::kText,

@@ -26,7 +26,7 @@ constexpr std::string_view kPreface =
 
 constexpr std::string_view kSharedPreface =
     "\n## Settings of the whole cluster\n\n"
-    "These settings are replicated: all nodes have the same values, also after a restart. They "
+    "These settings are replicated: all nodes have the same values, even after a restart. They "
     "can't be given as flags or in the file. Set them by `CONFIG SET`, on the leader "
     "or at the port of `--standalone_listen`.\n\n"
     "| name in `CONFIG` | default | meaning |\n"
@@ -34,7 +34,7 @@ constexpr std::string_view kSharedPreface =
 
 constexpr std::string_view kInertPreface =
     "\n## Settings without effect\n\n"
-    "Applications set these settings of Redis, so `CONFIG SET` takes them and `CONFIG GET` shows "
+    "Applications set these Redis settings, so `CONFIG SET` takes them and `CONFIG GET` shows "
     "them "
     "until the node restarts. They change nothing here.\n\n"
     "| name in `CONFIG` | default | why it has no effect |\n"
