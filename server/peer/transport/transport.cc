@@ -54,7 +54,7 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
   options_.tls_context = tls::Context::self_signed();
   // The listener accepts plain text even under --peer_tls=require. Inbound refuses it later, in the
   // handshake, where it can tell the member why.
-  tls_.terms = {.mode = TlsMode::kAllow, .context = options_.tls_context};
+  tls_.config = {.mode = TlsMode::kAllow, .context = options_.tls_context};
   tls_.handshake_timeout_ms = options_.handshake_timeout_ms;
   tls_.handshakes_max = [this] { return kUnauthenticatedMax - unauthenticated_.size(); };
 }
