@@ -133,11 +133,16 @@ class Trial:
         self.wait_well()
         return machine
 
-    def check_archive(self, machine):
+    def check_archive(self, machine, shards=1):
         print("== the archive has all writes", flush=True)
-        restore = "rm -f dump.rdb; raftkv-cli restore /var/lib/raftkv-backup --out dump.rdb"
+        restore = "rm -f dump*.rdb; raftkv-cli restore /var/lib/raftkv-backup --out dump.rdb"
         keys = self.written + 2  # and the greetings of the page
-        until(lambda: f"keys={keys} " in machine.try_shell(restore)[1], 120, f"a restore has {keys} keys", 1)
+
+        def is_complete():
+            counts = [int(count) for count in re.findall(r"keys=(\d+) ", machine.try_shell(restore)[1])]
+            return (len(counts), sum(counts)) == (shards, keys)
+
+        until(is_complete, 120, f"a restore has {keys} keys", 1)
 
     def try_reload_and_journal(self):
         print("== a wrong setting", flush=True)
@@ -207,17 +212,25 @@ class Trial:
         self.wait_well()
         self.write_and_check(new)
 
-    def add_shard(self):
+    def add_shard(self, archive):
         """On the machines of shard 1, whose settings it copies."""
         settings, start, session = step("More shards")
         for node in self.nodes:
-            node.shell(settings + start)
-        until(lambda: self.nodes[0].try_shell("curl -sf '127.0.0.1:8002/readyz?exclude=shard'")[0] == 0, 60, "the shard has a leader", 0.5)
+            rules = node.root / "etc/nftables.conf"
+            rules.write_text(rules.read_text().replace(" 17001 ", " { 17001, 17002 } ").replace(" 7001,", " 7001, 7002,"))
+            node.shell(settings + "systemctl reload nftables\n" + start)
         expect(self.nodes[0].shell(commands_in(session)), "Shard 2 serves")
-        for node in self.nodes:
-            node.shell("systemctl reload raftkv@2 && test -S /run/raftkv-shard-2/raftkv.sock")
+        shards = json.loads(self.nodes[0].shell("raftkv-cli shards --json"))["shards"]
+        assert [(shard["slot_count"], shard["keys"] > 0) for shard in shards] == [(8192, True)] * 2, shards
+        self.nodes[1].cut_power()
+        self.write_and_check(self.nodes[0])
+        self.nodes[1].boot()
         self.wait_well()
+        for node in self.nodes:
+            node.shell("systemctl reload raftkv@2; test -S /run/raftkv-shard-2/raftkv.sock; test -s /var/lib/raftkv-shard-2/IDENTITY")
         self.write_and_check(self.nodes[1])
+        self.check_archive(archive, shards=2)
+        archive.shell("systemctl start raftkv-backup-verify")
         # As on a machine that has only this shard.
         hidden = "mount -t tmpfs none /var/lib && raftkv-cli status"
         expect(self.nodes[0].shell(f"unshare --mount sh -c 'mount --bind /dev/null /{SETTINGS} && {hidden}'"), "10.0.0.1:7002")
@@ -229,7 +242,8 @@ class Trial:
         expect(node.shell("apt-get purge --yes raftkv"), "are kept")
         assert node.shell(MAIN_PID) == "0\n"
         expect(node.try_shell("systemctl is-active raftkv@2")[1], "inactive")
-        assert any((node.root / "var/lib/raftkv").iterdir())
+        assert "raftkv@" not in node.shell("ls /etc/systemd/system/multi-user.target.wants")
+        node.shell("test -s /var/lib/raftkv/IDENTITY; test -s /var/lib/raftkv-shard-2/IDENTITY")
         self.write_and_check(self.nodes[0])
 
     def run(self):
@@ -245,7 +259,7 @@ class Trial:
         self.try_watchdog()
         self.try_power_cut()
         self.upgrade()
-        self.add_shard()
+        self.add_shard(archive)
         self.replace_machine()
         self.purge()
         self.check_archive(archive)
