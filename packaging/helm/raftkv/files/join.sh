@@ -39,8 +39,9 @@ join_shards() {
     raftkv-cli shards replace $recovered --yes_i_accept_data_loss || return
   fi
   [ -n "$founds" ] || for address in $new; do raftkv-cli shards add "$address" || return; done
+  listed="$(raftkv-cli shards --json)" || { echo "$listed" && return 1; }
   # Slots that an operator has placed by hand stay where they are, until a shard is added.
-  if raftkv-cli shards --json | grep -qE '"slot_count": 0|"importing": "[0-9]'; then unbalanced=yes; fi
+  if echo "$listed" | grep -qE '"slot_count": 0|"importing": "[0-9]'; then unbalanced=yes; fi
   [ -z "$unbalanced" ] || raftkv-cli shards rebalance --spool_dir /tmp || return
   raftkv-cli shards
 }
