@@ -20,6 +20,7 @@ esac
 (($#)) || set -- /usr/bin/python3 -B -m tests.kubernetes.chart_test
 ensure_binaries
 "$ROOT/scripts/bootstrap.sh" run test kubernetes
+"$ROOT/scripts/dev/newer_servers.sh" s3 # the tests can reach no network
 programs="$(build_dir)/kubernetes"
 if [[ ! -x "$programs/bin/kubelet" ]]; then
   command -v micromamba >/dev/null || die "micromamba is not installed; see https://mamba.readthedocs.io"

@@ -99,11 +99,12 @@ start() {
   # Claims of this class may grow, although nothing resizes their volumes.
   kubectl apply -f - <<<'{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
     "allowVolumeExpansion": true, "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}'
-  for i in {1..60}; do
+  # No volume is used twice, and all tests together take about 90.
+  for i in {1..150}; do
     install -d -o 10001 "volume$i"
     printf -- '---\n%s\n' "{apiVersion: v1, kind: PersistentVolume, metadata: {name: v$i},
       spec: {storageClassName: local, capacity: {storage: 50Gi}, accessModes: [ReadWriteOnce], hostPath: {path: $work/volume$i}}}"
-  done | kubectl apply -f -
+  done | kubectl create -f -
 }
 
 # The cluster's DNS, with the names of the pods behind headless Services.
