@@ -34,6 +34,7 @@ VALUES = {
 }
 PATIENCE_S = 300
 NODES = "app.kubernetes.io/component=node"
+BACKUP = "app.kubernetes.io/component=backup"
 
 
 def run(*command, check=True, stdin=None):
@@ -85,7 +86,12 @@ def delete_everything():
 
 def node_pods():
     """What changes if a pod is replaced or restarted."""
-    return run("kubectl", "get", "pods", "--selector", NODES, "-o", "jsonpath={..metadata.uid} {..restartCount}")
+    each = "{range .items[*]}{.metadata.uid}/{..restartCount} {end}"
+    return set(run("kubectl", "get", "pods", "--selector", NODES, "-o", f"jsonpath={each}").split())
+
+
+def shard_names():
+    return run("kubectl", "get", "statefulsets", "-o", "jsonpath={.items[*].metadata.name}").split()
 
 
 class Writer(threading.Thread):
@@ -96,7 +102,8 @@ class Writer(threading.Thread):
     def __init__(self, home):
         super().__init__(daemon=True)
         self.home = home
-        self.acknowledged, self.last, self.longest_pause_s = [], time.monotonic(), 0
+        self.acknowledged = []  # pairs of a number and a time
+        self.last, self.longest_pause_s = time.monotonic(), 0
         self.wanted, self.writing, self.ended = threading.Event(), threading.Lock(), False
 
     def find_release(self):
@@ -125,7 +132,7 @@ class Writer(threading.Thread):
             return None
 
     def acknowledge(self, number):
-        self.acknowledged.append(number)
+        self.acknowledged.append((number, time.monotonic()))
         self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - self.last)
         self.last = time.monotonic()
 
@@ -226,7 +233,7 @@ class ChartTest(unittest.TestCase):
         self.writer.wanted.set()
         count = len(self.writer.acknowledged) + 50
         until(lambda: len(self.writer.acknowledged) >= count, PATIENCE_S, "writes go on", pause=0.1)
-        self.assertEqual(set(self.writer.acknowledged[:count]) - self.stored(), set(), step)
+        self.assertEqual({number for number, _ in self.writer.acknowledged[:count]} - self.stored(), set(), step)
         took_s, pause_s = time.monotonic() - self.began, self.writer.longest_pause_s
         print(f"{step}: all {count} writes are there after {took_s:.0f} s; the longest pause was {pause_s:.1f} s", flush=True)
         self.writer.longest_pause_s, self.began = 0, time.monotonic()
@@ -242,20 +249,40 @@ class ChartTest(unittest.TestCase):
         text = self.writer.call("INFO", "raft", address=(f"{shard}-{number}.{PODS}", 7001))
         return dict(re.findall(r"(\w+):(.*)\r", text.decode())) if isinstance(text, bytes) else {}
 
-    def pause_until_backed_up(self, shards=("raftkv",)):
+    def backed_up_until(self):
+        """By the ages that the shards report, their archives have all writes before this time. 0 if one has no age."""
+        asked = time.monotonic()
+        ages = [int(self.info(0, shard).get("raft_backup_age_seconds", -1)) for shard in shard_names()]
+        return asked - max(ages) - 1 if min(ages) >= 0 else 0  # an age is rounded down
+
+    def wait_backed_up(self):
+        now = time.monotonic()
+        until(lambda: self.backed_up_until() > now, PATIENCE_S, "the backup has all writes so far", pause=1)
+
+    def pause_until_backed_up(self):
         self.writer.pause()
-        paused = time.monotonic()
+        self.wait_backed_up()
 
-        def backed_up(shard):
-            age = self.info(0, shard).get("raft_backup_age_seconds", "-1")
-            return 0 <= float(age) < time.monotonic() - paused - 2
+    def pause_until_replicated(self, shard="raftkv"):
+        self.writer.pause()
+        end = max(int(self.info(number, shard)["raft_last_index"]) for number in range(3))
+        until(lambda: int(self.info(2, shard).get("raft_durable_index", 0)) >= end, PATIENCE_S, "the survivor has all writes", pause=1)
 
-        until(lambda: all(map(backed_up, shards)), PATIENCE_S, "the backup has all writes", pause=1)
+    def verify_backup(self):
+        self.pause_until_backed_up()
+        run("kubectl", "create", "job", "verify", "--from=cronjob/raftkv-verify")
+        until(lambda: get("job", "verify")["status"].get("conditions"), PATIENCE_S, "the job ends", pause=2)
+        self.assertEqual(get("job", "verify")["status"].get("succeeded"), 1, run("kubectl", "logs", "job/verify", check=False))
+        run("kubectl", "delete", "job", "verify")
+
+    def pass_helm_test(self):
+        passed = re.compile("Succeeded.*All is well", re.DOTALL)
+        until(lambda: passed.search(run("helm", "test", "raftkv", "--logs", check=False)), PATIENCE_S, "helm test passes", pause=2)
 
 
 class Operation(ChartTest):
     def test_clients_and_the_charts_users_get_what_they_need(self):
-        until(lambda: "All is well" in run("helm", "test", "raftkv", "--logs", check=False), PATIENCE_S, "helm test passes", pause=2)
+        self.pass_helm_test()
         self.assertLess(int(self.writer.call("CONFIG", "GET", "maxmemory")[1]), 2**30)
         sentinel = get("service", "raftkv-sentinel")["spec"]["clusterIP"], 26379
         host, port = self.writer.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster", address=sentinel)
@@ -352,18 +379,6 @@ class Operation(ChartTest):
 
 
 class Recovery(ChartTest):
-    def pause_until_replicated(self):
-        self.writer.pause()
-        end = max(int(self.info(number)["raft_last_index"]) for number in range(3))
-        until(lambda: int(self.info(2).get("raft_durable_index", 0)) >= end, PATIENCE_S, "the survivor has all writes", pause=1)
-
-    def verify_backup(self):
-        self.pause_until_backed_up()
-        run("kubectl", "create", "job", "verify", "--from=cronjob/raftkv-verify")
-        until(lambda: get("job", "verify")["status"].get("conditions"), PATIENCE_S, "the job ends", pause=2)
-        self.assertEqual(get("job", "verify")["status"].get("succeeded"), 1, run("kubectl", "logs", "job/verify", check=False))
-        run("kubectl", "delete", "job", "verify")
-
     def check_nobody_serves(self, advice):
         until(lambda: advice in cli("raftkv-0", "doctor"), PATIENCE_S, f"the doctor says {advice}", pause=2)
         for number in range(3):
@@ -451,11 +466,8 @@ class Recovery(ChartTest):
         self.verify_backup()
 
 
-class Shards(ChartTest):
-    VALUES, WRITER = VALUES | {"shards": 2}, ClusterWriter
-
-    def shard_names(self):
-        return run("kubectl", "get", "statefulsets", "-o", "jsonpath={.items[*].metadata.name}").split()
+class ShardedChartTest(ChartTest):
+    WRITER = ClusterWriter
 
     def wait_healed(self, replicas):
         """All pods are ready, and each shard has its share of the slots."""
@@ -477,21 +489,36 @@ class Shards(ChartTest):
     def stored(self):
         return set().union(*(ChartTest.stored(self, f"written{number}") for number in range(ClusterWriter.SETS)))
 
+
+class Shards(ShardedChartTest):
+    VALUES = VALUES | {"shards": 2}
+
+    def lose_all_but_the_archive(self):
+        """While the writer runs. It forgets the writes that are newer than the archive's age."""
+        self.values.write_text(run("helm", "get", "values", "raftkv", "-o", "yaml"))
+        self.wait_backed_up()
+        # The archivers get no chance to write what they have in memory.
+        for container in run("kubectl", "get", "pods", "--selector", BACKUP, "-o", "jsonpath={..containerStatuses[*].containerID}").split():
+            run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=STOP", container.removeprefix("containerd://"))
+        promised = until(self.backed_up_until, PATIENCE_S, "all shards report an age", pause=1)
+        uninstall()
+        run("kubectl", "delete", "--grace-period=1", "pod", "--selector", BACKUP)
+        run("kubectl", "delete", "pvc,secrets", "--selector", NODES)
+        self.writer.pause()
+        self.writer.acknowledged = [(number, moment) for number, moment in self.writer.acknowledged if moment < promised]
+
     def test_shards_are_added_healed_restored_and_removed(self):
         grow, shrink = (filled(block, {"./raftkv-*.tgz": CHART, "1h": f"{PATIENCE_S}s"}) for block in blocks_of("kubernetes.md", "Shards"))
-        before = set(node_pods().split())
+        before = node_pods()
         run("bash", "-ec", grow)
         self.check("three shards")
-        self.assertLessEqual(before, set(node_pods().split()))
-        self.assertTrue(all(shard["keys"] for shard in self.shards()))
+        self.assertLess(before, node_pods())
+        self.assertEqual([shard["keys"] > 0 for shard in self.shards()], [True] * 3)
 
         delete_with_volumes("s2-1")
         self.check("a pod deleted with its volume")
 
-        self.pause_until_backed_up(self.shard_names())
-        self.values.write_text(run("helm", "get", "values", "raftkv", "-o", "yaml"))
-        uninstall()
-        run("kubectl", "delete", "pvc,secrets", "--selector", NODES)
+        self.lose_all_but_the_archive()
         self.follow_page("Restore", {"restore.from=s3://bucket/raftkv": "restore.claim=raftkv-backup"})
         self.check("all shards lost and restored")
 
@@ -499,6 +526,26 @@ class Shards(ChartTest):
         run("bash", "-ec", shrink)
         run("kubectl", "wait", "--for=delete", "pod", "--selector=raftkv/shard=3", f"--timeout={PATIENCE_S}s")
         self.check("two shards")
+        self.verify_backup()
+        self.pass_helm_test()
+
+
+class SecondShard(ShardedChartTest):
+    def test_one_shard_grows_and_the_new_one_recovers_its_quorum(self):
+        # A client at the standalone port would keep the second shard from joining.
+        self.writer.address = get("service", "raftkv-cluster")["spec"]["clusterIP"], 7001
+        before = node_pods()
+        upgrade("shards=2")
+        self.check("a second shard")
+        self.assertLess(before, node_pods())
+
+        self.pause_until_replicated("raftkv-s2")
+        delete_with_volumes("s2-0", "s2-1")
+        until(lambda: self.info(2, "raftkv-s2").get("raft_leader_id") == "0", PATIENCE_S, "the quorum is lost", pause=1)
+        self.follow_page("Go on with one node", {"raftkv-2": "raftkv-s2-2"})
+        self.check("a lost quorum of one shard")
+        self.verify_backup()
+        self.pass_helm_test()
 
 
 if __name__ == "__main__":
