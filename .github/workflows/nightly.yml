@@ -29,12 +29,16 @@ jobs:
             run: scripts/bootstrap.sh dev && scripts/dev/tidy.sh
           - name: simulator
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
+          - name: simulator-shards
+            run: scripts/build.sh release raftkv-sim && build/raftkv-sim --shards --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: valkey-suite
             run: scripts/dev/redis_suite.sh --valkey --jobs 2
           - name: mutants
             run: scripts/dev/mutants.sh
           - name: chaos
             run: scripts/dev/chaos.sh --minutes 30
+          - name: chaos-shards
+            run: scripts/dev/chaos.sh --shards --minutes 30
           - name: upgrade
             run: git config --global --add safe.directory "$PWD" && scripts/dev/upgrade.sh --minutes 10
           - name: fuzz

@@ -15,7 +15,7 @@
 #   --secure        clients need TLS, and a user with key patterns
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
-#                   kill,pause,partition,slow,transfer,rolling,mover,apart
+#                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease
@@ -35,7 +35,7 @@ done
 ensure_binaries
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
   "$ROOT/scripts/bootstrap.sh" run test full
-  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock raftkv-check raftkv-server-next
+  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock chaos_redirect raftkv-check raftkv-server-next
 fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"

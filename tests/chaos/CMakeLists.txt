@@ -11,6 +11,8 @@ target_link_libraries(chaos_client PRIVATE raftkv_client)
 raftkv_use_profile(chaos_client json)
 raftkv_unite(chaos_client 10)
 
-# Is loaded into one server, to shift the wall clock of that server only.
-add_library(chaos_clock MODULE chaos_clock.cc)
-target_link_libraries(chaos_clock PRIVATE raftkv_options ${CMAKE_DL_LIBS})
+# These are preloaded into single processes.
+foreach(library chaos_clock chaos_redirect)
+  add_library(${library} MODULE ${library}.cc)
+  target_link_libraries(${library} PRIVATE raftkv_options ${CMAKE_DL_LIBS})
+endforeach()

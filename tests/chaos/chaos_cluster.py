@@ -15,6 +15,11 @@ from tests.harness.wire import ConnectionLost, ErrorReply
 PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")
 CLOCK = os.path.join(PROGRAMS, "libchaos_clock.so")
+# The environment of a client whose connections pass the proxy. AddressSanitizer would insist on being loaded first.
+REDIRECTED = os.environ | {
+    "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so"),
+    "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+}
 # A node refuses writes while less than 384 MB are free.
 DISK_BYTES = 704 << 20
 
@@ -81,8 +86,9 @@ class Proxy(Network):
 
     PROGRAM = os.path.join(PROGRAMS, "chaos_proxy")
 
-    def listen(self, node_id, port):
-        return int(self._ask(f"listen {node_id} {port}").split()[1])
+    def listen(self, node_id, port, client_id=0):
+        """Returns the proxy's port. With `client_id`, that is for a client in the environment REDIRECTED."""
+        return int(self._ask(f"listen {node_id} {port} {client_id}").split()[1])
 
     def place(self, node):
         node.peer_address = (HOST, self.listen(node.id, node.peer_port))

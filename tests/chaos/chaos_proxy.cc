@@ -8,6 +8,8 @@
 // reply of one line on stdout. The program ends when stdin does.
 //
 //   listen TO PORT    opens a port on 127.0.0.1 that leads to node TO; answers "port N"
+//   listen TO PORT FROM
+//                     opens PORT on 127.0.0.2 instead, for the client FROM (chaos_redirect.cc)
 //   set FROM TO [blocked=1] [delay_ms=N] [jitter_ms=N] [bytes_s=N] [reset_ms=N]
 //                     the rules of one link, all others of its rules are cleared. reset_ms: the
 //                     mean time after which its connections are reset, again and again
@@ -117,15 +119,16 @@ struct Connection {
 
 struct Listener {
   int fd = -1;
+  uint64_t from = 0;  // 0: each connection says it in its hello
   uint64_t to = 0;
   uint16_t target_port = 0;
 };
 
-sockaddr_in loopback(uint16_t port) {
+sockaddr_in loopback(uint16_t port, in_addr_t host = INADDR_LOOPBACK) {
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  address.sin_addr.s_addr = htonl(host);
   return address;
 }
 
@@ -252,6 +255,7 @@ class Proxy {
       no_delay(fd);
       auto c = std::make_unique<Connection>();
       c->dialler = fd;
+      c->from = listener.from;
       c->to = listener.to;
       c->acceptor = new_socket();
       no_delay(c->acceptor);
@@ -408,7 +412,11 @@ class Proxy {
     uint64_t first = 0;
     uint64_t second = 0;
     if (!(words >> first >> second)) return "error: two numbers expected: " + line;
-    if (verb == "listen") return listen_for(first, static_cast<uint16_t>(second));
+    if (verb == "listen") {
+      uint64_t from = 0;
+      words >> from;
+      return listen_for(from, first, static_cast<uint16_t>(second));
+    }
     if (verb == "reset") {
       reset({first, second});
       return "ok";
@@ -417,15 +425,17 @@ class Proxy {
     return "error: unknown command: " + line;
   }
 
-  std::string listen_for(uint64_t to, uint16_t target_port) {
+  std::string listen_for(uint64_t from, uint64_t to, uint16_t target_port) {
     const int fd = new_socket();
-    sockaddr_in address = loopback(0);
+    const int on = 1;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    sockaddr_in address = from == 0 ? loopback(0) : loopback(target_port, INADDR_LOOPBACK + 1);
     socklen_t size = sizeof address;
     if (bind(fd, reinterpret_cast<const sockaddr*>(&address), size) != 0 || listen(fd, 64) != 0 ||
         getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) != 0) {
       die(fmt::format("listen: {}", std::strerror(errno)));
     }
-    listeners_.push_back({fd, to, target_port});
+    listeners_.push_back({fd, from, to, target_port});
     return fmt::format("port {}", ntohs(address.sin_port));
   }
 

@@ -1,10 +1,11 @@
 """The proxy disturbs exactly what it is told to disturb. Run by chaos_test.py."""
 
 import socket
+import subprocess
 import time
 import unittest
 
-from tests.chaos.chaos_cluster import HOST, Proxy
+from tests.chaos.chaos_cluster import CLI, HOST, REDIRECTED, Proxy
 
 
 class Peer:
@@ -66,6 +67,19 @@ class ProxyRules(unittest.TestCase):
         self.assertEqual(received(acceptor, len(data)), data)
         acceptor.sendall(data)
         self.assertEqual(received(dialler, len(data)), data)
+
+    def test_a_redirected_client_can_be_blocked(self):
+        port = self.listener.getsockname()[1]
+        self.proxy.listen(self.two.id, port, self.one.id)
+        self.proxy.set(self.one, self.two, blocked=1)
+        client = subprocess.Popen([CLI, "get", "k", f"--nodes={HOST}:{port}"], env=REDIRECTED, stderr=subprocess.DEVNULL)
+        self.addCleanup(client.wait)
+        self.addCleanup(client.kill)
+        self.listener.settimeout(30)
+        acceptor = self.enterContext(self.listener.accept()[0])
+        self.assert_silent(acceptor)
+        self.proxy.clear()
+        self.assertEqual(received(acceptor, 1), b"*")
 
     def test_a_blocked_direction_holds_back_and_the_other_goes_on(self):
         dialler, acceptor = self.link()

@@ -12,7 +12,7 @@ import subprocess
 import time
 
 from tests.chaos import schedule
-from tests.chaos.chaos_cluster import CLI, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
+from tests.chaos.chaos_cluster import CLI, REDIRECTED, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
 from tests.chaos.checks import longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Fault, Kill, Partition, Pause, Rolling, Slow, Transfer, between
@@ -49,6 +49,8 @@ class Record:
 class Operator:
     """Runs raftkv-cli shards, one change after the other. It repeats each until that has succeeded."""
 
+    id = 1  # for the proxies; the ids of the nodes begin at 11
+
     def __init__(self, shards, seed):
         self.shards = shards
         self.random = random.Random(seed)
@@ -80,6 +82,7 @@ class Operator:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                env=REDIRECTED,
                 preexec_fn=die_with_parent,
             )
         return self.process
@@ -113,7 +116,7 @@ class Operator:
 
 
 class Mover(Fault):
-    """The mover is killed several times, or is stopped. To the nodes a stopped mover is one behind a partition."""
+    """The mover is killed several times, or is stopped."""
 
     HOLD_S = (0.5, 3.0)
 
@@ -141,6 +144,32 @@ class Mover(Fault):
     def heal(self):
         if self.stopped:
             self.stopped.send_signal(signal.SIGCONT)
+
+
+class MoverApart(Fault):
+    """The mover is cut off from one shard, in one direction or in both, sometimes for longer than its timeout. What it has
+    sent meanwhile arrives late, or is lost with its connections."""
+
+    HOLD_S = (0.5, 9.0)
+
+    @classmethod
+    def draw(cls, source):
+        return {"form": source.choice(["deaf", "mute", "deaf and mute"]), "reset": source.random() < 0.3}
+
+    def begin(self):
+        form, self.mover = self.parameters["form"], self.arena.shards.operator
+        self.arena.log(f"the mover is {form} to it")
+        links = between([self.mover], self.cluster.nodes)
+        self.links = [link for link in links if ("mute" if link[0] is self.mover else "deaf") in form]
+        for link in self.links:
+            self.cluster.network.set(*link, blocked=1)
+
+    def heal(self):
+        if self.parameters["reset"]:
+            for node in self.cluster.nodes:
+                self.cluster.network.reset(self.mover, node)
+        for link in self.links:
+            self.cluster.network.set(*link)
 
 
 class Apart(Fault):
@@ -173,6 +202,7 @@ KINDS = {
     "transfer": Transfer,
     "rolling": Rolling,
     "mover": Mover,
+    "mover_apart": MoverApart,
     "apart": Apart,
 }
 
@@ -212,6 +242,8 @@ class Shards:
         # A proxy knows a node only by its id, so ids differ between shards.
         cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), first_id=10 * number + 1)
         cluster.probe = ("RAFT.SHARD", "STATE")
+        for node in cluster.nodes:
+            cluster.network.listen(node.id, node.port, Operator.id)
         if number != 1:
             shutil.copyfile(self.arenas[1].cluster.secret_file, cluster.secret_file)
         arena = self.arenas[number] = ShardArena(self, number, cluster.__enter__())
@@ -243,7 +275,7 @@ class Shards:
             self.stop_shard(number)
         added = self.start_shard() if self.last_number < SHARDS_MAX else None
         # So the numbers last for most of a long run.
-        self.operator.plan(added, moves=2 + int(self.options.minutes / 2))
+        self.operator.plan(added, moves=2 + int(self.options.minutes * 1.5))
 
     def go(self):
         for _ in range(FOUNDERS):
