@@ -21,6 +21,8 @@ namespace {
 
 // What one call encrypts at most, which takes about two milliseconds.
 constexpr size_t kEncryptedAtOnce = size_t{4} << 20;
+// Enough for the headers and authentication tags of the records in one batch.
+constexpr size_t kBatchOverheadBytes = 128;
 // The most TLS reads from one socket in a row. libuv has the same limit for plain text.
 constexpr int kReadsAtOnce = 32;
 
@@ -51,6 +53,12 @@ class PieceReader {
     skip(0);
   }
   bool empty() const { return pieces_.empty(); }
+  // How many bytes are left, but at most `limit`.
+  size_t left(size_t limit) const {
+    size_t end = 0;
+    for (size_t i = 0; i < pieces_.size() && end < offset_ + limit; ++i) end += pieces_[i].len;
+    return std::min(end - offset_, limit);
+  }
 
   // The plain text of the next record. Short pieces are joined in `scratch`, because each record
   // has a cost of its own.
@@ -130,6 +138,8 @@ int TlsWriter::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
   PieceReader reader(pieces, offset);
   size_t sent = 0;
   while (!reader.empty() && !waits_for_room_ && sent < kEncryptedAtOnce) {
+    // Otherwise the output would be copied each time that it grows by a record.
+    session_.output().reserve(reader.left(tls::Session::kBatchBytes) + kBatchOverheadBytes);
     size_t batch = 0;
     while (!reader.empty() && batch < tls::Session::kBatchBytes) {
       const std::string_view record = reader.next(scratch);

@@ -10,7 +10,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr size_t kReservedBytesMax = size_t{64} << 10;
+constexpr size_t kReservedBytesMax = size_t{256} << 10;
 // Beyond `entries_inflight_max`, further entries are proposed at this interval, up to
 // kSlowCommitInflightFactor times as many. Otherwise a write between distant nodes would take two
 // round trips.
@@ -85,8 +85,9 @@ BatchNumber WriteBatches::add_time(const ReplayInputs& replay_inputs) {
 WriteBatches::Batch& WriteBatches::open_batch(data::UndoLog::Position begin) {
   if (!has_open()) {
     batches_.push_back({.number = ++newest_, .begin = begin});
-    // Reserves the size of the last batch, to avoid reallocations while the payload grows.
-    batches_.back().payload.reserve(std::min(last_sealed_bytes_, kReservedBytesMax));
+    // A little more than the last batch: a payload that outgrows its buffer is copied, and then
+    // takes twice its size in the log's cache.
+    batches_.back().payload.reserve(std::min(last_sealed_bytes_ / 8 * 9, kReservedBytesMax));
   }
   return batches_.back();
 }
