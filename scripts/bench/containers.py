@@ -49,6 +49,12 @@ def small(kind):
         yield CONTAINERS[kind](f"small:{key}", range(key * SMALL_SIZE, (key + 1) * SMALL_SIZE))
 
 
+def strings(value_bytes):
+    """Keys have 12 bytes."""
+    for first in range(0, MANY, IN_ONE_CALL):
+        yield ["MSET", *(part for n in range(first, first + IN_ONE_CALL) for part in (f"k:{element(n)}", "v" * value_bytes))]
+
+
 def supported(rows, peer):
     """Leaves out the TTLs of fields if the peer has none, like Debian's Redis."""
     has_ttls = peer.call("COMMAND", "INFO", "HSETEX") != [None]
@@ -56,7 +62,7 @@ def supported(rows, peer):
 
 
 def memory(flags, loads="", peer=None):
-    """The memory that an element of a container takes, in RaftKV and in the peer.
+    """The memory that a string key or an element of a container takes, in RaftKV and in the peer.
 
     Both servers load the same RDB file. The used_memory of a server without data is subtracted."""
 
@@ -65,7 +71,8 @@ def memory(flags, loads="", peer=None):
             return int(info(server, "memory")["used_memory"])
 
     shapes = {"a million in one": large, f"{SMALL:,} of {SMALL_SIZE}": small}
-    rows = {f"{kind}, {shape}": make(kind) for shape, make in shapes.items() for kind in CONTAINERS}
+    rows = {f"string of {size} bytes": strings(size) for size in (16, 100)}
+    rows |= {f"{kind}, {shape}": make(kind) for shape, make in shapes.items() for kind in CONTAINERS}
     empty = used(RaftKV(1, flags)), used(Peer(peer, ()))
     with Peer(peer, ()) as source:
         file = os.path.join(source.folder.name, "dump.rdb")
