@@ -26,7 +26,7 @@ jobs:
           - name: tsan
             run: scripts/test.sh --tsan
           - name: tidy
-            run: scripts/bootstrap.sh dev && scripts/dev/tidy.sh
+            run: scripts/dev/tidy.sh
           - name: simulator
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: simulator-shards

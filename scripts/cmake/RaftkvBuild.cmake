@@ -11,6 +11,9 @@ function(raftkv_unite name files)
   if(NOT RAFTKV_UNITY)
     return()
   endif()
+  if(DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
+    set(files ${CMAKE_UNITY_BUILD_BATCH_SIZE})
+  endif()
   set_target_properties(${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE ${files})
   # GCC takes the files of a unit for headers, where a class that others use should not have members of types that
   # are local to a file.
