@@ -24,7 +24,7 @@ void advance_replication_offset(RedisSource& server) {
 
 class PsyncRun {
  public:
-  PsyncRun(Migration& migration, Shards& shards, const std::string& spool_dir)
+  PsyncRun(LiveMigration& migration, Shards& shards, const std::string& spool_dir)
       : migration_(migration),
         progress_(migration.progress()),
         shards_(shards),
@@ -233,7 +233,7 @@ class PsyncRun {
     for (Feed& feed : feeds_) feed.probe = feed.link.received_offset();
   }
 
-  Migration& migration_;
+  LiveMigration& migration_;
   Progress& progress_;
   Shards& shards_;
   const std::string& spool_dir_;
@@ -244,7 +244,7 @@ class PsyncRun {
 
 }  // namespace
 
-OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
+OrError<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
                                       const std::string& spool_dir) {
   return PsyncRun(migration, shards, spool_dir).run();
 }

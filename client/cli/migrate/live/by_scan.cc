@@ -22,7 +22,7 @@ void check_notifications(RedisSource& server, Reporter& reporter) {
 
 class ScanRun {
  public:
-  ScanRun(Migration& migration, Shards& shards)
+  ScanRun(LiveMigration& migration, Shards& shards)
       : migration_(migration), shards_(shards), changes_(shards.size()) {}
 
   OrError<Interruption> run() {
@@ -79,7 +79,7 @@ class ScanRun {
     return status;
   }
 
-  Migration& migration_;
+  LiveMigration& migration_;
   Shards& shards_;
   std::deque<ChangedKeys> changes_;  // of each shard
   OrError<> repaired_;
@@ -87,7 +87,7 @@ class ScanRun {
 
 }  // namespace
 
-OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards) {
+OrError<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards) {
   return ScanRun(migration, shards).run();
 }
 

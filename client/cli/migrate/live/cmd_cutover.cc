@@ -85,7 +85,7 @@ class CutoverPart {
 
  private:
   // Takes the import over from raftkv-cli migrate, which then exits.
-  OrError<Migration*> writer() {
+  OrError<LiveMigration*> writer() {
     if (writer_) return &*writer_;
     writer_.emplace(target_, reporter_);
     if (auto begun = writer_->begin(import_.source, import_); !begun)
@@ -108,7 +108,7 @@ class CutoverPart {
   OrError<> repair() {
     const auto writing = writer();
     if (!writing) return without_value(writing);
-    Migration& migration = **writing;
+    LiveMigration& migration = **writing;
     uint64_t keys = 0;
     uint64_t repaired = 0;
     const auto repair = [&](const BatchComparison& compared) {
@@ -126,7 +126,7 @@ class CutoverPart {
   Shards shards_;
   ImportStatus import_;
   Reporter& reporter_;
-  std::optional<Migration> writer_;
+  std::optional<LiveMigration> writer_;
   KeysByDatabase streams_;  // with consumer groups
   uint64_t listed_group_changes_ = 0;
 };

@@ -109,7 +109,7 @@ struct MigrationPart {
   Target target;
   Console console;
   Reporter reporter{console, "migrate"};
-  Migration migration{target, reporter};
+  LiveMigration migration{target, reporter};
   Shards sources;
   std::optional<ImportStatus> running;  // before this process has begun
 };
@@ -194,7 +194,7 @@ class MigrateCommand : public CliCommand {
   // Runs the steps that can fail early, before the keys are copied. `all`: the whole source, whose
   // users and libraries this part copies; null for the other parts.
   OrError<> prepare(MigrationPart& part, Shards* all) const {
-    Migration& migration = part.migration;
+    LiveMigration& migration = part.migration;
     Progress& progress = migration.progress();
     Target& target = migration.target();
     if (copy_again_) {
@@ -220,7 +220,7 @@ class MigrateCommand : public CliCommand {
 
   // Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
   // after a cutover or an abort that is NOIMPORT.
-  OrError<> replicate_source(Migration& migration, Shards shards) const {
+  OrError<> replicate_source(LiveMigration& migration, Shards shards) const {
     Reporter& reporter = migration.reporter();
     // Each full sync makes the source fork, so the retries are limited.
     constexpr int kFailedCopiesMax = 5;
@@ -249,7 +249,7 @@ class MigrateCommand : public CliCommand {
 
   // Waits until the source is back. For a Redis Cluster, asks each former primary in turn for the
   // current ones.
-  static OrError<> reconnect(Migration& migration, Shards& shards) {
+  static OrError<> reconnect(LiveMigration& migration, Shards& shards) {
     for (size_t attempt = 0;; ++attempt) {
       if (auto committed = migration.commit(); !committed) return committed;
       // Backoff: a source that is down refuses at once, so the retries would spin.
@@ -264,7 +264,7 @@ class MigrateCommand : public CliCommand {
     }
   }
 
-  static int report_migration_end(Migration& migration, const std::string& error) {
+  static int report_migration_end(LiveMigration& migration, const std::string& error) {
     if (!migration.writer().was_taken_over()) {
       return migration.reporter().fail(error +
                                        "\nThe cluster stays in import mode. When the cause is "

@@ -118,7 +118,8 @@ void emit_group_changes(std::string_view key, std::string_view name, const Group
 }
 
 OrError<> copy_some(RedisSource& server, Target& target, uint32_t database,
-                    RedisSource::Keys streams, const std::function<OrError<Migration*>()>& writer) {
+                    RedisSource::Keys streams,
+                    const std::function<OrError<LiveMigration*>()>& writer) {
   if (auto selected = server.select(database); !selected) return selected;
   const auto theirs =
       read_groups([&](const Commands& all) { return server.pipeline(all); }, streams);
@@ -127,7 +128,7 @@ OrError<> copy_some(RedisSource& server, Target& target, uint32_t database,
   if (*theirs == *ours) return {};
   const auto writing = writer();
   if (!writing) return without_value(writing);
-  Migration& migration = **writing;
+  LiveMigration& migration = **writing;
   const Emit emit = [&](Words command) { migration.add_and_send(database, command); };
   for (size_t i = 0; i < streams.size(); ++i) {
     for (const auto& [name, group] : (*theirs)[i]) {
@@ -172,7 +173,7 @@ OrError<KeysByDatabase> find_streams_with_groups(Target& target) {
 }
 
 OrError<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
-                               const std::function<OrError<Migration*>()>& writer) {
+                               const std::function<OrError<LiveMigration*>()>& writer) {
   for (const auto& [database, names] : streams) {
     const auto sorted = keys_by_shard(shards, names);
     if (!sorted) return without_value(sorted);

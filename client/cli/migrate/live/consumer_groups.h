@@ -20,8 +20,8 @@ OrError<KeysByDatabase> find_streams_with_groups(Target& target);
 
 // Makes the groups of these streams equal to those of the source, which must take no writes. The
 // entries are copied only if the groups can't be changed by commands. `writer` is called if
-// something differs, and returns the Migration that may write.
+// something differs, and returns the LiveMigration that may write.
 OrError<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
-                               const std::function<OrError<Migration*>()>& writer);
+                               const std::function<OrError<LiveMigration*>()>& writer);
 
 }  // namespace raftkv::client

@@ -25,7 +25,8 @@ bool has_consumer_groups(const ImportedKey& key) {
 
 }  // namespace
 
-OrError<> Migration::begin(const std::string& source, const std::optional<ImportStatus>& running) {
+OrError<> LiveMigration::begin(const std::string& source,
+                               const std::optional<ImportStatus>& running) {
   const auto limits = target_.limits();
   if (!limits) return std::unexpected(limits.error());
   limits_ = *limits;
@@ -38,7 +39,7 @@ OrError<> Migration::begin(const std::string& source, const std::optional<Import
   return without_value(now);
 }
 
-OrError<> Migration::acquire_import_token() {
+OrError<> LiveMigration::acquire_import_token() {
   const auto token = target_.begin(source_, token_);
   if (!token) return std::unexpected(token.error());
   token_ = *token;
@@ -46,7 +47,7 @@ OrError<> Migration::acquire_import_token() {
   return {};
 }
 
-OrError<> Migration::begin_copy(bool by_scan, uint64_t keys_expected) {
+OrError<> LiveMigration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.by_scan = by_scan;
   progress_.following = false;
   progress_.trouble.clear();
@@ -62,7 +63,7 @@ OrError<> Migration::begin_copy(bool by_scan, uint64_t keys_expected) {
   return {};
 }
 
-OrError<> Migration::end_copy() {
+OrError<> LiveMigration::end_copy() {
   progress_.following = true;
   if (auto committed = commit(); !committed) return committed;
   reporter_.result("copied " + std::to_string(progress_.keys_copied) +
@@ -70,12 +71,12 @@ OrError<> Migration::end_copy() {
   return {};
 }
 
-void Migration::add_and_send(uint32_t database, Words command) {
+void LiveMigration::add_and_send(uint32_t database, Words command) {
   add(database, command);
   if (writer_->is_full()) send();
 }
 
-OrError<> Migration::write_key(const ImportedKey& key) {
+OrError<> LiveMigration::write_key(const ImportedKey& key) {
   const auto skip = [&](std::string_view why) {
     return skip_key({std::string(key.name), key.database}, why);
   };
@@ -96,7 +97,7 @@ OrError<> Migration::write_key(const ImportedKey& key) {
   return {};
 }
 
-OrError<> Migration::write_dump(const DatabaseKey& key, const RedisSource::Dump& dump) {
+OrError<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::Dump& dump) {
   if (dump.payload.empty()) {
     if (key.database < limits_.databases) add_and_send(key.database, {{"DEL", key.name}});
     progress_.skipped.erase(key);
@@ -115,7 +116,7 @@ OrError<> Migration::write_dump(const DatabaseKey& key, const RedisSource::Dump&
                     .container = value->type() == data::Type::kString ? nullptr : &*value});
 }
 
-OrError<> Migration::skip_key(const DatabaseKey& key, std::string_view why) {
+OrError<> LiveMigration::skip_key(const DatabaseKey& key, std::string_view why) {
   const std::string name = key_in_database(key.name, key.database);
   if (!progress_.skip.unsupported && !progress_.skip.names_key(key.name)) {
     return std::unexpected(fmt::format(
@@ -131,14 +132,14 @@ OrError<> Migration::skip_key(const DatabaseKey& key, std::string_view why) {
   return {};
 }
 
-void Migration::require_comparison(std::string_view reason) {
+void LiveMigration::require_comparison(std::string_view reason) {
   if (progress_.needs_comparison) return;
   progress_.require_comparison();
   reporter_.warn(
       fmt::format("{}. So writes will stop while the cutover compares all keys", reason));
 }
 
-OrError<> Migration::repair(const BatchComparison& compared) {
+OrError<> LiveMigration::repair(const BatchComparison& compared) {
   for (const Difference& one : compared.differences) {
     if (auto done = write_dump({one.key, compared.database}, one.theirs); !done) return done;
   }
@@ -148,7 +149,7 @@ OrError<> Migration::repair(const BatchComparison& compared) {
   return writer_->status();
 }
 
-void Migration::send() {
+void LiveMigration::send() {
   last_sent_at_ = Clock::now();
   if (const std::chrono::duration<double> span = last_sent_at_ - counted_since_;
       span.count() >= 1) {
@@ -163,12 +164,12 @@ void Migration::send() {
   if (shows_progress_) reporter_.progress(progress_.text());
 }
 
-OrError<> Migration::commit() {
+OrError<> LiveMigration::commit() {
   send();
   return writer_->drain();
 }
 
-bool Migration::discard_failed_batch() {
+bool LiveMigration::discard_failed_batch() {
   if (!acquire_import_token()) return false;
   const auto stored = target_.running_import();
   const auto offset = [](const auto& shard) { return shard.second.offset; };
@@ -176,14 +177,14 @@ bool Migration::discard_failed_batch() {
          std::ranges::equal(stored->progress.positions, progress_.positions, {}, offset, offset);
 }
 
-OrError<Interruption> Migration::interrupt(std::string reason) {
+OrError<Interruption> LiveMigration::interrupt(std::string reason) {
   progress_.trouble = reason;
   if (const auto committed = commit(); !committed) return std::unexpected(committed.error());
   return Interruption{.reason = std::move(reason),
                       .during_copy = !progress_.following && progress_.keys_expected != 0};
 }
 
-void Migration::keep_alive() {
+void LiveMigration::keep_alive() {
   if (Clock::now() - last_sent_at_ >= std::chrono::seconds(1)) send();
 }
 

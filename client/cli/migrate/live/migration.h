@@ -19,9 +19,9 @@ struct Interruption {
   bool psync_forbidden = false;
 };
 
-class Migration {
+class LiveMigration {
  public:
-  Migration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
+  LiveMigration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
 
   // Takes over the running import, or begins one. The new token fences off any earlier writer.
   OrError<> begin(const std::string& source, const std::optional<ImportStatus>& running);
@@ -86,8 +86,8 @@ class Migration {
 
 // Both resume from the stored progress or else make a full copy, and then follow the source's
 // changes.
-OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
+OrError<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
                                       const std::string& spool_dir);
-OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards);
+OrError<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards);
 
 }  // namespace raftkv::client

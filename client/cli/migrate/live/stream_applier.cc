@@ -162,7 +162,7 @@ void move_keys(Keys& keys, const auto& move) {
 
 }  // namespace
 
-StreamApplier::StreamApplier(Migration& migration, Shard& shard, bool of_several)
+StreamApplier::StreamApplier(LiveMigration& migration, Shard& shard, bool of_several)
     : migration_(migration),
       shard_name_(shard.name()),
       is_one_of_several_shards_(of_several),

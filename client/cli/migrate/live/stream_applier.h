@@ -23,7 +23,7 @@ namespace raftkv::client {
 class StreamApplier {
  public:
   // `of_several`: there are other shards.
-  StreamApplier(Migration& migration, Shard& shard, bool of_several);
+  StreamApplier(LiveMigration& migration, Shard& shard, bool of_several);
 
   // True if receive() should be called before apply_some().
   bool wants_bytes() const;
@@ -61,7 +61,7 @@ class StreamApplier {
   OrError<> commit_values();
   Progress::Position& position() const { return migration_.progress().positions[shard_name_]; }
 
-  Migration& migration_;
+  LiveMigration& migration_;
   const std::string shard_name_;
   const bool is_one_of_several_shards_;
   const bool has_other_hll_limit_;
