@@ -47,8 +47,7 @@ std::string temporary_name(const std::string& key) {
 // Executes writes in order and exactly once. After the first error it sends nothing.
 class WriteSequence {
  public:
-  WriteSequence(ClusterClient& client, std::chrono::milliseconds stall_timeout)
-      : client_(client), stall_timeout_(stall_timeout) {}
+  explicit WriteSequence(ClusterClient& client) : client_(client) {}
 
   void add(Words words) {
     // A failover can reorder a pipeline. So only these small commands share one: XADD would then
@@ -62,30 +61,15 @@ class WriteSequence {
 
   // Returns the first error, or else the last reply.
   const Result& flush() {
-    const auto give_up_at = Clock::now() + stall_timeout_;
-    while (!open_.empty()) {
-      std::vector<Result> results = client_.pipeline(open_);
-      std::vector<Command> again;
-      for (size_t i = 0; i < results.size() && last_; ++i) {
-        if (was_not_executed(results[i]) && Clock::now() < give_up_at) {
-          again.push_back(std::move(open_[i]));
-        } else {
-          last_ = std::move(results[i]);
-        }
-      }
-      open_ = last_ ? std::move(again) : std::vector<Command>();
+    if (open_.empty()) return last_;
+    for (Result& result : client_.pipeline(std::exchange(open_, {}))) {
+      if (last_) last_ = std::move(result);
     }
     return last_;
   }
 
  private:
-  static bool was_not_executed(const Result& result) {
-    return !result && (result.error().kind == ClientError::Kind::kDeadline ||
-                       result.error().kind == ClientError::Kind::kNoNodes);
-  }
-
   ClusterClient& client_;
-  const std::chrono::milliseconds stall_timeout_;
   std::vector<Command> open_;
   Result last_ = Reply();
 };
@@ -134,6 +118,10 @@ ImportWriter::Database* ImportWriter::database(uint32_t number) {
     }
   }
   options.database = number;
+  // Only the client can repeat an exactly-once write whose outcome is unknown, so it does the
+  // waiting.
+  options.command_timeout =
+      std::max<std::chrono::milliseconds>(options.command_timeout, plan_.stall_timeout);
   return &databases_.try_emplace(number, plan_, options).first->second;
 }
 
@@ -166,7 +154,7 @@ bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
   ImportedKey value = key;
   value.name = temporary;
   value.expiry_ms.reset();
-  WriteSequence writes(to.client, plan_.stall_timeout);
+  WriteSequence writes(to.client);
   size_t count = 0;
   emit_key_in_slices(value, [&](Words words) {
     for (const std::string_view word : words.subspan(2)) outcome_.bytes += word.size();
@@ -212,20 +200,16 @@ bool ImportWriter::import_library(const std::string& code) {
   ClusterClient& client = database(0)->client;
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
   if (plan_.replace) load.insert(load.begin() + 2, "REPLACE");
-  const auto give_up_at = Clock::now() + plan_.stall_timeout;
-  for (;;) {
-    // Sending this twice is safe: the second attempt finds the library of the first one.
-    const Result result = client.command(load, Retry::kSafe);
-    if (result) {
-      ++outcome_.libraries;
-      return true;
-    }
-    const ClientError& error = result.error();
-    if (error.kind == ClientError::Kind::kServer)
-      return compare_existing_library(client, code, error.text);
-    if (Clock::now() < give_up_at) continue;
-    return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
+  // Sending this twice is safe: the second attempt finds the library of the first one.
+  const Result result = client.command(load, Retry::kSafe);
+  if (result) {
+    ++outcome_.libraries;
+    return true;
   }
+  const ClientError& error = result.error();
+  if (error.kind == ClientError::Kind::kServer)
+    return compare_existing_library(client, code, error.text);
+  return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
 }
 
 // Handles the refusal of a library. If a library with its name exists, it may have the same code.
@@ -265,17 +249,16 @@ void ImportWriter::record_existing(const Database& in, std::string_view key) {
   }
 }
 
-// Sends the batch, and retries the commands without a reply until the timeout. False if the import
+// Sends the batch, and retries the commands without a reply while any gets one. False if the import
 // must stop.
 bool ImportWriter::send(Database& to) {
-  auto give_up_at = Clock::now() + plan_.stall_timeout;
+  bool outcome_unknown = false;
   std::vector<Command>& batch = to.batch;
   while (!batch.empty()) {
     const std::vector<Result> results = to.client.pipeline(batch);
     std::vector<Command> open;
     std::vector<Command> refused;  // because the key exists
     std::string last_error;
-    bool outcome_unknown = false;
     for (size_t i = 0; i < results.size(); ++i) {
       if (results[i]) {
         if (results[i]->is_nil()) {
@@ -299,9 +282,8 @@ bool ImportWriter::send(Database& to) {
       open.push_back(std::move(batch[i]));
     }
     if (!compare_existing(to, refused)) return false;
-    if (open.size() < batch.size()) give_up_at = Clock::now() + plan_.stall_timeout;
+    if (open.size() == batch.size()) return fail(last_error, outcome_unknown);
     batch = std::move(open);
-    if (!batch.empty() && Clock::now() >= give_up_at) return fail(last_error, outcome_unknown);
   }
   to.batch_bytes = 0;
   if (progress_) progress_(outcome_.imported + outcome_.expired + outcome_.existing);

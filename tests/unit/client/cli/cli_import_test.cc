@@ -40,7 +40,7 @@ class CliImport : public ::testing::Test {
   static std::string key(const std::string& name, const std::string& value) {
     return "\0"s + static_cast<char>(name.size()) + name + static_cast<char>(value.size()) + value;
   }
-  CliRun import(const FakeNode& node, std::vector<std::string> more = {}) {
+  CliRun import(const auto& node, std::vector<std::string> more = {}) {
     std::vector<std::string> args = {
         "import",       path_, "--nodes",      node.address().to_string(),
         "--timeout_ms", "500", "--patience_s", "1"};
@@ -264,8 +264,8 @@ TEST_F(CliImport, AChangeOfLeadersIsSurvived) {
 
 TEST_F(CliImport, TimesOutAndSaysWhatHappened) {
   write(key("a", "1"));
-  FakeNode down([](const Args&) { return text("-CLUSTERDOWN no leader"); });
-  CliRun run = import(down);
+  // A node that refuses the write may be late with its last refusal, and that outcome is unknown.
+  CliRun run = import(ClosedPort());
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("0 keys were imported; importing the file again is safe"));
   FakeNode silent([](const Args&) { return hang_up(); });
