@@ -1,8 +1,13 @@
 """JSON documents in a cluster: other clients, a restart, the tools, and external replicas."""
 
+import contextlib
 import json
 import os
+import select
+import socket
+import socketserver
 import tempfile
+import threading
 
 from tests.chaos.migration import Migrate, cli
 from tests.harness.cluster import Cluster, main
@@ -10,6 +15,23 @@ from tests.harness.external_replica import FAR, Followed
 from tests.integration.storage.external_replica_test import Reader
 
 LARGE = json.dumps({"items": [{"id": i, "text": f"{i * i:x}" * 9} for i in range(30_000)]}, separators=(",", ":")).encode()
+
+
+@contextlib.contextmanager
+def disguised_as_redis(node):
+    """Yields the address of a proxy at which the node's INFO is that of a single Redis."""
+
+    def forward(client, *_):
+        with socket.create_connection(node.address) as server, contextlib.suppress(OSError):
+            while data := (ready := select.select([client, server], [], [])[0][0]).recv(1 << 20):
+                data = data.replace(b"raftkv_version", b"hidden_version").replace(b"cluster_enabled:1", b"cluster_enabled:0")
+                (server if ready is client else client).sendall(data)
+
+    with socketserver.ThreadingTCPServer((node.host, 0), forward) as proxy:
+        proxy.daemon_threads = True
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        yield "%s:%d" % proxy.server_address
+        proxy.shutdown()
 
 
 class JsonDocuments(Followed):
@@ -45,7 +67,8 @@ class JsonDocuments(Followed):
         path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
         self.assertIn("2 JSON documents", self.cluster.run_cli("export", "--out", path).stderr)
         with Cluster(1) as other:
-            self.assertIn("imported=2", other.run_cli("import", path).stdout)
+            done = other.run_cli("import", path)
+            self.assertIn("imported=2", done.stdout, done)
             self.assertEqual(other.call("SAVE"), "OK")
             other.kill_all()
             other.start()
@@ -77,7 +100,7 @@ class JsonDocuments(Followed):
         self.addCleanup(self.ours.call, "CONFIG", "SET", "external_replica_modules", "no")
         self.ours.call("CONFIG", "SET", "external_replica_modules", "yes")
         self.ours.call("JSON.SET", "d", "$", '{"n":1,"a":[1]}')
-        source = "%s:%d" % self.leader.address
+        source = self.enterContext(disguised_as_redis(self.leader))
         with Cluster(1) as target:
             migrate = Migrate(self, target, "--from", source).wait_following()
             writes = ["JSON.NUMINCRBY d $.n 1.5", "JSON.ARRAPPEND d a 4", "JSON.ARRINSERT d a 0 0", "JSON.SET d $.new {}"]
@@ -86,6 +109,17 @@ class JsonDocuments(Followed):
             self.assertNotIn(b"cmdstat_dump", self.ours.call("INFO", "commandstats"))
             cli(target, "compare", "--from", source)
             migrate.kill()
+
+    def test_a_migration_from_another_raftkv_copies_by_value_and_ends(self):
+        with Cluster(1) as source, Cluster(1) as target:
+            source.call("CONFIG", "SET", "notify-keyspace-events", "EA", "external_replica_modules", "yes")
+            source.call("JSON.SET", "d", "$", '{"n":1,"a":[1]}')
+            migrate = Migrate(self, target, "--from", source.node_list).wait_following()
+            source.call("JSON.DEL", "d", "$.a")
+            migrate.wait(lambda: target.call("JSON.GET", "d") == b'{"n":1}', "the write has arrived")
+            self.assertIn("add --writers_stopped", target.run_cli("migrate", "cutover").stderr)
+            cli(target, "migrate", "cutover", "--writers_stopped")
+            self.assertEqual(target.call("DEL", "d"), 1)
 
 
 if __name__ == "__main__":

@@ -246,6 +246,14 @@ class PsyncRun {
 
 OrError<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
                                       const std::string& spool_dir) {
+  // Copies by value and the cutover need the offset of the stream, but RaftKV's INFO has a log
+  // index.
+  if (const RedisSource& source = shards.front().server;
+      !source.info().text("raftkv_version").empty()) {
+    return Interruption{
+        .reason = source.error("is a RaftKV, which can't be followed by PSYNC").error(),
+        .psync_forbidden = true};
+  }
   return PsyncRun(migration, shards, spool_dir).run();
 }
 
