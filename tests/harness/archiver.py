@@ -1,5 +1,6 @@
 """raftkv-cli backup --follow beside a cluster, and the check that a restore has the data that the cluster had."""
 
+import datetime
 import glob
 import json
 import os
@@ -33,6 +34,18 @@ def archive_in(directory):
     """The folder of the only archive in a backup's directory."""
     (folder,) = glob.glob(directory + "/*Z-*")
     return folder
+
+
+def time_between_writes(cluster):
+    """A time for --until that has all writes so far, and no later one. Writes of one millisecond share their time."""
+
+    def now_ms():
+        seconds, microseconds = map(int, cluster.call("TIME"))
+        return seconds * 1000 + microseconds // 1000
+
+    between = now_ms() + 1
+    until(lambda: now_ms() > between, 10, "the cluster's clock advances")
+    return datetime.datetime.fromtimestamp(between / 1000, datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def backup_age(cluster):

@@ -2,7 +2,6 @@
 ready users, and the user `default` is off. Stand-ins for systemctl, runuser and ssh control the test's processes."""
 
 import contextlib
-import datetime
 import os
 import re
 import shutil
@@ -12,7 +11,7 @@ import threading
 import unittest
 from pathlib import Path
 
-from tests.harness.archiver import offline
+from tests.harness.archiver import offline, time_between_writes
 from tests.harness.certificates import Authority
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, PATIENCE, ROOT, SERVER, TIME_FACTOR, Cluster, die_with_parent, main, until
 from tests.harness.pages import blocks_of, commands_in, filled
@@ -181,9 +180,6 @@ class Site:
             node.kill()
             shutil.rmtree(node.data_dir)
 
-    def now(self):
-        return datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-
 
 class RecoveryPages(unittest.TestCase):
     def site(self, nodes=3):
@@ -217,7 +213,7 @@ class RecoveryPages(unittest.TestCase):
         first = site.cluster.nodes[0]
         with site.backup():
             site.write()
-            moment = site.now()
+            moment = time_between_writes(site.cluster)
             self.assertEqual(site.cluster.call("FLUSHALL"), "OK")
         each, for_all = blocks_of("recovery.md", "Restore a backup")
 
@@ -294,7 +290,7 @@ class RecoveryPages(unittest.TestCase):
         site = self.site()
         node = site.cluster.nodes[0]
         site.write()
-        moment = site.now()
+        moment = time_between_writes(site.cluster)
         self.assertEqual(site.cluster.call("DEL", "app:3", "app:4"), 2)
         site.cluster.call("SET", "later", "write")
         site.cluster.wait_caught_up(node)

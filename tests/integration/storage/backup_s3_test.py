@@ -5,7 +5,7 @@ import os
 import pathlib
 import unittest.mock
 
-from tests.harness.archiver import Archiver, backup_age, backup_warning, offline, online
+from tests.harness.archiver import Archiver, backup_age, backup_warning, offline, online, time_between_writes
 from tests.harness.cluster import Cluster, main, until
 from tests.harness.s3 import S3Server
 from tests.integration.storage.backup_test import Case, write
@@ -39,13 +39,14 @@ class S3(Case):
     def test_backup_list_verify_restore_retention_and_mending(self):
         first = online(self.cluster, "backup", "--to", LOCATION)
         index = write(self.node, "SET a 1", "SET b 1", "FLUSHALL")
+        flushed = time_between_writes(self.cluster)
         write(self.node, "SET c 1")
         self.assertTrue(online(self.cluster, "backup", "--to", LOCATION)["ok"])
         before = self.objects()
         listed = offline("backup", "list", "--from", LOCATION)
         self.assertEqual((listed["archive"], listed["flushes"][0]["index"]), (first["archive"], index))
         self.assertEqual(self.restored(LOCATION, "--before_index", index)["keys"], 2)
-        self.assertEqual(self.restored(LOCATION, "--until", listed["flushes"][0]["time"])["keys"], 0)
+        self.assertEqual(self.restored(LOCATION, "--until", flushed)["keys"], 0)
         self.assertEqual(online(self.cluster, "backup", "verify", "--from", LOCATION)["keys"], 1)
         self.assertEqual(self.objects(), before)
         self.assertIn("SignatureDoesNotMatch", offline("backup", "list", LOCATION, AWS_SECRET_ACCESS_KEY="wrong")["error"])
