@@ -102,14 +102,19 @@ void print_survey(const History& history, const Survey& found) {
   for (const std::string& problem : found.problems) fmt::print("problem   {}\n", problem);
 }
 
-// Checks all files of the archive, and prints the result unless `json`.
-Json list_archive(const History& history, bool json) {
+// Checks all files of the archive, and prints the result unless `json`. `lacking`: slots of its
+// shard that no archive has at its end.
+Json list_archive(const History& history, bool json, const SlotSet& lacking = {}) {
   Survey found = survey(history, SurveyDepth::kEverything);
   if (found.periods.empty()) {
     found.problems.emplace_back("nothing can be restored");
   } else if (const raft::Index last = found.periods.back().last.index; last < history.end()) {
     found.problems.push_back(
         fmt::format("the newest entries, {} to {}, can't be restored", last + 1, history.end()));
+  }
+  if (!lacking.empty()) {
+    found.problems.push_back(fmt::format(
+        "it ends before the shard got {} of its slots; back the shard up again", lacking.size()));
   }
   if (!json) print_survey(history, found);
   return json_of(history, found, found.problems.empty());
@@ -120,10 +125,15 @@ Json list_archive(const History& history, bool json) {
 Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
                  std::vector<std::string>& earlier) {
   Topology known = shards.back().topology;
+  for (const ArchivedShard& shard : shards) known.merge(shard.topology);
   std::map<uint32_t, const History*> newest;
+  SlotSet archived;
   for (const ArchivedShard& shard : shards) {
-    known.merge(shard.topology);
+    // A restore uses neither a cluster that was replaced, nor one that has yet to replace it.
+    const ShardInfo* listed = known.find(shard.number);
+    if (listed == nullptr || listed->cluster_id != shard.history->cluster_id()) continue;
     newest[shard.number] = shard.history;
+    if (!listed->left) archived = archived | shard.topology.slots.slots_of(shard.number);
   }
   Json result = {{"ok", true}, {"deployment", known.deployment}, {"shards", Json::array()}};
   for (const auto& [number, info] : known.shards) {
@@ -132,7 +142,7 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
     if (!json) fmt::print("shard     {}{}\n", number, info.left ? " (removed)" : "");
     Json one = {{"ok", false}, {"problems", Json::array({"it has no archive here"})}};
     if (archive != newest.end()) {
-      one = list_archive(*archive->second, json);
+      one = list_archive(*archive->second, json, known.slots.slots_of(number) - archived);
       std::erase(earlier, archive->second->path());
     } else if (!json) {
       fmt::print("problem   it has no archive here\n");
@@ -184,7 +194,9 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   std::vector<std::string> earlier;
   for (const History& history : *all) {
     const ArchivedShard archive =
-        all->size() == 1 && shard == 0 ? ArchivedShard{&history} : identify_shard(history);
+        history.path() == storage::Location::parse(from)->text() && shard == 0
+            ? ArchivedShard{&history}
+            : identify_shard(history);
     if (shard != 0 && shard != std::max(archive.number, 1U)) continue;
     archives.push_back(archive);
     earlier.push_back(history.path());
@@ -193,7 +205,9 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     return report_error("backup list", json, from + " has no archive of that shard");
   const ArchivedShard newest = archives.back();
   Json result;
-  if (shard == 0 && newest.number != 0) {
+  const bool has_shards =
+      archives.size() > 1 || newest.number > 1 || newest.topology.live_shards().size() > 1;
+  if (shard == 0 && newest.number != 0 && has_shards) {
     std::erase_if(archives, [&newest](const ArchivedShard& archive) {
       return archive.deployment() != newest.deployment();
     });

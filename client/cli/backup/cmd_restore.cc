@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "client/cli/backup/backup_records.h"
+#include "client/cli/backup/shard_backup.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
 #include "client/cli/status/deployment.h"
@@ -102,10 +103,13 @@ class BackupVerifyCommand : public CliCommand {
       console.err(fmt::format("raftkv-cli: backup verify: --from: {}\n", location.error().text));
       return kExitUsage;
     }
-    return run_on_each_shard(console, nodes, common, "backup verify",
-                             [&](const Console& own, const ProbedShard& shard) {
-                               return verify_and_print(own, shard.nodes, common, *location);
-                             });
+    return run_on_each_shard(
+        console, nodes, common, "backup verify", [&](const Console& own, const ProbedShard& shard) {
+          const auto joined = check_stands_for_shard(shard);
+          if (!joined && common.shard == 0)
+            return report_error(own, common.json, "backup verify", joined.error());
+          return verify_and_print(own, shard.nodes, common, *location);
+        });
   }
 
  private:

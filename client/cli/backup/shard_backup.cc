@@ -8,7 +8,6 @@
 #include <thread>
 #include <utility>
 
-#include "base/topology.h"
 #include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
@@ -67,14 +66,6 @@ uint64_t gained_time_ms(const ProbedShard& shard) {
   return leader == nullptr ? 0 : leader->info.number("raft_shard_gained_time_ms").value_or(0);
 }
 
-// True if the cluster at the shard's addresses waits for raftkv-cli shards replace.
-bool is_stand_in(const ProbedShard& shard) {
-  const NodeStatus* leader = shard.status.leader();
-  if (leader == nullptr || shard.slots.empty()) return false;
-  const auto phase = parse_shard_phase(leader->info.text("raft_shard_phase"));
-  return !phase || phase == ShardPhase::kWaiting || phase == ShardPhase::kDetached;
-}
-
 // Stops the archivers that `shards` make obsolete, and forgets those that have ended.
 void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
                       const std::vector<ProbedShard>& shards) {
@@ -100,6 +91,14 @@ void keep_single_archiver(std::map<uint32_t, ShardArchiver>& archivers,
 }
 
 }  // namespace
+
+std::expected<void, std::string> check_stands_for_shard(const ProbedShard& shard) {
+  if (shard.slots.empty() || !shard.has_not_joined()) return {};
+  return std::unexpected(
+      fmt::format("the cluster at the addresses of shard {} has not joined the others, so the "
+                  "backup does not cover all slots. See raftkv-cli doctor, and repeat the backup",
+                  shard.number));
+}
 
 std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, int64_t only) {
   constexpr int kRoundsMax = 10;
@@ -128,15 +127,12 @@ std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, 
     if (archivers.empty()) std::this_thread::sleep_for(kNodeTimeout);
     const bool was_single = shards.size() == 1;
     shards = ask_listed_shards(probe);
+    for (const ProbedShard& shard : shards) {
+      if (auto joined = check_stands_for_shard(shard); !joined)
+        return std::unexpected(joined.error());
+    }
     if (was_single && shards.size() == 1) return backups;
     backups.erase(0);
-    const auto stand_in = std::ranges::find_if(shards, is_stand_in);
-    if (shards.size() > 1 && stand_in != shards.end()) {
-      return std::unexpected(fmt::format(
-          "the cluster at the addresses of shard {} has not joined the others, so this backup "
-          "lacks {} slots. See raftkv-cli doctor, and repeat the backup",
-          stand_in->number, stand_in->slots.size()));
-    }
     SlotSet missing = SlotSet::all();
     for (const ProbedShard& shard : shards) {
       SlotSet& kept = archived[shard.number];

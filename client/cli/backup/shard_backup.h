@@ -7,6 +7,7 @@
 #include <string>
 
 #include "client/cli/backup/archiver.h"
+#include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
 
@@ -20,5 +21,9 @@ std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, 
 // For a plan with `follow`. Notices shards that are added, replaced or removed. A shard whose
 // archiver fails is tried again while the others go on. Returns the error when all have failed.
 std::string follow_shards(const BackupPlan& plan, int64_t only);
+
+// Fails if a restore of all shards would not use the archive of the cluster at the shard's
+// addresses.
+std::expected<void, std::string> check_stands_for_shard(const ProbedShard& shard);
 
 }  // namespace raftkv::client

@@ -1,6 +1,7 @@
 // snapshot: a node saves its data on its disk. export: the data is also downloaded to a file.
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
@@ -133,6 +134,7 @@ class ExportCommand : public SnapshotCommandBase {
                       "shards in time. Export again, or give --shard",
                       file_, outcome->shard.number));
     }
+    if (common.shard == 0) warn_of_older_files(console, {{0, *outcome}});
     return report(console, common.json, file_, *outcome);
   }
 
@@ -145,6 +147,7 @@ class ExportCommand : public SnapshotCommandBase {
           return export_shards(plan, shards, progress);
         });
     if (!outcomes) return report_error(console, json, "export", outcomes.error());
+    warn_of_older_files(console, *outcomes);
     std::vector<ProbedShard> exported;
     for (const auto& [number, outcome] : *outcomes) exported.push_back({.number = number});
     return run_on_shards(console, json, exported,
@@ -152,6 +155,20 @@ class ExportCommand : public SnapshotCommandBase {
                            return report(own, json, storage::shard_file_name(file_, shard.number),
                                          outcomes->at(shard.number));
                          });
+  }
+
+  // The names change with the number of shards, so a nightly job may go on copying an old file.
+  // `written`: by shard; 0 for a cluster without shards.
+  void warn_of_older_files(const Console& console,
+                           const std::map<uint32_t, ExportOutcome>& written) const {
+    for (uint32_t shard = 0; shard <= kShardsMax; ++shard) {
+      const std::string file = shard == 0 ? file_ : storage::shard_file_name(file_, shard);
+      if (std::error_code unknown;
+          written.contains(shard) || !std::filesystem::exists(file, unknown))
+        continue;
+      console.err(fmt::format(
+          "warning: {} is older, and not a part of this export. Move it away.\n", file));
+    }
   }
 
   int report(const Console& console, bool json, const std::string& file,

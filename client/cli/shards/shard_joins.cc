@@ -278,8 +278,12 @@ OrError<> check_replacement(ShardAdmin& cluster, const Topology& topology, Shard
       (is_restored(cluster) && cluster.record().topology.deployment != topology.deployment)) {
     return cluster.error("belongs to another deployment, or is no longer listed in this one");
   }
-  if (!is_restored(cluster) && cluster.report().keys != 0)
-    return cluster.error("has keys, but was not restored from a shard");
+  if (!is_restored(cluster) && cluster.report().keys != 0) {
+    return cluster.error(
+        "has keys, but was not restored from a shard. If its backup is older than the shards, stop "
+        "it: it must not serve their slots. Replace the shard by an empty cluster, and then run "
+        "raftkv-cli import with the file");
+  }
   return check_compatible(cluster, survivor);
 }
 

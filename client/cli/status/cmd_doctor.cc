@@ -70,8 +70,10 @@ class DoctorCommand : public CliCommand {
     const bool answered = std::ranges::any_of(shards, [](const ProbedShard& shard) {
       return best_informed_node(shard.status) != nullptr;
     });
+    const bool names_shards =
+        shards.size() > 1 || (shards.front().is_one_of_several && shards.front().has_not_joined());
     const auto diagnosis =
-        shards.size() > 1 && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
+        names_shards && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
     if (!diagnosis) {
       console.err(
           fmt::format("raftkv-cli doctor: no node could be asked ({}\n", no_answer_reason(status)));

@@ -192,8 +192,14 @@ class StatusCommand : public CliCommand {
       return report_error(console, common.json, "status", no_such_shard(common.shard));
     if (shards.size() > 1) return print_shards(console, shards, common.json);
     const ClusterStatus& status = shards.front().status;
-    console.out(common.json ? dump(json_of(status), 2) : text_of(status));
-    return status.healthy() ? kExitOk : kExitFailed;
+    Json object = json_of(status);
+    std::string text = text_of(status);
+    if (status.healthy() && shards.front().has_not_joined()) {
+      object.update({{"healthy", false}, {"joined", false}});
+      text += "But this cluster has not joined the other shards; see raftkv-cli doctor\n";
+    }
+    console.out(common.json ? dump(object, 2) : text);
+    return object["healthy"] == true ? kExitOk : kExitFailed;
   }
 
  private:

@@ -79,6 +79,14 @@ bool ProbedShard::serves() const {
          leader->info.text("raft_shard_phase") == name_of(ShardPhase::kServing);
 }
 
+bool ProbedShard::has_not_joined() const {
+  const NodeStatus* leader = status.leader();
+  if (leader == nullptr) return false;
+  const auto phase = parse_shard_phase(leader->info.text("raft_shard_phase"));
+  return phase ? phase == ShardPhase::kWaiting || phase == ShardPhase::kDetached
+               : is_one_of_several;
+}
+
 DeploymentProbe::DeploymentProbe(std::vector<Address> nodes, int64_t only,
                                  ClusterProbe::Events events)
     : nodes_(std::move(nodes)),
@@ -171,10 +179,12 @@ std::vector<ProbedShard> DeploymentProbe::ask_shards(std::chrono::milliseconds t
     if (only_ != 0 && shard.number != only_) continue;
     ClusterProbe& probe = probes_.try_emplace(id, shard.nodes, events_).first->second;
     probe.set_nodes(shard.nodes);
-    ProbedShard& answer = answers.emplace_back(ProbedShard{.number = shard.number,
-                                                           .nodes = shard.nodes,
-                                                           .slots = shard.slots,
-                                                           .listed = shard.listed});
+    ProbedShard& answer =
+        answers.emplace_back(ProbedShard{.number = shard.number,
+                                         .nodes = shard.nodes,
+                                         .slots = shard.slots,
+                                         .listed = shard.listed,
+                                         .is_one_of_several = shards_.size() > 1});
     threads.emplace_back([&probe, &answer, timeout] { answer.status = probe.ask(timeout); });
   }
   threads.clear();

@@ -19,12 +19,16 @@ namespace raftkv::client {
 struct ProbedShard {
   uint32_t number = 0;  // a cluster without shards is shard 1; 0: no node has answered
   ClusterStatus status{};
-  std::vector<Address> nodes{};  // that were asked first
-  SlotSet slots{};               // as its leader knows them, or else another shard
-  bool listed = true;            // false: a given node is of this cluster, which no shard lists
+  std::vector<Address> nodes{};    // that were asked first
+  SlotSet slots{};                 // as its leader knows them, or else another shard
+  bool listed = true;              // false: a given node is of this cluster, which no shard lists
+  bool is_one_of_several = false;  // by what any of the shards says
 
   // True if it has a quorum, and serves its slots as a part of the deployment.
   bool serves() const;
+  // True if the cluster at its addresses has a leader, but waits for raftkv-cli shards create, add
+  // or replace. An empty cluster in the place of shard 1 does not know that itself.
+  bool has_not_joined() const;
 };
 
 class DeploymentProbe {
@@ -62,8 +66,8 @@ class DeploymentProbe {
 std::string no_such_shard(int64_t number);
 
 // The shards of `nodes`, or the one of --shard, for a command that acts on each. Never empty. If no
-// node answers, the result has the given nodes, and the command itself reports that. `status` is
-// not set.
+// node answers, the result has the given nodes, and the command itself reports that. Without
+// shards, `status` may be empty.
 std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vector<Address>& nodes,
                                                                  const CommonFlags& common);
 // The nodes for a command that acts on one shard. Node ids repeat in each shard, so it fails unless

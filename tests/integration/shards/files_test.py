@@ -7,6 +7,7 @@ import glob
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -114,6 +115,26 @@ class FixedSlots(FilesTestCase):
             self.assertEqual(self.cli("import", *files, deployment=target)["libraries"], 1)
             self.assertEqual(contents(target), self.data)
 
+    def test_an_export_names_the_files_of_another_number_of_shards(self):
+        self.start(1)
+        export = ("export", "--replace", "--out", f"{self.folder}/dump.rdb")
+        self.assertEqual(self.deployment.run_cli(*export).stderr, "")
+        self.deployment.add(2)
+        self.assertIn("dump.rdb is older", self.deployment.run_cli(*export).stderr)
+        self.deployment.change("remove", 2)
+        self.assertIn("dump.shard-2.rdb is older", self.deployment.run_cli(*export).stderr)
+
+    def test_an_import_of_a_large_value_waits_as_long_as_its_patience(self):
+        self.start(1)
+        self.write({b"large": os.urandom(20 << 20)})
+        self.cli("export", "--out", f"{self.folder}/dump.rdb")
+        with Cluster(1) as target, concurrent.futures.ThreadPoolExecutor() as pool:
+            done = pool.submit(target.run_cli, "import", f"{self.folder}/dump.rdb", "--timeout_ms=300", "--patience_s=60")
+            until(lambda: target.call("KEYS", "large*"), 30, "the first slice", pause=0.001)
+            target.call("CLIENT", "PAUSE", 2000, "WRITE")
+            self.assertEqual(done.result().returncode, 0, done.result().stderr)
+            self.assertTrue(target.call("GET", "large") == self.data[b"large"])
+
     def test_an_export_from_a_slow_node_does_not_succeed_with_one_shard(self):
         self.start(2)
         process = self.shards[1].nodes[0].process
@@ -155,6 +176,8 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(len(self.cli("backup", "expect", self.archive)["shards"]), 2)
         os.rename(archives[1], f"{self.folder}/lost")
         self.assertIn("the other shards are missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
+        self.assertIn("shard     2\nproblem   it has no archive", offline("backup", "list", self.archive).stdout)
+        self.assertEqual(offline("backup", "list", archives[0]).returncode, 0)
         self.assertEqual(offline("restore", archives[0] + "/", "--out", f"{self.folder}/first.rdb").returncode, 0)
         os.rename(f"{self.folder}/lost", archives[1])
         self.deployment.add(3)
@@ -172,13 +195,34 @@ class RecoveredShards(FilesTestCase):
         subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
         self.shards[number].start()
 
+    def assert_fails(self, cluster, reason, *args):
+        done = cluster.run_cli(*args)
+        self.assertIn(reason, done.stdout + done.stderr)
+        self.assertEqual(done.returncode, 1)
+
+    def test_an_empty_cluster_in_the_place_of_shard_1_is_not_called_healthy(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        first, second = self.shards.values()
+        first.kill_all()
+        shutil.rmtree(first.nodes[0].data_dir)
+        first.start()
+        self.assert_fails(second, "not a part of this deployment", "doctor", "--shard=1")
+        self.assert_fails(second, "has not joined", "status", "--shard=1")
+        self.assert_fails(second, "shard 1 has not joined", "backup", "verify", self.archive)
+        replaced = second.run_cli("shards", "replace", self.deployment.address_of(1), "--yes_i_accept_data_loss")
+        self.assertEqual(replaced.returncode, 0, replaced.stderr)
+        self.cli("backup", "--to", self.archive, "--shard=2")
+        self.assert_fails(second, "shard     1\nproblem   it has no archive", "backup", "list", self.archive)
+
     def test_a_backup_fails_until_the_shard_is_replaced(self):
         self.start(2)
         self.cli("backup", "--to", self.archive)
         self.recover(2)
-        refused = self.deployment.run_cli("backup", "--to", self.archive)
-        self.assertEqual(refused.returncode, 1)
-        self.assertIn("shard 2 has not joined", refused.stderr)
+        for shard in self.shards.values():
+            self.assert_fails(shard, "shard 2 has not joined", "backup", "--to", self.archive)
+            self.assert_fails(shard, "shard 2 has not joined", "backup", "verify", self.archive)
+            self.assert_fails(shard, "has not joined", "status", "--shard=2")
         self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
         self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(20)})
         self.cli("backup", "--to", self.archive)
@@ -216,6 +260,23 @@ class MovingSlots(FilesTestCase):
             self.assertEqual(contents(target), both[1])
         self.assertEqual(self.restore("newest"), [f"{self.folder}/newest.rdb"])
         self.assertEqual(self.imported(self.files("newest"), shards=2), self.data)
+
+    def test_a_backup_in_the_middle_of_a_rebalance_fills_any_number_of_shards(self):
+        self.start(2)
+        self.deployment.add(3)
+        self.cli("backup", "--to", self.archive)
+        self.deployment.change("rebalance")
+        self.cli("backup", "--to", self.archive)
+        handoffs = sorted(map(int, re.findall(r"slots \d+ \d+ 3 \d+ (\d+)", shard_state(self.shards[3])["record"])))
+        # The first move is done, and the keys of the second are at both of its shards.
+        time = datetime.datetime.fromtimestamp(handoffs[1] / 1000 - 0.0005, datetime.UTC)
+        files = self.restore("dump", "--until", time.isoformat())
+        with self.founded_with(files) as target:
+            self.assertEqual(contents(target), self.data)
+            self.assertEqual(target.listing()[2]["slot_count"], 8192)
+            self.assertGreater(target.listing()[3]["keys"], 0)
+        for shards in (1, 2, 4):
+            self.assertEqual(self.imported(files, shards), self.data)
 
     def test_each_time_around_a_handoff_has_each_key_once_or_names_times_that_do(self):
         self.start(2)
@@ -284,6 +345,7 @@ class MovingSlots(FilesTestCase):
         self.cli("backup", "--to", self.archive)  # so that the archives surely have a time in common
         self.deployment.change("move", "0-4000", "--to", 2)
         self.cli("backup", "--to", self.archive, "--shard=1")
+        self.assertIn("ends before the shard got 4001 of its slots", offline("backup", "list", self.archive).stdout)
         error = offline("restore", self.archive, "--out", f"{self.folder}/dump.rdb").stderr
         self.assertIn("4001 slots were being handed off to shard 2", error)
         (time,) = re.findall(r"--until '(.*?)'", error)

@@ -96,6 +96,16 @@ class Add(JoiningTestCase):
         other.change("add", other.address_of(2))
         self.assert_refused("belongs to another deployment", "add", other.address_of(2))
 
+    def test_a_cluster_with_keys_neither_becomes_nor_replaces_a_shard(self):
+        self.start(1, 2, 3)
+        self.as_single_cluster(3, ("SET", "k", "v"))
+        self.deployment.change("add", self.deployment.address_of(2))
+        self.assert_refused("has 1 keys", "add", self.deployment.address_of(3), "--force")
+        self.shards[2].nodes[0].kill()
+        self.deployment.start_shard(2)
+        self.as_single_cluster(2, ("SET", "k", "v"))
+        self.assert_refused("by an empty cluster", "replace", self.deployment.address_of(2), "--yes_i_accept_data_loss", SHORT_TIMEOUT)
+
     def test_a_shard_without_the_password_is_refused_and_opens_no_other(self):
         self.start(1, 2, password="secret")
         second = self.shards[2]
@@ -197,6 +207,24 @@ class AfterALoss(JoiningTestCase):
         self.lose(2)
         report = self.deployment.change("replace", self.addresses[1], "--yes_i_accept_data_loss")
         self.assertIn("not in its data: 100-199.\nIts data are from the middle of a move of the slots 0-99.", report)
+
+    def test_restored_shards_whose_slots_overlap_are_not_joined(self):
+        """Two histories of shard 1 have handed the same slots to different shards."""
+        for number in self.shards:
+            self.back_up(number)
+        self.deployment.change("move", "0-99", "--to", 2)
+        for shard in self.shards.values():
+            shard.kill_all()
+        for number in (1, 3):
+            data = self.shards[number].nodes[0].data_dir
+            shutil.rmtree(data)
+            shutil.move(data + ".old", data)
+            self.shards[number].start()
+        moved = self.deployment.run_cli("shards", "move", "0-99", "--to", 3, SHORT_TIMEOUT)
+        self.assertEqual(moved.returncode, 0, moved.stderr)
+        for number in self.shards:
+            self.lose(number, restores=False)
+        self.assert_refused("both own the slots 0-99", "create", *self.addresses)
 
     def test_restored_shards_are_joined_only_with_all_slots(self):
         self.back_up(2)
