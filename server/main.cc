@@ -117,7 +117,8 @@ int make_new_cluster(const raftkv::server::Config& config) {
 int set_data_aside(const raftkv::server::Config& config) {
   if (const std::string file = raftkv::server::staged_dump(config.data_dir); !file.empty()) {
     const auto checked = raftkv::server::check_dump(
-        {.file = file, .data_dir = config.data_dir, .databases = config.replica.databases});
+        {.file = file, .data_dir = config.data_dir, .databases = config.replica.databases},
+        config.replica.shard);
     if (!checked) return fail(checked.error());
   }
   const auto folder = raftkv::storage::set_aside(config.data_dir);

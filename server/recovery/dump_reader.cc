@@ -147,10 +147,17 @@ class DumpReader {
 
 }  // namespace
 
-std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options) {
+std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options,
+                                                   uint32_t shard) {
   Dump dump{data::Databases(0, options.databases)};
   if (auto read = DumpReader(options, false, dump).read(); !read) {
     return std::unexpected(read.error());
+  }
+  if (const uint32_t of = std::max(dump.shard.record().number, 1U); shard != 0 && shard != of) {
+    return std::unexpected(
+        fmt::format("{0} has the data of shard {1}, but this node is of shard {2}. Give it the "
+                    "file of shard {2}",
+                    options.file, of, shard));
   }
   return dump.digest;
 }

@@ -46,7 +46,9 @@ struct Dump {
 };
 
 // Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
-std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options);
+// Unless `shard` is 0, the file must be of that shard. A cluster without shards is shard 1.
+std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options,
+                                                   uint32_t shard = 0);
 
 std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
                                                             uint64_t hash_seed);

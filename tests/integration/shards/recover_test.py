@@ -1,0 +1,52 @@
+"""raftkv-recover on a machine with two shards. A stand-in for systemctl prints its arguments."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from tests.harness.cluster import BUILD_DIR, ROOT, main
+from tests.integration.shards.files_test import FilesTestCase, contents
+
+
+class Recover(FilesTestCase):
+    def setUp(self):
+        super().setUp()
+        self.start(2)
+        for name, script in (("systemctl", 'echo "systemctl $*."'), ("runuser", 'shift 3; exec "$@"')):
+            Path(self.folder, name).write_text(f"#!/bin/sh\n{script}\n")
+            Path(self.folder, name).chmod(0o755)
+        for number, name in ((1, "raftkv.conf"), (2, "shard-2.conf")):
+            settings = dict(flag[2:].split("=", 1) for flag in self.shards[number].nodes[0].arguments()[1:])
+            Path(self.folder, name).write_text("".join(f"{key} = {value}\n" for key, value in settings.items()))
+
+    def recover(self, code, *args):
+        environment = {**os.environ, "PATH": f"{self.folder}:{BUILD_DIR}:{os.environ['PATH']}", "RAFTKV_CONFIG": f"{self.folder}/raftkv.conf"}
+        done = subprocess.run([f"{ROOT}/packaging/raftkv-recover", *args], env=environment, capture_output=True, text=True)
+        self.assertEqual(done.returncode, code, done)
+        return done.stdout + done.stderr
+
+    def test_only_the_named_shard_is_restored(self):
+        self.cli("backup", "--to", self.archive)
+        self.shards[2].kill_all()
+        restore = ("restore", "--from", self.archive)
+        self.assertIn("Name the shard", self.recover(2, *restore))
+        self.assertIn("a machine of shard 3", self.recover(2, *restore, "--shard=3"))
+        self.assertIn("has a leader and a quorum", self.recover(1, "force-new-cluster", "--shard=1"))
+        output = self.recover(0, *restore, "--shard", "2")
+        self.assertIn("systemctl enable --now raftkv@2.", output)
+        self.assertNotIn("systemctl stop raftkv.", output)
+        self.shards[2].start()
+        self.assertIn("only needs to join", self.recover(1, "force-new-cluster", "--shard=2"))
+        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.assertEqual(contents(self.deployment), self.data)
+
+    def test_the_file_of_another_shard_replaces_no_data(self):
+        self.cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.shards[2].kill_all()
+        self.assertIn("has the data of shard 1", self.recover(1, "restore", "--shard=2", "--from", self.files("dump")[0]))
+        self.shards[2].start()
+        self.assertEqual(contents(self.deployment), self.data)
+
+
+if __name__ == "__main__":
+    main()
