@@ -150,10 +150,6 @@ class JsonSlicer {
     bytes_ += name.size() + text.size() + sizeof text;
     if (name.empty()) {
       elements_.push_back(std::move(text));
-    } else if (text == "null" || (text.starts_with('{') && text.contains(":null"))) {
-      // JSON.MERGE would leave these nulls out.
-      flush();
-      emit_({{"JSON.SET", key_, path_of(name), text}});
     } else {
       members_ += fmt::format("{}{}:{}", members_.empty() ? '{' : ',', name, text);
     }
@@ -164,7 +160,7 @@ class JsonSlicer {
     std::vector<std::string_view> append = {"JSON.ARRAPPEND", key_, path_};
     append.insert(append.end(), elements_.begin(), elements_.end());
     if (!elements_.empty()) emit_(append);
-    if (!members_.empty()) emit_({{"JSON.MERGE", key_, path_, members_ + '}'}});
+    if (!members_.empty()) emit_({{"JSON.MERGE", key_, path_, members_ + '}', "KEEPNULLS"}});
     elements_.clear();
     members_.clear();
     bytes_ = 0;

@@ -236,6 +236,15 @@ class ExactCopies(ReshardingTestCase):
         self.assertEqual(client.call("SUNIONSTORE", "{s}copy", "{s}set"), 3000)
         self.assertEqual(self.assert_moved_exactly(mover), 5)
 
+    def test_a_document_with_many_nulls_moves_exactly_and_cheaply(self):
+        self.start()
+        members = {random.randbytes(8).hex(): [None, {"a": {"b": None}}, i][i % 3] for i in range(30_000)}
+        document = json.dumps(members, separators=(",", ":")).encode()
+        self.source.call("JSON.SET", "{b}", "$", document)
+        self.deployment.change("move", LOWER, "--to", 2)
+        self.assertTrue(self.target.call("JSON.GET", "{b}") == document)
+        self.assertLess(float(info(self.target, "cpu")["used_cpu_user"]), 3 * TIME_FACTOR)
+
     def test_only_the_keys_of_the_slots_move_in_all_databases(self):
         self.start()
         client = self.enterContext(self.source.wait_leader().connect())
