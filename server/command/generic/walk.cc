@@ -47,17 +47,20 @@ const data::Entry* random_unexpired_entry(DataContext& context) {
 }
 
 // While slots move, nearly all keys may be hidden. So this walks from a random place to the next
-// visible key, and then from the beginning.
+// visible key, and then from the beginning. It gives up rather than stall the node.
 const data::Entry* random_visible_entry(DataContext& context) {
+  constexpr size_t kVisitedMax = 10'000;
   const data::Entry* found = nullptr;
+  size_t visited = 0;
   const auto visit = [&](const data::Entry& entry) {
+    ++visited;
     if (!found && context.is_visible(data::key_of(entry)) && is_live(entry, context.clock))
       found = &entry;
   };
   for (uint64_t cursor : {context.random(), uint64_t{0}}) {
     do {
       cursor = context.keyspace.scan(cursor, 1, visit);
-    } while (!found && cursor != 0);
+    } while (!found && cursor != 0 && visited < kVisitedMax);
   }
   return found;
 }

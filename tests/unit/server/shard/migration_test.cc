@@ -282,6 +282,19 @@ TEST_F(SlotImport, ItsKeysAreHiddenAndBreakNoWatch) {
   EXPECT_THAT(ask(t, "KEYS *"), StartsWith("*2\r\n"));
 }
 
+TEST_F(SlotImport, RandomkeyDoesNotVisitAllHiddenKeys) {
+  ask(t, "SET {a}k 1");
+  Move moving(*this, s, t);
+  for (int batch = 0; batch < 20; ++batch) {
+    std::string command = "MSET";
+    for (int i = 0; i < 1000; ++i) command += fmt::format(" {{b}}{}.{} 1", batch, i);
+    ASSERT_EQ(moving.apply(command + "\n"), kOk);
+  }
+  std::set<std::string> replies;
+  for (int i = 0; i < 50; ++i) replies.insert(ask(t, "RANDOMKEY"));
+  EXPECT_EQ(replies, (std::set<std::string>{kNil, bulk("{a}k")}));
+}
+
 TEST_F(SlotImport, WithoutAMoverItEndsByItself) {
   ask(s, "SET {b}k 1");
   Move moving(*this, s, t);
