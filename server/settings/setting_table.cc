@@ -6,6 +6,7 @@
 #include "server/command/transaction/once_command.h"
 #include "server/lua/interpreter.h"
 #include "server/peer/peer_options.h"
+#include "server/replica/group/shard_peers.h"
 #include "server/settings/config.h"
 #include "storage/data/databases.h"
 
@@ -57,6 +58,7 @@ constexpr SettingSpec kSettingSpecs[] = {
     {.name = "node_id",
      .default_value = "1",
      .min = 1,
+     .max = (uint64_t{1} << ShardPeer::kNodeBits) - 1,
      .field = FIELD(node_id),
      .meaning = "This node's id in `--cluster`."},
     {.name = "cluster",

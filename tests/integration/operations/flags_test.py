@@ -88,6 +88,9 @@ class Refusals(unittest.TestCase):
             with self.subTest(flag=name, value=value):
                 self.refused(self.single(**{name: value}), name)
 
+    def test_a_node_id_that_leaves_no_room_for_the_number_of_a_shard(self):
+        self.refused(self.single(node_id=str(2**56)), str(2**56 - 1))
+
     def test_an_election_timeout_shorter_than_the_heartbeat(self):
         self.refused(self.single(heartbeat_ms="500", election_timeout_ms="100"), "election_timeout_ms")
 
