@@ -130,8 +130,12 @@ void UserWatch::compare_with_leader() {
 void UserWatch::close_revoked(bool unlocked) {
   std::vector<uint64_t> revoked;
   host_.clients.for_each([&](const ClientState& client) {
-    if (replica_.access().is_revoked(client) || (unlocked && !client.authenticated))
-      revoked.push_back(client.id);
+    if (!replica_.access().is_revoked(client) && (!unlocked || client.authenticated)) return;
+    // A user that deletes itself gets the reply first, unless messages could reach it meanwhile.
+    const bool awaits_only_reply = replica_.shared_changes().is_waiting(client) &&
+                                   !client.monitors && client.tracker == nullptr &&
+                                   !client.listener->subscribed_to_any();
+    if (!awaits_only_reply) revoked.push_back(client.id);
   });
   for (const uint64_t id : revoked) host_.clients.kill(id);
 }

@@ -138,6 +138,9 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
   if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
   // When this shard joins, the state of the others replaces its own.
   if (!shard.shares_state()) return context_.refuse(shard.down_error(), &spec);
+  // MONITOR shows the change where its client is, and not again at shard 1.
+  const bool shown = std::exchange(context_.shown_to_monitors, true) || context_.client.forwarded;
+  if (!shown && replica.monitors().any()) context_.show_to_monitors(spec, args);
   // So programs that load their functions at each start can start while shard 1 is down. Shard 1
   // waits only for shards that serve, so the others may have an old state.
   const auto reply = reply_if_unchanged(replica.state(), spec, args);

@@ -135,7 +135,11 @@ Execution SessionHandlers::forward_shared_change(const CommandSpec& spec, Args a
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr)
     operation_ = std::make_unique<SharedChange>(context_.replica, context_.client, args);
-  return await_operation(spec, WaitReason::kAdmin);
+  const Execution execution = await_operation(spec, WaitReason::kAdmin);
+  // The connection of a deleted user was left open only for this reply.
+  if (execution == Execution::kDone && context_.replica.access().is_revoked(context_.client))
+    context_.client.close_after_reply = true;
+  return execution;
 }
 
 Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin) {

@@ -23,14 +23,14 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
       password_required_(replica.access().password_required()),
       args_(args.begin(), args.end()),
       timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs) {
-  forward();
+  forward({});
 }
 
-void SharedChange::forward() {
+void SharedChange::forward(SharedChanges::Ticket ticket) {
   changes_.forget(id_);
   retry_us_.reset();
   id_ = changes_.forward(client_, password_required_,
-                         std::vector<std::string_view>(args_.begin(), args_.end()));
+                         std::vector<std::string_view>(args_.begin(), args_.end()), ticket);
 }
 
 bool SharedChange::over(Replica& replica) {
@@ -46,7 +46,8 @@ bool SharedChange::over(Replica& replica) {
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   const bool failed = reply != nullptr && reply->bytes.starts_with('-');
   if (failed && is_redirect(std::string_view(reply->bytes).substr(1))) {
-    if (!retry_us_) retry_us_ = std::min(now_us + kSharedChangeRetryUs, timeout_us_);
+    const uint64_t delay_us = reply->ticket.term != 0 ? 0 : kSharedChangeRetryUs;
+    if (!retry_us_) retry_us_ = std::min(now_us + delay_us, timeout_us_);
   } else if (failed) {
     error_ = reply->bytes.substr(1, reply->bytes.find('\r') - 1);
     return true;
@@ -58,14 +59,14 @@ bool SharedChange::over(Replica& replica) {
     error_ = timeout_error(replica);
     return true;
   }
-  if (retry_us_ && now_us >= *retry_us_) forward();
+  if (failed && retry_us_ && now_us >= *retry_us_) forward(reply->ticket);
   return false;
 }
 
 std::string SharedChange::timeout_error(const Replica& replica) const {
   if (retry_us_) {
     return "CLUSTERDOWN shard 1 orders the changes of users, functions and cluster-wide settings, "
-           "and has no leader; try again";
+           "and has no leader or is busy; try again";
   }
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   if (reply == nullptr) {
@@ -84,15 +85,32 @@ bool ForwardedChanges::advance() {
   if (changes_.empty() && !replica_.shared_changes().has_requests()) [[likely]]
     return false;
   bool progress = replica_.shared_changes().has_requests();
-  for (SharedChanges::Request& request : replica_.shared_changes().take_requests())
-    accept(std::move(request));
+  for (SharedChanges::Request& request : replica_.shared_changes().take_requests()) {
+    if (redeem_ticket(request)) accept(std::move(request));
+  }
   for (auto change = changes_.begin(); change != changes_.end();) {
     progress |= change->may_execute;
     const bool answered = advance(*change);
+    if (!answered && !change->shared_version) break;  // later ones must not overtake it
     progress |= answered;
     change = answered ? changes_.erase(change) : std::next(change);
   }
   return progress;
+}
+
+// If the ticket is not valid, this answers with a new one; a follower has none to give.
+bool ForwardedChanges::redeem_ticket(const SharedChanges::Request& request) {
+  const uint64_t term = replica_.consensus().leading_term();
+  const SharedChanges::Ticket ticket = request.ticket;
+  if (!request.args.empty() && ticket.term == term && ticket.number > accepted_ticket_ &&
+      ticket.number <= issued_ticket_) {
+    accepted_ticket_ = ticket.number;
+    return true;
+  }
+  replica_.shared_changes().answer(request,
+                                   {.bytes = "-CLUSTERDOWN the change needs a new ticket\r\n",
+                                    .ticket = {term, ++issued_ticket_}});
+  return false;
 }
 
 void ForwardedChanges::accept(SharedChanges::Request request) {
@@ -120,6 +138,12 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
 // True once the change is answered.
 bool ForwardedChanges::advance(Change& change) {
   RequestSink& session = *change.session;
+  // It has waited while another node may have led, and may have executed later changes.
+  if (!change.shared_version && replica_.consensus().leading_term() > change.request.ticket.term) {
+    replica_.shared_changes().answer(
+        change.request, {"-UNKNOWN the leader of shard 1 has changed; repeat the change\r\n"});
+    return true;
+  }
   if (std::exchange(change.may_execute, false) && !change.shared_version) {
     const std::vector<std::string>& words = change.request.args;
     if (session.execute(std::vector<std::string_view>(words.begin(), words.end())) !=

@@ -29,7 +29,7 @@ class SharedChange final : public PendingOperation {
   uint64_t deadline_us() const override { return retry_us_.value_or(timeout_us_); }
 
  private:
-  void forward();
+  void forward(SharedChanges::Ticket ticket);
   std::string timeout_error(const Replica& replica) const;
 
   SharedChanges& changes_;
@@ -67,12 +67,15 @@ class ForwardedChanges {
     std::optional<uint64_t> shared_version;  // after it was executed
   };
 
+  bool redeem_ticket(const SharedChanges::Request& request);
   void accept(SharedChanges::Request request);
   bool advance(Change& change);
 
   Replica& replica_;
   Host& host_;
-  std::list<Change> changes_;
+  std::list<Change> changes_;  // in the order of their tickets
+  uint64_t issued_ticket_ = 0;
+  uint64_t accepted_ticket_ = 0;
 };
 
 }  // namespace raftkv::server

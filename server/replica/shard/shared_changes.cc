@@ -1,20 +1,27 @@
 #include "server/replica/shard/shared_changes.h"
 
+#include <algorithm>
+
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
-uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args) {
+uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args,
+                                Ticket ticket) {
   const uint64_t id = ++last_id_;
-  replies_.emplace(id, std::nullopt);
+  waiting_.emplace(id, Waiting{client.id});
   std::string message(1, static_cast<char>(SideMessageType::kSharedChange));
   put_varint(message, id);
+  put_varint(message, ticket.term);
+  put_varint(message, ticket.number);
   put_text(message, client.login.user);
   put_varint(message, client.login.user_id);
   put_text(message, client.address);
   put_flags(message, client.protocol == resp::Protocol::kResp3, password_required);
-  for (const std::string_view word : args) put_text(message, word);
+  if (ticket.term != 0) {
+    for (const std::string_view word : args) put_text(message, word);
+  }
   if (shard_.number() == 1) {
     on_request({1, node_}, std::string_view(message).substr(1));
   } else {
@@ -26,6 +33,7 @@ uint64_t SharedChanges::forward(const ClientState& client, bool password_require
 void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
   WireReader in(bytes);
   Request request{.from = from, .id = in.varint("id")};
+  request.ticket = {in.varint("term"), in.varint("ticket")};
   ClientState& client = request.client;
   client.login.user = in.text("user");
   client.login.user_id = in.varint("user id");
@@ -35,14 +43,15 @@ void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
   request.password_required = (flags & 2) != 0;
   client.forwarded = true;
   while (!in.rest().empty()) request.args.emplace_back(in.text("argument"));
-  if (!in.failed() && !request.args.empty() && shard_.number() == 1)
-    requests_.push_back(std::move(request));
+  if (!in.failed() && shard_.number() == 1) requests_.push_back(std::move(request));
 }
 
 void SharedChanges::answer(const Request& request, const Reply& reply) {
   std::string message(1, static_cast<char>(SideMessageType::kSharedChangeReply));
   put_varint(message, request.id);
   put_varint(message, reply.shared_version);
+  put_varint(message, reply.ticket.term);
+  put_varint(message, reply.ticket.number);
   message += reply.bytes;
   if (request.from.shard == 1) return on_reply(std::string_view(message).substr(1));
   peers_.send(request.from, message);
@@ -50,15 +59,21 @@ void SharedChanges::answer(const Request& request, const Reply& reply) {
 
 void SharedChanges::on_reply(std::string_view bytes) {
   WireReader in(bytes);
-  const auto waiting = replies_.find(in.varint("id"));
+  const auto waiting = waiting_.find(in.varint("id"));
   const uint64_t shared_version = in.varint("version");
-  if (waiting == replies_.end() || in.rest().empty()) return;
-  waiting->second = Reply{std::string(in.rest()), shared_version};
+  const Ticket ticket{in.varint("term"), in.varint("ticket")};
+  if (waiting == waiting_.end() || in.rest().empty()) return;
+  waiting->second.reply = Reply{std::string(in.rest()), shared_version, ticket};
 }
 
 const SharedChanges::Reply* SharedChanges::reply_to(uint64_t id) const {
-  const auto found = replies_.find(id);
-  return found != replies_.end() && found->second ? &*found->second : nullptr;
+  const auto found = waiting_.find(id);
+  return found != waiting_.end() && found->second.reply ? &*found->second.reply : nullptr;
+}
+
+bool SharedChanges::is_waiting(const ClientState& client) const {
+  return std::ranges::any_of(waiting_,
+                             [&](const auto& one) { return one.second.client_id == client.id; });
 }
 
 }  // namespace raftkv::server

@@ -19,9 +19,17 @@ namespace raftkv::server {
 
 class SharedChanges {
  public:
+  // A place in the order of changes, from the leader of shard 1. That leader refuses a change once
+  // it has accepted one with a later ticket. So a request that is late in the network can't undo
+  // what its client has done since.
+  struct Ticket {
+    uint64_t term = 0;  // 0: none
+    uint64_t number = 0;
+  };
   struct Request {
     ShardPeer from{};
     uint64_t id = 0;
+    Ticket ticket{};
     ClientState client{};  // with the user, the address and the protocol of the real client
     bool password_required = false;  // at the client's node
     std::vector<std::string> args{};
@@ -29,6 +37,7 @@ class SharedChanges {
   struct Reply {
     std::string bytes;            // RESP
     uint64_t shared_version = 0;  // that has the change
+    Ticket ticket{};              // for the next attempt, if the request had no valid one
   };
 
   // The ids of requests begin after `first_id`, which must differ from that of earlier processes.
@@ -38,10 +47,12 @@ class SharedChanges {
   // --- where the client is
 
   // Sends the command once, and returns the id of the request. Requires ShardState::shares_state().
-  uint64_t forward(const ClientState& client, bool password_required, Args args);
+  // Without a ticket it only asks for one.
+  uint64_t forward(const ClientState& client, bool password_required, Args args, Ticket ticket);
   // Null until the reply has arrived. Valid until forget().
   const Reply* reply_to(uint64_t id) const;
-  void forget(uint64_t id) { replies_.erase(id); }
+  void forget(uint64_t id) { waiting_.erase(id); }
+  bool is_waiting(const ClientState& client) const;
 
   // --- at shard 1
 
@@ -54,12 +65,17 @@ class SharedChanges {
   void on_reply(std::string_view bytes);
 
  private:
+  struct Waiting {
+    uint64_t client_id = 0;
+    std::optional<Reply> reply{};
+  };
+
   ShardPeers& peers_;
   const ShardState& shard_;
   const uint64_t node_;
   uint64_t last_id_;
-  std::map<uint64_t, std::optional<Reply>> replies_;  // by the id of each waiting request
-  std::vector<Request> requests_;                     // of this turn
+  std::map<uint64_t, Waiting> waiting_;  // by the id of the request
+  std::vector<Request> requests_;        // of this turn
 };
 
 }  // namespace raftkv::server

@@ -54,6 +54,34 @@ class ThreeShards(unittest.TestCase):
         for number in self.shards:
             self.assertEqual(self.leader(number).call("AUTH", "reader", "secret").code, "WRONGPASS")
 
+    def test_concurrent_changes_at_all_shards_succeed(self):
+        clients = [self.enterContext(self.leader(number).connect()) for number in list(self.shards) * 10]
+        for command, reply in (("SETUSER", "OK"), ("DELUSER", 1)):
+            for index, client in enumerate(clients):
+                client.send("ACL", command, f"user{index}")
+            self.assertEqual([client.read() for client in clients], [reply] * len(clients))
+
+    def test_a_user_that_deletes_itself_gets_the_reply_and_nothing_more(self):
+        for number in self.shards:
+            with self.leader(number).connect() as client:
+                self.assertEqual(client.call("ACL", "SETUSER", "leaver", "on", ">secret", "+@all"), "OK")
+                self.assertEqual(client.call("AUTH", "leaver", "secret"), "OK")
+                self.assertEqual(client.call("ACL", "DELUSER", "leaver"), 1)
+                self.assertTrue(client.closed_within(10))
+
+    def test_monitor_shows_a_change_once_at_the_node_of_its_client(self):
+        monitors = {number: self.enterContext(self.leader(number).connect()) for number in self.shards}
+        for monitor in monitors.values():
+            monitor.call("MONITOR")
+        for number in self.shards:
+            self.assertEqual(self.leader(number).call("FUNCTION", "FLUSH"), "OK")
+        for number, monitor in monitors.items():
+            self.leader(number).call("ECHO", "end")
+            shown = ""
+            while '"ECHO"' not in shown:
+                shown += monitor.read()
+            self.assertEqual(shown.count('"FLUSH"'), 1, shown)
+
     def test_a_published_message_reaches_all_nodes(self):
         subscribers = [self.enterContext(node.connect()) for node in self.deployment.nodes]
         for subscriber in subscribers:

@@ -15,6 +15,20 @@ class SharedState : public Shards {
   static bool has_user(Shard& shard, const std::string& name) {
     return shard.state().users().executed().all().contains(name);
   }
+  // Shard 2 gets a ticket for the change, which then stays in the network until its client has
+  // given up. Returns the messages.
+  auto hold_back(const Words& change) {
+    delay(s, t);
+    EXPECT_FALSE(send(t.client, change));
+    exchange();
+    for (const auto& message : std::exchange(s.node.to_shards, {}))
+      t.node.replica().on_shard_message(message.second);
+    t.settle();
+    auto late = std::exchange(t.node.to_shards, {});
+    mend();
+    EXPECT_THAT(resume(t.client, change), StartsWith("-UNKNOWN shard 1"));
+    return late;
+  }
   void expect_all_equal() {
     for (Shard* shard : {&t, &u}) {
       EXPECT_EQ(server::SharedState(shard->state()).encode(),
@@ -82,6 +96,37 @@ TEST_F(SharedState, TheDelayedChangeOfADeletedUserDoesNotBringItBack) {
   mend();
   run_ms(1100);
   for (Shard* shard : shards) EXPECT_FALSE(has_user(*shard, "alice"));
+}
+
+TEST_F(SharedState, ALateChangeDoesNotUndoALaterOne) {
+  ask(s, "ACL SETUSER alice");
+  for (const char* deleted : {":1\r\n", ":0\r\n"}) {
+    const auto late = hold_back(split("ACL SETUSER alice on"));
+    EXPECT_EQ(ask(u, "ACL DELUSER alice"), deleted);
+    t.node.to_shards = late;
+    exchange();
+    EXPECT_FALSE(has_user(s, "alice"));
+  }
+}
+
+TEST_F(SharedState, ALateChangeTakesEffectOnlyInTheTermOfItsTicket) {
+  for (const bool same_term : {false, true}) {
+    const auto late = hold_back(split("ACL SETUSER alice"));
+    if (!same_term) fail_over(s);
+    t.node.to_shards = late;
+    exchange();
+    EXPECT_EQ(has_user(s, "alice"), same_term);
+  }
+}
+
+TEST_F(SharedState, AnOvertakenChangeIsRepeatedWhileItsClientWaits) {
+  const Words first = split("ACL SETUSER alice");
+  delay(s, t);
+  ASSERT_FALSE(send(t.client, first));
+  exchange();
+  EXPECT_EQ(ask(u, "ACL SETUSER bob"), kOk);
+  mend();
+  EXPECT_EQ(resume(t.client, first), kOk);
 }
 
 TEST_F(SharedState, Shard1ChecksThePermissionAgain) {
