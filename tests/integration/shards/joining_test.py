@@ -186,6 +186,16 @@ class AfterALoss(JoiningTestCase):
         self.deployment.change("move", "0-5460", "--to", 1)
         self.assertEqual([self.deployment.call("GET", key) for key in self.keys.values()], [None, b"old", b"old"])
 
+    def test_an_empty_replacement_of_shard_1_is_refused_once_it_has_taken_a_write(self):
+        self.shards.pop(1).nodes[0].kill()
+        empty = self.deployment.start_shard(1)
+        replace = ("replace", self.deployment.address_of(1), "--yes_i_accept_data_loss")
+        self.assertEqual(empty.call("SET", self.keys[2], "stray"), "OK")
+        self.assert_refused("has keys, but was not restored", *replace)
+        self.assertEqual(empty.call("FLUSHALL"), "OK")
+        self.deployment.change(*replace)
+        self.assertEqual(empty.call("GET", self.keys[2]).code, "MOVED")
+
     def test_a_replacement_with_half_of_an_import_says_so(self):
         source, target = self.shards[1], self.shards[2]
         epoch = source.call("RAFT.SHARD", "MIGRATE", "0-99")
