@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs clang-tidy with the project's .clang-tidy on the server and the client. That takes about three minutes on two cores.
+# Runs clang-tidy with the project's .clang-tidy on the server and the client.
 #
 #   scripts/dev/tidy.sh [MODULE ...]
 #
