@@ -1,5 +1,6 @@
 """Unmodified Node.js packages from npm, in the versions of a lock file."""
 
+import fcntl
 import glob
 import os
 import pathlib
@@ -29,18 +30,21 @@ def install_node_packages(sources, name, seconds=240):
     new folder. It is in the build folder, so that the source tree stays clean and a second run can use it again."""
     home = os.path.join(BUILD_DIR, "integration", name)
     os.makedirs(home, exist_ok=True)
-    for file_name in os.listdir(sources):
-        if file_name != "node_modules":
-            shutil.copy(os.path.join(sources, file_name), home)
-    with open(os.path.join(sources, "package-lock.json")) as file:
-        wanted = file.read()
-    stamp = os.path.join(home, "node_modules", ".installed")
-    if not os.path.exists(stamp) or pathlib.Path(stamp).read_text() != wanted:
-        result = subprocess.run(
-            ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=seconds * TIME_FACTOR, cwd=home
-        )
-        if result.returncode != 0:
-            raise AssertionError(f"npm ci failed: {result.stderr.decode()}")
-        with open(stamp, "w") as file:
-            file.write(wanted)
+    # Tests that run side by side share the folder, and npm begins by emptying node_modules.
+    with open(home + ".lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for file_name in os.listdir(sources):
+            if file_name != "node_modules":
+                shutil.copy(os.path.join(sources, file_name), home)
+        with open(os.path.join(sources, "package-lock.json")) as file:
+            wanted = file.read()
+        stamp = os.path.join(home, "node_modules", ".installed")
+        if not os.path.exists(stamp) or pathlib.Path(stamp).read_text() != wanted:
+            result = subprocess.run(
+                ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=seconds * TIME_FACTOR, cwd=home
+            )
+            if result.returncode != 0:
+                raise AssertionError(f"npm ci failed: {result.stderr.decode()}")
+            with open(stamp, "w") as file:
+                file.write(wanted)
     return home
