@@ -120,6 +120,8 @@ target_compile_definitions(raftkv_options INTERFACE _FILE_OFFSET_BITS=64)
 target_compile_options(raftkv_options INTERFACE
   -Wall -Wextra -Werror -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual
   -Wimplicit-fallthrough -Wextra-semi -fno-omit-frame-pointer)
+# Failed checks name their file. Without the checkout's path, the binaries are the same wherever they are built.
+target_compile_options(raftkv_options INTERFACE -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 # At -O2, GCC 12 gives false warnings about overlaps and bounds in its own std::string (bugs 105329, 105651).
 # The checks of clang and of the sanitizers stay on.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
