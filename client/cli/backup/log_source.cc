@@ -35,7 +35,7 @@ std::vector<const NodeStatus*> ranked_sources(const ClusterStatus& status, bool 
 
 std::unexpected<SourceError> source_error(const Address& node, std::string_view why) {
   const std::string_view advice = password_advice(why);
-  const bool refused = !advice.empty() || why.contains("NOPERM") || why.contains("unknown command");
+  const bool refused = !advice.empty() || why.starts_with("ERR unknown command");
   return std::unexpected(SourceError{
       fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice),
       refused});
