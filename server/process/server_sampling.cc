@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <optional>
 #include <system_error>
@@ -13,6 +12,7 @@
 
 #include "base/heap.h"
 #include "base/machine_id.h"
+#include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
@@ -20,17 +20,6 @@
 #include "server/settings/machine_memory.h"
 
 namespace raftkv::server {
-namespace {
-
-// Returns the resident set size.
-uint64_t resident_bytes() {
-  uint64_t total_pages = 0;
-  uint64_t resident_pages = 0;
-  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
-  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-}
-
-}  // namespace
 
 // Collects the values that do not change. The data directory must be open.
 void Server::sample_at_start() {

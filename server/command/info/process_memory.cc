@@ -18,13 +18,6 @@ extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void*, co
 namespace raftkv::server {
 namespace {
 
-uint64_t resident_bytes() {
-  uint64_t total_pages = 0;
-  uint64_t resident_pages = 0;
-  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
-  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-}
-
 // Reads the peak RSS from VmHWM. getrusage()'s ru_maxrss would include the parent process's peak.
 uint64_t resident_bytes_peak() {
   std::ifstream status("/proc/self/status");
@@ -61,6 +54,13 @@ uint64_t allocated_now() {
 const uint64_t allocated_at_start = allocated_now();
 
 }  // namespace
+
+uint64_t resident_bytes() {
+  uint64_t total_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
 
 // A measurement takes several times as long as the rest of INFO. So one is used again for a moment,
 // unless this thread has allocated or freed much. (Redis samples these figures ten times a second.)

@@ -16,6 +16,8 @@ struct ProcessMemory {
 };
 // The figures may be 10 ms old.
 ProcessMemory process_memory();
+// Only the resident set size, and always current.
+uint64_t resident_bytes();
 
 // "jemalloc" or "libc".
 const char* allocator_name();

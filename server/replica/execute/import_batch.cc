@@ -72,7 +72,7 @@ std::string Item::run_imported(Args args, uint32_t& database) {
   resp::ReplyWriter reply(imported_reply_);
   run(*spec, args, database, reply, nullptr);
   const std::string& text = imported_reply_.text();
-  const std::string line = text.empty() ? "" : text.substr(1, text.find('\r') - 1);
+  std::string line = text.empty() ? "" : text.substr(1, text.find('\r') - 1);
   if (text.starts_with('-')) return line;
   const bool reads_hyperloglog =
       !spec->is_write() && std::string_view(spec->group) == "hyperloglog";

@@ -23,9 +23,8 @@ struct DatabaseKey {
 
   DatabaseKey(uint32_t number, std::string_view name) : database(number), key(name) {}
   explicit DatabaseKey(const DatabaseKeyView& view) : DatabaseKey(view.database, view.key) {}
-  operator DatabaseKeyView() const {
-    return {database, key};
-  }  // NOLINT(google-explicit-constructor)
+  // NOLINTNEXTLINE(google-explicit-constructor)
+  operator DatabaseKeyView() const { return {database, key}; }
 };
 
 // For containers that are searched with views.
