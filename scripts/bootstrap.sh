@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian 12 packages that are missing, as listed in scripts/packages.txt.
 #
-#   scripts/bootstrap.sh [group ...]     groups: build run test full format lint tidy apps dev package debian kubernetes; default: build run
+#   scripts/bootstrap.sh [group ...]     the groups of that file; default: build run
 #
 # Needs the network only if a package is missing. Works as root, or with sudo.
 set -euo pipefail
@@ -13,9 +13,9 @@ case "${1:-}" in
 esac
 groups=("$@")
 ((${#groups[@]})) || groups=(build run)
+known="$(awk '/^[a-z]/ && !seen[$1]++ { printf " %s", $1 }' "$ROOT/scripts/packages.txt")"
 for group in "${groups[@]}"; do
-  [[ "$group" =~ ^(build|run|test|full|format|lint|tidy|apps|dev|package|debian|kubernetes)$ ]] ||
-    die "no group '$group': build, run, test, full, format, lint, tidy, apps, dev, package, debian or kubernetes"
+  [[ "$known " == *" $group "* ]] || die "no group '$group'; there are:$known"
 done
 
 is_installed() {

@@ -3,8 +3,8 @@
 #
 #   scripts/build.sh [preset] [target ...]
 #
-# Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan
-# (into build-PRESET/).
+# Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan,
+# coverage (into build-PRESET/).
 # Run scripts/bootstrap.sh first: it installs the packages that the build needs.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -15,7 +15,8 @@ case "${1:-}" in
 esac
 preset="${1:-release}"
 (($#)) && shift
-[[ "$preset" =~ ^(release|dev|debug|asan|tsan)$ ]] || die "no preset '$preset': release, dev, debug, asan or tsan"
+[[ "$preset" =~ ^(release|dev|debug|asan|tsan|coverage)$ ]] ||
+  die "no preset '$preset': release, dev, debug, asan, tsan or coverage"
 
 cd "$ROOT"
 dir="build-$preset"

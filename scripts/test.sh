@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing packages, builds, and runs the tests.
 #
-#   scripts/test.sh [NAME ...] [--full | --extra] [--dev] [--asan] [--tsan]
+#   scripts/test.sh [NAME ...] [--full | --extra] [--dev] [--asan] [--tsan] [--coverage]
 #
 #   (nothing)         unit, contract and simulator tests, the rules for the source tree, and the integration tests,
 #                     with real processes. Needs no other server than Debian's Redis
@@ -12,6 +12,7 @@
 #   --extra           only what --full adds
 #   --dev             in the build that compiles fastest (build-dev/). Tests of speed may fail there
 #   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes about an hour on two cores
+#   --coverage        with counters of executed lines, for scripts/dev/coverage.sh
 #
 # At the end it prints the failed tests with their assertions, and the line 'N passed, N failed'.
 set -euo pipefail
@@ -25,7 +26,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --full | --extra) level="${1#--}" ;;
-    --dev | --asan | --tsan) presets+=("${1#--}") ;;
+    --dev | --asan | --tsan | --coverage) presets+=("${1#--}") ;;
     -*) die "unknown argument '$1'; --help tells more" ;;
     *) names+=("$1") ;;
   esac

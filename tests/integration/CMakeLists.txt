@@ -9,7 +9,7 @@ endif()
 set(time_factor 1)
 if(RAFTKV_SANITIZE STREQUAL "thread")
   set(time_factor 10)
-elseif(RAFTKV_SANITIZE)
+elseif(RAFTKV_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Coverage")
   set(time_factor 5)
 endif()
 
