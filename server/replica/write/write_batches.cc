@@ -20,6 +20,13 @@ constexpr uint64_t kBatchSpanUsMax = 250'000;
 // A large batch gets its transfer time at this rate, 16 MB/s, before it counts as stalled.
 constexpr size_t kSlowBytesPerUs = 16;
 
+// A payload gets memory that the log's cache has held for long, so no processor has it cached.
+void prefetch_for_append(const std::string& payload) {
+  for (const size_t ahead : {128, 192}) {
+    __builtin_prefetch(payload.data() + std::min(payload.size() + ahead, payload.capacity()), 1);
+  }
+}
+
 }  // namespace
 
 WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates,
@@ -51,6 +58,7 @@ BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_vie
     append_replay_inputs(batch.payload, replay_inputs);
   batch.time_us = replay_inputs.time_us;
   batch.payload.append(records);
+  prefetch_for_append(batch.payload);
   batch.end = undo_.savepoint();
   unproposed_bytes_ += batch.payload.size() - before;
   if (writer != nullptr && writer->last_batch != batch.number) record_writer(*writer, batch);
@@ -193,7 +201,10 @@ std::optional<Flush> WriteBatches::commit_oldest() {
     returning_.record_latency(
         commit_us, batch.synced_us != 0 ? batch.synced_us - batch.proposed_us : commit_us);
   }
-  returning_.record_commit(batch.number, batch.prompt_writers, committed_us_);
+  returning_.record_commit(
+      batch.number,
+      {.prompt = batch.prompt_writers, .clients = batch.writers, .writers = delay_.writers()},
+      committed_us_);
   undo_.commit(batch.end);
   gates_.confirmed(batch.round);
   gates_.committed(batch.number, batch.index);
