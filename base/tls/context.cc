@@ -307,7 +307,9 @@ std::expected<Context, std::string> Context::for_client(const Credentials& crede
 // The certificate has no subject and expires at once. That is harmless, because no peer verifies
 // it.
 Context Context::self_signed() {
-  auto made = make({}, {.protocols = "TLSv1.3"});
+  // The leader encrypts each write once for each follower. AES-256 would take longer, and be no
+  // stronger than the key exchange.
+  auto made = make({}, {.protocols = "TLSv1.3", .ciphersuites = "TLS_AES_128_GCM_SHA256"});
   RAFTKV_CHECK(made.has_value(), "OpenSSL has TLS 1.3");
   const Key key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
   const Certificate certificate(X509_new());

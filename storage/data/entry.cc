@@ -141,8 +141,9 @@ Entry* Entry::clone(const Entry& old) {
 }
 
 void Entry::destroy(Entry* entry) {
+  const size_t bytes = entry->own_memory();
   entry->release_value();
-  deallocate(entry, entry->own_memory());
+  deallocate(entry, bytes);
 }
 
 void Entry::release_value() {
@@ -280,7 +281,10 @@ void Entry::set_integer(int64_t value) {
 }
 
 void Entry::set_string(std::string_view bytes) {
-  grown_in_place_ = 0;
+  if (grown_in_place_) grown_in_place_ = 0;
+  if (store() == Store::kEmbedded && type() == Type::kString && bytes.size() == embedded_length_) {
+    return copy_bytes(at(value_offset()), bytes);
+  }
   if (bytes.size() <= kEmbeddedMax) {
     RAFTKV_CHECK(bytes.size() <= room_, "an embedded string has room");
     release_value();

@@ -41,7 +41,11 @@ class EntryHeader {
   // Each kind of snapshot scan has a mark bit, which tells it to skip the entry (snapshot_scan.h).
   static constexpr unsigned kMarkBits = 2;
   unsigned marks() const { return marks_; }
-  void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
+  // After a store to a bit field, the next load of the whole word waits for all earlier stores,
+  // with their cache misses. So the path of SET avoids such stores, or makes them last.
+  void set_marks(unsigned marks) {
+    if (marks != marks_) marks_ = marks & ((1 << kMarkBits) - 1);
+  }
   // When or how often the key was accessed (access_meter.h). Not replicated.
   uint32_t access() const { return access_; }
   void set_access(uint32_t access) const { access_ = access & ((1u << kAccessBits) - 1); }

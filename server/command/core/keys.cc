@@ -48,6 +48,7 @@ KeyIndexRange find_key_range(const KeySpec& range, Args args) {
   const size_t first = first_key_index(range, args);
   if (first == 0 || first >= args.size()) return {};
   if (range.counted) return counted_key_range(first, static_cast<size_t>(range.step), args);
+  if (range.last == 0) return {first, 1, 1};  // the usual case needs no division
   const auto left = static_cast<int64_t>(args.size() - first);
   // The index of the last key, relative to the first one.
   int64_t last = range.last;

@@ -117,8 +117,13 @@ class Keyspace::Impl {
   // Saves the whole entry in the undo log, and shows it to running snapshot scans. Call this or
   // before_partial_change() before an entry is changed in place or replaced.
   void before_change(Entry& entry, uint64_t hash) {
+    preserve(entry, hash);
+    mark_used(entry);
+  }
+  // Gives the entry's present value to the undo log, and to the scans that have yet to reach it.
+  void preserve(Entry& entry, uint64_t hash) {
     if (must_record(entry.key(), hash)) record_entry(Entry::clone(entry), hash, entry.memory());
-    before_partial_change(entry, hash);
+    notify_scans_of_change(entry, hash);
   }
   // Like before_change(), but the caller writes the undo record, for only the part that changes.
   void before_partial_change(Entry& entry, uint64_t hash) {
@@ -183,7 +188,7 @@ class Keyspace::Impl {
     const uint64_t hash = look_up(key);
     Entry** slot = live->table.find(key, hash);
     const bool with_expiry = expiry != kNoExpiry;
-    if (slot != nullptr) before_change(**slot, hash);
+    if (slot != nullptr) preserve(**slot, hash);
     if (slot != nullptr && (*slot)->room_is_suitable(room) &&
         ((*slot)->has_expiry_slot() || !with_expiry)) {
       change(*slot, [&](Entry& entry) {
@@ -191,7 +196,7 @@ class Keyspace::Impl {
         set_value(entry);
       });
       change_expiry(*slot, hash, expiry);
-      return;
+      return mark_used(**slot);
     }
     Entry* fresh = Entry::create(key, room, with_expiry);
     set_value(*fresh);
@@ -201,6 +206,7 @@ class Keyspace::Impl {
       add(fresh, hash);
     } else {
       replace(slot, hash, fresh, (*slot)->memory());
+      mark_used(*fresh);
     }
   }
 

@@ -53,7 +53,9 @@ class Keyspace::Impl::EntryRecord final : public WholeKeyRecord {
     const uint64_t hash = remove_current();
     impl_.link(std::exchange(old_, nullptr), hash);
   }
-  void commit() override { old_->free_value_lazily(impl_.lazy_free); }
+  void commit() override {
+    if (old_->type() != Type::kString) old_->free_value_lazily(impl_.lazy_free);
+  }
 
  private:
   std::string_view key() const override { return old_->key(); }
