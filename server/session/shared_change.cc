@@ -13,7 +13,18 @@ namespace {
 
 constexpr uint64_t kSharedChangeTimeoutUs = 2'000'000;
 constexpr uint64_t kSharedChangeRetryUs = 50'000;
+// After this long, a ticket or the request for one counts as lost.
+constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
+
+// A reservation is a change without a session. It keeps a place in the queue for one ticket.
+template <typename Change>
+Change* find_reservation(std::list<Change>& changes, SharedChanges::Ticket ticket) {
+  for (Change& change : changes) {
+    if (change.session == nullptr && change.request.ticket.number == ticket.number) return &change;
+  }
+  return nullptr;
+}
 
 }  // namespace
 
@@ -24,6 +35,7 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
       args_(args.begin(), args.end()),
       timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs) {
   forward({});
+  retry_us_ = replica.monotonic_us() + kTicketRoundTripMaxUs;
 }
 
 void SharedChange::forward(SharedChanges::Ticket ticket) {
@@ -47,7 +59,7 @@ bool SharedChange::over(Replica& replica) {
   const bool failed = reply != nullptr && reply->bytes.starts_with('-');
   if (failed && is_redirect(std::string_view(reply->bytes).substr(1))) {
     const uint64_t delay_us = reply->ticket.term != 0 ? 0 : kSharedChangeRetryUs;
-    if (!retry_us_) retry_us_ = std::min(now_us + delay_us, timeout_us_);
+    retry_us_ = std::min(now_us + delay_us, retry_us_.value_or(timeout_us_));
   } else if (failed) {
     error_ = reply->bytes.substr(1, reply->bytes.find('\r') - 1);
     return true;
@@ -59,14 +71,19 @@ bool SharedChange::over(Replica& replica) {
     error_ = timeout_error(replica);
     return true;
   }
-  if (failed && retry_us_ && now_us >= *retry_us_) forward(reply->ticket);
+  if (retry_us_ && now_us >= *retry_us_) {
+    const SharedChanges::Ticket ticket = reply != nullptr ? reply->ticket : SharedChanges::Ticket{};
+    forward(ticket);
+    // A request for a ticket changes nothing, so it may be repeated without a reply.
+    if (ticket.term == 0) retry_us_ = std::min(now_us + kTicketRoundTripMaxUs, timeout_us_);
+  }
   return false;
 }
 
 std::string SharedChange::timeout_error(const Replica& replica) const {
   if (retry_us_) {
     return "CLUSTERDOWN shard 1 orders the changes of users, functions and cluster-wide settings, "
-           "and has no leader or is busy; try again";
+           "and is unreachable, has no leader or is busy; try again";
   }
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   if (reply == nullptr) {
@@ -86,6 +103,7 @@ bool ForwardedChanges::advance() {
     return false;
   bool progress = replica_.shared_changes().has_requests();
   for (SharedChanges::Request& request : replica_.shared_changes().take_requests()) {
+    request.client.created_us = replica_.monotonic_us();
     if (redeem_ticket(request)) accept(std::move(request));
   }
   for (auto change = changes_.begin(); change != changes_.end();) {
@@ -102,20 +120,28 @@ bool ForwardedChanges::advance() {
 bool ForwardedChanges::redeem_ticket(const SharedChanges::Request& request) {
   const uint64_t term = replica_.consensus().leading_term();
   const SharedChanges::Ticket ticket = request.ticket;
-  if (!request.args.empty() && ticket.term == term && ticket.number > accepted_ticket_ &&
-      ticket.number <= issued_ticket_) {
-    accepted_ticket_ = ticket.number;
+  const bool issued =
+      !request.args.empty() && ticket.term == term && ticket.number <= issued_ticket_;
+  if (issued && (ticket.number > accepted_ticket_ || find_reservation(changes_, ticket))) {
+    accepted_ticket_ = std::max(accepted_ticket_, ticket.number);
     return true;
   }
-  replica_.shared_changes().answer(request,
-                                   {.bytes = "-CLUSTERDOWN the change needs a new ticket\r\n",
-                                    .ticket = {term, ++issued_ticket_}});
+  const SharedChanges::Ticket next{term, ++issued_ticket_};
+  // Without a reservation, the changes of a nearer node could overtake this one again and again.
+  if (issued && changes_.size() < kForwardedChangesMax) {
+    Change& reservation =
+        changes_.emplace_back(SharedChanges::Request{.ticket = next, .client = request.client});
+    reservation.may_execute = false;
+  }
+  replica_.shared_changes().answer(
+      request, {.bytes = "-CLUSTERDOWN the change needs a new ticket\r\n", .ticket = next});
   return false;
 }
 
 void ForwardedChanges::accept(SharedChanges::Request request) {
   const std::vector<std::string_view> args(request.args.begin(), request.args.end());
   const CommandSpec* spec = CommandTable::instance().resolve(args);
+  Change* reservation = find_reservation(changes_, request.ticket);
   std::string error;
   if (spec == nullptr || !changes_shared_state(*spec)) {
     error = "ERR shard 1 does not know this change; upgrade it";
@@ -127,21 +153,27 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
              request.client.login.user == acl::kDefaultUser) {
     // Each node has its own requirepass and aclfile. One open node must not open all shards.
     error = "NOPERM shard 1 requires a password, and this node does not; give it the same one";
-  } else if (changes_.size() == kForwardedChangesMax) {
+  } else if (reservation == nullptr && changes_.size() == kForwardedChangesMax) {
     error = "CLUSTERDOWN too many changes wait";
   }
   if (!error.empty()) return replica_.shared_changes().answer(request, {"-" + error + "\r\n"});
-  Change& change = changes_.emplace_back(std::move(request));
+  Change& change = reservation ? *reservation : changes_.emplace_back(SharedChanges::Request{});
+  change.request = std::move(request);
+  change.may_execute = true;
   change.session = Session::open(replica_, host_, change, change.request.client);
 }
 
-// True once the change is answered.
+// True once the change is answered, or the reservation has expired.
 bool ForwardedChanges::advance(Change& change) {
+  const uint64_t waited_us = replica_.monotonic_us() - change.request.client.created_us;
+  if (change.session == nullptr) return waited_us >= kTicketRoundTripMaxUs;
   RequestSink& session = *change.session;
-  // It has waited while another node may have led, and may have executed later changes.
-  if (!change.shared_version && replica_.consensus().leading_term() > change.request.ticket.term) {
-    replica_.shared_changes().answer(
-        change.request, {"-UNKNOWN the leader of shard 1 has changed; repeat the change\r\n"});
+  // Another leader may have executed later changes, or the client has given up.
+  const bool outdated = replica_.consensus().leading_term() != change.request.ticket.term ||
+                        waited_us >= kSharedChangeTimeoutUs;
+  // FUNCTION LOAD may pause after it has begun. Then only its session knows the outcome.
+  if (outdated && session.state().commands == 0) {
+    replica_.shared_changes().answer(change.request, {"-CLUSTERDOWN the ticket has expired\r\n"});
     return true;
   }
   if (std::exchange(change.may_execute, false) && !change.shared_version) {

@@ -29,7 +29,7 @@ TEST_F(ShardJoin, AJoiningShardDoesNotJudgeAChangeByItsOwnState) {
   isolate(t);
   for (Shard* shard : shards) ASSERT_EQ(join(*shard, topology()), kOk);
   EXPECT_THAT(call(t.client, {"CONFIG", "SET", "notify-keyspace-events", ""}),
-              StartsWith("-UNKNOWN"));
+              StartsWith("-CLUSTERDOWN shard 1"));
 }
 
 TEST_F(ShardJoin, AChangeThatWaitsIsNotConfirmedIfTheJoinIsUndone) {

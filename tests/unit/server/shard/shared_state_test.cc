@@ -15,14 +15,21 @@ class SharedState : public Shards {
   static bool has_user(Shard& shard, const std::string& name) {
     return shard.state().users().executed().all().contains(name);
   }
+  void pause_writes_of_s() {
+    s.node.replica().pause().hold_writes(s.node.replica().monotonic_us() + 60'000'000);
+  }
+  // Later messages are still delayed.
+  void deliver_from_s_to_t() {
+    for (const auto& message : std::exchange(s.node.to_shards, {}))
+      t.node.replica().on_shard_message(message.second);
+  }
   // Shard 2 gets a ticket for the change, which then stays in the network until its client has
   // given up. Returns the messages.
   auto hold_back(const Words& change) {
     delay(s, t);
     EXPECT_FALSE(send(t.client, change));
     exchange();
-    for (const auto& message : std::exchange(s.node.to_shards, {}))
-      t.node.replica().on_shard_message(message.second);
+    deliver_from_s_to_t();
     t.settle();
     auto late = std::exchange(t.node.to_shards, {});
     mend();
@@ -129,6 +136,78 @@ TEST_F(SharedState, AnOvertakenChangeIsRepeatedWhileItsClientWaits) {
   EXPECT_EQ(resume(t.client, first), kOk);
 }
 
+TEST_F(SharedState, AChangeIsOvertakenOnlyOnce) {
+  delay(s, t);
+  ASSERT_FALSE(send(t.client, split("ACL SETUSER alice")));
+  exchange();
+  for (Shard* nearer : {&s, &u}) {
+    EXPECT_FALSE(has_user(s, "alice"));
+    ASSERT_FALSE(send(nearer->client, split("ACL DELUSER nobody")));
+    exchange();
+    deliver_from_s_to_t();
+    exchange();
+  }
+  EXPECT_TRUE(has_user(s, "alice"));
+}
+
+TEST_F(SharedState, ALateChangeDelaysOthersOnlyBriefly) {
+  const auto late = hold_back(split("ACL SETUSER alice"));
+  ASSERT_EQ(ask(u, "ACL SETUSER bob"), kOk);
+  t.node.to_shards = late;
+  exchange();
+  EXPECT_EQ(ask(u, "ACL SETUSER carol"), kOk);
+}
+
+TEST_F(SharedState, ALostRequestForATicketIsRepeated) {
+  const Words change = split("ACL SETUSER alice");
+  ASSERT_FALSE(send(t.client, change));
+  drop();
+  EXPECT_EQ(resume(t.client, change), kOk);
+}
+
+TEST_F(SharedState, AHeldChangeIsNotOvertaken) {
+  ask(s, "ACL SETUSER alice on nopass +@all ~*");
+  ASSERT_EQ(ask(t, "AUTH alice any"), kOk);
+  // Her library is held until the change of her rules is committed. Other users need not wait.
+  s.node.stop_followers_disks();
+  ASSERT_FALSE(send(s.client, split("ACL SETUSER alice -get")));
+  exchange();
+  ASSERT_FALSE(send(t.client, load("one")));
+  exchange();
+  ASSERT_TRUE(s.state().libraries().all().empty());
+  const Words later = split("FUNCTION FLUSH");
+  ASSERT_FALSE(send(u.client, later));
+  exchange();
+  commit(s);
+  EXPECT_EQ(resume(t.client, load("one")), bulk("one"));
+  EXPECT_EQ(resume(u.client, later), kOk);
+  EXPECT_TRUE(s.state().libraries().all().empty());
+}
+
+TEST_F(SharedState, AHeldChangeIsNotExecutedAfterAReelection) {
+  const Words change = split("ACL SETUSER alice");
+  pause_writes_of_s();
+  ASSERT_FALSE(send(t.client, change));
+  exchange();
+  delay(s, t);
+  fail_over(s);
+  s.node.replica().pause().end();
+  exchange();
+  EXPECT_FALSE(has_user(s, "alice"));
+  // Its client still waits, so shard 2 repeats it with a new ticket.
+  mend();
+  EXPECT_EQ(resume(t.client, change), kOk);
+}
+
+TEST_F(SharedState, AHeldChangeIsNotExecutedAfterItsTimeout) {
+  pause_writes_of_s();
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-UNKNOWN shard 1"));
+  run_ms(100);
+  s.node.replica().pause().end();
+  exchange();
+  EXPECT_FALSE(has_user(s, "alice"));
+}
+
 TEST_F(SharedState, Shard1ChecksThePermissionAgain) {
   ask(s, "ACL SETUSER alice on nopass +@all ~*");
   Client alice(t.node);
@@ -158,8 +237,8 @@ TEST_F(SharedState, WhileShard1IsDownOnlyWhatChangesNothingSucceeds) {
   EXPECT_EQ(call(t.client, load("one")), bulk("one"));
   EXPECT_EQ(ask(t, "CONFIG SET notify-keyspace-events Ex"), kOk);
   EXPECT_EQ(ask(t, "FUNCTION DELETE absent"), kOk);
-  EXPECT_THAT(call(t.client, load("one", "g")), StartsWith("-UNKNOWN shard 1"));
-  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-UNKNOWN shard 1"));
+  EXPECT_THAT(call(t.client, load("one", "g")), StartsWith("-CLUSTERDOWN shard 1"));
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-CLUSTERDOWN shard 1"));
   EXPECT_EQ(ask(t, "SET {a}k 1"), kOk);
 }
 
@@ -170,7 +249,7 @@ TEST_F(SharedState, AChangeWaitsForShard1sNextLeader) {
 
 TEST_F(SharedState, ARestoredShard1OrdersNoChange) {
   s.node.replica().set_cluster_id("restored");
-  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-UNKNOWN"));
+  EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-CLUSTERDOWN shard 1"));
   EXPECT_FALSE(has_user(s, "alice"));
 }
 
