@@ -299,6 +299,15 @@ def check_named_tests(root):
                 yield f"{path}: there is no test {name}"
 
 
+def check_registered_tests(root):
+    """ctest runs only the integration tests that are listed."""
+    listing = "tests/integration/CMakeLists.txt"
+    listed = re.findall(r"^raftkv_python_test\((\S+)", read_document(root, listing), re.MULTILINE)
+    for path in files_under(root, ("tests/integration",), ("_test.py",)):
+        if path.removeprefix("tests/").removesuffix("_test.py") not in listed:
+            yield f"{path} never runs: add it to {listing}"
+
+
 def check_printed(root, server, what):
     """The copy in docs/ must be the same as what the server prints."""
     flag, document = f"--print_{what}_md", f"docs/reference/{what}.md"
@@ -321,6 +330,7 @@ def problems(root, server=None, optimized=False):
     yield from check_handlers(root)
     yield from check_flags(root)
     yield from check_named_tests(root)
+    yield from check_registered_tests(root)
     yield from check_docs.problems(root)
     if server:
         for what in ("commands", "settings"):

@@ -34,6 +34,12 @@ class Tree(unittest.TestCase):
         self.write("client/cli/cli.cc", '#include <hiredis/hiredis.h>\n#include "client/cli/cli.h"\n')
         self.assertEqual(self.found(), [])
 
+    def test_each_integration_test_is_registered(self):
+        self.write("tests/integration/cluster/new_test.py", "")
+        self.assertIn("never runs", self.found()[0])
+        self.write("tests/integration/CMakeLists.txt", "raftkv_python_test(integration/cluster/new 120)\n")
+        self.assertEqual(self.found(), [])
+
     def test_a_folder_of_the_server_includes_only_lower_layers(self):
         self.write("server/peer/transport/link.h", '#include "server/net/sockets.h"\n#include "server/peer/frame.h"\n')
         self.assertEqual(self.found(), [])
@@ -160,7 +166,7 @@ class Tree(unittest.TestCase):
 
     def test_a_named_test_that_is_not_there_is_found(self):
         self.write("tests/unit/log_test.cc", "TEST(Log, IsCut) {\nTEST_F(Disk,\n       Fails) {\n")
-        self.write("tests/integration/x_test.py", "class A:\n    def test_it_works(self):\n")
+        self.write("tests/chaos/x_test.py", "class A:\n    def test_it_works(self):\n")
         self.write("docs/internals/testing.md", "`Log.IsCut`, `Disk.Fails`, `test_it_works`, `log_test.cc`\n")
         self.assertEqual(self.found(), [])
         self.write("docs/internals/testing.md", "`Log.Grows`, `test_it_fails`\n")
