@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian 12 packages that are missing, as listed in scripts/packages.txt.
 #
-#   scripts/bootstrap.sh [group ...]     groups: build run test full format lint tidy apps dev package debian kubernetes; default: build run
+#   scripts/bootstrap.sh [group ...]     groups: build run test full format lint tidy apps suite dev package debian kubernetes; default: build run
 #
 # Needs the network only if a package is missing. Works as root, or with sudo.
 set -euo pipefail
@@ -14,8 +14,8 @@ esac
 groups=("$@")
 ((${#groups[@]})) || groups=(build run)
 for group in "${groups[@]}"; do
-  [[ "$group" =~ ^(build|run|test|full|format|lint|tidy|apps|dev|package|debian|kubernetes)$ ]] ||
-    die "no group '$group': build, run, test, full, format, lint, tidy, apps, dev, package, debian or kubernetes"
+  [[ "$group" =~ ^(build|run|test|full|format|lint|tidy|apps|suite|dev|package|debian|kubernetes)$ ]] ||
+    die "no group '$group': build, run, test, full, format, lint, tidy, apps, suite, dev, package, debian or kubernetes"
 done
 
 is_installed() {

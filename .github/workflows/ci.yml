@@ -7,12 +7,19 @@ on:
 jobs:
   test:
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
+      options: --privileged --shm-size=4g
     timeout-minutes: 90
     steps:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
+      - name: Install micromamba, without which the tests with Redis 8, Valkey, S3 and Helm are skipped
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - uses: actions/cache@v4
         with:
           path: .cache/ccache

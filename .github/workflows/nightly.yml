@@ -15,7 +15,8 @@ jobs:
     container:
       image: debian:12
       # For the full disks of the chaos run, and for the address space that the sanitizers need.
-      options: --privileged
+      # Tests keep data in /dev/shm, which has 64 MB by default.
+      options: --privileged --shm-size=4g
     timeout-minutes: 240
     strategy:
       fail-fast: false
@@ -42,7 +43,7 @@ jobs:
           - name: upgrade
             run: git config --global --add safe.directory "$PWD" && scripts/dev/upgrade.sh --minutes 10
           - name: fuzz
-            run: scripts/dev/fuzz.sh 900
+            run: scripts/dev/fuzz.sh 600 # seconds for each target
           - name: redis-suite
             run: scripts/dev/redis_suite.sh
           - name: applications

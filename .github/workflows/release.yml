@@ -10,7 +10,10 @@ permissions:
 jobs:
   packages:
     runs-on: ubuntu-latest
-    container: debian:12
+    container:
+      image: debian:12
+      # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
+      options: --privileged --shm-size=4g
     timeout-minutes: 90
     steps:
       - name: Install git, which the checkout needs

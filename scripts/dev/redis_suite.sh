@@ -59,7 +59,7 @@ fetch_source() {
 }
 
 ensure_binaries
-[[ -n "${RAFTKV_BUILD_DIR:-}" || "${RAFTKV_SKIP_BUILD:-0}" == 1 ]] || "$ROOT/scripts/bootstrap.sh" run test
+[[ -n "${RAFTKV_BUILD_DIR:-}" || "${RAFTKV_SKIP_BUILD:-0}" == 1 ]] || "$ROOT/scripts/bootstrap.sh" run test suite
 if [[ -z "$source_dir" ]]; then
   home="$(build_dir)/${product}_suite"
   find_source() { find "$home" -mindepth 1 -maxdepth 1 -type d -name "$product-$release.*" -print -quit 2>/dev/null || true; }

@@ -23,6 +23,8 @@ EVERYTHING = {"tls.mode": "require", "tls.clientCertificates": "yes", "backup.en
 
 def setUpModule():
     if not os.path.exists(HELM):
+        if not shutil.which("micromamba"):
+            raise unittest.SkipTest("micromamba is needed to install Helm")
         channel = ["--override-channels", "--channel=conda-forge"]
         subprocess.run(["micromamba", "create", "--yes", "--quiet", f"--prefix={BUILD_DIR}/helm", *channel, "kubernetes-helm"], check=True)
 
