@@ -311,9 +311,6 @@ class ChaosCluster(Cluster):
         for node in self.nodes:
             node.unmount_disk()
 
-    def knows_command(self, name):
-        return self.wait_leader().call("COMMAND", "INFO", name)[0] is not None
-
     def transfer(self, leader, target):
         """Asks the leader to hand over. Returns its reply, or an ErrorReply if there is none."""
         try:

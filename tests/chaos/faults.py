@@ -352,29 +352,14 @@ class Transfer(Fault):
     HEALED = 2
 
     @classmethod
-    def unavailable(cls, arena):
-        arena.cluster.hands_over = arena.cluster.knows_command("RAFT.TRANSFER")
-        return None
-
-    @classmethod
     def draw(cls, source):
         return {"to": source.randrange(4), "rounds": source.randint(1, 3)}
 
     def begin(self):
-        self.stopped = []
         for _ in range(self.parameters["rounds"]):
             leader, target = self.arena.resolve(["leader", self.parameters["to"]])
-            if self.cluster.hands_over:
-                reply = self.cluster.transfer(leader, target)
-                self.arena.log(f"leadership goes from n{leader.id} to n{target.id}: {reply}")
-            else:
-                self.arena.log(f"SIGTERM to {self.arena.title(leader)}")
-                leader.terminate()
-                self.stopped.append(leader)
-                self.arena.bring_up([leader])
-
-    def heal(self):
-        self.arena.bring_up(self.stopped)
+            reply = self.cluster.transfer(leader, target)
+            self.arena.log(f"leadership goes from n{leader.id} to n{target.id}: {reply}")
 
 
 class Rolling(Fault):

@@ -16,10 +16,6 @@ class Members(Fault):
     HEALED = 2
 
     @classmethod
-    def unavailable(cls, arena):
-        return None if arena.cluster.knows_command("RAFT.MEMBERS") else "the server does not know RAFT.MEMBERS"
-
-    @classmethod
     def draw(cls, source):
         return {
             "add": source.random() < 0.5,

@@ -246,8 +246,7 @@ class Shards:
             cluster.network.listen(node.id, node.port, Operator.id)
         if number != 1:
             shutil.copyfile(self.arenas[1].cluster.secret_file, cluster.secret_file)
-        arena = self.arenas[number] = ShardArena(self, number, cluster.__enter__())
-        Transfer.unavailable(arena)  # finds out how leadership is handed over
+        self.arenas[number] = ShardArena(self, number, cluster.__enter__())
         return number
 
     def stop_shard(self, number):
