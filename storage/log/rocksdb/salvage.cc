@@ -44,7 +44,7 @@ class NewLog {
     if (entry.index > gap) lost_.push_back({.first = gap, .last = entry.index - 1});
     while (last_.index + 1 < entry.index) put(placeholder_for_next_entry());
     // Once an entry is lost, replaces kInternal entries by no-ops. The data now differ from the old
-    // cluster's, so its verdicts on state digests must not be replayed (server/replica/digests.cc).
+    // cluster's, so its verdicts on state digests must not be replayed (server/replica/digest/).
     if (entry.kind == raft::EntryKind::kInternal && !lost_.empty()) {
       last_.time_us = entry.time_us;
       last_.term = entry.term;
