@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/prefetch.h"
 
 namespace raftkv::server {
 
@@ -23,7 +24,7 @@ constexpr size_t kSlowBytesPerUs = 16;
 // A payload gets memory that the log's cache has held for long, so no processor has it cached.
 void prefetch_for_append(const std::string& payload) {
   for (const size_t ahead : {128, 192}) {
-    __builtin_prefetch(payload.data() + std::min(payload.size() + ahead, payload.capacity()), 1);
+    prefetch(payload.data() + std::min(payload.size() + ahead, payload.capacity()));
   }
 }
 
