@@ -17,15 +17,6 @@ constexpr uint64_t kSharedChangeRetryUs = 50'000;
 constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
 
-// A reservation is a change without a session. It keeps a place in the queue for one ticket.
-template <typename Change>
-Change* find_reservation(std::list<Change>& changes, SharedChanges::Ticket ticket) {
-  for (Change& change : changes) {
-    if (change.session == nullptr && change.request.ticket.number == ticket.number) return &change;
-  }
-  return nullptr;
-}
-
 }  // namespace
 
 SharedChange::SharedChange(Replica& replica, const ClientState& client, Args args)
@@ -103,7 +94,6 @@ bool ForwardedChanges::advance() {
     return false;
   bool progress = replica_.shared_changes().has_requests();
   for (SharedChanges::Request& request : replica_.shared_changes().take_requests()) {
-    request.client.created_us = replica_.monotonic_us();
     if (redeem_ticket(request)) accept(std::move(request));
   }
   for (auto change = changes_.begin(); change != changes_.end();) {
@@ -116,22 +106,29 @@ bool ForwardedChanges::advance() {
   return progress;
 }
 
+ForwardedChanges::Change* ForwardedChanges::find_reservation(SharedChanges::Ticket ticket) {
+  for (Change& change : changes_) {
+    if (change.session == nullptr && change.request.ticket.number == ticket.number) return &change;
+  }
+  return nullptr;
+}
+
 // If the ticket is not valid, this answers with a new one; a follower has none to give.
 bool ForwardedChanges::redeem_ticket(const SharedChanges::Request& request) {
   const uint64_t term = replica_.consensus().leading_term();
   const SharedChanges::Ticket ticket = request.ticket;
   const bool issued =
       !request.args.empty() && ticket.term == term && ticket.number <= issued_ticket_;
-  if (issued && (ticket.number > accepted_ticket_ || find_reservation(changes_, ticket))) {
+  if (issued && (ticket.number > accepted_ticket_ || find_reservation(ticket))) {
     accepted_ticket_ = std::max(accepted_ticket_, ticket.number);
     return true;
   }
   const SharedChanges::Ticket next{term, ++issued_ticket_};
   // Without a reservation, the changes of a nearer node could overtake this one again and again.
   if (issued && changes_.size() < kForwardedChangesMax) {
-    Change& reservation =
-        changes_.emplace_back(SharedChanges::Request{.ticket = next, .client = request.client});
-    reservation.may_execute = false;
+    Change& reservation = changes_.emplace_back();
+    reservation.request.ticket = next;
+    reservation.arrived_us = replica_.monotonic_us();
   }
   replica_.shared_changes().answer(
       request, {.bytes = "-CLUSTERDOWN the change needs a new ticket\r\n", .ticket = next});
@@ -141,7 +138,7 @@ bool ForwardedChanges::redeem_ticket(const SharedChanges::Request& request) {
 void ForwardedChanges::accept(SharedChanges::Request request) {
   const std::vector<std::string_view> args(request.args.begin(), request.args.end());
   const CommandSpec* spec = CommandTable::instance().resolve(args);
-  Change* reservation = find_reservation(changes_, request.ticket);
+  Change* reservation = find_reservation(request.ticket);
   std::string error;
   if (spec == nullptr || !changes_shared_state(*spec)) {
     error = "ERR shard 1 does not know this change; upgrade it";
@@ -157,22 +154,23 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
     error = "CLUSTERDOWN too many changes wait";
   }
   if (!error.empty()) return replica_.shared_changes().answer(request, {"-" + error + "\r\n"});
-  Change& change = reservation ? *reservation : changes_.emplace_back(SharedChanges::Request{});
+  Change& change = reservation ? *reservation : changes_.emplace_back();
   change.request = std::move(request);
+  change.arrived_us = replica_.monotonic_us();
   change.may_execute = true;
   change.session = Session::open(replica_, host_, change, change.request.client);
 }
 
 // True once the change is answered, or the reservation has expired.
 bool ForwardedChanges::advance(Change& change) {
-  const uint64_t waited_us = replica_.monotonic_us() - change.request.client.created_us;
+  const uint64_t waited_us = replica_.monotonic_us() - change.arrived_us;
   if (change.session == nullptr) return waited_us >= kTicketRoundTripMaxUs;
   RequestSink& session = *change.session;
   // Another leader may have executed later changes, or the client has given up.
   const bool outdated = replica_.consensus().leading_term() != change.request.ticket.term ||
                         waited_us >= kSharedChangeTimeoutUs;
   // FUNCTION LOAD may pause after it has begun. Then only its session knows the outcome.
-  if (outdated && session.state().commands == 0) {
+  if (outdated && !change.shared_version && session.state().commands == 0) {
     replica_.shared_changes().answer(change.request, {"-CLUSTERDOWN the ticket has expired\r\n"});
     return true;
   }

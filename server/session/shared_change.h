@@ -53,8 +53,8 @@ class ForwardedChanges {
   bool advance();
 
  private:
+  // Without a session this is a reservation: it keeps a place in the queue for `request.ticket`.
   struct Change final : SessionOwner {
-    explicit Change(SharedChanges::Request its_request) : request(std::move(its_request)) {}
     ~Change() override {
       if (session != nullptr) session->close();
     }
@@ -63,17 +63,19 @@ class ForwardedChanges {
 
     SharedChanges::Request request;
     RequestSink* session = nullptr;
-    bool may_execute = true;
+    uint64_t arrived_us = 0;
+    bool may_execute = false;
     std::optional<uint64_t> shared_version;  // after it was executed
   };
 
+  Change* find_reservation(SharedChanges::Ticket ticket);
   bool redeem_ticket(const SharedChanges::Request& request);
   void accept(SharedChanges::Request request);
   bool advance(Change& change);
 
   Replica& replica_;
   Host& host_;
-  std::list<Change> changes_;  // in the order of their tickets
+  std::list<Change> changes_;  // in the order of their arrival
   uint64_t issued_ticket_ = 0;
   uint64_t accepted_ticket_ = 0;
 };
