@@ -236,14 +236,14 @@ cluster_runs() {
 # "id client_address peer_address". They come from the node at these ports whose log has the newest
 # membership. Fails if none of these nodes knows a leader.
 learn_members() {
-  local dir="$1" port facts index newest=-1 found=""
+  local dir="$1" port info index newest=-1 found=""
   shift
   for port in "$@"; do
-    facts="$(info_raft "$port")"
-    index="$(sed -n 's/^raft_membership_index://p' <<<"$facts")"
-    if ! grep -q '^raft_leader_id:[1-9]' <<<"$facts" || ((index <= newest)); then continue; fi
+    info="$(info_raft "$port")"
+    index="$(sed -n 's/^raft_membership_index://p' <<<"$info")"
+    if ! grep -q '^raft_leader_id:[1-9]' <<<"$info" || ((index <= newest)); then continue; fi
     newest="$index"
-    found="$facts"
+    found="$info"
   done
   [[ -n "$found" ]] || return 1
   sed -n 's/^raft_cluster_id://p' <<<"$found" >"$dir/cluster.id"

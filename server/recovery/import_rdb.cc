@@ -32,14 +32,14 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
   std::mutex mutex;
   std::condition_variable progress;
   uint64_t steps = 0;
-  storage::SnapshotJobOptions cut;
-  cut.writer.on_progress = [&] {
+  storage::SnapshotJobOptions job_options;
+  job_options.writer.on_progress = [&] {
     const std::lock_guard lock(mutex);
     ++steps;
     progress.notify_one();
   };
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotJob job(dump.databases, **directory, header, cut,
+  storage::SnapshotJob job(dump.databases, **directory, header, job_options,
                            {&libraries, &dump.users, &dump.settings, &dump.shard});
   ProgressTimer timer;
   using State = storage::SnapshotJob::State;
