@@ -161,7 +161,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 };
 
 Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
-               std::mutex* registry_lock)
+               Mutex* registry_lock)
     : loop_(loop),
       options_(options),
       registry_(registry),

@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 
+#include "base/mutex.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/peer_error.h"
@@ -46,7 +47,7 @@ class Dialer {
   // The references must outlive the dialer. One that runs in another loop than the transport takes
   // `registry_lock` whenever it uses the registry or the secrets.
   Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
-         std::mutex* registry_lock = nullptr);
+         Mutex* registry_lock = nullptr);
   // If dial() was ever called, stop() must have completed before the dialer is destroyed.
   ~Dialer();
   Dialer(const Dialer&) = delete;
@@ -75,7 +76,7 @@ class Dialer {
   uv_loop_t* loop_;
   const PeerOptions& options_;
   PeerRegistry& registry_;
-  std::mutex* registry_lock_;
+  Mutex* registry_lock_;
   Resolver resolver_;
   std::map<Id, std::unique_ptr<Attempt>> attempts_;
   Id last_id_ = 0;

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/tls/context.h"
 #include "server/cluster/cluster_identity.h"
 #include "server/net/byte_stream.h"
@@ -31,8 +32,8 @@ inline constexpr size_t kFrameBytesMax = size_t{1} << 30;
 inline constexpr unsigned kPeerKeepaliveS = 10;
 
 // Holds no lock if `lock` is null.
-inline std::unique_lock<std::mutex> lock_if_any(std::mutex* lock) {
-  return lock == nullptr ? std::unique_lock<std::mutex>() : std::unique_lock(*lock);
+inline std::unique_lock<Mutex> lock_if_any(Mutex* lock) {
+  return lock == nullptr ? std::unique_lock<Mutex>() : std::unique_lock(*lock);
 }
 
 // The values of --peer_tls. Nodes with adjacent values can connect to each other, so a running
@@ -46,7 +47,7 @@ enum class PeerTls : uint8_t {
 
 struct PeerOptions {
   // Set if several threads run the transport's loop in turns: each holds this lock meanwhile.
-  std::mutex* lock = nullptr;
+  Mutex* lock = nullptr;
   std::string cluster_id;
   std::string cluster_name;  // may be empty
   uint64_t self_id = 0;

@@ -8,12 +8,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "server/health/event_watch.h"
 #include "server/process/cluster_bootstrap.h"
 #include "server/process/enrollment.h"
@@ -38,13 +38,16 @@ class ReplicaEnvironment final : public ReplicaPorts {
                      Enrollment& enrollment, const GracefulShutdown& shutdown, EventWatch& watch,
                      EventReporter& events);
 
-  std::mutex& consensus_lock() const override { return peer_loop_.lock(); }
+  Mutex& consensus_lock() const override { return peer_loop_.lock(); }
   raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
   uint64_t now_wall_us() override { return wall_clock_us(); }
   size_t dataset_heap_bytes() const override { return data::heap_bytes(); }
   size_t measure_fragmented_bytes() override { return measure_fragmentation(); }
 
-  void send(raft::Message message) override { peers_.send(message); }
+  void send(raft::Message message) override {
+    consensus_lock().assert_held();
+    peers_.send(message);
+  }
   void load_snapshot(const raft::SnapshotMeta& meta) override { storage_.snapshots().load(meta); }
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
     storage_.snapshots().send(to, meta);
@@ -64,7 +67,10 @@ class ReplicaEnvironment final : public ReplicaPorts {
     return remote_servers_.connect(loop_, address);
   }
 
-  void persist(raft::DiskWrite write) override { storage_.persist(std::move(write)); }
+  void persist(raft::DiskWrite write) override {
+    consensus_lock().assert_held();
+    storage_.persist(std::move(write));
+  }
   bool disk_full() const override { return storage_.disk_full(); }
 
   void leadership_changed(const raft::Status& status) override;

@@ -87,10 +87,10 @@ std::expected<void, std::string> reject_password_change(std::string_view text, b
 
 }  // namespace
 
-RuntimeSettings::RuntimeSettings(Config& config, std::mutex& consensus_lock,
-                                 const ReplicaSlot& replica, NodePersistence& persistence,
-                                 ClientPorts& client_ports, const StatusService& status,
-                                 CertificateWatch& certificates, EventReporter& events)
+RuntimeSettings::RuntimeSettings(Config& config, Mutex& consensus_lock, const ReplicaSlot& replica,
+                                 NodePersistence& persistence, ClientPorts& client_ports,
+                                 const StatusService& status, CertificateWatch& certificates,
+                                 EventReporter& events)
     : config_(config),
       consensus_lock_(consensus_lock),
       replica_(replica),

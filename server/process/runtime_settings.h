@@ -4,12 +4,12 @@
 #pragma once
 
 #include <expected>
-#include <mutex>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/mutex.h"
 #include "server/command/core/settings.h"
 #include "server/process/certificate_watch.h"
 #include "server/process/client_ports.h"
@@ -25,7 +25,7 @@ namespace raftkv::server {
 class RuntimeSettings final : public Settings {
  public:
   // The references must outlive this object.
-  RuntimeSettings(Config& config, std::mutex& consensus_lock, const ReplicaSlot& replica,
+  RuntimeSettings(Config& config, Mutex& consensus_lock, const ReplicaSlot& replica,
                   NodePersistence& persistence, ClientPorts& client_ports,
                   const StatusService& status, CertificateWatch& certificates,
                   EventReporter& events);
@@ -47,7 +47,7 @@ class RuntimeSettings final : public Settings {
   void apply_settings();
 
   Config& config_;
-  std::mutex& consensus_lock_;
+  Mutex& consensus_lock_;
   const ReplicaSlot& replica_;
   NodePersistence& persistence_;
   ClientPorts& client_ports_;

@@ -7,11 +7,11 @@
 
 #include <cstdint>
 #include <expected>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "server/command/core/host.h"
 #include "server/health/event_watch.h"
 #include "server/health/preferred_leader.h"
@@ -128,7 +128,7 @@ class Server final : private NodeControl {
   EventWatch watch_;
   PreferredLeader preferred_leader_;
 
-  std::mutex consensus_lock_;  // see ReplicaPorts::consensus_lock()
+  Mutex consensus_lock_;  // see ReplicaPorts::consensus_lock()
   MainLoop loop_;
   PeerLoop peer_loop_{&loop_, consensus_lock_};
   TurnLoop turns_;

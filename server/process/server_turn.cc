@@ -119,6 +119,7 @@ uint64_t Server::standby_turn(uint64_t main_cpu_us) {
 }
 
 uint64_t Server::consensus_deadline() {
+  consensus_lock_.assert_held();
   return std::min(replica_->consensus().shared().node().next_deadline(),
                   peer_loop_.renew_deadline(monotonic_clock_us()));
 }

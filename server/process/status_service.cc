@@ -89,7 +89,7 @@ void StatusService::tick(const Host& host) {
                               monotonic_clock_us(), failed.count);
 }
 
-bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
+bool StatusService::answer(std::unique_lock<Mutex>& lock) {
   return http_->answer([&](const HttpRequest& request) {
     lock.unlock();
     HttpResponse response = routes_->answer(request);

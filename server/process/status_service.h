@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/mutex.h"
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
@@ -47,7 +48,7 @@ class StatusService {
 
   // Main thread, in each turn. Releases `lock` while it computes a response. True if requests are
   // left for the next turn.
-  bool answer(std::unique_lock<std::mutex>& lock);
+  bool answer(std::unique_lock<Mutex>& lock);
   // Standby thread, in each of its turns.
   void answer_as_standby();
   // `done` is called under the lock, too.

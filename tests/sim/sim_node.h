@@ -8,11 +8,11 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "raft/types.h"
 #include "server/cluster/cluster_identity.h"
 #include "server/replica/replica.h"
@@ -250,7 +250,7 @@ class SimNode final : public server::ReplicaPorts {
   const storage::MemoryLogStore& log_store() const { return disk_; }
 
   // --- ReplicaPorts
-  std::mutex& consensus_lock() const override;
+  Mutex& consensus_lock() const override;
   void send(raft::Message message) override;
   void send_to_shard(const ShardNode& to, std::string envelope) override {
     to_shard(to, std::move(envelope));

@@ -75,7 +75,7 @@ void SimNode::standby_turn(size_t count) {
 }
 
 // The standby may get the lock before each use of the core by the main thread.
-std::mutex& SimNode::consensus_lock() const {
+Mutex& SimNode::consensus_lock() const {
   if (interleaves_ && world_.random().chance(0.25)) {
     const_cast<SimNode*>(this)->standby_turn(world_.random().below(inputs_.size() + 1));
   }

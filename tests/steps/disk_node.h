@@ -148,7 +148,7 @@ class DiskNode final : public server::ReplicaPorts {
     service_.start(*replica_, peer_loop_, peers_,
                    [](const Error& error) { ADD_FAILURE() << error; });
     loop_.end_of_turn = [this] {
-      peer_loop_.run();
+      peer_loop_.run_if_due(UINT64_MAX);
       settle();
     };
     return until([this] { return !replica_->dataset().awaits_snapshot(); }, "loading the snapshot");

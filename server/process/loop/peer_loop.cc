@@ -6,7 +6,7 @@
 
 namespace raftkv::server {
 
-PeerLoop::PeerLoop(uv_loop_t* main_loop, std::mutex& lock) : lock_(lock) {
+PeerLoop::PeerLoop(uv_loop_t* main_loop, Mutex& lock) : lock_(lock) {
   RAFTKV_CHECK(uv_loop_init(&loop_) == 0, "libuv can't make a loop");
   input_.data = wake_.data = this;
   RAFTKV_CHECK(uv_poll_init(main_loop, &input_, descriptor()) == 0, "libuv can't make a handle");

@@ -11,8 +11,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <vector>
+
+#include "base/mutex.h"
 
 namespace raftkv::server {
 
@@ -21,19 +22,22 @@ class PeerLoop {
   using Task = std::move_only_function<void()>;
 
   // Both must outlive this object.
-  PeerLoop(uv_loop_t* main_loop, std::mutex& lock);
+  PeerLoop(uv_loop_t* main_loop, Mutex& lock);
   PeerLoop(const PeerLoop&) = delete;
   PeerLoop& operator=(const PeerLoop&) = delete;
 
   uv_loop_t* get() { return &loop_; }
-  std::mutex& lock() { return lock_; }
+  Mutex& lock() { return lock_; }
   // Readable while the loop has input.
   int descriptor() const { return uv_backend_fd(&loop_); }
 
   // --- under the lock -----------------------------------------------------------------------
 
   // Handles the input and the timers that are ready, without waiting.
-  void run() { uv_run(&loop_, UV_RUN_NOWAIT); }
+  void run() {
+    lock_.assert_held();
+    uv_run(&loop_, UV_RUN_NOWAIT);
+  }
   // When run() must be called even without input, on the clock of `now_us`; UINT64_MAX: never. Call
   // this after each use of the loop's handles.
   uint64_t renew_deadline(uint64_t now_us);
@@ -58,7 +62,7 @@ class PeerLoop {
 
   void run_tasks();
 
-  std::mutex& lock_;
+  Mutex& lock_;
   uv_loop_t loop_{};
   uint64_t deadline_us_ = 0;
   std::vector<Task> tasks_;

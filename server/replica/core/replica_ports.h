@@ -4,12 +4,12 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/check.h"
+#include "base/mutex.h"
 #include "raft/node.h"
 #include "server/command/core/command.h"
 #include "server/command/core/host.h"
@@ -25,7 +25,7 @@ class ReplicaPorts {
   // Guards the Raft core (shared_core.h) and the connections to the peers. send() and persist() are
   // called under it, and disk_full() and now_monotonic_us() may be; the standby thread calls these
   // four, too. All other functions are called by the main thread, without the lock.
-  virtual std::mutex& consensus_lock() const { return consensus_lock_; }
+  virtual Mutex& consensus_lock() const { return consensus_lock_; }
   virtual void send(raft::Message message) = 0;
   // Submits the write to the log writer. When it is durable, the host calls
   // SharedCore::persisted().
@@ -101,7 +101,7 @@ class ReplicaPorts {
   virtual void digests_undecided(raft::Index index) = 0;
 
  private:
-  mutable std::mutex consensus_lock_;
+  mutable Mutex consensus_lock_;
 };
 
 }  // namespace raftkv::server

@@ -1,4 +1,5 @@
 #include "server/process/loop/standby.h"
+#include "base/mutex.h"
 
 #include <gtest/gtest.h>
 
@@ -47,7 +48,7 @@ class StandbyTest : public testing::Test {
   }
 
   uv_loop_t main_loop_{};
-  std::mutex lock_;
+  Mutex lock_;
   std::optional<PeerLoop> peers_;
   uv_async_t input_{};
   std::function<void()> on_input_;
