@@ -23,7 +23,7 @@ class StandbyTest : public testing::Test {
     input_.data = this;
     uv_async_init(peers_->get(), &input_,
                   [](uv_async_t* input) { static_cast<StandbyTest*>(input->data)->on_input_(); });
-    peers_->run();
+    peers_->run_if_due(UINT64_MAX);
   }
   ~StandbyTest() override {
     standby_.reset();
