@@ -241,7 +241,9 @@ class Page(PageTestCase):
             since=killed,
         )
         self.assertIn("silent for", self.texts("#members tr")[0])
-        self.assertIn("leads in term", self.texts("#events li")[0])
+        # A slow sync may be a newer event.
+        elections = [text for text in self.texts("#events li") if "leads in term" in text]
+        self.assertNotRegex(elections[0], rf"n{leader.id}\b.* leads in term")
         self.picture("one-missing")
         self.picture("one-missing-phone-dark", PHONE, "dark")
 
