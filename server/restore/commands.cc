@@ -46,6 +46,7 @@ Json json_of(const RestoredFile& file) {
                {"compared_index", file.compared_index},
                {"warnings", file.warnings}};
   if (file.shard != 0) json["shard"] = file.shard;
+  if (file.gained_time_ms != 0) json["gained_time_ms"] = file.gained_time_ms;
   return json;
 }
 

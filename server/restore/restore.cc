@@ -149,6 +149,7 @@ struct StagedFile {
     machine.shard().restore(drop_hidden_keys(record, machine.databases()));
     file.keys = machine.databases().size();
     file.shard = record.is_alone() ? 0 : record.number;
+    file.gained_time_ms = record.topology.slots.newest(record.owned()).handoff_ms;
     return output.stage(std::move(state), cluster_id);
   }
 

@@ -87,6 +87,14 @@ std::expected<bool, SourceError> continues(const NodeStatus& leader, raft::Index
   return entry->time_us == time_us;
 }
 
+// Whether a restore has ended before the shard got some of its slots. The archive of their former
+// shard may not have them any more.
+bool lacks_handoff(const nlohmann::json& restored, const NodeStatus& leader) {
+  return restored.contains("index") && restored.at("index") < leader.commit_index &&
+         restored.value("gained_time_ms", uint64_t{0}) <
+             leader.info.number("raft_shard_gained_time_ms").value_or(0);
+}
+
 class BackupVerifyCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -151,12 +159,17 @@ class BackupVerifyCommand : public CliCommand {
           fmt::format("the cluster knows no backup at {}, so it records no result\n", where));
     }
     // No archiver writes to a location that the cluster does not know.
-    auto tried = restore_with_digest(console, location / folder, known ? digest_wait_s_ : 0);
+    auto tried =
+        restore_when_complete(console, location / folder, *leader, known ? digest_wait_s_ : 0);
     if (!tried) return tried;
     nlohmann::json& result = *tried;
     std::string problem = result.value("error", "");
     if (problem.empty() && result.at("compared_index") == 0) {
       problem = "the archive has no digest after its newest snapshot; does raftkv-cli backup run?";
+    }
+    if (problem.empty() && lacks_handoff(result, *leader)) {
+      problem =
+          "the archive ends before the shard got some of its slots; take a backup of all shards";
     }
     leader = find_leader(probe, timeout);
     if (leader && archive_name(*leader) != folder)
@@ -197,19 +210,24 @@ class BackupVerifyCommand : public CliCommand {
     return tried;
   }
 
-  // The archiver has a digest put into the log after each snapshot, which takes a while.
-  std::expected<nlohmann::json, std::string> restore_with_digest(const Console& console,
-                                                                 const storage::Location& archive,
-                                                                 int64_t wait_s) {
+  // The archiver has a digest put into the log after each snapshot, which takes a while. It may
+  // also be about to store a handoff.
+  std::expected<nlohmann::json, std::string> restore_when_complete(const Console& console,
+                                                                   const storage::Location& archive,
+                                                                   const NodeStatus& leader,
+                                                                   int64_t wait_s) {
     const Deadline deadline = Clock::now() + std::chrono::seconds(wait_s);
     for (std::chrono::seconds pause{1};; pause *= 2) {
       began_ = Clock::now();
       auto result = try_restore(archive);
-      if (!result || result->value("compared_index", uint64_t{1}) != 0 ||
-          Clock::now() + pause > deadline) {
+      if (!result || Clock::now() + pause > deadline) return result;
+      if (result->value("compared_index", uint64_t{1}) == 0) {
+        console.err("waiting for a digest after the newest snapshot\n");
+      } else if (lacks_handoff(*result, leader)) {
+        console.err("waiting for the archive to get the shard's newest slots\n");
+      } else {
         return result;
       }
-      console.err("waiting for a digest after the newest snapshot\n");
       // The archiver is another process, so its progress is polled for.
       std::this_thread::sleep_for(pause);
     }

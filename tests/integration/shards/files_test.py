@@ -350,6 +350,11 @@ class MovingSlots(FilesTestCase):
         self.assertIn("4001 slots were being handed off to shard 2", error)
         (time,) = re.findall(r"--until '(.*?)'", error)
         self.assertEqual(self.imported(self.restore("dump", "--until", time)), self.data)
+        verified = self.deployment.run_cli("backup", "verify", self.archive, "--digest_wait_s=0")
+        self.assertIn("ends before the shard got some of its slots", verified.stdout + verified.stderr)
+        self.assertEqual(verified.returncode, 1)
+        self.cli("backup", "--to", self.archive)
+        self.cli("backup", "verify", self.archive)
 
     def test_exports_backups_and_exactly_once_writes_while_slots_move_back_and_forth(self):
         self.start(2)
