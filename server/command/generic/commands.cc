@@ -434,6 +434,7 @@ std::span<const CommandSpec> generic_commands() {
        .summary = "Returns any key, or null if there is none.",
        .since = "1.0.0",
        .complexity = "O(1)",
+       .remark = "May return null while nearly all keys of a shard move.",
        .tips = "request_policy:all_shards nondeterministic_output"},
       {.name = "object",
        .arity = -2,
