@@ -94,7 +94,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = transient_error(spec, busy_error(*replica_.executor().scripts().running()));
     return verdict;
   }
-  if (spec.may_cross_slots || replica_.state().shard().checks_slots()) {
+  if (replica_.state().shard().checks_slots() || (spec.may_cross_slots && samples_slots(spec))) {
     check_slots(spec, args, verdict);
     if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
   }
@@ -142,6 +142,15 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
     verdict.error = exec_abort(lack);
   }
   return verdict;
+}
+
+// To check each call would make a short MGET a tenth slower. The interval is prime, so that it does
+// not always hit the same step of a client's loop.
+bool Admission::samples_slots(const CommandSpec& spec) const {
+  constexpr uint64_t kFirstCalls = 1000;
+  constexpr uint64_t kInterval = 61;
+  const uint64_t calls = replica_.counter().of(spec).calls;
+  return calls < kFirstCalls || calls % kInterval == 0;
 }
 
 // Redirects early, and on followers, too. The check that counts is that of the item, because a slot

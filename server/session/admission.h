@@ -75,6 +75,8 @@ class Admission {
   bool expects_handoff() const;
   // True if a script has run for longer than busy-reply-threshold.
   bool busy() const;
+  // With one shard: whether this call is in the sample that Stats::cross_slot_calls counts in.
+  bool samples_slots(const CommandSpec& spec) const;
 
  private:
   Route route(const ClientState& client, Needs needs) const;

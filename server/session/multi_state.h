@@ -21,10 +21,7 @@ class MultiState {
   bool active() const { return client_.multi_queued >= 0; }
   void begin() { client_.multi_queued = 0; }
   void add(const CommandSpec& spec, Args args, Needs needs) {
-    if (const auto slot = crosses_slots_ ? std::nullopt : first_key_slot(spec, args)) {
-      if (!slot_) slot_ = slot;
-      crosses_slots_ = slot != slot_;
-    }
+    if (!slot_) slot_ = first_key_slot(spec, args);
     needs_ |= needs;
     specs_.push_back(&spec);
     append_command(commands_, args, 0);
@@ -37,7 +34,7 @@ class MultiState {
   void set_exec_name(std::string_view name) { exec_name_ = name; }
   std::string_view exec_name() const { return exec_name_; }
   void end() {
-    failed_ = crosses_slots_ = false;
+    failed_ = false;
     needs_ = 0;
     slot_.reset();
     specs_ = std::vector<const CommandSpec*>();
@@ -54,7 +51,14 @@ class MultiState {
   std::optional<uint16_t> first_slot() const { return slot_; }
   uint16_t slot() const { return slot_.value_or(0); }  // for a redirect
   // True if the first keys of two commands have different slots.
-  bool crosses_slots() const { return crosses_slots_; }
+  bool crosses_slots() const {
+    bool crosses = false;
+    for_each([&](const CommandSpec& spec, Args args) {
+      crosses = first_key_slot(spec, args).value_or(slot()) != slot();
+      return !crosses;
+    });
+    return crosses;
+  }
   bool any(bool (*holds)(const CommandSpec&)) const {
     return std::ranges::any_of(specs_, [holds](const CommandSpec* spec) { return holds(*spec); });
   }
@@ -72,7 +76,6 @@ class MultiState {
   bool failed_ = false;
   Needs needs_ = 0;
   std::optional<uint16_t> slot_;
-  bool crosses_slots_ = false;
   std::vector<const CommandSpec*> specs_;
   std::string exec_name_;
   std::string commands_;  // encoded as in the log

@@ -111,9 +111,9 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   const Needs needs = queued.needs() | (watches_.empty() ? 0 : kNeedsLeader);
   Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.first_slot());
   if (verdict.awaits_handoff) return context_.wait.begin(WaitReason::kHandoff);
-  if (queued.crosses_slots() && replica.state().shard().checks_slots()) {
-    verdict.error = kCrossSlotError;
-  } else if (queued.crosses_slots()) {
+  if (replica.state().shard().checks_slots()) {
+    if (queued.crosses_slots()) verdict.error = kCrossSlotError;
+  } else if (Admission(replica).samples_slots(spec) && queued.crosses_slots()) {
     ++replica.stats().cross_slot_calls;
   }
   if (queued.failed()) {

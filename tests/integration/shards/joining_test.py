@@ -74,7 +74,15 @@ class Add(JoiningTestCase):
             plain.call("SET", "a", 1)
             self.assert_refused("1 clients are at a standalone", "add", new)
         node.call("MGET", "a", "b")
-        self.assert_refused("1 calls would have failed", "add", new)
+        self.assert_refused("at least 1 calls would have failed", "add", new)
+        with Connection((node.host, node.port), 10) as client:
+            for command in (["MULTI"], ["PING"], ["GET", "a"], ["GET", "b"], ["EXEC"]):
+                client.call(*command)
+            for _ in range(1000):
+                client.call("MGET", "{a}1", "{a}2")
+            for _ in range(61):  # of a frequent command only a sample is checked
+                client.call("MGET", "a", "b")
+        self.assert_refused("at least 3 calls would have failed", "add", new)
         node.call("FUNCTION", "LOAD", LIBRARY)
         self.as_single_cluster(2, ("ACL", "SETUSER", "own", "on"))
         self.assertIn("keeps its own users", self.deployment.change("add", new, "--force"))
