@@ -19,7 +19,12 @@ class MultiState {
   explicit MultiState(ClientState& client) : client_(client) {}
 
   bool active() const { return client_.multi_queued >= 0; }
-  void begin() { client_.multi_queued = 0; }
+  void begin() {
+    client_.multi_queued = 0;
+    // Enough for a short transaction.
+    specs_.reserve(8);
+    commands_.reserve(255);
+  }
   void add(const CommandSpec& spec, Args args, Needs needs) {
     if (!slot_) slot_ = first_key_slot(spec, args);
     needs_ |= needs;
