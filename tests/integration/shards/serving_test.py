@@ -86,9 +86,10 @@ class ThreeShards(unittest.TestCase):
         subscribers = [self.enterContext(node.connect()) for node in self.deployment.nodes]
         for subscriber in subscribers:
             subscriber.call("SUBSCRIBE", "news")
-        self.shards[3].followers()[0].call("PUBLISH", "news", "x" * 1_000_000)
+        message = b"x" * 300_000  # two fragments
+        self.shards[3].followers()[0].call("PUBLISH", "news", message)
         for subscriber in subscribers:
-            self.assertEqual(subscriber.read(), [b"message", b"news", b"x" * 1_000_000])
+            self.assertEqual(subscriber.read(), [b"message", b"news", message])
 
     def test_a_client_may_unsubscribe_from_channels_of_any_slots(self):
         own, foreign = (self.deployment.key_of(number).encode() for number in (1, 2))
