@@ -4,7 +4,7 @@ import random
 import threading
 import time
 
-from tests.harness.cluster import ClusterTestCase, LeaderClient, main
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, LeaderClient, main
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 ACCOUNTS = [f"account:{i}" for i in range(6)]
@@ -88,6 +88,7 @@ class Bank(ClusterTestCase):
         audits = 0
         for teller in tellers:
             teller.start()
+        seconds *= TIME_FACTOR
         end = time.monotonic() + seconds
         disturb_at = time.monotonic() + seconds / 2
         while time.monotonic() < end:
