@@ -431,9 +431,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "The longest time that a write waits for writes of other clients, so that they "
                 "share one sync. A batch waits for clients that were just answered and usually "
                 "write again at once, and at an even load for the next writes; a single client "
-                "never waits. For more than 12 clients that were answered together and are most of "
-                "the writers, the limit grows up to fourfold. Timers can add a millisecond. A "
-                "batch that would only queue behind "
+                "never waits. Timers can add a millisecond. A batch that would only queue behind "
                 "the sync in flight may also wait for that. 0: no wait."},
     {.name = "append_bytes",
      .kind = Kind::kBytes,

@@ -14,20 +14,13 @@ uint64_t moving_average(uint64_t average, uint64_t sample) {
 
 }  // namespace
 
-uint64_t ReturningClients::window_us(uint64_t delay_us_max) const {
-  return std::min(delay_us_max, 2 * commit_us_);
-}
-
-uint64_t ReturningClients::delay_us_max_for(const Group& group) const {
-  constexpr size_t kSmallGroup = 12;
-  if (group.clients * 3 < group.writers * 2) return delay_us_max_;
-  return delay_us_max_ * std::clamp(group.clients, kSmallGroup, 4 * kSmallGroup) / kSmallGroup;
+uint64_t ReturningClients::window_us() const {
+  return std::min(delay_us_max_, 2 * commit_us_);
 }
 
 bool ReturningClients::record_write(BatchNumber previous, bool was_prompt, uint64_t now) {
   const Commit& commit = recent_commits_[previous % recent_commits_.size()];
-  if (previous == 0 || commit.batch != previous) return false;
-  if (now >= commit.at_us + window_us(commit.delay_us_max)) return false;
+  if (previous == 0 || commit.batch != previous || now >= commit.at_us + window_us()) return false;
   if (was_prompt && expected_clients_ != 0) {
     --expected_clients_;
     ns_per_return_ = (now - wait_began_us_) * 1000 / ++returned_clients_;
@@ -36,15 +29,14 @@ bool ReturningClients::record_write(BatchNumber previous, bool was_prompt, uint6
 }
 
 // A commit does not extend a wait that has begun. So a stream of commits can't starve a batch.
-void ReturningClients::record_commit(BatchNumber batch, const Group& group, uint64_t now) {
-  const Commit commit{.batch = batch, .at_us = now, .delay_us_max = delay_us_max_for(group)};
-  recent_commits_[batch % recent_commits_.size()] = commit;
+void ReturningClients::record_commit(BatchNumber batch, size_t prompt_clients, uint64_t now) {
+  recent_commits_[batch % recent_commits_.size()] = {.batch = batch, .at_us = now};
   if (now >= expected_until_us()) {
     expected_clients_ = returned_clients_ = 0;
     wait_began_us_ = now;
-    expected_until_us_ = now + window_us(commit.delay_us_max);
+    expected_until_us_ = now + window_us();
   }
-  expected_clients_ += group.prompt;
+  expected_clients_ += prompt_clients;
 }
 
 void ReturningClients::record_latency(uint64_t commit_us, uint64_t sync_us) {
@@ -56,8 +48,7 @@ void ReturningClients::record_latency(uint64_t commit_us, uint64_t sync_us) {
 // distant nodes a commit takes much longer than a sync, so batches overlap there.
 uint64_t ReturningClients::merge_timeout_us(size_t writers) const {
   const uint64_t return_us = writers * ns_per_return_ / 1000;
-  if (return_us >= window_us(delay_us_max_)) return 0;
-  return commit_us_ + return_us < 2 * sync_us_ ? 2 * commit_us_ : 0;
+  return return_us < window_us() && commit_us_ + return_us < 2 * sync_us_ ? 2 * commit_us_ : 0;
 }
 
 }  // namespace raftkv::server

@@ -5,9 +5,6 @@
 // waits until the clients that were just answered have returned. A client is expected only if it
 // returned promptly the last time. A single client never waits, because nobody else is expected.
 //
-// A large group needs longer to return, because each reply and request takes time. It gets that
-// time only if it has most of the writers, so that few others wait for it.
-//
 // Clients may also have split into two groups that use the disk in turns, so that each write takes
 // two syncs. One group is faster if a commit and the return of all clients together take less than
 // that. Then a batch waits for the one in flight, and for its clients.
@@ -25,20 +22,14 @@ namespace raftkv::server {
 
 class ReturningClients {
  public:
-  // The clients of a batch.
-  struct Group {
-    size_t prompt = 0;   // those that had returned promptly
-    size_t clients = 0;  // all of them
-    size_t writers = 0;  // for comparison: all clients that have written lately
-  };
-
-  // No batch waits for a small group for longer than `delay_us_max`. 0: no batch waits.
+  // No batch waits for clients for longer than `delay_us_max`. 0: no batch waits.
   explicit ReturningClients(uint64_t delay_us_max) : delay_us_max_(delay_us_max) {}
 
   // Records a client's first write in a batch. `previous`: the batch of its last write, or 0.
   // `was_prompt`: what this function returned then. True if the client has returned promptly.
   bool record_write(BatchNumber previous, bool was_prompt, uint64_t now);
-  void record_commit(BatchNumber batch, const Group& group, uint64_t now);
+  // `prompt_clients`: how many of the batch's clients had returned promptly.
+  void record_commit(BatchNumber batch, size_t prompt_clients, uint64_t now);
   // Records how long a batch that was alone in flight took to commit, and to sync on this node.
   void record_latency(uint64_t commit_us, uint64_t sync_us);
 
@@ -52,12 +43,10 @@ class ReturningClients {
   struct Commit {
     BatchNumber batch = 0;
     uint64_t at_us = 0;
-    uint64_t delay_us_max = 0;  // for its group
   };
 
   // A client is "prompt" if its next write arrives within this time after its last one committed.
-  uint64_t window_us(uint64_t delay_us_max) const;
-  uint64_t delay_us_max_for(const Group& group) const;
+  uint64_t window_us() const;
 
   const uint64_t delay_us_max_;
   std::array<Commit, 16> recent_commits_{};  // by batch number, modulo the size

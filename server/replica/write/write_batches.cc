@@ -202,10 +202,7 @@ std::optional<Flush> WriteBatches::commit_oldest() {
     returning_.record_latency(
         commit_us, batch.synced_us != 0 ? batch.synced_us - batch.proposed_us : commit_us);
   }
-  returning_.record_commit(
-      batch.number,
-      {.prompt = batch.prompt_writers, .clients = batch.writers, .writers = delay_.writers()},
-      committed_us_);
+  returning_.record_commit(batch.number, batch.prompt_writers, committed_us_);
   undo_.commit(batch.end);
   gates_.confirmed(batch.round);
   gates_.committed(batch.number, batch.index);

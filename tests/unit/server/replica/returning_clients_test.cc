@@ -19,7 +19,7 @@ constexpr uint64_t kCommittedAt = 50'000;
 ReturningClients after_commit(uint64_t commit_us, uint64_t sync_us, uint64_t delay_us_max = 1000) {
   ReturningClients clients(delay_us_max);
   clients.record_latency(commit_us, sync_us);
-  clients.record_commit(1, {.prompt = 3}, kCommittedAt);
+  clients.record_commit(1, 3, kCommittedAt);
   return clients;
 }
 
@@ -38,23 +38,6 @@ TEST(ReturningClients, TheWaitIsLimitedByTheSetting) {
   EXPECT_EQ(after_commit(300, 200, 0).merge_timeout_us(3), 0U);
 }
 
-TEST(ReturningClients, ALargeGroupGetsMoreTimeIfFewOthersWaitForIt) {
-  const auto wait_us = [](size_t group, size_t writers, uint64_t commit_us = 30'000) {
-    ReturningClients clients(1000);
-    clients.record_latency(commit_us, 200);
-    clients.record_commit(1, {.prompt = group, .clients = group, .writers = writers}, kCommittedAt);
-    const uint64_t until_us = clients.expected_until_us();
-    EXPECT_TRUE(clients.record_write(1, true, until_us - 1));
-    EXPECT_FALSE(clients.record_write(1, true, until_us));
-    return until_us - kCommittedAt;
-  };
-  EXPECT_EQ(wait_us(12, 12), 1000U);
-  EXPECT_EQ(wait_us(24, 30), 2000U);
-  EXPECT_EQ(wait_us(500, 500), 4000U);
-  EXPECT_EQ(wait_us(24, 50), 1000U);
-  EXPECT_EQ(wait_us(500, 500, 300), 600U);
-}
-
 TEST(ReturningClients, ALateANewOrAPipeliningClientIsNotPrompt) {
   ReturningClients clients = after_commit(300, 200);
   EXPECT_FALSE(clients.record_write(0, false, kCommittedAt));
@@ -65,7 +48,7 @@ TEST(ReturningClients, ALateANewOrAPipeliningClientIsNotPrompt) {
 
 TEST(ReturningClients, ALaterCommitDoesNotExtendTheWait) {
   ReturningClients clients = after_commit(300, 200);
-  clients.record_commit(2, {.prompt = 5}, kCommittedAt + 500);
+  clients.record_commit(2, 5, kCommittedAt + 500);
   EXPECT_EQ(clients.expected_until_us(), kCommittedAt + 600);
 }
 
