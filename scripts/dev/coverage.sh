@@ -6,7 +6,7 @@
 #   NAME   only these tests, as for scripts/test.sh; default: the quick tests
 #
 # Prints the share of executed lines for each folder. build-coverage/lines/ has each file with its counts.
-# The exit code is that of the tests.
+# Code that is in none of the built programs is not counted. The exit code is that of the tests.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"

@@ -281,6 +281,7 @@ void Entry::set_integer(int64_t value) {
 }
 
 void Entry::set_string(std::string_view bytes) {
+  // Avoids stores to bit fields that do not change; see set_marks().
   if (grown_in_place_) grown_in_place_ = 0;
   if (store() == Store::kEmbedded && type() == Type::kString && bytes.size() == embedded_length_) {
     return copy_bytes(at(value_offset()), bytes);

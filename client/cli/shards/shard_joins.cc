@@ -104,9 +104,8 @@ OrError<> check_clients_ready(const ShardAdmin& single) {
   return std::unexpected(fmt::format(
       "a second shard would break programs that use this cluster. Since its nodes have started, "
       "at least {} calls would have failed (CROSSSLOT), and {} clients are at a standalone or "
-      "Sentinel "
-      "port. With shards, a program needs a cluster client, and the keys of a command need one "
-      "hash tag. When the programs are ready, give --force",
+      "Sentinel port. With shards, a program needs a cluster client, and the keys of a command "
+      "need one hash tag. When the programs are ready, give --force",
       calls, clients));
 }
 
