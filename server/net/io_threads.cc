@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <pthread.h>
+#include <sched.h>
 
 #include <algorithm>
 #include <atomic>
@@ -106,6 +107,10 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
   }
 
   void run() {
+    // On a shared core, a thread that wakes up would preempt the main thread in the middle of its
+    // turn, and batches would be smaller. A policy that the operator has chosen stays.
+    const sched_param no_priority{};
+    if (sched_getscheduler(0) == SCHED_OTHER) sched_setscheduler(0, SCHED_BATCH, &no_priority);
     uv_run(loop_, UV_RUN_DEFAULT);
     close_outbox(0);
   }
