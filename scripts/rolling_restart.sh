@@ -134,7 +134,9 @@ restart() {
   say "$name is back (port $port, index $goal)"
 }
 
-wait_until "$timeout_s" all_serve || die "not every node serves: see raftkv-cli status"
+all_serve || say "Waiting up to $timeout_s s for all nodes to serve."
+wait_until "$timeout_s" all_serve ||
+  die "not every node serves: see raftkv-cli status. If one was removed from the cluster, stop it and delete its folder"
 first_leader="$(leader_port)"
 last=""
 for home in "${homes[@]}"; do

@@ -41,12 +41,12 @@ server_flags=()
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
-    --nodes | --port | --standalone | --single | --sentinel | --dir | --shards)
+    --nodes | --port | --standalone | --sentinel | --dir | --shards)
       (($# >= 2)) || die "$1 needs a value"
       case "$1" in
         --nodes) nodes="$2" ;;
         --port) port="$2" ;;
-        --standalone | --single) standalone="$2" ;; # --single is its former name
+        --standalone) standalone="$2" ;;
         --sentinel) sentinel="$2" ;;
         --dir) dir="$2" ;;
         --shards) shards="$2" ;;
@@ -56,7 +56,7 @@ while (($#)); do
     --tls) tls=1; shift ;;
     --nodes=*) nodes="${1#*=}"; shift ;;
     --port=*) port="${1#*=}"; shift ;;
-    --standalone=* | --single=*) standalone="${1#*=}"; shift ;;
+    --standalone=*) standalone="${1#*=}"; shift ;;
     --sentinel=*) sentinel="${1#*=}"; shift ;;
     --dir=*) dir="${1#*=}"; shift ;;
     --shards=*) shards="${1#*=}"; shift ;;

@@ -56,7 +56,7 @@ trap 'rm -rf "$notes"' EXIT
 : >"$notes/failures"
 # run_tests PRESET: the tests of one build; adds to passed and failed.
 run_tests() {
-  local preset="$1" total bad
+  local preset="$1" total bad skipped
   local log="$notes/$preset.log" junit="$notes/$preset.xml"
   # Tests that assert a time still run alone (RUN_SERIAL).
   local arguments=(--preset "$preset" --no-tests=error -j "$(nproc)" "${selection[@]}"
@@ -79,7 +79,9 @@ run_tests() {
     say "== $preset:" >>"$notes/failures"
     python3 "$ROOT/scripts/dev/failures.py" "$log" "$junit" >>"$notes/failures" || tail -n 40 "$log" >>"$notes/failures"
   fi
-  passed=$((passed + total - bad))
+  skipped="$(grep -cF '***Skipped' "$log" || true)"
+  ((skipped == 0)) || say "$preset: $skipped skipped; the list above names them" >>"$notes/failures"
+  passed=$((passed + total - bad - skipped))
   failed=$((failed + bad))
 }
 

@@ -547,4 +547,9 @@ def main():
             sys.exit(f"{binary} is missing: build first, or set RAFTKV_BUILD_DIR")
     # By default SIGTERM ends Python without any cleanup. ctest sends it to a test that takes too long.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    unittest.main(verbosity=2)
+    result = unittest.main(verbosity=2, exit=False).result
+    if not result.wasSuccessful():
+        sys.exit(1)
+    # A class or module that is skipped as a whole does not count in testsRun.
+    if result.testsRun == sum(isinstance(test, unittest.TestCase) for test, _ in result.skipped):
+        sys.exit(77)  # ctest's SKIP_RETURN_CODE

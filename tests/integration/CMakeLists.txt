@@ -25,7 +25,8 @@ function(raftkv_python_test path seconds)
   math(EXPR timeout "${seconds} * ${time_factor}")
   set(environment PYTHONPATH=${CMAKE_SOURCE_DIR} RAFTKV_BUILD_DIR=${CMAKE_BINARY_DIR}
     RAFTKV_TIME_FACTOR=${time_factor} ${RAFTKV_TEST_ENVIRONMENT})
-  set_tests_properties(${path} PROPERTIES RUN_SERIAL ${T_SERIAL} TIMEOUT ${timeout} ENVIRONMENT "${environment}")
+  set_tests_properties(${path} PROPERTIES RUN_SERIAL ${T_SERIAL} TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+    ENVIRONMENT "${environment}")
   if(T_FULL)
     set_tests_properties(${path} PROPERTIES LABELS full)
   elseif(T_LONG)

@@ -423,7 +423,7 @@ class StartScript(unittest.TestCase):
         home, port = os.path.join(HOME, "run"), free_port_base(1)
         more = {"env": {**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}}
         self.addCleanup(run, f"{SCRIPTS}/stop_cluster.sh", "--dir", home, **more)
-        code, text = run(f"{SCRIPTS}/start_cluster.sh", "--tls", "--nodes=1", f"--port={port}", "--single=0", f"--dir={home}", **more)
+        code, text = run(f"{SCRIPTS}/start_cluster.sh", "--tls", "--nodes=1", f"--port={port}", "--standalone=0", f"--dir={home}", **more)
         self.assertEqual(code, 0, text)
         line = next(line for line in text.splitlines() if " talks to it" in line).split(" talks to it")[0]
         self.assertIn("--tls", line)

@@ -62,7 +62,7 @@ class Scripts(unittest.TestCase):
 
     def test_its_sentinel_ports_announce_the_standalone_ports(self):
         single, sentinel = self.port + SINGLE_OFFSET, self.port + SENTINEL_OFFSET
-        code, out, err = self.start("--nodes", 1, "--single", single, "--sentinel", sentinel)
+        code, out, err = self.start("--nodes", 1, "--standalone", single, "--sentinel", sentinel)
         self.assertEqual((code, err), (0, ""), out)
         with Connection((HOST, sentinel)) as client:
             self.assertEqual(int(client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")[1]), single)
@@ -107,7 +107,7 @@ class Scripts(unittest.TestCase):
     def test_each_node_has_a_standalone_port_unless_it_is_in_use(self):
         single = self.port + SINGLE_OFFSET
         with socket.create_server((HOST, single + 1)):
-            code, out, err = self.start("--nodes", 3, "--single", single)
+            code, out, err = self.start("--nodes", 3, "--standalone", single)
         self.assertEqual((code, err), (0, ""), out)
         self.assertIn(f"Port {single + 1} is in use: node 2 does without", out)
         self.assertIn(f"redis-cli -p {single} talks to it", out)
