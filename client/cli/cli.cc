@@ -282,7 +282,7 @@ std::string command_help(const CliCommandSpec& entry, const Flags& flags) {
 LocalNode default_nodes(const Console& console) {
   const char* from_environment = std::getenv("RAFTKV_NODES");
   if (from_environment != nullptr && *from_environment != '\0') return {.nodes = from_environment};
-  const LocalNode fallback{.nodes = "127.0.0.1:7001"};
+  LocalNode fallback{.nodes = "127.0.0.1:7001"};
   const auto local = find_local_node();
   if (local) return local->value_or(fallback);
   console.err(fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error(), fallback.nodes));

@@ -54,7 +54,7 @@ Result admit(const JoinHandler& self, const NodeDescription& asker) {
     if (incarnation_of(*named) == asker.incarnation) {
       return make_result(self, Verdict::kMember, "", named->id);
     }
-    const Member old = *named;
+    const Member old = std::move(*named);
     others.erase(named);
     std::string obstacle = obstacle_to_replacing(self, old, others);
     if (!obstacle.empty()) return make_result(self, Verdict::kWait, std::move(obstacle));

@@ -26,11 +26,11 @@ constexpr std::array<std::string_view, 8> kSettingsTakenFromLeader = {
     "digest_interval_s", "heartbeat_ms",        "max_entry_bytes", "session_replies",
     "session_ttl_s",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
-using Members = std::vector<const MemberStatus*>;
+using MemberStatuses = std::vector<const MemberStatus*>;
 
 // The members that answer and have sent a report.
-Members reporting_members(const ClusterStatus& cluster) {
-  Members members;
+MemberStatuses reporting_members(const ClusterStatus& cluster) {
+  MemberStatuses members;
   for (const MemberStatus& member : cluster.members) {
     if (member.answers && member.report) members.push_back(&member);
   }
@@ -39,7 +39,7 @@ Members reporting_members(const ClusterStatus& cluster) {
 
 // Reports the largest FLUSHALL or FLUSHDB that can still be undone. The severity is only kNote,
 // because most flushes are intended, and the finding stays for long.
-void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
+void diagnose_flushes(const MemberStatuses& members, std::vector<Finding>& all) {
   const auto member = std::ranges::max_element(
       members, {}, [](const MemberStatus* one) { return one->report->flush_keys; });
   if (member == members.end() || (*member)->report->flush_index == 0) return;
@@ -56,7 +56,7 @@ void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
 }
 
 std::string describe_late_backup(const BackupStatus& backup) {
-  const std::string text =
+  std::string text =
       backup.age_s ? fmt::format("The backup at {} is {} old, and only {} are allowed.",
                                  backup.location, duration_text(*backup.age_s * 1'000'000),
                                  duration_text(backup.max_age_s * 1'000'000))
@@ -128,7 +128,7 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
 
 // Warns of voters that can't reach each other. Writes need only the connections to the leader, but
 // an election needs those between the followers, too.
-void diagnose_links(const ClusterStatus& cluster, const Members& members,
+void diagnose_links(const ClusterStatus& cluster, const MemberStatuses& members,
                     std::vector<Finding>& all) {
   const auto matters = [&cluster](uint64_t id) {
     const auto member = std::ranges::find(cluster.members, id, &MemberStatus::id);
@@ -150,7 +150,7 @@ void diagnose_links(const ClusterStatus& cluster, const Members& members,
                  "--cluster_secret_file. Their logs say why they have no connection."});
 }
 
-void compare_releases(const Members& members, std::vector<Finding>& all) {
+void compare_releases(const MemberStatuses& members, std::vector<Finding>& all) {
   const MemberStatus* first = nullptr;
   for (const MemberStatus* member : members) {
     if (member->report->release.empty()) continue;
@@ -185,7 +185,7 @@ void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) 
 // The eviction policy is replicated, so it is not compared: a member with another value only lags.
 constexpr std::string_view kEvictionPolicySetting = "maxmemory-policy";
 
-void compare_settings(const Members& members, std::vector<Finding>& all) {
+void compare_settings(const MemberStatuses& members, std::vector<Finding>& all) {
   // Name -> value -> the members that have it.
   std::map<std::string, std::map<std::string, std::vector<uint64_t>>> settings;
   for (const MemberStatus* member : members) {
@@ -211,8 +211,8 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-void compare_clocks(const Members& members, std::vector<Finding>& all) {
-  Members by_clock;
+void compare_clocks(const MemberStatuses& members, std::vector<Finding>& all) {
+  MemberStatuses by_clock;
   for (const MemberStatus* member : members) {
     if (member->report->wall_us != 0) by_clock.push_back(member);
   }
@@ -234,7 +234,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
 
 // Reports the followers that can't proxy clients to the leader. One finding names them all, because
 // the cause is usually at the leader.
-void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
+void diagnose_proxies(const ClusterStatus& cluster, const MemberStatuses& members,
                       std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
   const NodeReport* last = nullptr;
@@ -260,7 +260,7 @@ void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
 
 // Warns of nodes on which the user `operator` can log in, and of nodes that serve the network
 // without a password. One finding names all of the latter, because nodes are usually set up alike.
-void diagnose_access(const Members& members, std::vector<Finding>& all) {
+void diagnose_access(const MemberStatuses& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberStatus* member : members) {
     if (member->report->open_to_network) open.push_back(member->id);
@@ -283,7 +283,7 @@ void diagnose_access(const Members& members, std::vector<Finding>& all) {
 
 // Reports nodes whose open-file limit is too low for maxclients: one finding for all nodes that
 // have the same two limits.
-void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
+void diagnose_open_files(const MemberStatuses& members, std::vector<Finding>& all) {
   std::map<std::pair<uint64_t, uint64_t>, std::vector<uint64_t>> short_of_files;
   for (const MemberStatus* member : members) {
     const uint64_t fit = member->report->clients_max_by_fd_limit;
@@ -302,7 +302,7 @@ void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
 
 // Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
 // must store what the leader accepts.
-void diagnose_memory(const ClusterStatus& cluster, const Members& members,
+void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members,
                      std::vector<Finding>& all) {
   uint64_t used = 0;
   const MemberStatus* smallest = nullptr;
@@ -343,7 +343,7 @@ void diagnose_memory(const ClusterStatus& cluster, const Members& members,
 }  // namespace
 
 // The cluster's time is wrong if a quorum of the voters' wall clocks is far from it, on one side.
-void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
+void diagnose_cluster_time(const ClusterStatus& cluster, const MemberStatuses& members,
                            std::vector<Finding>& all) {
   if (cluster.clock_skew_us == 0) return;
   const int64_t sign = cluster.clock_skew_us > 0 ? 1 : -1;
@@ -369,7 +369,7 @@ void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
 }
 
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
-  const Members members = reporting_members(cluster);
+  const MemberStatuses members = reporting_members(cluster);
   if (cluster.data_undecided != 0) {
     all.push_back({Severity::kError, Rule::kData, 0, "No majority of the nodes has the same data.",
                    "See *When data differ* in docs/operating/recovery.md."});

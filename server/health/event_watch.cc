@@ -33,6 +33,8 @@ void EventWatch::on_message(const raft::Message& message) {
 void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
   const raft::NodeId before = std::exchange(leader_, status.leader);
   const raft::Term led_in = std::exchange(term_, status.term);
+  // No leader talks to a node that was removed, and that is no failure.
+  if (!members_.empty() && status.leader == 0 && !member_with_id(members_, status.id)) return;
   if (before != 0 && status.term > led_in && status.term == transfer_term_) {
     report_(
         Severity::kNote, "leadership",

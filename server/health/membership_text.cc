@@ -17,11 +17,6 @@ struct Replacement {
   uint64_t added = 0;
 };
 
-const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
-  const auto found = std::ranges::find(members, id, &Member::id);
-  return found == members.end() ? nullptr : &*found;
-}
-
 bool has_vote(const Member* member) {
   return member != nullptr && member->role != MemberRole::kLearner;
 }

@@ -68,11 +68,6 @@ bool has_other_address(const Hello& hello, const Member* known) {
   return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
 }
 
-const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
-  const auto found = std::ranges::find(members, id, &Member::id);
-  return found == members.end() ? nullptr : &*found;
-}
-
 }  // namespace
 
 PeerRegistry::PeerRegistry(Options options) : options_(std::move(options)) {

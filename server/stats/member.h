@@ -1,8 +1,10 @@
 // The members of the cluster and this node's role, as plain structs.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/topology.h"
 #include "raft/types.h"
@@ -54,5 +56,11 @@ struct MembershipStatus {
   bool committed = true;  // as far as this node knows
   MembershipState self = MembershipState::kVoter;
 };
+
+// Null if there is none.
+inline const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
+  const auto found = std::ranges::find(members, id, &Member::id);
+  return found == members.end() ? nullptr : &*found;
+}
 
 }  // namespace raftkv::server

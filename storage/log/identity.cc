@@ -193,7 +193,7 @@ std::expected<void, Error> make_directory(const std::string& path) {
 std::expected<std::optional<std::string>, Error> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
-    const std::string name = it->path().filename();
+    std::string name = it->path().filename();
     if (name.starts_with('.') || name.starts_with(kSetAsideDirectoryPrefix)) continue;
     if (name != kLockFile && name != kIdentityTempFile && name != "lost+found") return name;
   }

@@ -125,9 +125,9 @@ std::expected<Destination::StoredPart, Error> Destination::store_snapshot() cons
   if (!header) return std::unexpected(header.error());
   const auto added = writer_->add_snapshot();
   if (!added) return std::unexpected(added.error());
-  const StoredPart part{.name = std::filesystem::path(added->path).filename(),
-                        .size = size_of_file(added->path),
-                        .end = {header->meta.index, header->meta.time_us}};
+  StoredPart part{.name = std::filesystem::path(added->path).filename(),
+                  .size = size_of_file(added->path),
+                  .end = {header->meta.index, header->meta.time_us}};
   if (!spool_) return part;
   const auto uploaded = location_.upload(added->path);
   ::unlink(added->path.c_str());

@@ -147,7 +147,7 @@ class JsonSlicer {
   std::string path_of(std::string_view step) const { return fmt::format("{}[{}]", path_, step); }
 
   void add(std::string_view name, std::string text) {
-    bytes_ += name.size() + text.size() + sizeof text;
+    bytes_ += name.size() + text.size() + sizeof(std::string);
     if (name.empty()) {
       elements_.push_back(std::move(text));
     } else {

@@ -163,7 +163,7 @@ void compute_result_part(Operation operation, const Sources& sources, size_t at,
 void store_result(data::Keyspace& keyspace, std::string_view key, Operation operation,
                   const Sources& sources) {
   const size_t size = sources.longest;
-  keyspace.write_range(key, size - 1, std::string_view("", 1));  // allocates the whole string
+  keyspace.write_range(key, size - 1, std::string_view("\0", 1));  // allocates the whole string
   std::array<uint64_t, kPartBytes / sizeof(uint64_t)> words{};
   for (size_t at = 0; at < size; at += kPartBytes) {
     const size_t bytes = std::min(kPartBytes, size - at);

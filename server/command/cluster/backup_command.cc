@@ -38,7 +38,7 @@ void backup_digest(LocalContext& context) {
 template <size_t Numbers, int64_t Min = 0>
 std::string validate_backup_record(Args args) {
   for (size_t i = 2; i < args.size(); ++i) {
-    if (i > 2 && i <= 2 + Numbers) {
+    if (i > 2 && i - 2 <= Numbers) {
       if (parse_integer(args[i]).value_or(Min - 1) < Min) return kNotAnInteger;
     } else if (args[i].size() > kBackupTextBytesMax ||
                std::ranges::any_of(args[i], [](unsigned char c) { return c < ' '; })) {

@@ -44,7 +44,7 @@ inline void append_ordered(std::string& out, uint64_t number) {
   for (size_t i = size; i-- > 0;) out.push_back(static_cast<char>(number >> (8 * i)));
 }
 inline uint64_t take_ordered(std::string_view& bytes) {
-  const auto size = static_cast<size_t>(bytes.front());
+  const size_t size = static_cast<uint8_t>(bytes.front());
   uint64_t number = 0;
   for (size_t i = 1; i <= size; ++i) number = number << 8 | static_cast<uint8_t>(bytes[i]);
   bytes.remove_prefix(1 + size);

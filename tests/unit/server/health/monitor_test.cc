@@ -314,6 +314,16 @@ TEST_F(EventWatchTest, ReportsWhoLeadsAndWhyNot) {
                                 "n3 leads in term 9."));
 }
 
+TEST_F(EventWatchTest, ARemovedNodeDoesNotMissItsLeader) {
+  lead(2, 5);
+  std::vector<Member> others(1);
+  others[0].id = 2;
+  watch.on_membership({.self = MembershipState::kRemoved}, others, now_us);
+  told.clear();
+  lead(0, 5);
+  EXPECT_THAT(told, ElementsAre());
+}
+
 TEST_F(EventWatchTest, ReportsThatAnElectionIsALeadershipTransfer) {
   const auto told_in = [this](uint64_t term, uint64_t next_leader) {
     told.clear();
