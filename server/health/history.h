@@ -20,7 +20,7 @@ struct Sample {
   uint64_t errors = 0;       // error replies in that second, of all nodes
 };
 
-class History {
+class SampleHistory {
  public:
   static constexpr size_t kSamplesMax = 600;
 

@@ -31,7 +31,7 @@ class HealthMonitor {
   bool on_side_message(uint64_t from, std::string_view message, uint64_t waited_us = 0);
 
   ClusterStatus cluster() const;
-  const History& history() const { return history_; }
+  const SampleHistory& history() const { return history_; }
   // The report that this node sent last.
   const NodeReport& own() const { return own_; }
   // True if this node has reached the commit index that it saw when it learned of a leader. Only
@@ -75,7 +75,7 @@ class HealthMonitor {
   const std::string http_;
   const Send send_;
 
-  History history_;
+  SampleHistory history_;
   NodeReport own_;
   std::map<uint64_t, ReceivedReport> received_;
   // By member: since when this node knows that it is one.

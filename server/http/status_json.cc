@@ -134,7 +134,7 @@ Json json_of(const EventLog& events, uint64_t since_us) {
   return array;
 }
 
-Json json_of(const History& history, uint64_t since_s) {
+Json json_of(const SampleHistory& history, uint64_t since_s) {
   Json array = Json::array();
   const auto& samples = history.samples();
   for (auto one = std::ranges::upper_bound(samples, since_s, {}, &Sample::second);

@@ -252,6 +252,22 @@ def check_names(root):
                 yield f"{path}:{number}: a command is recognized by its name; use a field of its CommandSpec"
 
 
+def check_type_names(root):
+    """If two types have one name, the linker silently takes the inline functions of one for both."""
+    homes = {}
+    for path in files_under(root, PRODUCT_FOLDERS, CODE):
+        namespaces = []
+        for line in read(root, path).splitlines():
+            if opened := re.fullmatch(r"namespace ?([\w:]*) \{", line):
+                namespaces.append(opened[1])
+            elif line.startswith("}  // namespace"):
+                del namespaces[-1:]
+            elif (defined := re.match(r"(?:class|struct|enum class) (\w+)(?: final)?(?: :.*)?(?: \{|(?<!;)$)", line)) and all(namespaces):
+                name = "::".join([*namespaces, defined[1]])
+                if homes.setdefault(name, path) != path:
+                    yield f"{path}: {homes[name]} defines {name}, too: rename one"
+
+
 def check_handlers(root):
     for path in files_under(root, ("server",), CODE):
         text = read(root, path)
@@ -327,6 +343,7 @@ def problems(root, server=None, optimized=False):
     yield from check_prefetches(root)
     yield from check_streams(root)
     yield from check_names(root)
+    yield from check_type_names(root)
     yield from check_handlers(root)
     yield from check_flags(root)
     yield from check_named_tests(root)

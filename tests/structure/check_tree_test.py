@@ -34,6 +34,13 @@ class Tree(unittest.TestCase):
         self.write("client/cli/cli.cc", '#include <hiredis/hiredis.h>\n#include "client/cli/cli.h"\n')
         self.assertEqual(self.found(), [])
 
+    def test_two_types_may_share_a_name_only_in_different_namespaces(self):
+        self.write("raft/a.h", "namespace raft {\nclass Log {\n};\n}  // namespace raft\n")
+        self.write("raft/b.cc", "namespace raft {\nclass Log;\nnamespace {\nclass Log {};\n}  // namespace\n")
+        self.assertEqual(self.found(), [])
+        self.write("raft/c.h", "namespace raft {\nstruct Log : Base {};\n}  // namespace raft\n")
+        self.assertIn("defines raft::Log, too", self.found()[0])
+
     def test_each_integration_test_is_registered(self):
         self.write("tests/integration/cluster/new_test.py", "")
         self.assertIn("never runs", self.found()[0])
