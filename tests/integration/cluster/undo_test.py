@@ -37,9 +37,17 @@ def state_of(node):
             if isinstance(keys, ErrorReply):
                 return {node: keys}
             calls = [(*read, key) for key in keys for read in (("DUMP",), ("PEXPIRETIME",), ("OBJECT", "ENCODING"))]
-            state.update({(database, *call): reply for call, reply in zip(calls, connection.pipeline(calls))})
+            for call, reply in zip(calls, connection.pipeline(calls)):
+                # As in Redis, a short string that was changed in place is "raw" only until a snapshot is loaded.
+                state[(database, *call)] = b"raw" if reply == b"embstr" else reply
         state["libraries"] = connection.call("FUNCTION", "LIST", "WITHCODE")
     return state
+
+
+def differences(nodes):
+    states = [state_of(node) for node in nodes]
+    replies = {call: [state.get(call) for state in states] for call in set().union(*states)}
+    return {call: each for call, each in replies.items() if each.count(each[0]) < len(each)}
 
 
 class Undo(unittest.TestCase):
@@ -69,7 +77,10 @@ class Undo(unittest.TestCase):
         leader.resume()
         cluster.wait_compared(30)
         # Keys may expire between the reads of two nodes.
-        until(lambda: state_of(leader) == state_of(others[0]) == state_of(others[1]), 10, f"round {number} ends equal", 0.2)
+        try:
+            until(lambda: not differences([leader, *others]), 10, "the nodes are equal", 0.2)
+        except TimeoutError:
+            self.fail(f"round {number}, with the deposed leader first: {differences([leader, *others])}")
         for node in cluster.nodes:
             self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
