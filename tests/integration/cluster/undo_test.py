@@ -39,7 +39,7 @@ def state_of(node):
             calls = [(*read, key) for key in keys for read in (("DUMP",), ("PEXPIRETIME",), ("OBJECT", "ENCODING"))]
             for call, reply in zip(calls, connection.pipeline(calls)):
                 # As in Redis, a short string that was changed in place is "raw" only until a snapshot is loaded.
-                state[(database, *call)] = b"raw" if reply == b"embstr" else reply
+                state[(database, *call)] = b"raw" if reply in (b"embstr", b"int") else reply
         state["libraries"] = connection.call("FUNCTION", "LIST", "WITHCODE")
     return state
 
