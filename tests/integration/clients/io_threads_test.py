@@ -13,7 +13,7 @@ CLIENTS = 16
 
 
 def writes_by_thread(node):
-    """The number of system calls with which each I/O thread has written."""
+    """The number of system calls with which each I/O thread has written, by thread id."""
     counts = {}
     for task in Path(f"/proc/{node.process.pid}/task").iterdir():
         try:
@@ -21,7 +21,7 @@ def writes_by_thread(node):
         except (FileNotFoundError, ProcessLookupError):  # a thread that has ended
             continue
         if name.startswith("io-"):
-            counts[name] = int(dict(line.split(": ") for line in counters.splitlines())["syscw"])
+            counts[int(task.name)] = int(dict(line.split(": ") for line in counters.splitlines())["syscw"])
     return counts
 
 
@@ -46,13 +46,15 @@ class IoThreads(unittest.TestCase):
             self.assertEqual(client.call("RESET"), "RESET")
 
         before = writes_by_thread(node)
-        self.assertEqual(sorted(before), ["io-1", "io-2"])
+        self.assertEqual(len(before), 2)
         value = os.urandom(1_500_000)
         for client in clients[:4]:
             self.assertTrue(client.call("SET", "large", value) == "OK" and client.call("GET", "large") == value)
         for number, client in enumerate(clients * 10):
             self.assertEqual(client.call("INCR", "n"), number + 1)
-        until(lambda: all(writes_by_thread(node)[name] >= count + 5 * CLIENTS for name, count in before.items()), 10, "they wrote")
+        until(lambda: all(writes_by_thread(node)[tid] >= count + 5 * CLIENTS for tid, count in before.items()), 10, "they wrote")
+        if os.sched_getscheduler(0) == os.SCHED_OTHER:
+            self.assertEqual([os.sched_getscheduler(thread) for thread in before], [os.SCHED_BATCH] * 2)
 
         self.assertEqual(node.terminate(), 0)
         for client in clients:

@@ -84,6 +84,16 @@ class Undo(unittest.TestCase):
         for node in cluster.nodes:
             self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
+    def test_an_undo_restores_the_encodings_of_strings(self):
+        with Cluster(1, FLAGS) as cluster, cluster.wait_leader().connect() as connection:
+            connection.pipeline([("MSET", "int", 1, "embstr", "a", "raw", "a"), ("APPEND", "raw", "b")])
+            writes = [("APPEND", "int", 2), ("APPEND", "embstr", "b"), ("SET", "raw", "c")]
+            *queued, result = connection.pipeline([("MULTI",), *writes, TOO_LARGE, ("EXEC",)])
+            self.assertEqual(queued, ["OK"] + ["QUEUED"] * 4)
+            self.assertIsInstance(result, ErrorReply)
+            for key in (b"int", b"embstr", b"raw"):
+                self.assertEqual(connection.call("OBJECT", "ENCODING", key), key)
+
     def test_replicas_stay_equal(self):
         with Cluster(3, FLAGS) as cluster:
             with cluster.wait_leader(agreed=True).connect() as connection:
