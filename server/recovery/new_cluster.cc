@@ -18,6 +18,7 @@
 #include "server/replica/group/used_ids.h"
 #include "storage/log/identity.h"
 #include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_loader.h"
 
 namespace raftkv::server {
 
@@ -25,23 +26,27 @@ namespace {
 
 using Failure = std::unexpected<std::string>;
 
-// Checks that the snapshot exists after which the log continues.
+// Checks that the log continues after an intact snapshot. No other node could send one later.
 std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                                                 const storage::LogStore& log,
                                                 const raft::RecoveredState& recovered) {
   if (recovered.snapshot.index == 0) return {};
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return Failure(directory.error().text);
+  std::vector<std::string> problems;
   for (const raft::SnapshotMeta& meta : log.snapshots()) {
-    const bool log_goes_on = recovered.first_index <= meta.index + 1;
-    if (log_goes_on &&
-        (*directory)->open(storage::SnapshotId{.term = meta.term, .index = meta.index}))
-      return {};
+    if (recovered.first_index > meta.index + 1) continue;
+    const storage::SnapshotId id{.term = meta.term, .index = meta.index};
+    const auto file = (*directory)->open(id);
+    const auto intact =
+        file ? storage::verify_snapshot(**file, id, "") : std::unexpected(file.error());
+    if (intact) return {};
+    problems.push_back(intact.error().text);
   }
   return Failure(
-      fmt::format("the snapshot at index {}, which the log of {} needs, has no file: the data of "
-                  "this directory are incomplete; use the directory of another node",
-                  recovered.snapshot.index, data_dir));
+      fmt::format("the log of {} needs a snapshot, and none can be used: {}. Use the "
+                  "directory of another node, or restore a backup",
+                  data_dir, fmt::join(problems, "; ")));
 }
 
 std::expected<Member, std::string> own_member_record(const NewClusterOptions& options,
@@ -90,17 +95,19 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
                    const std::string& old_id, const std::string& new_id, const Member& self) {
   const raft::RecoveredState& recovered = source.recovered;
   const raft::Index last = recovered.last_index;
+  // Logs compare by their last entries (Raft, section 5.4.1). A node with a stale log can have any
+  // current term.
+  const raft::Term last_term =
+      recovered.term_starts.empty() ? recovered.base_term : recovered.term_starts.back().term;
   const raft::Index known = std::max(recovered.hard_state.commit, recovered.snapshot.index);
   std::string text = fmt::format(
       "node {}, {}\n"
       "  old cluster id  {}\n"
       "  last log index  {} (term {})\n"
-      "  known committed {}: the {} entries after it may never have been acknowledged; they are "
-      "kept\n"
+      "  known committed {}: later entries are kept, but may never have been acknowledged\n"
       "LOST: every acknowledged write that only the lost nodes had. Use the node with the highest "
       "term, and of these the one with the highest last log index.\n",
-      options.node_id, options.data_dir, old_id, last, recovered.hard_state.term, known,
-      last - std::min(last, known));
+      options.node_id, options.data_dir, old_id, last, last_term, known);
   if (!source.damage.empty()) {
     text += fmt::format(
         "DAMAGED: {}\n"
@@ -111,8 +118,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
   if (!options.write) {
     return text +
            "Nothing was changed. To make this node a cluster of its own, stop all other nodes of "
-           "the "
-           "old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
+           "the old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
   }
   text +=
       "BACKUP: the archive of the old cluster ends here. Keep it: it may have writes that this "
@@ -123,8 +129,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
                       "DONE: this directory is now a cluster of {} alone.\n"
                       "  new cluster id  {}\n"
                       "Start it with its usual settings. Nodes with empty directories join by "
-                      "themselves, if "
-                      "their --peers has this node.\n",
+                      "themselves, if their --peers has this node.\n",
                       options.node_name, new_id);
   }
   return text + fmt::format(

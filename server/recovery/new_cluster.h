@@ -24,9 +24,10 @@ struct NewClusterOptions {
   std::string node_name{};  // empty: none. Needs `addresses`
 };
 
-// The directory must not be in use. It is refused if its log is empty, or if its data were found to
-// differ from the other nodes'. From a damaged log, everything is kept that can be read
-// (salvage.h). The report is for the operator, in several lines; the error is one line.
+// The directory must not be in use. It is refused if its log is empty or lacks an intact snapshot,
+// or if its data were found to differ from the other nodes'. From a damaged log, everything is kept
+// that can be read (salvage.h). The report is for the operator, in several lines; the error is one
+// line.
 //
 // It makes these changes, in this order. The peers that the node had met are forgotten. The
 // directory gets a new cluster id and incarnation, so that no node of the old cluster talks to it

@@ -196,13 +196,12 @@ class OnlyCopy(unittest.TestCase):
             cluster.wait_caught_up(node)
             until(lambda: not os.path.exists(kept), 10, "it is repaired")
 
-
-    def begin_anew(self, cluster, node, written):
+    def begin_anew(self, cluster, node, written, report="LOST BY THAT: entry [0-9]+; "):
         """Starts a new cluster with the data that are left on this node."""
         listen = (f"--listen={HOST}:{node.port}", f"--peer_listen={HOST}:{node.peer_port}")
         reported = force(node, *listen)
         self.assertEqual(reported.returncode, 0, reported)
-        self.assertRegex(reported.stdout, "LOST BY THAT: entry [0-9]+; ")
+        self.assertRegex(reported.stdout, report)
         self.assertIn("Nothing was changed", reported.stdout)
         self.assertEqual(force(node, *listen).stdout, reported.stdout)
         done = force(node, *listen, "--yes_i_accept_data_loss")
@@ -223,6 +222,33 @@ class OnlyCopy(unittest.TestCase):
             node = cluster.nodes[0]
             written, _, _ = self.damage_one_entry(cluster, node)
             self.begin_anew(cluster, node, written)
+
+    def test_a_salvaged_log_continues_after_the_newest_intact_snapshot(self):
+        with Cluster(1, ["--log_tail_entries=8"]) as cluster:
+            node = cluster.nodes[0]
+            written = {}
+            for name in "xyz":
+                written |= write(self, cluster, name, 5)
+                newest = save(cluster, node)
+            written |= self.damage_one_entry(cluster, node)[0]
+            flip(newest, os.path.getsize(newest) // 2)
+            self.begin_anew(cluster, node, written)
+
+    def test_a_new_cluster_needs_one_intact_snapshot(self):
+        with Cluster(1, ["--log_tail_entries=8"]) as cluster:
+            node = cluster.nodes[0]
+            written, files = {}, []
+            for name in "xyz":
+                written |= write(self, cluster, name, 5)
+                files.append(save(cluster, node))
+            node.kill()
+            for path in files[1:]:
+                flip(path, os.path.getsize(path) // 2)
+            refused = force(node, "--yes_i_accept_data_loss")
+            self.assertEqual(refused.returncode, 1, refused)
+            self.assertIn("needs a snapshot, and none can be used", refused.stderr)
+            flip(files[1], os.path.getsize(files[1]) // 2)
+            self.begin_anew(cluster, node, written, "last log index")
 
     def test_the_last_of_three_salvages_its_discarded_log(self):
         with Cluster(3) as cluster:
