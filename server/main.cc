@@ -1,4 +1,5 @@
 // raftkv-server: reads the flags, then serves until it is told to stop.
+#include <fmt/format.h>
 #include <gflags/gflags.h>
 #include <glog/logging.h>
 #include <sys/prctl.h>
@@ -161,6 +162,12 @@ int main(int argc, char** argv) {
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error(), EX_CONFIG);
+  // An unset variable in a script must not start a node instead, nor one without its settings.
+  for (const char* name : {"config", "list_backup", "restore"}) {
+    const auto flag = gflags::GetCommandLineFlagInfoOrDie(name);
+    if (!flag.is_default && flag.current_value.empty())
+      return fail(fmt::format("--{} needs a path", name), EX_CONFIG);
+  }
   if (FLAGS_print_commands_md) {
     std::fputs(raftkv::server::commands_markdown(raftkv::server::CommandTable::instance()).c_str(),
                stdout);

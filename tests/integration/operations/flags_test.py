@@ -54,6 +54,10 @@ class Refusals(unittest.TestCase):
         self.assertEqual(result.stdout, "")
         return lines[0]
 
+    def test_an_empty_path_starts_no_node(self):
+        for flag in ("--config", "--list_backup", "--restore"):
+            self.refused([flag + "="], flag + " needs a path")
+
     def single(self, **changes):
         """Flags for a one-node cluster with free ports and a new data folder. None as a value removes a flag."""
         base = free_port_base(1)
