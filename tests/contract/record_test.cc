@@ -4,7 +4,9 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <xxhash.h>
 
+#include "base/wire.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -100,6 +102,27 @@ TEST(Record, APositionDoesNotDecodeAsAHardState) {
       encode_position({.write_number = 1, .extent = {.last_index = 2, .last_term = 3}});
   EXPECT_FALSE(decode_hard_state(position));
   EXPECT_FALSE(decode_position(position.substr(1)));
+  EXPECT_THAT(decode_snapshots(position).error(), HasSubstr("of kind 'P' where 'S' belongs"));
+}
+
+TEST(Record, AnEntryOfAnotherFormatIsNotTakenForDamage) {
+  std::string record = record_of(entry(5, 3, "payload"));
+  record[8] = 2;
+  const uint64_t seed = XXH3_64bits(&record[8], kEntryHeaderBytes - 8);
+  store_fixed<uint64_t>(record.data(), XXH3_64bits_withSeed("payload", 7, seed));
+  EXPECT_EQ(decode_entry_record(5, record).error().code, ErrorCode::kUnsupportedFormat);
+}
+
+TEST(Record, MetadataIsCheckedBeyondItsChecksum) {
+  const auto error_of = [](std::string record) {
+    store_fixed<uint64_t>(record.data(), XXH3_64bits(&record[8], record.size() - 8));
+    return decode_snapshots(record).error();
+  };
+  std::string record = encode_snapshots({snapshot(9, 3)});
+  EXPECT_THAT(error_of(record.substr(0, 9)), HasSubstr("9 bytes only"));
+  EXPECT_THAT(error_of(record.substr(0, record.size() - 1)), HasSubstr("truncated"));
+  record[8] = 2;
+  EXPECT_THAT(error_of(record), HasSubstr("format version 2"));
 }
 
 }  // namespace

@@ -411,6 +411,16 @@ TEST_F(DamagedRocks, ALogThatIsGivenUpIsKeptUntilTheOthersHaveFilledItAgain) {
   EXPECT_TRUE(fs::exists(kept)) << "this is another damage";
 }
 
+TEST_F(DamagedRocks, ALogThatVanishesDuringItsRepairIsNotCreatedAgain) {
+  live([](LogStore& store) { fill(store, 5); });
+  damage_entry(path_, 3);
+  EXPECT_EQ(find()->repair_until, 5);
+  fs::remove_all(path_);
+  const auto found = find();
+  ASSERT_FALSE(found);
+  EXPECT_THAT(found.error().text, HasSubstr("somebody moved files"));
+}
+
 // --- records -----------------------------------------------------------------------------------
 
 TEST_F(DamagedRocks, ADamagedRecordIsNamedByItsIndex) {

@@ -211,6 +211,14 @@ class OneShot(Case):
         os.remove(self.out)
         self.assertEqual(self.restored(self.archive)["keys"], 1)
 
+    def test_a_time_between_later_snapshots_is_found(self):
+        with Cluster(1) as cluster:
+            for i in range(4):
+                write(cluster.nodes[0], f"SET k{i} 1", "SELECT 1", "SET other 1", "FLUSHDB")
+                self.backup(cluster)
+        flushes = offline("backup", "list", self.archive)["flushes"]
+        self.assertEqual([self.restored(self.archive, "--until", flush["time"])["keys"] for flush in flushes], [2, 3, 4])
+
     def test_old_backups_are_removed_only_if_a_newer_one_is_intact(self):
         def snapshots():
             return sorted(int(name.split("-")[1]) for name in os.listdir(archive_in(self.archive)) if name.endswith(".rdb"))
@@ -310,13 +318,22 @@ class Restoring(Case):
         text = subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout
         self.assertIn(f"FLUSHDB of database 0: --before_index {self.flush}\n", text)
 
-    def test_a_command_that_the_cluster_has_skipped_later_is_left_out(self):
+    def put_last_entry(self, kind, payload, time_us=1 << 60):
         whole = self.segment.read_bytes()
-        index = int(pathlib.Path(max(glob.glob(self.archive + "/log-*"))).stem.split("-")[2]) + 1
-        decision = bytes([3, self.flush, 1])  # skip the first command of that entry
-        record = struct.pack("<QQQII", index, 1, 1 << 60, 3, len(decision)) + decision
+        closed = (path for path in pathlib.Path(self.archive).glob("log-*") if path.suffix != ".open")
+        index = int(max(closed).stem.split("-")[2]) + 1
+        record = struct.pack("<QQQII", index, 1, time_us, kind, len(payload)) + payload
         header = whole[: whole.index(b"\n") + 1]
         pathlib.Path(self.archive, f"log-{index:020}.open").write_bytes(header + struct.pack("<Q", crc64(record)) + record + b"torn")
+
+    def test_an_entry_of_another_history_or_of_a_newer_release_is_refused(self):
+        self.put_last_entry(3, b"", time_us=1)
+        self.assert_refused("does not continue the state before it", self.archive)
+        self.put_last_entry(9, b"")
+        self.assert_refused("only a newer release knows", self.archive)
+
+    def test_a_command_that_the_cluster_has_skipped_later_is_left_out(self):
+        self.put_last_entry(3, bytes([3, self.flush, 1]))  # skip the first command of that entry
         os.remove(max(glob.glob(self.archive + "/*.rdb"), key=lambda path: int(path.split("-")[-2])))
         self.assertEqual(self.restored(self.archive, "--before_index", self.flush + 1)["keys"], 10)
 
@@ -348,9 +365,11 @@ class Restoring(Case):
             self.assertEqual(self.restored(self.archive)["keys"], 0, "the later snapshot does not need that file")
         self.segment.unlink()
         self.assert_refused("there is a gap", self.archive, *self.before_flush)
+        self.assertRegex(subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout, r"gap +index")
         for path in glob.glob(self.archive + "/*.rdb"):
             os.truncate(path, 300)
         self.assert_refused("can't be used", self.archive)
+        self.assertEqual(offline("backup", "list", self.archive)["periods"], [])
 
 
 class Flushes(Case):
@@ -389,6 +408,7 @@ class Flushes(Case):
             node.kill()
             before = files_of(node.data_dir)
             self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 1)
+            self.assert_refused("has not recorded whether the entries", node.data_dir)
             self.assert_refused("has recorded only that the entries up to", node.data_dir, "--before_index", index + 1)
             self.assertEqual(files_of(node.data_dir), before)
             cluster.start()

@@ -100,6 +100,8 @@ TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
   EXPECT_THAT(notice, HasSubstr("keep the flag"));
   // Once the flag was accepted, each start skips the command, until a snapshot holds the result.
   die_within({.index = 13, .ordinal = 1});
+  die_within({.index = 13, .ordinal = 1});
+  EXPECT_THAT(describe(*start(), log, recovered), HasSubstr("--skip_command=12:3,13:1;"));
   record = CrashMarker::open(dir.path());
   EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
   recovered.snapshot.index = 12;

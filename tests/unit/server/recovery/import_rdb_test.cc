@@ -240,6 +240,17 @@ TEST_F(ImportRdb, AKeyThatComesTwiceIsRefused) {
   EXPECT_THAT(refusal(), HasSubstr("the key 'a' comes twice"));
 }
 
+TEST_F(ImportRdb, AKeyBeyondTheLastDatabaseIsRefused) {
+  storage::RdbBlock block;
+  storage::RdbEncoder encoder(block);
+  encoder.header();
+  encoder.database(16, 1, 0);
+  encoder.string_entry("a", "value", data::kNoExpiry);
+  encoder.end_mark();
+  write_file(test::with_checksum(test::packed(block)));
+  EXPECT_THAT(refusal(), HasSubstr("is in database 16, but --databases="));
+}
+
 TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
   EXPECT_THAT(refusal(), AllOf(HasSubstr("--import_rdb=" + options_.file),
                                HasSubstr("No such file or directory")));
