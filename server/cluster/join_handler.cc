@@ -13,9 +13,9 @@ namespace raftkv::server {
 namespace {
 
 using Result = JoinHandler::Result;
-using Verdict = JoinReply::Verdict;
+using JoinVerdict = JoinReply::Verdict;
 
-Result make_result(const JoinHandler& self, Verdict verdict, std::string text = "",
+Result make_result(const JoinHandler& self, JoinVerdict verdict, std::string text = "",
                    uint64_t id = 0) {
   return {
       .answer = {.from = self.description, .verdict = verdict, .text = std::move(text), .id = id}};
@@ -52,29 +52,30 @@ Result admit(const JoinHandler& self, const NodeDescription& asker) {
       others, [&asker](const Member& one) { return name_of(one) == asker.name; });
   if (named != others.end()) {
     if (incarnation_of(*named) == asker.incarnation) {
-      return make_result(self, Verdict::kMember, "", named->id);
+      return make_result(self, JoinVerdict::kMember, "", named->id);
     }
     const Member old = std::move(*named);
     others.erase(named);
     std::string obstacle = obstacle_to_replacing(self, old, others);
-    if (!obstacle.empty()) return make_result(self, Verdict::kWait, std::move(obstacle));
+    if (!obstacle.empty()) return make_result(self, JoinVerdict::kWait, std::move(obstacle));
     changes = changes_to_remove(old.id, self.membership);
     doing += fmt::format(" in place of node {}", old.id);
   }
   if (others.size() >= raft::Configuration::kVotersMax) {
-    return make_result(self, Verdict::kWait, "the cluster can't have more members");
+    return make_result(self, JoinVerdict::kWait, "the cluster can't have more members");
   }
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
   added.promote = true;
   added.mark = new_member_mark(self.status.term, self.status.last);
   if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
-    return make_result(self, Verdict::kWait, std::move(conflict));
+    return make_result(self, JoinVerdict::kWait, std::move(conflict));
   }
   changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,
                      .id = added.id,
                      .context = encode_member_context(added)});
-  Result result = make_result(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
+  Result result =
+      make_result(self, JoinVerdict::kWait, fmt::format("{} as node {}", doing, added.id));
   result.changes = std::move(changes);
   return result;
 }
@@ -82,18 +83,18 @@ Result admit(const JoinHandler& self, const NodeDescription& asker) {
 Result rule_on_existing_member(const JoinHandler& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
   if (asker.cluster_id != self.description.cluster_id)
-    return make_result(self, Verdict::kOtherCluster);
-  if (self.membership.contexts.contains(id)) return make_result(self, Verdict::kMember, "", id);
-  if (UsedIds(self.membership).contains(id)) return make_result(self, Verdict::kRemoved);
+    return make_result(self, JoinVerdict::kOtherCluster);
+  if (self.membership.contexts.contains(id)) return make_result(self, JoinVerdict::kMember, "", id);
+  if (UsedIds(self.membership).contains(id)) return make_result(self, JoinVerdict::kRemoved);
   // The asker's id is unknown here, but this leader may be stale, and a newer one may have added
   // it.
-  return make_result(self, Verdict::kWait, "the leader does not know it");
+  return make_result(self, JoinVerdict::kWait, "the leader does not know it");
 }
 
 }  // namespace
 
 Result JoinHandler::handle(const NodeDescription& asker) const {
-  if (description.cluster_id.empty()) return make_result(*this, Verdict::kEmpty);
+  if (description.cluster_id.empty()) return make_result(*this, JoinVerdict::kEmpty);
   const bool empty = asker.cluster_id.empty();
   const auto founder =
       std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
@@ -101,22 +102,23 @@ Result JoinHandler::handle(const NodeDescription& asker) const {
   // founder can send it: a node that joined later does not know their addresses.
   if (empty && founder != founders.end() && !founder->context.empty() &&
       founders.size() <= kPeersMax) {
-    Result result = make_result(*this, Verdict::kFounder, "", founder->id);
+    Result result = make_result(*this, JoinVerdict::kFounder, "", founder->id);
     result.answer.founders = founders;
     return result;
   }
   if (status.role != raft::Role::kLeader) {
     const std::vector<Member> members = members_of(membership);
     const auto leader = std::ranges::find(members, status.leader, &Member::id);
-    if (leader == members.end()) return make_result(*this, Verdict::kNoLeader);
-    return make_result(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
+    if (leader == members.end()) return make_result(*this, JoinVerdict::kNoLeader);
+    return make_result(*this, JoinVerdict::kAskLeader, peer_endpoint(*leader).to_string());
   }
   if (!settled)
-    return make_result(*this, Verdict::kWait, "a change of the members is not committed yet");
+    return make_result(*this, JoinVerdict::kWait, "a change of the members is not committed yet");
   if (!empty) return rule_on_existing_member(*this, asker);
-  if (asker.name.empty()) return make_result(*this, Verdict::kWait, "it has no name");
+  if (asker.name.empty()) return make_result(*this, JoinVerdict::kWait, "it has no name");
   if (asker.chosen_cluster_id != description.cluster_id) {
-    return make_result(*this, Verdict::kWait, "it first asks which cluster its peers belong to");
+    return make_result(*this, JoinVerdict::kWait,
+                       "it first asks which cluster its peers belong to");
   }
   return admit(*this, asker);
 }

@@ -15,8 +15,7 @@ namespace raftkv::server {
 namespace {
 
 using Decision = Joiner::Decision;
-using Kind = Decision::Kind;
-using Verdict = JoinReply::Verdict;
+using JoinVerdict = JoinReply::Verdict;
 
 constexpr char kQuorumAdvice[] =
     "Start the members that are down. If this node had data, mount its volume. Only if a majority "
@@ -46,7 +45,7 @@ uint64_t peer_list_digest(const std::vector<Endpoint>& peers) {
   return XXH3_64bits(text.data(), text.size()) | 1;
 }
 
-const JoinReply* find(const std::vector<Joiner::Answer>& answers, Verdict verdict) {
+const JoinReply* find(const std::vector<Joiner::Answer>& answers, JoinVerdict verdict) {
   for (const Joiner::Answer& answer : answers) {
     if (answer && answer->verdict == verdict) return &*answer;
   }
@@ -95,7 +94,7 @@ const std::vector<Endpoint>& Joiner::begin_round(std::string no_founding) {
 
 Decision Joiner::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
   RAFTKV_CHECK(answers.size() == asked_peers_.size(), "each peer answers or fails");
-  if (const JoinReply* hint = find(answers, Verdict::kAskLeader)) {
+  if (const JoinReply* hint = find(answers, JoinVerdict::kAskLeader)) {
     if (const auto leader = parse_endpoint(hint->text)) leader_ = *leader;
   }
   return identity_.has_cluster() ? decide_as_member(answers, log_is_empty)
@@ -109,18 +108,18 @@ Decision Joiner::ask_again(std::string_view why, std::string advice) const {
 
 Decision Joiner::decide_as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
   // kRemoved takes precedence over kMember, which may be a stale answer from a former leader.
-  if (find(answers, Verdict::kRemoved) != nullptr) {
-    return {.kind = Kind::kSetAside,
+  if (find(answers, JoinVerdict::kRemoved) != nullptr) {
+    return {.kind = Decision::Kind::kSetAside,
             .what = fmt::format("node {} was removed from the cluster", identity_.node_id)};
   }
-  if (find(answers, Verdict::kMember) != nullptr) return {.kind = Kind::kDone};
-  const JoinReply* const other = find(answers, Verdict::kOtherCluster);
+  if (find(answers, JoinVerdict::kMember) != nullptr) return {.kind = Decision::Kind::kDone};
+  const JoinReply* const other = find(answers, JoinVerdict::kOtherCluster);
   if (other == nullptr) return {};
   // A node with an empty log discards its cluster id. If a founder's disk is wiped during the
   // founding, one node may have stored other founders than the rest, for a cluster without a
   // quorum.
   if (log_is_empty) {
-    return {.kind = Kind::kSetAside,
+    return {.kind = Decision::Kind::kSetAside,
             .what = "this node has no data, and its peers belong to another cluster"};
   }
   return {.what = fmt::format("{} has the data of cluster {}, but its peers belong to cluster {}",
@@ -139,7 +138,7 @@ Decision Joiner::decide_as_empty_node(const std::vector<Answer>& answers) {
   if (known_cluster_.empty()) return try_founding(answers);
   if (clusters.size() > 1) {
     // A founder knows its cluster, which may need it for a quorum.
-    if (const JoinReply* answer = find(answers, Verdict::kFounder)) return enroll(*answer);
+    if (const JoinReply* answer = find(answers, JoinVerdict::kFounder)) return enroll(*answer);
     leader_.reset();
     std::vector<std::string> parts;
     for (const auto& [id, peers] : clusters) {
@@ -149,14 +148,14 @@ Decision Joiner::decide_as_empty_node(const std::vector<Answer>& answers) {
         fmt::format("its peers belong to different clusters: {}", fmt::join(parts, "; ")),
         kTwoClustersAdvice);
   }
-  for (const Verdict verdict : {Verdict::kMember, Verdict::kFounder}) {
+  for (const JoinVerdict verdict : {JoinVerdict::kMember, JoinVerdict::kFounder}) {
     if (const JoinReply* answer = find(answers, verdict)) return enroll(*answer);
   }
-  if (const JoinReply* answer = find(answers, Verdict::kWait)) {
+  if (const JoinReply* answer = find(answers, JoinVerdict::kWait)) {
     return ask_again("it is not added yet: " + answer->text,
                      "It goes on asking. Each node needs a name and addresses of its own.");
   }
-  if (const JoinReply* answer = find(answers, Verdict::kAskLeader)) {
+  if (const JoinReply* answer = find(answers, JoinVerdict::kAskLeader)) {
     return ask_again(fmt::format("it has not reached the leader at {} yet", answer->text),
                      "If that lasts, fix the network or the name server.");
   }
@@ -168,7 +167,7 @@ Decision Joiner::enroll(const JoinReply& answer) const {
   storage::Identity identity{.cluster_id = answer.from.cluster_id,
                              .node_id = answer.id,
                              .incarnation = identity_.incarnation};
-  if (answer.verdict == Verdict::kFounder) {
+  if (answer.verdict == JoinVerdict::kFounder) {
     if (const std::string other = import_file_mismatch(answer.from, own_description_);
         !other.empty()) {
       return ask_again(
@@ -179,7 +178,7 @@ Decision Joiner::enroll(const JoinReply& answer) const {
     identity.import_digest = own_description_.import_digest;
     identity.import_pending = !identity.import_digest.empty();
   }
-  return {.kind = Kind::kEnroll,
+  return {.kind = Decision::Kind::kEnroll,
           .what = fmt::format("{} is node {} of cluster {}", own_description_.name,
                               identity.node_id, identity.cluster_id),
           .identity = std::move(identity)};
@@ -244,7 +243,7 @@ Decision Joiner::found(std::vector<NodeDescription> founders) const {
     if (description == own_description_) identity.node_id = id;
   }
   identity = founder_identity(std::move(identity), flags, incarnations);
-  return {.kind = Kind::kEnroll,
+  return {.kind = Decision::Kind::kEnroll,
           .what = fmt::format("{} founds cluster {} as node {}", own_description_.name,
                               identity.cluster_id, identity.node_id),
           .identity = std::move(identity)};
