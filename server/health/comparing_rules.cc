@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 
+#include "base/plural.h"
 #include "server/command/info/info.h"
 #include "server/health/rules.h"
 
@@ -46,9 +47,8 @@ void diagnose_flushes(const MemberStatuses& members, std::vector<Finding>& all) 
   const NodeReport& report = *(*member)->report;
   all.push_back(
       {Severity::kNote, Rule::kFlush, 0,
-       fmt::format("A flush deleted {} key{} {} ago, at log index {}.", report.flush_keys,
-                   report.flush_keys == 1 ? "" : "s", duration_text(report.flush_age_s * 1'000'000),
-                   report.flush_index),
+       fmt::format("A flush deleted {} {} ago, at log index {}.", plural(report.flush_keys, "key"),
+                   duration_text(report.flush_age_s * 1'000'000), report.flush_index),
        fmt::format("If that was a mistake, run on the machine of {}: raftkv-cli restore {} "
                    "--before_index {} --out undo.rdb && raftkv-cli import undo.rdb "
                    "(docs/operating/deleted-by-mistake.md).",

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/plural.h"
 #include "server/health/rules.h"
 
 namespace raftkv::server {
@@ -138,7 +139,7 @@ std::string shard_phase_text(const ShardStatus& shard) {
 std::string slots_text(const SlotSet& slots) {
   constexpr size_t kRangesMax = 4;
   if (slots.empty()) return "no slots";
-  const std::string count = fmt::format("{} slot{}", slots.size(), slots.size() == 1 ? "" : "s");
+  const std::string count = plural(slots.size(), "slot");
   return slots.ranges().size() > kRangesMax ? count : fmt::format("{} ({})", count, slots.text());
 }
 

@@ -41,10 +41,8 @@ constexpr std::string_view kProtectedMode =
     "protected-mode no' from the loopback interface by connecting to Redis from the same host the "
     "server is running, however MAKE SURE Redis is not publicly accessible from internet if you do "
     "so. Start the server with --protected_mode=false to make this change permanent. NOTE: You "
-    "only "
-    "need to do one of the above things in order for the server to start accepting connections "
-    "from "
-    "the outside.\r\n";
+    "only need to do one of the above things in order for the server to start accepting "
+    "connections from the outside.\r\n";
 constexpr std::string_view kTlsRequired =
     "-NOTLS this port requires TLS: connect with rediss:// or --tls\r\n";
 constexpr std::string_view kLeaderLacksPassword =

@@ -74,13 +74,11 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
   }
   auto record = decode_differences(text);
   if (!record) {
-    return std::unexpected(
-        path +
-        " is damaged or of another release. It says whether the data of this directory were found "
-        "to differ from the other members': if this node's log reports that, remove the node "
-        "from "
-        "the cluster (raftkv-cli members replace) and add it with an empty directory; if not, "
-        "delete the file");
+    return std::unexpected(path +
+                           " is damaged or of another release. It says whether the data of this "
+                           "directory were found to differ from the other members': if this node's "
+                           "log reports that, remove the node from the cluster (raftkv-cli members "
+                           "replace) and add it with an empty directory; if not, delete the file");
   }
   return *std::move(record);
 }

@@ -93,9 +93,9 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = kShardsMax,
      .field = FIELD(replica.shard),
-     .meaning = "The number of this cluster among several shards. A shard numbered 2 or higher "
-                "serves no keys "
-                "until `raftkv-cli shards create` or `shards add` has joined it to the others."},
+     .meaning =
+         "The number of this cluster among several shards. A shard numbered 2 or higher serves no "
+         "keys until `raftkv-cli shards create` or `shards add` has joined it to the others."},
     {.name = "node_name",
      .kind = Kind::kText,
      .default_value = "",
@@ -749,9 +749,8 @@ constexpr SettingSpec kSettingSpecs[] = {
          "size if it is larger, the node takes the next one and compacts the log. The first "
          "snapshot of a new node comes earlier, and at a different time on each node, so that they "
          "don't write at once. It also takes one once the entries have taken 30 s to apply, or 30 "
-         "s "
-         "for each GiB of the last snapshot, which bounds the replay at a start. 0: the size does "
-         "not matter; if `snapshot_entries` is 0 too, the time does not either."},
+         "s for each GiB of the last snapshot, which bounds the replay at a start. 0: the size "
+         "does not matter; if `snapshot_entries` is 0 too, the time does not either."},
     {.name = "snapshot_entries",
      .default_value = "0",
      .unit = "entries",

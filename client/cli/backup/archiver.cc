@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/plural.h"
 #include "client/cli/backup/backup_records.h"
 #include "client/cli/backup/destination.h"
 #include "client/cli/backup/log_source.h"
@@ -339,7 +340,8 @@ class Archiver {
     outcome_.snapshot_index = base_.index;
     outcome_.keys = stored->keys;
     if (plan_.follow) {
-      plan_.notify(fmt::format("snapshot at index {} with {} keys", base_.index, stored->keys));
+      plan_.notify(
+          fmt::format("snapshot at index {} with {}", base_.index, plural(stored->keys, "key")));
     }
     return {};
   }

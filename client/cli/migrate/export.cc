@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/plural.h"
 #include "storage/archive/shard_files.h"
 #include "storage/disk/rename_new.h"
 #include "storage/snapshot/rdb/rdb_file.h"
@@ -254,8 +255,7 @@ void KeyList::add(std::string_view key) {
 }
 
 std::string KeyList::text() const {
-  return fmt::format("{} {}{} ({}{})", count, noun, count == 1 ? "" : "s", names,
-                     count > kNamesMax ? ", ..." : "");
+  return fmt::format("{} ({}{})", plural(count, noun), names, count > kNamesMax ? ", ..." : "");
 }
 
 std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,

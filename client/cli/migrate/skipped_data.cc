@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "base/plural.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
@@ -25,8 +26,7 @@ std::string SkippedData::text() const {
   std::vector<std::string> parts;
   parts.reserve(keys_.size() + modules_.size());
   for (const auto& [kind, keys] : keys_) {
-    parts.push_back(fmt::format("{} {} {} ({})", keys.count, keys.count == 1 ? "key" : "keys", kind,
-                                keys.names));
+    parts.push_back(fmt::format("{} {} ({})", plural(keys.count, "key"), kind, keys.names));
   }
   for (const std::string& name : modules_) parts.push_back("data of the module " + name);
   return fmt::format("{}", fmt::join(parts, ", "));

@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
 #include "client/cli/shards/mover.h"
@@ -81,7 +82,8 @@ class ReshardCommand : public CliCommand {
         moves_.back().update({{"keys", outcome->keys},
                               {"took_ms", outcome->took.count()},
                               {"pause_ms", outcome->longest_pause.count()}});
-        line += fmt::format("  {} keys in {:.1f} s; writes of shard {} waited {} ms", outcome->keys,
+        line += fmt::format("  {} in {:.1f} s; writes of shard {} waited {} ms",
+                            plural(outcome->keys, "key"),
                             std::chrono::duration<double>(outcome->took).count(), move.from,
                             outcome->longest_pause.count());
       }

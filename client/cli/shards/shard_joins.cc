@@ -6,6 +6,8 @@
 #include <set>
 #include <utility>
 
+#include "base/plural.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -84,10 +86,10 @@ OrError<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
 
 OrError<> check_empty(const ShardAdmin& cluster) {
   if (cluster.report().keys == 0) return {};
-  return cluster.error(fmt::format(
-      "has {} keys, and a new shard must be empty. A cluster with data grows as shard 1: by "
-      "raftkv-cli shards add, and then shards rebalance",
-      cluster.report().keys));
+  return cluster.error(
+      fmt::format("has {}, and a new shard must be empty. A cluster with data grows as shard 1: by "
+                  "raftkv-cli shards add, and then shards rebalance",
+                  plural(cluster.report().keys, "key")));
 }
 
 // Each node counts for itself. One that is down has no clients.

@@ -49,8 +49,7 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
                  fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
                              address, node.error),
                  "Clients on this machine can't reach it either. Check the firewall, and whether "
-                 "--listen is an "
-                 "address that they reach."};
+                 "--listen is an address that they reach."};
 }
 
 // The finding about a node that answers this client, but not the leader.

@@ -168,12 +168,10 @@ std::optional<Finding> ClusterStatus::mixed() const {
           "error", Rule::kOtherCluster, 0,
           fmt::format("{} and {} belong to different clusters, and share no data.",
                       one.address.to_string(), other.address.to_string()),
-          "Check --nodes. If it is right, the nodes have founded separate clusters, which "
-          "no --cluster can merge. Keep one. Stop the nodes of the others, start them with --join "
-          "and "
+          "Check --nodes. If it is right, the nodes have founded separate clusters, which no "
+          "--cluster can merge. Keep one. Stop the nodes of the others, start them with --join and "
           "empty data directories, and run raftkv-cli members add. To keep their keys, use "
-          "raftkv-cli "
-          "export before that, and import afterwards."};
+          "raftkv-cli export before that, and import afterwards."};
     }
   }
   return std::nullopt;

@@ -115,8 +115,8 @@ void memory_doctor(LocalContext& context) {
   if (memory.resident > kLittle && ratio(memory.active, memory.allocated) > kMuch) {
     report += fmt::format(
         "- Memory is fragmented: {} are free, but in pages that are partly used. The node gets "
-        "them back "
-        "by itself. If this lasts, restart it; the other nodes serve clients meanwhile.\n",
+        "them back by itself. If this lasts, restart it; the other nodes serve clients "
+        "meanwhile.\n",
         human_bytes(memory.active - memory.allocated));
   }
   if (clients > kLittle && ratio(clients, memory.allocated) > 0.25) {

@@ -152,8 +152,7 @@ std::string latency_report(const CommandTiming& timing, uint64_t now_s) {
     const LatencyEventSummary summary = summary_of(event, now_s);
     out += fmt::format(
         "{}: {} times (average {} ms, mean deviation {} ms, one every {:.2f} s). The worst ever "
-        "took "
-        "{} ms.\n",
+        "took {} ms.\n",
         kind, event.samples.size(), summary.average_ms, summary.deviation_ms, summary.interval_s,
         event.worst_ms);
     for (const std::string& line : advice_for(kind, options)) advice += "- " + line + "\n";

@@ -37,8 +37,7 @@ constexpr CommandFlags kScriptCallFlags = kNoScript | kStale | kSkipMonitor | kN
                                           kMovableKeys | kStateMachine | kRunsScript;
 constexpr char kRunsOnLeaderRemark[] =
     "The leader runs a script that may write, and logs its writes. One that reaches "
-    "`--script_memory` or "
-    "`--main_thread_busy_ms`, or is killed, has changed nothing.";
+    "`--script_memory` or `--main_thread_busy_ms`, or is killed, has changed nothing.";
 
 constexpr CommandSpec script_call_spec(const char* name, Scripting scripting, CommandFlags flags,
                                        uint32_t access, const char* summary, const char* since,

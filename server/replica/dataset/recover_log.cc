@@ -15,8 +15,7 @@ constexpr char kOnlyVoterHint[] =
 
 constexpr char kLostVotersHint[] =
     "; if other voters were added, the entries that say so are lost: then replace this node "
-    "instead "
-    "(raftkv-cli members replace)";
+    "instead (raftkv-cli members replace)";
 
 // True if the membership has another voter. An empty membership counts as if it had: this node
 // waits to be added to a group.

@@ -18,8 +18,8 @@ constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
 constexpr std::string_view kTablesFullError =
     "OOM command not allowed when used memory > 'maxmemory'. Scripts and the replies of RAFT.ONCE "
-    "may "
-    "take an eighth of it; run SCRIPT FLUSH, or close sessions. The command has changed nothing";
+    "may take an eighth of it; run SCRIPT FLUSH, or close sessions. The command has changed "
+    "nothing";
 
 size_t count_ttls(const data::Databases& databases) {
   return databases.size_with_expiry() + databases.fields_with_expiry();

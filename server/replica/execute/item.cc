@@ -25,8 +25,7 @@ constexpr std::string_view kMemoryCeilingError =
 std::string time_ceiling_error(uint64_t limit_us) {
   return fmt::format(
       "ERR the command was stopped after --main_thread_busy_ms={}, because other clients wait for "
-      "it. "
-      "It has changed nothing; split it, or raise the limit on every node",
+      "it. It has changed nothing; split it, or raise the limit on every node",
       limit_us / 1000);
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/plural.h"
 
 namespace raftkv::server {
 namespace {
@@ -103,9 +104,9 @@ std::string ShardState::validate_join(const ShardCall& call, size_t keys) const 
   const SlotSet slots = call.topology.slots.slots_of(call.shard);
   if (record_.is_alone() && keys != 0 && slots != SlotSet::all()) {
     return fmt::format(
-        "ERR this cluster has {} keys, so it can only be shard 1, with all slots; raftkv-cli "
-        "shards add and rebalance then spread them",
-        keys);
+        "ERR this cluster has {}, so it can only be shard 1, with all slots; raftkv-cli "
+        "shards add and rebalance then spread the keys",
+        plural(keys, "key"));
   }
   if (record_.trimming && !(slots - kept_).empty())
     return "TRYAGAIN this shard is still deleting the keys of slots that it has handed off";

@@ -75,8 +75,7 @@ OrError<> check_not_running(Target& target, bool new_primary) {
   }
   return std::unexpected(
       "another raftkv-cli migrate is running, and goes on. See raftkv-cli migrate status. To "
-      "replace "
-      "it, stop it first.");
+      "replace it, stop it first.");
 }
 
 void warn_of_min_replicas(Shards& shards, Reporter& reporter) {

@@ -8,6 +8,7 @@
 #include <map>
 #include <utility>
 
+#include "base/plural.h"
 #include "client/cli/migrate/imported_key.h"
 #include "client/cli/migrate/skipped_data.h"
 
@@ -224,12 +225,12 @@ std::string Verification::text() const {
           ? ""
           : fmt::format(", except that {} expire later here: Redis 6 sends relative TTLs",
                         late_ttls);
-  std::string text =
-      fmt::format("No difference in {} keys{}{}.", keys - std::min(keys, skipped), busy, late);
+  std::string text = fmt::format("No difference in {}{}{}.",
+                                 plural(keys - std::min(keys, skipped), "key"), busy, late);
   if (skipped != 0) text += fmt::format(" {} keys were skipped.", skipped);
   if (lagging_groups != 0) {
-    text +=
-        fmt::format(" The cutover will update the consumer groups of {} streams.", lagging_groups);
+    text += fmt::format(" The cutover will update the consumer groups of {}.",
+                        plural(lagging_groups, "stream"));
   }
   return text;
 }

@@ -216,10 +216,8 @@ void StreamApplier::add_write(Arguments words) {
   if (has_unreplicated_effects(words)) {
     migration_.reporter().warn(
         "the source gets BITFIELD with OVERFLOW FAIL. If all operations of a call fail, the source "
-        "pads "
-        "the key with zeros, and does not tell its replicas. raftkv-cli migrate cutover "
-        "--compare_all "
-        "copies those zeros, too");
+        "pads the key with zeros, and does not tell its replicas. raftkv-cli migrate cutover "
+        "--compare_all copies those zeros, too");
   }
   write.words = std::move(words);
 }

@@ -59,7 +59,7 @@ TEST_F(ShardJoin, AShardServesOnlyOnceItHasTheUsers) {
 
 TEST_F(ShardJoin, AClusterWithKeysMustGetAllSlots) {
   ask(s, "SET {a}k 1");
-  EXPECT_THAT(join(s, topology()), HasSubstr("has 1 keys"));
+  EXPECT_THAT(join(s, topology()), HasSubstr("has 1 key,"));
   Topology all = topology();
   all.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
   EXPECT_EQ(join(s, all), kOk);
