@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/fiber.h"
 #include "server/lua/interpreter.h"
 #include "tests/support/cpu_time.h"
 
@@ -57,9 +58,11 @@ class Scripts : public testing::Test {
     const std::string sha = sha1_hex(source);
     resp::ReplyBuffer out;
     resp::ReplyWriter reply(out);
-    done = by.run(
-        {.sha = sha, .source = source, .keys = {}, .arguments = arguments, .random_seed = ++seed},
-        answers, reply);
+    fiber.start([&] {
+      done = by.run(
+          {.sha = sha, .source = source, .keys = {}, .arguments = arguments, .random_seed = ++seed},
+          answers, reply);
+    });
     return out.str();
   }
 
@@ -67,6 +70,7 @@ class Scripts : public testing::Test {
     return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
   }
 
+  Fiber fiber;  // the stack that scripts have in the server
   Interpreter interpreter{
       {.run_us = 20'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
   // With more time, for scripts that must end for another reason.
