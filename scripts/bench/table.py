@@ -39,6 +39,7 @@ LOADS = {
     "EVAL c50 P16": Load(EVAL, pipeline=16),
     "GET c50": Load(GET),
     "GET c50 P16": Load(GET, pipeline=16),
+    "GET c1": Load(GET, 1),
     "GET c1 with read_mode=lease": Load(GET, 1, server_flags=("--read_mode=lease",)),
     "GET c50 beside SET": Load(GET, around=beside_writers),
 }
