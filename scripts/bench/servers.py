@@ -29,7 +29,7 @@ def preload_environment(folder, name, **macros):
     source, library = os.path.join(os.path.dirname(__file__), f"{name}.c"), os.path.join(folder, f"{name}.so")
     definitions = (f"-D{macro}={value}" for macro, value in macros.items())
     subprocess.run(["cc", "-O2", "-shared", "-fPIC", *definitions, "-o", library, source], check=True)
-    return {"LD_PRELOAD": library}
+    return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
 
 
 def slow_sync_environment(folder, delay_ms):
