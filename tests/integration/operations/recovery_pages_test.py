@@ -243,13 +243,14 @@ class RecoveryPages(unittest.TestCase):
             site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
             site.write()
             site.cluster.wait_caught_up(survivor)
-            end = survivor.raft()["raft_last_index"]
-            until(lambda: survivor.raft()["raft_durable_index"] == end, 30, "the survivor has synced its log")
+            written = int(survivor.raft()["raft_last_index"])
+            until(lambda: int(survivor.raft()["raft_durable_index"]) >= written, 30, "the survivor has synced its log")
             survivor.kill()  # it forgets that its last entry is committed
             second.kill()
             site.lose(third)
             survivor.start()
             until(survivor.answers, 30, "the survivor answers")
+            end = survivor.raft()["raft_last_index"]  # the archiver has written, too, until the crash
 
             export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
             self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* to {end} of n1")
