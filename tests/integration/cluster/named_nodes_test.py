@@ -196,9 +196,9 @@ class NamedNodes(unittest.TestCase):
             ours.flags.pop()
             three.wipe()
             ours.kill_all()
-            for node in ours.nodes:
-                node.start()
-            three.says("its peers belong to different clusters")
+            for node in (one, two):  # first, or only the other cluster might answer
+                until(node.start().answers, 30, f"{node} answers")
+            three.start().says("its peers belong to different clusters")
             until(lambda: "--cluster_name" in ours.run_cli("doctor").stdout, 30, "the doctor's advice")
             self.assertEqual(other.voters(), {"kv-1": 1})
             other.nodes[0].kill()

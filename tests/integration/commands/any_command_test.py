@@ -2,11 +2,11 @@
 
 import unittest
 
-from tests.harness.cluster import main
+from tests.harness.cluster import TIME_FACTOR, main
 from tests.harness.hostile_client import run_round
 
 SEEDS = (1, 2)
-SECONDS = 15
+SECONDS = 15 * TIME_FACTOR
 
 
 class EveryCommand(unittest.TestCase):
