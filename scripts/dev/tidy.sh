@@ -36,7 +36,7 @@ if [[ -n "$since" ]]; then
   folders="$(git diff --name-only "$since" -- '*.cc' '*.h' | sed -E "s#(.*/).*#$ROOT/\1#")"
   for i in "${!units[@]}"; do
     # A unit is a source file, or includes those of its module.
-    [[ -n "$folders" ]] && grep -qF "$folders" - "${units[i]}" <<<"${units[i]}" || unset 'units[i]'
+    if [[ -z "$folders" ]] || ! grep -qF "$folders" - "${units[i]}" <<<"${units[i]}"; then unset 'units[i]'; fi
   done
 fi
 say "clang-tidy checks ${#units[@]} units"
