@@ -434,6 +434,7 @@ Status Node::status() const {
                 .applied = core.applied,
                 .durable = core.disk.durable_index(),
                 .last = core.log.last_index(),
+                .last_term = core.log.last_term(),
                 .first = core.log.first_index(),
                 .snapshot_index = core.snapshot().index,
                 .repairing = core.repairing(),

@@ -111,6 +111,9 @@ struct RecoveredState {
   // entries. Otherwise an election could discard entries that a majority has acknowledged.
   Index repair_until = 0;
   Term lost_term = 0;  // of the entry at repair_until
+
+  // Of the entry at last_index.
+  Term last_term() const { return term_starts.empty() ? base_term : term_starts.back().term; }
 };
 
 // One requested change of the membership. change_members() takes several at once.
@@ -161,6 +164,7 @@ struct Status {
   Index applied = 0;  // handed out for applying
   Index durable = 0;  // the last entry that this node has synced
   Index last = 0;
+  Term last_term = 0;        // of the entry at `last`
   Index first = 1;           // of the log
   Index snapshot_index = 0;  // of the newest snapshot
   bool repairing = false;    // the entries up to RecoveredState::repair_until are still missing

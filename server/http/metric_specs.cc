@@ -154,6 +154,7 @@ constexpr MetricSpec kSpecs[] = {
     {"raft_commit_index", "raft_commit_index", kGauge, "The last entry known to be committed."},
     {"raft_applied_index", "raft_applied_index", kGauge, "The last entry in the dataset."},
     {"raft_last_index", "raft_last_index", kGauge, "The last entry of the log."},
+    {"raft_last_term", "raft_last_term", kGauge, "The term of the last entry of the log."},
     {"raft_durable_index", "raft_durable_index", kGauge,
      "The last entry that is synced to the disk."},
     {"raft_snapshot_index", "raft_snapshot_index", kGauge, "The entry of the newest snapshot."},

@@ -97,8 +97,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
   const raft::Index last = recovered.last_index;
   // Logs compare by their last entries (Raft, section 5.4.1). A node with a stale log can have any
   // current term.
-  const raft::Term last_term =
-      recovered.term_starts.empty() ? recovered.base_term : recovered.term_starts.back().term;
+  const raft::Term last_term = recovered.last_term();
   const raft::Index known = std::max(recovered.hard_state.commit, recovered.snapshot.index);
   std::string text = fmt::format(
       "node {}, {}\n"

@@ -67,10 +67,7 @@ class LogRecovery {
   // kUnsupportedFormat if this release does not understand its membership.
   [[nodiscard]] std::expected<void, Error> add(const raft::Entry& entry);
   raft::Index last_index() const { return recovered_.last_index; }
-  raft::Term last_term() const {
-    return recovered_.term_starts.empty() ? recovered_.base_term
-                                          : recovered_.term_starts.back().term;
-  }
+  raft::Term last_term() const { return recovered_.last_term(); }
   const std::vector<raft::TermStart>& terms() const { return recovered_.term_starts; }
 
   raft::RecoveredState finish(const raft::HardState& hard_state, const LogState& state) &&;

@@ -274,6 +274,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   text.field("raft_commit_index", status.commit);
   text.field("raft_applied_index", host.dataset.applied_index());
   text.field("raft_last_index", status.last);
+  text.field("raft_last_term", status.last_term);
   text.field("raft_durable_index", status.durable);
   text.field("raft_snapshot_index", host.persistence.snapshot_index());
   text.field("raft_first_index", disk.first_index);

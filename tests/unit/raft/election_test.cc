@@ -25,6 +25,12 @@ VoteRequest pre_vote_request(Index last_index, Term last_term) {
   return {.pre = true, .transfer = false, .last_index = last_index, .last_term = last_term};
 }
 
+TEST(Election, TheStatusHasTheLogEndThatVotersCompare) {
+  Host host = follower_with({1, 2, 2}, {.term = 4, .vote = 0, .commit = 0});
+  EXPECT_EQ(host->status().last, 3U);
+  EXPECT_EQ(host->status().last_term, 2U);
+}
+
 // --- timers ------------------------------------------------------------------------------------
 
 TEST(Election, TimeoutsAreDrawnFromOneToTwoTimeouts) {

@@ -349,6 +349,7 @@ TEST(InfoRaft, ReportsThePeersOnTheLeader) {
   LocalWorld world;
   world.host.status_field.commit = 90;
   world.host.status_field.last = 100;
+  world.host.status_field.last_term = 4;
   world.host.status_field.durable = 95;
   world.host.applied_field = 89;
   world.host.snapshot_field = 10;
@@ -372,6 +373,7 @@ TEST(InfoRaft, ReportsThePeersOnTheLeader) {
   EXPECT_EQ(fields.at("raft_commit_index"), "90");
   EXPECT_EQ(fields.at("raft_applied_index"), "89");
   EXPECT_EQ(fields.at("raft_last_index"), "100");
+  EXPECT_EQ(fields.at("raft_last_term"), "4");
   EXPECT_EQ(fields.at("raft_durable_index"), "95");
   EXPECT_EQ(fields.at("raft_snapshot_index"), "10");
   EXPECT_EQ(fields.at("raft_first_index"), "5");
