@@ -40,6 +40,8 @@ jobs:
             run: scripts/dev/chaos.sh --minutes 30
           - name: chaos-shards
             run: scripts/dev/chaos.sh --shards --minutes 30
+          - name: chaos-tsan
+            run: scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10
           - name: upgrade
             run: git config --global --add safe.directory "$PWD" && scripts/dev/upgrade.sh --minutes 10
           - name: fuzz

@@ -2,7 +2,7 @@
 # Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
 #
 #   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
-#                    [--eviction] [--secure] [--backup] [--shards] [--keep] [-- server flags]
+#                    [--eviction] [--secure] [--backup] [--shards] [--tsan] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
 #   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
@@ -16,6 +16,7 @@
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
 #                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart
+#   --tsan          build and run the programs with ThreadSanitizer; the servers use I/O threads
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease
@@ -26,17 +27,26 @@ set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
-for argument in "$@"; do
-  case "$argument" in
+preset=release
+options=()
+while (($#)); do
+  case "$1" in
     --) break ;;
     -h | --help) usage; exit 0 ;;
+    --tsan) preset=tsan ;;
+    *) options+=("$1") ;;
   esac
+  shift
 done
-ensure_binaries
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
-  "$ROOT/scripts/bootstrap.sh" run test full
-  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock chaos_redirect raftkv-check raftkv-server-next
+  "$ROOT/scripts/bootstrap.sh" build run test full
+  "$ROOT/scripts/build.sh" "$preset" raftkv-{server,server-next,cli,check} chaos_{proxy,router,client,clock,redirect}
+fi
+if [[ "$preset" == tsan ]]; then
+  : "${RAFTKV_BUILD_DIR:=$ROOT/build-tsan}"
+  export RAFTKV_TIME_FACTOR=10 RAFTKV_TEST_ALWAYS_IO_THREADS=1 TSAN_OPTIONS="suppressions=$ROOT/tests/tsan.supp"
 fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"
-exec_python tests.chaos.chaos "$@"
+ensure_binaries
+exec_python tests.chaos.chaos "${options[@]}" "$@"
