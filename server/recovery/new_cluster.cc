@@ -6,7 +6,6 @@
 #include <filesystem>
 #include <system_error>
 #include <utility>
-#include <vector>
 
 #include "raft/codec.h"
 #include "raft/membership_history.h"
@@ -17,37 +16,12 @@
 #include "server/recovery/salvage_directory.h"
 #include "server/replica/group/used_ids.h"
 #include "storage/log/identity.h"
-#include "storage/snapshot/snapshot_directory.h"
-#include "storage/snapshot/snapshot_loader.h"
 
 namespace raftkv::server {
 
 namespace {
 
 using Failure = std::unexpected<std::string>;
-
-// Checks that the log continues after an intact snapshot. No other node could send one later.
-std::expected<void, std::string> check_snapshot(const std::string& data_dir,
-                                                const storage::LogStore& log,
-                                                const raft::RecoveredState& recovered) {
-  if (recovered.snapshot.index == 0) return {};
-  const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return Failure(directory.error().text);
-  std::vector<std::string> problems;
-  for (const raft::SnapshotMeta& meta : log.snapshots()) {
-    if (recovered.first_index > meta.index + 1) continue;
-    const storage::SnapshotId id{.term = meta.term, .index = meta.index};
-    const auto file = (*directory)->open(id);
-    const auto intact =
-        file ? storage::verify_snapshot(**file, id, "") : std::unexpected(file.error());
-    if (intact) return {};
-    problems.push_back(intact.error().text);
-  }
-  return Failure(
-      fmt::format("the log of {} needs a snapshot, and none can be used: {}. Use the "
-                  "directory of another node, or restore a backup",
-                  data_dir, fmt::join(problems, "; ")));
-}
 
 std::expected<Member, std::string> own_member_record(const NewClusterOptions& options,
                                                      const raft::Membership& membership) {
@@ -94,25 +68,29 @@ std::expected<void, std::string> rename_cluster(const std::string& data_dir,
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
                    const std::string& old_id, const std::string& new_id, const Member& self) {
   const raft::RecoveredState& recovered = source.recovered;
-  const raft::Index last = recovered.last_index;
   // Logs compare by their last entries (Raft, section 5.4.1). A node with a stale log can have any
   // current term.
-  const raft::Term last_term = recovered.last_term();
-  const raft::Index known = std::max(recovered.hard_state.commit, recovered.snapshot.index);
   std::string text = fmt::format(
       "node {}, {}\n"
       "  old cluster id  {}\n"
-      "  last log index  {} (term {})\n"
-      "  known committed {}: later entries are kept, but may never have been acknowledged\n"
+      "  last log index  {} (term {})\n",
+      options.node_id, options.data_dir, old_id, recovered.last_index, recovered.last_term());
+  if (source.damage.empty()) {
+    text += fmt::format(
+        "  known committed {}: later entries are kept, but may never have been acknowledged\n",
+        std::max(recovered.hard_state.commit, recovered.snapshot.index));
+  }
+  text +=
       "LOST: every acknowledged write that only the lost nodes had. Use the node with the highest "
-      "term, and of these the one with the highest last log index.\n",
-      options.node_id, options.data_dir, old_id, last, last_term, known);
-  if (!source.damage.empty()) {
+      "term, and of these the one with the highest last log index.\n";
+  if (!source.lost.empty()) {
     text += fmt::format(
         "DAMAGED: {}\n"
         "LOST BY THAT: {}; what they wrote is missing. All else is kept. If another node's "
-        "directory is intact, use that one.\n",
+        "directory is intact, check whether it lacks less.\n",
         source.damage, source.lost);
+  } else if (!source.damage.empty()) {
+    text += fmt::format("DAMAGED: {}\nLOST BY THAT: nothing.\n", source.damage);
   }
   if (!options.write) {
     return text +
@@ -154,9 +132,6 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
   if (recovered.last_index == 0) {
     return Failure(
         fmt::format("{} holds no log: there is nothing to begin with", options.data_dir));
-  }
-  if (auto whole = check_snapshot(options.data_dir, *source.log, recovered); !whole) {
-    return Failure(whole.error());
   }
   const auto history =
       raft::MembershipHistory::recovered(recovered, bootstrap_membership(first_members(old, {})));

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <filesystem>
+#include <limits>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -18,30 +20,43 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// The newest snapshot with an undamaged file; index 0 if there is none.
-std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::string& data_dir) {
+// The newest snapshot up to the index `last` whose file is intact; index 0 if there is none.
+std::expected<raft::SnapshotMeta, std::string> newest_intact_snapshot(
+    const std::string& data_dir, raft::Index last = std::numeric_limits<raft::Index>::max()) {
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return std::unexpected(directory.error().text);
   const auto files = (*directory)->list();
   if (!files) return std::unexpected(files.error().text);
   for (const storage::SnapshotInfo& info : *files) {
+    if (info.id.index > last) continue;
     const auto file = (*directory)->open(info.id);
-    if (!file) return std::unexpected(file.error().text);
-    if (const auto header = storage::verify_snapshot(**file, info.id, "")) return header->meta;
+    const auto header =
+        file ? storage::verify_snapshot(**file, info.id, "") : std::unexpected(file.error());
+    if (header) return header->meta;
+    if (header.error().code != ErrorCode::kCorruption) {
+      return std::unexpected(header.error().text + "; solve that, or move this file away");
+    }
   }
   return raft::SnapshotMeta{};
 }
 
-// Lists the logs to salvage entries from: the one at `path` and, during an unfinished repair, the
+// Whether a node with this log would start from the snapshot `base` (index 0: from none).
+bool starts_from(const raft::SnapshotMeta& base, const storage::LogStore& log,
+                 const raft::RecoveredState& recovered) {
+  if (base.index == recovered.snapshot.index) return true;
+  return recovered.first_index <= base.index + 1 &&
+         std::ranges::count(log.snapshots(), base.index, &raft::SnapshotMeta::index) != 0;
+}
+
+// Lists the logs to salvage entries from during an unfinished repair: the one at `path`, and the
 // discarded older log. If both have an entry, the newer log wins, because a leader has sent it.
 std::vector<storage::LogPart> log_parts_to_salvage(const std::string& path,
-                                                   const raft::RecoveredState* repairing) {
+                                                   const raft::RecoveredState& repairing) {
   const std::string given_up = storage::kept_path(path);
-  if (repairing == nullptr) return {{.path = path}};
   if (!fs::exists(given_up)) return {};
-  return {{.path = given_up, .last = repairing->first_index - 1},
+  return {{.path = given_up, .last = repairing.first_index - 1},
           {.path = path},
-          {.path = given_up, .first = repairing->last_index + 1}};
+          {.path = given_up, .first = repairing.last_index + 1}};
 }
 
 std::string describe(const storage::SalvageResult& salvaged) {
@@ -50,7 +65,7 @@ std::string describe(const storage::SalvageResult& salvaged) {
     if (!text.empty()) text += ", and ";
     text += fmt::format("what may have come after entry {}", salvaged.uncertain_last_index);
   }
-  return text.empty() ? "nothing" : text;
+  return text;
 }
 
 }  // namespace
@@ -58,30 +73,38 @@ std::string describe(const storage::SalvageResult& salvaged) {
 std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir) {
   const std::string path = data_dir + "/log";
   std::string why;
-  std::vector<storage::LogPart> parts;
+  std::vector<storage::LogPart> parts = {{.path = path}};
   {
     auto log = storage::open_log(data_dir);
     auto recovered = log ? (*log)->recover() : std::unexpected(log.error());
-    if (recovered && recovered->repair_until == 0) {
-      return LogToKeep{.log = *std::move(log), .recovered = *std::move(recovered)};
+    if (!recovered) {
+      why = recovered.error().text;
+    } else if (recovered->repair_until != 0) {
+      parts = log_parts_to_salvage(path, *recovered);
+      why = fmt::format(
+          "the other nodes had not finished the repair of {}, which must reach entry {}", path,
+          recovered->repair_until);
+    } else {
+      const auto base = newest_intact_snapshot(data_dir, recovered->snapshot.index);
+      if (!base) return std::unexpected(base.error());
+      if (starts_from(*base, **log, *recovered)) {
+        return LogToKeep{.log = *std::move(log), .recovered = *std::move(recovered)};
+      }
+      why = fmt::format("the snapshot of entry {} in {}/snapshots is damaged or missing",
+                        recovered->snapshot.index, data_dir);
     }
-    parts = log_parts_to_salvage(path, recovered ? &*recovered : nullptr);
-    why = recovered
-              ? fmt::format(
-                    "the other nodes had not finished the repair of {}, which must reach entry {}",
-                    path, recovered->repair_until)
-              : recovered.error().text;
   }
   if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
-  const auto base = newest_whole_snapshot(data_dir);
+  const auto base = newest_intact_snapshot(data_dir);
   if (!base) return std::unexpected(base.error());
   const std::string salvaged = storage::salvaged_path(path);
+  std::error_code ignored;
+  fs::remove_all(salvaged, ignored);  // of an attempt that has crashed
   const auto lost = storage::salvage_log(parts, *base, salvaged);
   if (!lost) {
-    std::error_code ignored;
     fs::remove_all(salvaged, ignored);
     return std::unexpected(
-        fmt::format("{}. Nor can a new log be made of it: {}", why, lost.error().text));
+        fmt::format("{}. The log can't be salvaged: {}", why, lost.error().text));
   }
   auto log = storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0});
   if (!log) return std::unexpected(log.error().text);

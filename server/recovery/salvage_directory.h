@@ -15,14 +15,14 @@ namespace raftkv::server {
 struct LogToKeep {
   std::unique_ptr<storage::RocksLogStore> log;
   raft::RecoveredState recovered;
-  // If not empty: what is wrong with the directory's log. Then `log` is a new one, without the
-  // entries that `lost` names.
+  // If not empty: what is wrong with the directory. Then `log` is a new one, without the
+  // entries that `lost` names, if any.
   std::string damage{};
   std::string lost{};
 };
 
-// Opens the log of a directory, which must be locked. If the log is damaged, writes a new one
-// beside it. The error is one line for the operator.
+// Opens the log of a directory, which must be locked. If a node could not start from it without
+// the help of others, writes a new log beside it. The error is one line for the operator.
 std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir);
 
 // Closes `kept.log`. If it was salvaged and `keep` is true, it replaces the damaged log, which is

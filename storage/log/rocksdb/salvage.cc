@@ -137,6 +137,14 @@ class PartReader {
     const auto metadata = source_.database().read_metadata();
     if (metadata && metadata->position) {
       const LogExtent& whole = metadata->position->extent;
+      // The files may still have earlier entries, but also those that a snapshot has replaced.
+      if (whole.first_index > extent.first_index) {
+        return make_error(
+            ErrorCode::kCorruption,
+            fmt::format("{} needs a snapshot with all data up to entry {}, and none "
+                        "is intact. Use the directory of another node, or restore a backup",
+                        part_.path, whole.first_index - 1));
+      }
       extent.last_index = std::min(extent.last_index, whole.last_index);
       known_end_ = std::max(whole.last_index, whole.repair_until);
       term_ = metadata->hard_state.term;

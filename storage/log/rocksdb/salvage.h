@@ -27,8 +27,9 @@ struct SalvageResult {
 };
 
 // Makes a log in `into`, which must not exist yet. It has all intact entries of `parts` after the
-// snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. The error
-// is one line.
+// snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. Fails
+// with kCorruption if a part was compacted beyond `base` and the parts before it. The error is one
+// line.
 std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
                                                 const raft::SnapshotMeta& base,
                                                 const std::string& into);

@@ -21,6 +21,7 @@ from tests.integration.storage.recovery_test import (
     log_of,
     make_table_files,
     save,
+    snapshots,
     write,
 )
 
@@ -246,9 +247,46 @@ class OnlyCopy(unittest.TestCase):
                 flip(path, os.path.getsize(path) // 2)
             refused = force(node, "--yes_i_accept_data_loss")
             self.assertEqual(refused.returncode, 1, refused)
-            self.assertIn("needs a snapshot, and none can be used", refused.stderr)
+            self.assertIn("needs a snapshot", refused.stderr)
             flip(files[1], os.path.getsize(files[1]) // 2)
             self.begin_anew(cluster, node, written, "last log index")
+
+    def test_a_node_that_waits_for_a_lost_snapshot_becomes_no_cluster(self):
+        with Cluster(3, ["--log_tail_entries=8"]) as cluster:
+            node = cluster.followers()[0]
+            for name in "xyz":
+                write(self, cluster, name, 20)
+                save(cluster, node)
+            cluster.kill_all()
+            for each in cluster.nodes:
+                each.expected_to_end = True
+            for path in snapshots(node):
+                flip(path, os.path.getsize(path) // 2)
+            node.start()
+            until(lambda: node.raft_if_up().get("raft_repairing") == "1", 20, "it has given up its log")
+            node.kill()
+            refused = force(node, "--yes_i_accept_data_loss")
+            self.assertEqual(refused.returncode, 1, refused)
+            self.assertIn("needs a snapshot", refused.stderr)
+
+    def test_a_log_that_was_never_compacted_needs_no_snapshot(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            written = write(self, cluster, "a", 20)
+            path = save(cluster, node)
+            node.kill()
+            flip(path, os.path.getsize(path) // 2)
+            self.begin_anew(cluster, node, written, "LOST BY THAT: nothing")
+
+    def test_a_salvage_does_not_reuse_the_log_of_one_that_has_crashed(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            written = write(self, cluster, "a", 20)
+            node.kill()
+            log = os.path.join(node.data_dir, "log")
+            shutil.copytree(log, log + ".rebuilt")
+            os.remove(os.path.join(log, "CURRENT"))
+            self.begin_anew(cluster, node, written, "DAMAGED")
 
     def test_the_last_of_three_salvages_its_discarded_log(self):
         with Cluster(3) as cluster:
