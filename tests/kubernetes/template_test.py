@@ -171,6 +171,24 @@ class Template(unittest.TestCase):
             self.assertEqual(done.returncode, code, done.stderr)
             self.assertIn(message, done.stdout + done.stderr)
 
+    def test_a_survivor_that_has_crashed_half_way_forces_its_cluster_again(self):
+        old, new = "0" * 40, "1" * 40
+        functions = (CHART / "files/common.sh").read_text() + (CHART / "files/run.sh").read_text().partition("\numask ")[0]
+        with tempfile.TemporaryDirectory() as home:
+            data = Path(home, "raftkv")
+            data.mkdir()
+            (data / "IDENTITY").write_text(f"cluster_id {old}\n")
+
+            def forces_at_start(exit_code):
+                server = f'exec_server() {{ echo "$@"; echo cluster_id {new} >"$data/IDENTITY"; exit {exit_code}; }}'
+                script = "\n".join([functions.replace("/data/raftkv", str(data)), server, "leave_old_cluster"])
+                environment = os.environ | {"RELEASE": "raftkv", "POD_NAME": "raftkv-2", "SURVIVOR": "raftkv-2", "OLD_CLUSTER": old}
+                done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=60)
+                self.assertEqual(done.returncode, exit_code, done.stderr)
+                return "--force_new_cluster" in done.stdout
+
+            self.assertEqual([forces_at_start(code) for code in (137, 137, 0, 0)], [True, True, True, False])
+
     def test_the_longest_release_name_fits_all_objects(self):
         for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):
             self.assertLessEqual(len(name), 52 if kind in ("CronJob", "StatefulSet") else 63, name)

@@ -3,6 +3,7 @@
 
 data=/data/raftkv
 dump="$data/.restore.rdb" # the server imports this file, and then deletes it
+leaving="$data.leaving"   # the id of the old cluster, until this node has left it completely
 auth=/etc/raftkv/auth
 
 # After a failed sync, the kernel may still show bytes that the disk does not have. /tmp lasts as long as the pod.
@@ -24,7 +25,7 @@ stored_cluster() {
 }
 
 has_old_cluster() {
-  in_list "$(stored_cluster)" "$OLD_CLUSTER"
+  in_list "$(stored_cluster)" "$OLD_CLUSTER" || in_list "$(cat "$leaving" 2>/dev/null)" "$OLD_CLUSTER"
 }
 
 # Becomes the server. It must be the last command of a subshell.
@@ -59,14 +60,19 @@ leave_old_cluster() {
   ! has_old_cluster || echo "Cluster $(stored_cluster) is in recovery.oldCluster. This node waits for its successor."
   while has_old_cluster; do
     if in_list "$POD_NAME" "$SURVIVOR"; then
-      (exec_server --force_new_cluster --yes_i_accept_data_loss) || return
+      # The command changes the id first. After a crash it must run again nevertheless.
+      [ -s "$leaving" ] || stored_cluster >"$leaving" || return
+      sync "$leaving" "${data%/*}" && (exec_server --force_new_cluster --yes_i_accept_data_loss) || return
+      break
     elif [ -e "$dump" ] || fetch_dump || [ "$(count_ready "$POD_NAME")" -gt 0 ]; then
       (exec_server --set_data_aside) || return
+      break
     else
       sleep 2
       read_cluster_file
     fi
   done
+  [ ! -e "$leaving" ] || { rm "$leaving" && sync "${data%/*}"; }
 }
 
 # --- users ---
