@@ -176,8 +176,12 @@ std::optional<Gate> ReplyQueue::release() {
 }
 
 // A write in the log may still commit. Every other command is in no log, and may be sent again.
+bool ReplyQueue::may_still_commit(const Part& part) const {
+  return part.kind == Kind::kWrite && replica_.gates().is_proposed(part.gate.batch);
+}
+
 std::string ReplyQueue::replacement_error_for(const Part& part) {
-  if (part.kind == Kind::kWrite && replica_.gates().is_proposed(part.gate.batch)) {
+  if (may_still_commit(part)) {
     ++replica_.stats().unknown_outcomes;
     return std::string(replica_.is_leader() ? kStalledOutcomeUnknownError
                                             : kWriteOutcomeUnknownError);
@@ -203,7 +207,7 @@ void ReplyQueue::roll_back() {
       const std::string error = replacement_error_for(part);
       replica_.counter().count_error("-" + error);
       if (part.bytes != 0) resp::ReplyWriter(unanswered).error(error);
-      if (error == kLeadershipLostError) {
+      if (requester_.client.standalone && !may_still_commit(part)) {
         requester_.client.close_after_reply = true;
       } else {
         output_.append(unanswered);

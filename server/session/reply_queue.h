@@ -82,6 +82,7 @@ class ReplyQueue final : private GatedOutput {
   resp::ReplyBuffer& begin(const Part& part);
   resp::ReplyBuffer& begin_reply(size_t bytes, const Outcome& outcome, uint16_t slot);
   void end(const Part& part);
+  bool may_still_commit(const Part& part) const;
   std::string replacement_error_for(const Part& part);
   void reset();
 

@@ -104,7 +104,7 @@ class SnapshotRequest {
       const auto reply = call({command});
       if (!reply) return Failure(reply.error());
       // The standalone port refuses READONLY. It is not needed there, because the leader answers.
-      if (reply->text.contains("cluster support disabled")) continue;
+      if (command == std::string_view("READONLY") && reply->text.starts_with("ERR ")) continue;
       if (reply->is_error() && plan_.node.empty()) {
         if (classify_error(reply->text) == ErrorClass::kFinal) return failed(command, reply->text);
         return std::nullopt;

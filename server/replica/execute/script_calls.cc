@@ -73,6 +73,7 @@ std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
   }
   if (spec->is_write() && (script_.read_only || !item_.may_write())) return kReadOnlyScript;
   if ((spec->flags & kDenyOom) != 0 && oom_at_start_ && !script_.may_exceed_memory) {
+    script_.got_oom_error = true;
     return std::string(kOutOfMemoryError);
   }
   return item_.checks_slots() ? validate_slots(*spec, args) : "";

@@ -17,11 +17,8 @@ namespace {
 // The time that the code of a library may take to register its functions, as in Redis.
 constexpr uint64_t kLibraryLoadTimeoutUs = 500'000;
 
-// True for an OOM error that a script has made up. It must not be counted as OOM, because the
-// status page and the alerts read that count as memory pressure.
-bool is_fake_oom_error(std::string_view error) {
-  return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
-         !error.substr(1).starts_with(kOutOfMemoryError);
+bool is_oom_error(std::string_view reply) {
+  return reply.starts_with("-OOM ") || reply.starts_with("-OOM\r");
 }
 
 }  // namespace
@@ -96,8 +93,7 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
   }
   const std::string text = outcome.str();
   // An OOM error is not cached as the RAFT.ONCE reply, or each retry would get it again.
-  if (oom_at_start_ && state_.replay_inputs().writes == writes && text.starts_with('-') &&
-      std::string_view(text).substr(1).starts_with(kOutOfMemoryError)) {
+  if (is_oom_error(text) && script_.got_oom_error && state_.replay_inputs().writes == writes) {
     item_.depend_on_all();
     return reply.error(kOutOfMemoryError);
   }
@@ -139,7 +135,8 @@ void ScriptRunner::count_script(std::string_view reply, uint64_t took_ns) {
   // The error of a command that the script has called is counted already.
   const bool passed_on = !script_.last_error.empty() && reply.starts_with(script_.last_error);
   if (reply.starts_with('-') && !passed_on && !item_.stopped()) {
-    counter.count_error(is_fake_oom_error(reply) ? "-OTHER" : reply);
+    // Alerts take the count of OOM errors for memory pressure, so a script must not make them up.
+    counter.count_error(is_oom_error(reply) && !script_.got_oom_error ? "-OTHER" : reply);
   }
 }
 
@@ -220,6 +217,7 @@ bool ScriptRunner::apply_flags(const EvalCall& call, bool no_writes, bool allow_
   if (call.read_only) {
     reply.error("ERR Can not execute a script with write flag using *_ro command.");
   } else if (!allow_oom && oom_at_start_) {
+    script_.got_oom_error = true;
     reply.error(kOutOfMemoryError);
   } else {
     return true;

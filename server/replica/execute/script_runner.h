@@ -61,6 +61,7 @@ class ScriptRunner final : private lua::ScriptHost {
     // True if the script's commands get no OOM error: it has declared flags, which were checked
     // before it ran, or it has written, and an error would leave its work half done.
     bool may_exceed_memory = false;
+    bool got_oom_error = false;  // the script, or one of its commands, was refused for memory
     // With several shards: true if all its keys must have one slot, and the slot of the first.
     bool one_slot = false;
     std::optional<uint16_t> slot{};

@@ -160,6 +160,16 @@ TEST_F(Memory, AOnceWhoseScriptWasRefusedForMemoryRunsWhenItIsRetried) {
   EXPECT_EQ(client.call(once), ":1\r\n");
 }
 
+TEST_F(Memory, AOnceWhoseScriptRewordsTheOomErrorRunsWhenItIsRetried) {
+  const std::string opened = client.call("RAFT.SESSION OPEN");
+  const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3) +
+                           " 1 EVAL return(redis.pcall('SET','k',1).ok)or{err='OOM\\32full'} 0";
+  exhaust();
+  EXPECT_THAT(client.call(once), StartsWith("-OOM "));
+  client.call("FLUSHALL");
+  EXPECT_EQ(client.call(once), "$2\r\nOK\r\n");
+}
+
 TEST_F(Memory, AScriptIsNotRefusedForWhatOtherWritesMightTake) {
   fill();
   Client other(node);

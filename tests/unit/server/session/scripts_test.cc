@@ -82,8 +82,9 @@ TEST_F(ScriptsInTheLog, HaveEachCommandAndEachErrorCountedOnce) {
   EXPECT_EQ(stats.errors["WRONGTYPE"], 1u);
   EXPECT_EQ(stats.errors["OWN"], 1u);
   eval("return redis.error_reply('OOM my own quota')");
+  eval("return redis.error_reply([[" + std::string(server::kOutOfMemoryError) + "]])");
   EXPECT_EQ(stats.errors["OOM"], 0u) << "the node does not lack memory";
-  EXPECT_EQ(stats.errors["OTHER"], 1u);
+  EXPECT_EQ(stats.errors["OTHER"], 2u);
 }
 
 TEST_F(ScriptsInTheLog, WriteAndAnswer) {
