@@ -87,23 +87,12 @@ bool has_flag_argument(const std::vector<std::string>& arguments, const char* na
   });
 }
 
-// Returns the command-line flags that name the files with the cluster secret and the password.
-std::string access_flags(const raftkv::server::Config& config) {
-  std::string flags;
-  if (!config.cluster_secret_file.empty())
-    flags += " --cluster_secret_file=" + config.cluster_secret_file;
-  if (!config.requirepass_file.empty()) flags += " --requirepass_file=" + config.requirepass_file;
-  if (!config.requirepass.empty()) flags += " --config=" + config.given.file();
-  return flags;
-}
-
 // Runs --force_new_cluster, with the addresses from --listen or --cluster if one is given.
 int make_new_cluster(const raftkv::server::Config& config) {
   raftkv::server::NewClusterOptions options{.data_dir = config.data_dir,
                                             .node_id = config.node_id,
                                             .addresses = {},
                                             .write = FLAGS_yes_i_accept_data_loss,
-                                            .access_flags = access_flags(config),
                                             .node_name = config.node_name};
   if (!config.unparsed.listen.empty() || !config.unparsed.cluster.empty()) {
     options.addresses = config.announced;

@@ -112,16 +112,11 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
   return text + fmt::format(
                     "DONE: this directory is now a cluster of node {} alone.\n"
                     "  new cluster id  {}\n"
-                    "Start it:  raftkv-server --node_id={} --cluster_id={} --listen={} "
-                    "--peer_listen={} --data_dir={}{}\n"
+                    "Start it with its usual settings. If they have a cluster_id, change it to the "
+                    "new one.\n"
                     "Then add nodes with empty directories and new ids: raftkv-server --join "
-                    "--cluster_id={} ..., and raftkv-cli members add --nodes {} ...\n"
-                    "Each node needs its --cluster_secret_file and --requirepass_file as before: "
-                    "add them where they are missing.\n",
-                    options.node_id, new_id, options.node_id, new_id,
-                    client_endpoint(self).to_string(), peer_endpoint(self).to_string(),
-                    options.data_dir, options.access_flags, new_id,
-                    client_endpoint(self).to_string());
+                    "--cluster_id={} ..., and raftkv-cli members add --nodes {} ...\n",
+                    options.node_id, new_id, new_id, client_endpoint(self).to_string());
 }
 
 // `source` is the log that becomes the new cluster's, if options.write is set.

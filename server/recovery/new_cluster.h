@@ -19,8 +19,6 @@ struct NewClusterOptions {
   std::optional<Member> addresses;
   // If false, nothing is changed, and the report says what would be done.
   bool write = false;
-  // For the command line in the report: flags that name secrets, each with a space in front.
-  std::string access_flags{};
   std::string node_name{};  // empty: none. Needs `addresses`
 };
 

@@ -9,7 +9,7 @@ import subprocess
 import time
 import unittest
 
-from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, main, until
 from tests.harness.load import Load, check_writes
 from tests.harness.wire import ErrorReply
 
@@ -125,16 +125,13 @@ class Recovery(unittest.TestCase):
             self.assertEqual(reported.returncode, 0, reported)
             self.assertIn("Nothing was changed", reported.stdout)
             self.assertIn(old_id, reported.stdout)
-            secret = f"--cluster_secret_file={cluster.secret_file}"
-            done = force(last, *listen, secret, "--yes_i_accept_data_loss")
+            done = force(last, *listen, "--yes_i_accept_data_loss")
             self.assertEqual(done.returncode, 0, done)
-            self.assertRegex(done.stdout, f"Start it: .* {re.escape(secret)}")
+            self.assertIn("Start it with its usual settings", done.stdout)
             new_id = re.search(r"new cluster id +([0-9a-f]{40})", done.stdout).group(1)
             self.assertNotEqual(new_id, old_id)
             cluster.known_cluster_id = new_id
             cluster.nodes = [last]
-            last.join = True  # it starts without --cluster and --cluster_id from now on
-            last.arguments = lambda: [one for one in Node.arguments(last) if one != "--join"]
             last.start()
             cluster.wait_all()
             check_at(self, last, written)

@@ -44,7 +44,7 @@ TEST_F(NewCluster, ReportsTheTermOfTheLastEntry) {
 TEST_F(NewCluster, KeepsTheAddressesIfNoneAreGiven) {
   options_.write = true;
   EXPECT_THAT(force_new_cluster(options_).value(),
-              HasSubstr("--listen=127.0.0.1:7004 --peer_listen=127.0.0.1:17004"));
+              HasSubstr("members add --nodes 127.0.0.1:7004 "));
 }
 
 TEST_F(NewCluster, RefusesDataThatHaveDiverged) {
