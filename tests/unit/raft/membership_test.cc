@@ -574,6 +574,18 @@ TEST(Removed, AFollowerWithAHighTermDoesNotUnseatItsLeader) {
   EXPECT_EQ(host->term(), 1U);
 }
 
+// The id may now belong to a node with an empty disk.
+TEST(Removed, AFollowerThatIsAddedAgainHasAcknowledgedNothing) {
+  Host host = leader_of({1, 2, 3});
+  ASSERT_TRUE(host.change({{Kind::kRemove, 3}}));
+  acknowledge(host, {2, 3});
+  acknowledge(host, {2, 3});
+  ASSERT_TRUE(host.change({{Kind::kAddLearner, 3}}));
+  const PeerStatus added = host->status().peers.back();
+  ASSERT_EQ(added.id, 3U);
+  EXPECT_EQ(added.match, 0U);
+}
+
 TEST(Removed, AFollowerThatIsAddedAgainIsOneLikeAnyOther) {
   Host host = leader_of({1, 2, 3});
   ASSERT_TRUE(host.change({{Kind::kRemove, 3}}));
