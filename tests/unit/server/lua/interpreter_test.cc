@@ -72,10 +72,9 @@ class Scripts : public testing::Test {
 
   Fiber fiber;  // the stack that scripts have in the server
   Interpreter interpreter{
-      {.run_us = 20'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
-  // With more time, for scripts that must end for another reason.
-  Interpreter patient{
       {.run_us = 60'000'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
+  // Only for tests of the time limit: on a busy machine, any script may take this long.
+  Interpreter timed{{.run_us = 20'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
   Answers answers;
   uint64_t seed = 0;
   bool done = true;
@@ -104,7 +103,7 @@ TEST_F(Scripts, ReturnAsManyPairsOfAWeakTableAsTheyAnnounce) {
                              "local reply = {map = weak} collectgarbage() kept = nil "
                              "local garbage = string.rep('x', ARGV[1]) return reply";
   for (int bytes = 1000; bytes < 4'000'000; bytes += bytes / 2) {
-    const std::string reply = run_by(patient, source, {std::to_string(bytes)});
+    const std::string reply = run(source, {std::to_string(bytes)});
     EXPECT_EQ(std::stol(reply.substr(1)), 2 * std::ranges::count(reply, '$')) << bytes;
   }
 }
@@ -114,12 +113,12 @@ TEST_F(Scripts, PackAsManyPairsOfAWeakTableAsTheyAnnounce) {
   const std::string source = std::string(kWeakTable) +
                              "weak[string.rep('x', 7500000)] = 1 collectgarbage() kept = nil "
                              "return type(cmsgpack.unpack(cmsgpack.pack(weak)))";
-  EXPECT_EQ(run_by(patient, source), "$5\r\ntable\r\n");
+  EXPECT_EQ(run(source), "$5\r\ntable\r\n");
 }
 
 TEST_F(Scripts, DrawUnrelatedNumbersFromNeighboringSeeds) {
   std::set<std::string> drawn;
-  for (int i = 0; i < 200; ++i) drawn.insert(run_by(patient, "return math.random(16)"));
+  for (int i = 0; i < 200; ++i) drawn.insert(run("return math.random(16)"));
   EXPECT_EQ(drawn.size(), 16u);
 }
 
@@ -184,12 +183,11 @@ TEST_F(Scripts, CanNotRunByteCode) {
 // Compiled code may take an eighth of the memory limit, here 4 MiB.
 TEST_F(Scripts, StayCompiledUpToALimitAndAreEvictedOneByOne) {
   const auto kept_kib = [&] {
-    return std::stoi(run_by(patient, "collectgarbage() return collectgarbage('count')").substr(1));
+    return std::stoi(run("collectgarbage() return collectgarbage('count')").substr(1));
   };
   for (int i = 1; i <= 4000; ++i) {
     const std::string text = std::to_string(i) + std::string(2000, 'x');
-    ASSERT_EQ(run_by(patient, "return #'" + text + "'"),
-              ":" + std::to_string(text.size()) + "\r\n");
+    ASSERT_EQ(run("return #'" + text + "'"), ":" + std::to_string(text.size()) + "\r\n");
     if (i >= 1500 && i % 500 == 0) {
       EXPECT_GT(kept_kib(), 2500) << i;
       EXPECT_LT(kept_kib(), 5000) << i;
@@ -211,9 +209,10 @@ TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
            "local t = {'x'} for i = 1, 60 do t = {t, t} end return t",
            "local t = {'x'} for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
        }) {
-    EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
+    EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
+        << endless;
     EXPECT_FALSE(done);
-    EXPECT_EQ(run("return 1"), ":1\r\n");
+    EXPECT_EQ(run_by(timed, "return 1"), ":1\r\n");
     EXPECT_TRUE(done);
   }
 }
@@ -248,7 +247,8 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "return cjson.encode(all)",
        }) {
     const auto before_ms = used_ms();
-    EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
+    EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
+        << endless;
     EXPECT_LT(used_ms() - before_ms, 500) << endless;
   }
 }
@@ -281,11 +281,12 @@ TEST_F(Scripts, AreStoppedWhileTheyAreCompiled) {
   for (int i = 0; i < 60'000; ++i) slow += " and a";
   for (const std::string& source :
        {slow, std::string("return loadstring('local a return a' .. (' and a'):rep(60000))")}) {
-    const double ms = test::cpu_ms(
-        [&] { EXPECT_THAT(run(source), StartsWith("-ERR the script was stopped after 20 ms, ")); });
+    const double ms = test::cpu_ms([&] {
+      EXPECT_THAT(run_by(timed, source), StartsWith("-ERR the script was stopped after 20 ms, "));
+    });
     EXPECT_LT(ms, 500);
     EXPECT_FALSE(done);
-    EXPECT_EQ(run("return loadstring('return 1')()"), ":1\r\n");
+    EXPECT_EQ(run_by(timed, "return loadstring('return 1')()"), ":1\r\n");
   }
 }
 
@@ -305,11 +306,11 @@ std::vector<std::string> strings_of_one_hash() {
 TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
   const std::vector<std::string> alike = strings_of_one_hash();
   const double ms = test::cpu_ms([&] {
-    EXPECT_THAT(run("return 1", {alike.begin(), alike.end()}),
+    EXPECT_THAT(run_by(timed, "return 1", {alike.begin(), alike.end()}),
                 StartsWith("-ERR the script was stopped after 20 ms, "));
   });
   EXPECT_LT(ms, 500);
-  EXPECT_EQ(run("return #ARGV", {"a", "b"}), ":2\r\n");
+  EXPECT_EQ(run_by(timed, "return #ARGV", {"a", "b"}), ":2\r\n");
 }
 
 TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
@@ -319,7 +320,8 @@ TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
   json += "0]";
   for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"}) {
     const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(run(slow, {json}), StartsWith("-ERR the script was stopped after 20 ms, "));
+      EXPECT_THAT(run_by(timed, slow, {json}),
+                  StartsWith("-ERR the script was stopped after 20 ms, "));
     });
     EXPECT_LT(ms, 500) << slow;
   }
@@ -327,11 +329,10 @@ TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
 
 TEST_F(Scripts, DecodeJsonAsCjsonDoes) {
   const auto decoded = [this](std::string_view json, const std::string& settings = "") {
-    return run_by(patient,
-                  settings +
-                      " local ok, value = pcall(cjson.decode, ARGV[1]) "
-                      "return {ok = ok and cjson.encode(value) or value}",
-                  {json});
+    return run(settings +
+                   " local ok, value = pcall(cjson.decode, ARGV[1]) "
+                   "return {ok = ok and cjson.encode(value) or value}",
+               {json});
   };
   const std::pair<const char*, std::string> kCases[] = {
       {R"( [1, -2.5e1, true, false, null, {"a": {}}] )", R"([1,-25,true,false,null,{"a":{}}])"},
@@ -371,9 +372,8 @@ TEST_F(Scripts, EncodeJsonAsCjsonDoes) {
       {"cjson.encode_max_depth(1e9) v = {} v[1] = v",
        "Cannot serialise, excessive nesting (7998)"}};
   for (const auto& [code, text] : kCases) {
-    EXPECT_EQ(
-        run_by(patient, "local v " + code + " return {ok = select(2, pcall(cjson.encode, v))}"),
-        "+" + text + "\r\n");
+    EXPECT_EQ(run("local v " + code + " return {ok = select(2, pcall(cjson.encode, v))}"),
+              "+" + text + "\r\n");
   }
 }
 
@@ -390,7 +390,7 @@ TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {
     const std::string source =
         prepare + "local function go(...) fill() return " + call +
         " end local function deep(...) go(unpack(u)) end pcall(deep, unpack(t)) return 1";
-    EXPECT_THAT(run_by(patient, source), testing::AnyOf(":1\r\n", HasSubstr("more than 32 MB")));
+    EXPECT_THAT(run(source), testing::AnyOf(":1\r\n", HasSubstr("more than 32 MB")));
   }
   EXPECT_EQ(
       run("local f = coroutine.wrap(function(a) return a + coroutine.yield(a) end) "
@@ -447,20 +447,19 @@ TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
            "for i = 1, 20 do cjson.new() end deep() "
            "local t = {} for i = 1, 9 do t[i] = string.rep(i, 1e7) end",
        }) {
-    EXPECT_EQ(run_by(patient, greedy),
+    EXPECT_EQ(run(greedy),
               "-ERR the script was stopped because it needs more than 32 MB (--script_memory). It "
               "has changed nothing\r\n")
         << greedy;
     EXPECT_FALSE(done);
   }
-  EXPECT_EQ(run_by(patient, "return {pcall(string.rep, 'x', 100000000)}"),
+  EXPECT_EQ(run("return {pcall(string.rep, 'x', 100000000)}"),
             "*2\r\n$-1\r\n$17\r\nnot enough memory\r\n");
-  EXPECT_THAT(run_by(patient, "return #redis.call('LARGE')"), HasSubstr("more than 32 MB"));
+  EXPECT_THAT(run("return #redis.call('LARGE')"), HasSubstr("more than 32 MB"));
 }
 
 TEST_F(Scripts, HaveTheirArgumentsCountedAsTheirMemory) {
-  EXPECT_THAT(run_by(patient, "return 1", {std::string(33 << 20, 'x')}),
-              HasSubstr("more than 32 MB"));
+  EXPECT_THAT(run("return 1", {std::string(33 << 20, 'x')}), HasSubstr("more than 32 MB"));
   EXPECT_FALSE(done);
 }
 
@@ -484,15 +483,13 @@ TEST_F(Scripts, MayRunOutOfMemoryAtAnyPoint) {
 }
 
 TEST_F(Scripts, MayUseTheirMemoryForOneTableOrString) {
-  EXPECT_EQ(run_by(patient, "local t = {} for i = 1, 132000 do t['k' .. i] = true end return 1"),
-            ":1\r\n");
-  EXPECT_EQ(run_by(patient, "local t = {} for i = 1, 1e6 do t[i] = i end return #t"),
-            ":1000000\r\n");
+  EXPECT_EQ(run("local t = {} for i = 1, 132000 do t['k' .. i] = true end return 1"), ":1\r\n");
+  EXPECT_EQ(run("local t = {} for i = 1, 1e6 do t[i] = i end return #t"), ":1000000\r\n");
   const std::string text(9 << 20, 'x');
   for (const char* copy : {"struct.pack('c0', ARGV[1])", "cjson.decode(cjson.encode(ARGV[1]))",
                            "cmsgpack.unpack(cmsgpack.pack(ARGV[1]))", "ARGV[1]:upper()",
                            "table.concat(ARGV)", "redis.call('ECHO', ARGV[1])"}) {
-    EXPECT_EQ(run_by(patient, std::string("return #") + copy, {text}), ":9437184\r\n") << copy;
+    EXPECT_EQ(run(std::string("return #") + copy, {text}), ":9437184\r\n") << copy;
   }
 }
 
@@ -503,7 +500,7 @@ TEST_F(Scripts, AreNotStoppedForTheirGarbage) {
        {"for i = 1, 200 do local s = t[1] .. i end", "for i = 1, 5e5 do local s = {i} end",
         "for i = 1, 100 do cjson.new().encode(t[1] .. i) end",
         "for i = 1, 9 do pcall(cjson.encode, t) local s = t[1] .. i end"}) {
-    EXPECT_EQ(run_by(patient, hold + waste + " return #t"), ":26\r\n") << waste;
+    EXPECT_EQ(run(hold + waste + " return #t"), ":26\r\n") << waste;
   }
 }
 
@@ -511,20 +508,17 @@ TEST_F(Scripts, AreNotStoppedForTheMemoryOfOthersThatWereOnlyCompiled) {
   const std::string greedy = "return #('x'):rep(15e6)";
   for (int i = 0; i < 40; ++i) {
     const std::string source = "return '" + std::to_string(i) + std::string(900'000, 'x') + "'";
-    ASSERT_EQ(patient.compile(sha1_hex(source), source, answers), "");
+    ASSERT_EQ(interpreter.compile(sha1_hex(source), source, answers), "");
   }
-  EXPECT_EQ(run_by(patient, "return collectgarbage('count') < 10 * 1024"), ":1\r\n");
-  EXPECT_EQ(run_by(patient, greedy), ":15000000\r\n");
+  EXPECT_EQ(run("return collectgarbage('count') < 10 * 1024"), ":1\r\n");
+  EXPECT_EQ(run(greedy), ":15000000\r\n");
 }
 
 TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
-  EXPECT_THAT(
-      run_by(patient,
-             "local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return t"),
-      HasSubstr("its reply has more than 32 MB"));
+  EXPECT_THAT(run("local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return t"),
+              HasSubstr("its reply has more than 32 MB"));
   EXPECT_FALSE(done);
-  EXPECT_THAT(run_by(patient, "local t = {} t[1] = t return t"),
-              HasSubstr("reached lua stack limit"));
+  EXPECT_THAT(run("local t = {} t[1] = t return t"), HasSubstr("reached lua stack limit"));
 }
 
 TEST_F(Scripts, SayWhatIsWrongWithTheirSource) {

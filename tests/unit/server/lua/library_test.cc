@@ -29,38 +29,32 @@ class OkAnswers final : public ScriptHost {
 class Libraries : public testing::Test {
  protected:
   // Loads a library. Returns the names of its functions in order, or the error.
-  std::string load(const std::string& code) {
-    const auto functions = interpreter.load(sha1_hex(code), code, answers);
+  std::string load(const std::string& code) { return load_by(interpreter, code); }
+  std::string load_by(Interpreter& by, const std::string& code) {
+    const auto functions = by.load(sha1_hex(code), code, answers);
     if (!functions) return functions.error();
     std::string names;
     for (const auto& [key, function] : *functions) names += function.name + " ";
     return names;
   }
   std::string call(const std::string& code, std::string_view function) {
-    return call_by(interpreter, code, function);
-  }
-  std::string call_by(Interpreter& by, const std::string& code, std::string_view function) {
     const std::string sha = sha1_hex(code);
     const std::string_view keys[] = {"k"};
     const std::string_view arguments[] = {"a", "b"};
     resp::ReplyBuffer out;
     resp::ReplyWriter reply(out);
-    by.run({.sha = sha,
-            .source = code,
-            .function = function,
-            .keys = keys,
-            .arguments = arguments,
-            .random_seed = 1},
-           answers, reply);
+    interpreter.run({.sha = sha,
+                     .source = code,
+                     .function = function,
+                     .keys = keys,
+                     .arguments = arguments,
+                     .random_seed = 1},
+                    answers, reply);
     return out.str();
   }
-  static uint64_t clock_ns() {
-    return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
-  }
 
-  Interpreter clockless{Limits{}};  // counts instructions
-  Interpreter interpreter{
-      {.run_us = 20'000, .load_us = 5'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
+  // It has no clock and counts instructions, so that no result depends on the machine's speed.
+  Interpreter interpreter{Limits{}};
   OkAnswers answers;
 };
 
@@ -105,13 +99,13 @@ TEST_F(Libraries, KeepNoChangeHoweverDeepOrLateItIs) {
           if redis.call('PING').ok == 'OK' then return state() end
         )") + change + (std::string_view(change) == "words()" ? " return words()" : "") +
                              " end)";
-    const std::string fresh = call_by(clockless, code, "f");
+    const std::string fresh = call(code, "f");
     ASSERT_THAT(fresh, testing::StartsWith("*8")) << change;
     answers.status = "CHANGE";
-    const std::string changed = call_by(clockless, code, "f");
-    EXPECT_EQ(call_by(clockless, code, "f"), changed) << change;
+    const std::string changed = call(code, "f");
+    EXPECT_EQ(call(code, "f"), changed) << change;
     answers.status = "OK";
-    EXPECT_EQ(call_by(clockless, code, "f"), fresh) << change;
+    EXPECT_EQ(call(code, "f"), fresh) << change;
   }
 }
 
@@ -119,10 +113,10 @@ TEST_F(Libraries, DoNotRunAgainForAFunctionThatChangesNothing) {
   const std::string code =
       "local t = {sum = 0} for i = 1, 100000 do t.sum = t.sum + 1 end "
       "redis.register_function('f', function() return t.sum end)";
-  EXPECT_EQ(call_by(clockless, code, "f"), ":100000\r\n");
-  const uint64_t first_ns = clockless.busy_ns();
-  for (int i = 0; i < 10; ++i) EXPECT_EQ(call_by(clockless, code, "f"), ":100000\r\n");
-  EXPECT_LT(clockless.busy_ns() - first_ns, first_ns / 10);
+  EXPECT_EQ(call(code, "f"), ":100000\r\n");
+  const uint64_t first_ns = interpreter.busy_ns();
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(call(code, "f"), ":100000\r\n");
+  EXPECT_LT(interpreter.busy_ns() - first_ns, first_ns / 10);
 }
 
 // An emptied table keeps its slots, and a string counts once for each reference to it.
@@ -140,7 +134,7 @@ TEST_F(Libraries, DoNotPileUpMemoryBetweenCalls) {
       end))";
   for (int i = 1; i <= 20; ++i) {
     answers.status = std::to_string(i);
-    const std::string kib = call_by(clockless, code, "f");
+    const std::string kib = call(code, "f");
     ASSERT_THAT(kib, testing::StartsWith(":"));
     ASSERT_LT(std::stoi(kib.substr(1)), 32 << 10) << i;
   }
@@ -170,16 +164,20 @@ TEST_F(Libraries, HaveNoTwoFunctionsThatDifferInCaseAlone) {
 }
 
 TEST_F(Libraries, AreStoppedWhenTheyTakeTooLongToLoad) {
+  const auto clock_ns = [] {
+    return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+  };
+  Interpreter timed{{.load_us = 100'000, .clock_ns = clock_ns}};
   for (const char* endless : {
            "while true do end",
            "local s = ('x'):rep(1000000) while true do local t = s .. 'y' end",
            "return ('a'):rep(100000):find((('.-'):rep(20)) .. 'b')",
        }) {
-    EXPECT_THAT(load(endless),
+    EXPECT_THAT(load_by(timed, endless),
                 ::testing::MatchesRegex("ERR Error registering functions: ERR FUNCTION LOAD "
                                         "timeout: a library may take [0-9]+ ms to load"))
         << endless;
-    EXPECT_EQ(load(kCounter), "count ");
+    EXPECT_EQ(load_by(timed, kCounter), "count ");
   }
 }
 
@@ -208,12 +206,8 @@ TEST_F(Libraries, MayTakeOnlyAPartOfACall) {
 }
 
 TEST_F(Libraries, HaveALimitOfFunctionsAndTheirText) {
-  // Without a clock, so that a slow machine does not reach the limit of time first.
-  Interpreter counting{Limits{}};
-  const std::string many = "for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end";
-  const auto loaded = counting.load(sha1_hex(many), many, answers);
-  ASSERT_FALSE(loaded);
-  EXPECT_THAT(loaded.error(), HasSubstr("may have at most 1000 functions"));
+  EXPECT_THAT(load("for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end"),
+              HasSubstr("may have at most 1000 functions"));
   EXPECT_THAT(load("redis.register_function{function_name = 'f', callback = redis.log, "
                    "description = ('x'):rep(300000)}"),
               HasSubstr("256 KB"));
