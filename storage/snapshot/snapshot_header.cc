@@ -83,10 +83,10 @@ std::expected<void, Error> parse_aux_cluster_version(std::string_view text,
   const auto version = parse_aux_number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
   if (*version == 0 || *version > data::newest_cluster_version()) {
-    return make_error(
-        ErrorCode::kUnsupportedFormat,
-        fmt::format("it has cluster version {}, but this release supports only 1 to {}", *version,
-                    data::newest_cluster_version()));
+    return make_error(ErrorCode::kUnsupportedFormat,
+                      fmt::format("it has cluster version {}, but this release supports only 1 to "
+                                  "{}; use a newer release",
+                                  *version, data::newest_cluster_version()));
   }
   header.cluster_version = static_cast<uint32_t>(*version);
   return {};

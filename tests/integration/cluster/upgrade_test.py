@@ -48,7 +48,8 @@ def run(*command):
 
 class Upgrade(unittest.TestCase):
     def assert_refuses_new_command(self, cluster):
-        self.assertRegex(cluster.call(*NEW_COMMAND), "needs a newer cluster version|unknown command")
+        for command in NEW_COMMAND, ("EVAL", "return redis.call(unpack(ARGV))", 0, *NEW_COMMAND):
+            self.assertRegex(cluster.call(*command), "needs a newer cluster version|unknown command|Unknown Redis command")
 
     def assert_ends_as_too_old(self, node):
         node.expected_to_end = True
@@ -85,6 +86,18 @@ class Upgrade(unittest.TestCase):
             cluster.wait_caught_up(first.start())
             fields = first.raft()
             self.assertEqual(fields["raft_cluster_version"], fields["raft_cluster_version_supported"])
+
+    def test_a_backup_that_spans_the_upgrade_needs_the_new_release(self):
+        with cluster_of(1, old=True) as cluster, tempfile.TemporaryDirectory() as home:
+            self.assertEqual(cluster.run_cli("backup", "--to", f"{home}/archive").returncode, 0)
+            roll(cluster, cluster.nodes, old=False)
+            until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade")
+            self.assertEqual(cluster.call(*NEW_COMMAND), 1)
+            # This raftkv-cli is of the old release. It archives the log, so a restore has to replay the upgrade.
+            self.assertIn("supports only 1 to 1; use a newer release", cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
+            restore = (f"--restore={home}/archive", f"--restore_out={home}/out.rdb", "--print_json")
+            self.assertIn("need a newer release", json.loads(run(OLD_SERVER, *restore).stdout)["error"])
+            self.assertEqual(json.loads(run(NEXT_SERVER, *restore).stdout)["keys"], 1)
 
     def test_a_node_that_is_too_old_does_not_become_a_voter(self):
         with cluster_of(1, old=False) as cluster:
