@@ -11,7 +11,7 @@
 #                     for 10 seconds
 #   --extra           only what --full adds
 #   --dev             in the build that compiles fastest (build-dev/). Tests of speed may fail there
-#   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes about an hour on two cores
+#   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes an hour or more on two cores
 #   --coverage        with counters of executed lines, for scripts/dev/coverage.sh
 #
 # At the end it prints the failed tests with their assertions, and the line 'N passed, N failed'.
