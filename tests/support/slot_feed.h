@@ -104,6 +104,7 @@ class SlotFeed {
       link_ = feed_.attach({client_, host, output_, [] {}}, psync).value();
       if (link_->phase() != server::ReplicaLink::Phase::kOnline) close();
     }
+    client_.replica.has_modules = true;  // a mover gets all types
     output_.clear();
     feed_.recorder().out().forget_database();
   }

@@ -233,8 +233,9 @@ class ExactCopies(ReshardingTestCase):
         for part in range(12):
             self.assertEqual(client.call("SETRANGE", "string", part % 4 * 1_000_000, str(part % 10) * 1_000_000) % 1_000_000, 0)
             client.pipeline([("BF.ADD", "filter", part), ("JSON.ARRINSERT", "document", "$.list[0]", part, part)])
+            client.call("BF.INSERT", "new filter", "CAPACITY", 2, "ITEMS", part)
         self.assertEqual(client.call("SUNIONSTORE", "{s}copy", "{s}set"), 3000)
-        self.assertEqual(self.assert_moved_exactly(mover), 5)
+        self.assertEqual(self.assert_moved_exactly(mover), 6)
 
     def test_a_document_with_many_nulls_moves_exactly_and_cheaply(self):
         self.start()

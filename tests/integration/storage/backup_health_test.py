@@ -97,6 +97,12 @@ class Health(Case):
             self.assertTrue(online(cluster, "backup", "end", self.archive)["ok"])
             self.assertEqual(backup_warning(cluster), "")
 
+    def test_a_verification_fails_if_the_restored_state_is_too_old(self):
+        with Cluster(1) as cluster:
+            self.backup(cluster, "--max_age", "1s")
+            until(lambda: backup_age(cluster) > 2, 30, "the backup is too old", 0.2)
+            self.assertIn("only 1 s are allowed", self.verify(cluster)["error"])
+
     def test_a_default_replaces_no_limit_but_that_of_a_nightly_backup(self):
         with Cluster(1) as cluster:
             self.assertEqual(cluster.call("RAFT.BACKUP", "EXPECT", self.archive, 300), "OK")

@@ -400,6 +400,15 @@ class Flushes(Case):
             self.assertIn("imported=1 expired=0 existing=1", loaded.stdout + loaded.stderr)
             self.assertEqual(cluster.call("MGET", "early", "last"), [b"new", b"2"])
 
+    def test_the_list_has_the_first_and_the_last_of_too_many_flushes(self):
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            write(cluster.nodes[0], "FLUSHALL", *["FLUSHDB"] * 1003, "FLUSHALL")
+            self.backup(cluster)
+        text = subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout
+        self.assertEqual(re.findall("FLUSH[A-Z]+", text), ["FLUSHALL", *["FLUSHDB"] * 998, "FLUSHALL"])
+        self.assertIn("5 flushes in the middle are not shown", text)
+
     def test_the_directory_is_only_read_and_a_crash_does_not_lose_the_state(self):
         with Cluster(1, SHORT_LOG) as cluster:
             node = cluster.nodes[0]

@@ -31,11 +31,12 @@ class Redis8(Follows, Followed):
         self.assert_equal_data(replica)
         later = self.ours.call("XADD", "s", "IDMP", "producer", "second", "*", "f", "v")
         self.ours.call("COPY", "s", "copy")
+        self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s"))
         self.assert_equal_data(replica)
         port = replica.call("CONFIG", "GET", "port")[1].decode()
         self.assertNotIn(f":{port} lacks", self.leader.log_tail(200))
         replica.call("REPLICAOF", "NO", "ONE")
-        for key in ("s", "copy"):
+        for key in ("s", "copy", "restored"):
             retried = [replica.call("XADD", key, "IDMP", "producer", name, "*", "f", "v") for name in ("first", "second")]
             self.assertEqual(retried, [entry, later])
 
@@ -61,6 +62,7 @@ class Valkey9(Follows, Followed):
         replica = self.start_replica()
         self.assert_equal_data(replica)
         entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
+        self.assertEqual(self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s")), "OK")
         self.assert_equal_data(replica)
         self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
         self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FAIL", "IDS", 1, entry, "FORCE")])

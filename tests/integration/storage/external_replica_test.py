@@ -57,6 +57,12 @@ class Redis7(Follows, Followed):
         self.assertRegex(reader.psync(), r"^\+FULLRESYNC [0-9a-f]{40} \d+$")
         return reader
 
+    def test_the_number_of_replicas_is_limited(self):
+        readers = [self.following_reader() for _ in range(8)]
+        self.assertIn("serves 8 external replicas already", self.reader().psync())
+        readers[0].close()
+        until(lambda: self.reader().psync().startswith("+FULLRESYNC"), 10, "there is room for another replica")
+
     def test_what_depends_on_this_node_is_sent_as_its_result(self):
         reader = self.following_reader()
         session = self.ours.call("RAFT.SESSION", "OPEN")

@@ -194,6 +194,17 @@ TEST_F(Functions, HaveALimitForAllLibrariesTogether) {
               HasSubstr("the library has"));
 }
 
+TEST_F(Functions, AreNotRestoredIfTheirLibrariesTogetherLoadTooSlowly) {
+  std::vector<std::string> codes;
+  for (int i = 0; i < 300; ++i) {
+    const std::string name = "f" + std::to_string(i);
+    codes.push_back(library(name, "for i = 1, 1e6 do end " + simple(name)));
+  }
+  EXPECT_THAT(call({"FUNCTION", "RESTORE", payload(codes)}), HasSubstr("restore fewer at a time"));
+  EXPECT_TRUE(libraries().all().empty());
+  EXPECT_EQ(call({"FUNCTION", "RESTORE", payload({codes[0], codes[1]})}), "+OK\r\n");
+}
+
 TEST_F(Functions, AreNotRestoredFromACorruptPayload) {
   EXPECT_THAT(call({"FUNCTION", "RESTORE", "x"}), HasSubstr("version or checksum are wrong"));
   std::string other = "\xfe";

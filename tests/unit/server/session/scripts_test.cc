@@ -308,6 +308,13 @@ TEST_F(ScriptsInTheLog, HaveAnUnknownOutcomeWhenLeadershipIsLost) {
   EXPECT_THAT(client.take(), testing::MatchesRegex("-UNKNOWN .*\r\n-MOVED .*\r\n"));
 }
 
+TEST_F(ScriptsInTheLog, DoNotPublishInASession) {
+  const std::string opened = call({"RAFT.SESSION", "OPEN"});
+  const std::string id = opened.substr(1, opened.size() - 3);
+  EXPECT_THAT(call({"RAFT.ONCE", id, "1", "EVAL", "return redis.call('PUBLISH', 'c', 'm')", "0"}),
+              StartsWith("-ERR RAFT.ONCE can't tell whether a message was sent"));
+}
+
 TEST_F(ScriptsInTheLog, AreExecutedOnceInASession) {
   const std::string opened = call({"RAFT.SESSION", "OPEN"});
   const std::string id = opened.substr(1, opened.size() - 3);

@@ -121,6 +121,29 @@ TEST_F(Handoff, EndsTheFeedBeforeTheTrimDeletesKeys) {
   EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
 }
 
+TEST_F(Handoff, GivesOnlyOwnSlotsAndOnlyToAnotherShardThatHasNotLeft) {
+  EXPECT_THAT(ask(s, "RAFT.SHARD MIGRATE 8000-8200"), StartsWith("-ERR shard 1 does not own"));
+  ASSERT_EQ(ask(u, "RAFT.SHARD LEAVE"), kOk);
+  for (const std::string target : {"1", "3", "9"}) {
+    Move moving(*this, s, t);
+    moving.copy("final");
+    Words handoff = moving.handoff();
+    handoff[4] = target;
+    EXPECT_THAT(call(moving.source, handoff), StartsWith("-ERR shard " + target + " is not"));
+    EXPECT_TRUE(s.serves_b());
+  }
+}
+
+TEST_F(Handoff, BringsBloomFiltersThatWereCreatedAndGrewDuringTheMove) {
+  Move moving(*this, s, t);
+  ask(s, "BF.INSERT {b}small CAPACITY 2 ITEMS a b c d e");
+  ask(s, "BF.MADD {b}small f g h");
+  ask(s, "BF.ADD {b}default a");
+  moving.finish();
+  EXPECT_EQ(ask(t, "BF.CARD {b}small"), ":8\r\n");
+  EXPECT_EQ(ask(t, "BF.EXISTS {b}default a"), ":1\r\n");
+}
+
 TEST_F(Handoff, AnOldTopologyChangesNothing) {
   const Words old = {"RAFT.SHARD", "LEARN", s.record().topology.encode()};
   move(s, t);

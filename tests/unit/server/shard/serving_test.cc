@@ -24,6 +24,12 @@ TEST_F(ShardJoin, ANewShardRefusesChangesThatTheJoinWouldUndo) {
     EXPECT_THAT(ask(t, change), StartsWith("-CLUSTERDOWN shard 2 waits")) << change;
 }
 
+TEST_F(ShardJoin, IsRefusedDuringAnImportFromRedis) {
+  ASSERT_EQ(ask(s, "RAFT.IMPORT BEGIN token source"), kOk);
+  EXPECT_THAT(join(s, topology()), testing::HasSubstr("finish raftkv-cli migrate first"));
+  EXPECT_EQ(s.record().number, 0u);
+}
+
 TEST_F(ShardJoin, AJoiningShardDoesNotJudgeAChangeByItsOwnState) {
   ask(s, "CONFIG SET notify-keyspace-events Ex");
   isolate(t);

@@ -242,6 +242,17 @@ TEST_F(SharedState, WhileShard1IsDownOnlyWhatChangesNothingSucceeds) {
   EXPECT_EQ(ask(t, "SET {a}k 1"), kOk);
 }
 
+TEST_F(SharedState, WhileShard1IsDownOnlyARestoreOfTheSameLibrariesSucceeds) {
+  call(s.client, load("one"));
+  const std::string reply = ask(s, "FUNCTION DUMP");
+  const std::string dump = reply.substr(reply.find('\n') + 1, std::stoul(reply.substr(1)));
+  call(s.client, load("two", "g"));
+  isolate(s);
+  EXPECT_EQ(call(t.client, {"FUNCTION", "RESTORE", dump, "REPLACE"}), kOk);
+  EXPECT_THAT(call(t.client, {"FUNCTION", "RESTORE", dump, "FLUSH"}),
+              StartsWith("-CLUSTERDOWN shard 1"));
+}
+
 TEST_F(SharedState, AChangeWaitsForShard1sNextLeader) {
   s.node.depose();
   EXPECT_EQ(ask(t, "ACL SETUSER alice"), kOk);
