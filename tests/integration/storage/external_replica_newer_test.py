@@ -62,9 +62,10 @@ class Valkey9(Follows, Followed):
         replica = self.start_replica()
         self.assert_equal_data(replica)
         entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
-        self.assertEqual(self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s")), "OK")
         self.assert_equal_data(replica)
         self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
+        self.assertEqual(self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s")), "OK")
+        self.assert_equal_data(replica)
         self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FAIL", "IDS", 1, entry, "FORCE")])
         self.wait_until_reported(replica, "XNACK has released")
 

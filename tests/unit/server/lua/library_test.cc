@@ -3,11 +3,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <chrono>
 #include <string>
 #include <vector>
 
 #include "server/lua/interpreter.h"
+#include "server/process/loop/system_clocks.h"
 
 namespace raftkv::lua {
 namespace {
@@ -164,10 +164,7 @@ TEST_F(Libraries, HaveNoTwoFunctionsThatDifferInCaseAlone) {
 }
 
 TEST_F(Libraries, AreStoppedWhenTheyTakeTooLongToLoad) {
-  const auto clock_ns = [] {
-    return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
-  };
-  Interpreter timed{{.load_us = 100'000, .clock_ns = clock_ns}};
+  Interpreter timed{{.load_us = 100'000, .clock_ns = server::precise_clock_ns}};
   for (const char* endless : {
            "while true do end",
            "local s = ('x'):rep(1000000) while true do local t = s .. 'y' end",
