@@ -198,7 +198,7 @@ void ClusterClient::Exchange::record_error(const Address& node, const std::strin
                                   [&name](const auto& entry) { return entry.first == name; });
   if (known == node_errors_.end()) {
     node_errors_.emplace_back(name, reason);
-  } else {
+  } else if (Clock::now() < deadline_) {
     known->second = reason;
   }
 }

@@ -55,7 +55,8 @@ class ClusterClient::Exchange {
   // Records that command i was sent completely and may have taken effect. If it can't be retried,
   // its result is kOutcomeUnknown.
   void mark_outcome_unknown(size_t i, const std::string& how);
-  // Records why a node gave no result. give_up() reports the last reason of each node.
+  // Records why a node gave no result. give_up() reports the last reason of each node. An attempt
+  // that the deadline has cut short says little about the node, so it replaces no earlier reason.
   void record_error(const Address& node, const std::string& reason);
   void mark_node_reached() { reached_a_node_ = true; }
   // At the end: fails each pending command, with an error that says if its outcome is unknown.

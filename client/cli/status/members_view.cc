@@ -116,7 +116,9 @@ std::expected<MembersView, std::string> query_members(
       auto view = query_node_members(node, std::min(deadline, Clock::now() + kNodeTimeout));
       if (view && view->from_leader()) return view;
       if (!view) {
-        errors[node.to_string()] = view.error();
+        // A query that the deadline has cut short must not hide what the node has said before.
+        std::string& error = errors[node.to_string()];
+        if (error.empty() || Clock::now() < deadline) error = view.error();
         if (!password_advice(view.error()).empty()) password_refusal = view.error();
         continue;
       }

@@ -189,6 +189,12 @@ TEST(ClusterClient, NoLeaderUntilTheDeadlineIsSaidToHaveChangedNothing) {
   expect_error(result, Kind::kDeadline, "CLUSTERDOWN no leader");
 }
 
+TEST(ClusterClient, AnAttemptThatTheDeadlineCutsShortDoesNotHideTheNodesError) {
+  FakeNode node(in_turn({text("-CLUSTERDOWN no leader"), silence()}));
+  ClusterClient client({node.address()}, {.command_timeout = 500ms, .attempt_timeout = 10s});
+  expect_error(client.command({"GET", "k"}, Retry::kRead), Kind::kDeadline, "CLUSTERDOWN");
+}
+
 TEST(ClusterClient, APermanentErrorIsNotRetried) {
   FakeNode node(in_turn({text("-WRONGTYPE Operation against a key"), ok()}));
   ClusterClient client({node.address()}, quick());
@@ -249,7 +255,6 @@ TEST(ClusterClientUnknown, AReadThatNobodyAnswersIsNeverUnknown) {
   FakeNode node(in_turn({hang_up()}));
   ClusterClient client({node.address()}, quick(300ms));
   const Result result = timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
-  // The last attempt may have had too little time to fail, so the text need not say why it did.
   expect_error(result, Kind::kDeadline, "no leader answered within 300 ms");
 }
 

@@ -158,6 +158,16 @@ TEST(CliMembers, WithoutALeaderTheListFailsAtItsDeadline) {
   EXPECT_THAT(run.err, HasSubstr("knows no leader"));
 }
 
+TEST(CliMembers, AQueryThatTheDeadlineCutsShortDoesNotHideTheNodesAnswer) {
+  FakeNode node([answered = false](const Args& args) mutable {
+    if (args[0] != "RAFT.MEMBERS") return ok();
+    return std::exchange(answered, true) ? silence() : members_of(1, 0, {});
+  });
+  const CliRun run =
+      cli({"members", "list", "--deadline", "1", "--nodes", node.address().to_string()});
+  EXPECT_THAT(run.err, HasSubstr("knows no leader"));
+}
+
 TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
   FakeCluster cluster(3);
   cluster.promote_after(3);
