@@ -296,13 +296,15 @@ void Safety::check_catch_up(const SimNode& node, Seen& seen) {
       std::min(kLongSilenceUs, node.profile().options.snapshots.limits.patience_us);
   for (const raft::PeerStatus& peer : core.status().peers) {
     Followed& followed = seen.followers[peer.id];
-    const bool on_log = peer.match != 0 && peer.match + 1 >= core.first_index();
+    // After a transfer, `match` is out of date until the follower has answered the next Append.
+    const raft::Index reached = std::max(peer.match, node.transferred(peer.id));
+    const bool on_log = peer.match != 0 && reached + 1 >= core.first_index();
     const bool was_there =
         followed.on_log || (peer.match != 0 && node.transferred(peer.id) == peer.match);
     followed.given_up |= peer.silent_us >= long_silence_us || node.disk_full();
     if (was_there && !on_log && !followed.given_up && peer.match >= followed.match) {
       fail_(fmt::format("leader {} cuts its log before {}, while node {} has reached {}", node.id(),
-                        core.first_index(), peer.id, peer.match));
+                        core.first_index(), peer.id, reached));
     }
     followed.match = peer.match;
     followed.on_log = on_log;
