@@ -203,11 +203,12 @@ class StandalonePort(ClusterTestCase):
             self.assertGreater(time.monotonic() - begin, 1.9 * TIME_FACTOR)
             client = self.connect()
             client.send("PING")
-            time.sleep(0.5)
+            # The old leader stays paused: it might accept the client just before it steps down, and disconnect it.
+            next(node for node in others if node is not self.leader).resume()
+            self.assertEqual(client.read(), "PONG")
         finally:
             for node in others:
                 node.resume()
-        self.assertEqual(client.read(), "PONG")
 
 
 class SlowElections(unittest.TestCase):
