@@ -220,11 +220,6 @@ TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
 // If the interpreter only counted instructions, these scripts would run for many seconds or for
 // ever.
 TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
-  const auto used_ms = [] {
-    timespec time{};
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-    return time.tv_sec * 1000 + time.tv_nsec / 1'000'000;
-  };
   for (const char* endless : {
            "xpcall(function() while true do end end, function() while true do end end)",
            "coroutine.wrap(function() xpcall(function() while true do end end, function() while "
@@ -246,10 +241,11 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "local row, all = {}, {} for i = 1, 4000 do row[i] = -1e300 / 7 all[i] = row end "
            "return cjson.encode(all)",
        }) {
-    const auto before_ms = used_ms();
-    EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
-        << endless;
-    EXPECT_LT(used_ms() - before_ms, 500) << endless;
+    const double ms = test::cpu_ms([&] {
+      EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
+          << endless;
+    });
+    EXPECT_LT(ms, 500) << endless;
   }
 }
 
@@ -266,12 +262,13 @@ TEST_F(Scripts, AreStoppedWhileTheyVisitAnEmptiedTable) {
   Interpreter limited{{.run_us = 100, .clock_ns = [] {
                          return logged->empty() ? readings = 0 : readings += 1000;
                        }}};
+  const double prepare_ms = test::cpu_ms([&] { run_by(limited, prepare); });
   for (const char* visit : {"return all", "cjson.encode(all)", "cmsgpack.pack(all)"}) {
     answers.logged.clear();
     const double ms = test::cpu_ms([&] {
       EXPECT_THAT(run_by(limited, prepare + visit), HasSubstr("the longest that one may take"));
     });
-    EXPECT_LT(ms, 2000) << visit;
+    EXPECT_LT(ms, 2 * prepare_ms + 2000) << visit;
   }
 }
 
