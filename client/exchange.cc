@@ -194,19 +194,21 @@ void ClusterClient::Exchange::mark_outcome_unknown(size_t i, const std::string& 
 
 void ClusterClient::Exchange::record_error(const Address& node, const std::string& reason) {
   const std::string name = node.to_string();
-  const auto known = std::find_if(node_errors_.begin(), node_errors_.end(),
-                                  [&name](const auto& entry) { return entry.first == name; });
+  const auto known = std::ranges::find(node_errors_, name, &NodeError::node);
   if (known == node_errors_.end()) {
-    node_errors_.emplace_back(name, reason);
+    node_errors_.push_back({name, reason, ""});
   } else if (Clock::now() < deadline_) {
-    known->second = reason;
+    known->reason = reason;
+  } else if (reason != known->reason) {
+    known->reason_at_deadline = reason;
   }
 }
 
 std::string ClusterClient::Exchange::node_errors_text() const {
   std::string text;
-  for (const auto& [node, reason] : node_errors_) {
+  for (const auto& [node, reason, reason_at_deadline] : node_errors_) {
     text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node, reason);
+    if (!reason_at_deadline.empty()) text += ", then " + reason_at_deadline;
   }
   return text;
 }

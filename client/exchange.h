@@ -56,7 +56,7 @@ class ClusterClient::Exchange {
   // its result is kOutcomeUnknown.
   void mark_outcome_unknown(size_t i, const std::string& how);
   // Records why a node gave no result. give_up() reports the last reason of each node. An attempt
-  // that the deadline has cut short says little about the node, so it replaces no earlier reason.
+  // that the deadline has cut short may say little about the node, so the reason before it stays.
   void record_error(const Address& node, const std::string& reason);
   void mark_node_reached() { reached_a_node_ = true; }
   // At the end: fails each pending command, with an error that says if its outcome is unknown.
@@ -73,6 +73,11 @@ class ClusterClient::Exchange {
     NodeGroup* group = nullptr;  // which is to get the command
     bool misrouted = false;      // its last reply was WRONGSHARD
   };
+  struct NodeError {
+    std::string node;
+    std::string reason;
+    std::string reason_at_deadline;  // empty unless it differs
+  };
 
   bool is_pending(size_t i, const NodeGroup& group) const {
     return !states_[i].settled && states_[i].group == &group;
@@ -88,7 +93,7 @@ class ClusterClient::Exchange {
   bool doubts_slots_ = false;
   bool reached_a_node_ = false;
   std::map<int64_t, uint64_t> lowest_needed_;  // session, lowest number without a result
-  std::vector<std::pair<std::string, std::string>> node_errors_;  // node, reason
+  std::vector<NodeError> node_errors_;
 };
 
 }  // namespace raftkv::client

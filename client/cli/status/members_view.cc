@@ -118,7 +118,8 @@ std::expected<MembersView, std::string> query_members(
       if (!view) {
         // A query that the deadline has cut short must not hide what the node has said before.
         std::string& error = errors[node.to_string()];
-        if (error.empty() || Clock::now() < deadline) error = view.error();
+        const bool keeps_both = Clock::now() >= deadline && !error.empty() && error != view.error();
+        error = keeps_both ? fmt::format("{}, then {}", error, view.error()) : view.error();
         if (!password_advice(view.error()).empty()) password_refusal = view.error();
         continue;
       }

@@ -192,7 +192,8 @@ TEST(ClusterClient, NoLeaderUntilTheDeadlineIsSaidToHaveChangedNothing) {
 TEST(ClusterClient, AnAttemptThatTheDeadlineCutsShortDoesNotHideTheNodesError) {
   FakeNode node(in_turn({text("-CLUSTERDOWN no leader"), silence()}));
   ClusterClient client({node.address()}, {.command_timeout = 500ms, .attempt_timeout = 10s});
-  expect_error(client.command({"GET", "k"}, Retry::kRead), Kind::kDeadline, "CLUSTERDOWN");
+  expect_error(client.command({"GET", "k"}, Retry::kRead), Kind::kDeadline,
+               "CLUSTERDOWN no leader, then timed out");
 }
 
 TEST(ClusterClient, APermanentErrorIsNotRetried) {

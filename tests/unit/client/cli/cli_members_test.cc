@@ -165,7 +165,7 @@ TEST(CliMembers, AQueryThatTheDeadlineCutsShortDoesNotHideTheNodesAnswer) {
   });
   const CliRun run =
       cli({"members", "list", "--deadline", "1", "--nodes", node.address().to_string()});
-  EXPECT_THAT(run.err, HasSubstr("knows no leader"));
+  EXPECT_THAT(run.err, HasSubstr("knows no leader, then timed out"));
 }
 
 TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
