@@ -82,7 +82,8 @@ std::expected<void, Error> parse_aux_cluster_version(std::string_view text,
                                                      SnapshotHeader& header) {
   const auto version = parse_aux_number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
-  if (*version == 0 || *version > data::newest_cluster_version()) {
+  if (*version == 0) return make_error(ErrorCode::kCorruption, "its cluster version is 0");
+  if (*version > data::newest_cluster_version()) {
     return make_error(ErrorCode::kUnsupportedFormat,
                       fmt::format("it has cluster version {}, but this release supports only 1 to "
                                   "{}; use a newer release",

@@ -415,6 +415,7 @@ TEST(SnapshotLoad, AFileThatIsNotASnapshotIsReportedAsSuch) {
   EXPECT_THAT(error_of(aux("raftkv-format", "2") + good.substr(17)), HasSubstr("--import_rdb"));
   EXPECT_THAT(error_of(aux("raftkv-cluster-version", "99") + aux("raftkv-future", "") + good),
               HasSubstr("it has cluster version 99, but this release supports only 1 to"));
+  EXPECT_THAT(error_of(aux("raftkv-cluster-version", "0") + good), HasSubstr("version is 0"));
   EXPECT_THAT(error_of(good + aux("raftkv-format", "x")), HasSubstr("no number"));
   EXPECT_THAT(error_of(aux("raftkv-format", "3")), HasSubstr("raftkv-cluster-id is missing"));
   EXPECT_THAT(error_of("\xfe\x00\xfb\x01\x00\0\x01"s + "a\x01v" + good),
