@@ -64,10 +64,20 @@ class Valkey9(Follows, Followed):
         entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
         self.assert_equal_data(replica)
         self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
-        self.assertEqual(self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s")), "OK")
-        self.assert_equal_data(replica)
         self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FAIL", "IDS", 1, entry, "FORCE")])
         self.wait_until_reported(replica, "XNACK has released")
+
+    def test_what_it_lacks_of_a_restored_stream_is_reported(self):
+        self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
+        payload = self.ours.call("DUMP", "s")
+        self.ours.call("DEL", "s")
+        replica = self.start_replica()
+        self.assert_equal_data(replica)
+        port = replica.call("CONFIG", "GET", "port")[1].decode()
+        self.assertNotIn(f":{port} lacks", self.leader.log_tail(200))
+        self.assertEqual(self.ours.call("RESTORE", "restored", 0, payload), "OK")
+        self.assert_equal_data(replica)
+        self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
 
 
 if __name__ == "__main__":
