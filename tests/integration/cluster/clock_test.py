@@ -6,7 +6,7 @@ import time
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, TIME_FACTOR, Cluster, Node, main, until
 
 CLOCK = os.path.join(BUILD_DIR, "tests", "chaos", "libchaos_clock.so")
 DAY_S = 86400
@@ -19,14 +19,12 @@ class NodeWithClock(Node):
             file.write(struct.pack("q", ahead_s * 1_000_000))
 
     def arguments(self):
-        # Only the first node can win an election in time.
-        timeout = [] if self.id == 1 else ["--election_timeout_ms=6000"]
         clock = [f"LD_PRELOAD={CLOCK}", f"CHAOS_CLOCK_FILE={os.path.join(self.home, 'clock')}"]
-        return ["/usr/bin/env", *clock, *super().arguments(), *timeout]
+        return ["/usr/bin/env", *clock, *super().arguments()]
 
 
 def cluster_with_clocks(*ahead_s):
-    cluster = Cluster(len(ahead_s))
+    cluster = Cluster(len(ahead_s), ONE_LEADER)
     cluster.nodes = [NodeWithClock(cluster, node.id, node.port, node.home) for node in cluster.nodes]
     for node, ahead in zip(cluster.nodes, ahead_s):
         node.set_clock(ahead)
@@ -42,10 +40,15 @@ class WrongClocks(unittest.TestCase):
 
     def test_the_clock_of_the_first_leader_does_not_set_the_time(self):
         with cluster_with_clocks(DAY_S, 0, 0) as cluster:
-            self.assertIs(cluster.wait_leader(), cluster.nodes[0])
+            wrong, lagging, third = cluster.nodes
+            lagging.kill()
             self.assert_time_is_right(cluster)
             cluster.kill_all()
-            cluster.start()
+            # Of these two, only the one that has the last write can win the election.
+            wrong.start()
+            lagging.start()
+            self.assertIs(cluster.wait_leader(20), wrong)
+            third.start()
             self.assertEqual(cluster.call("GET", "session"), b"v")
             self.assert_time_is_right(cluster)
 
