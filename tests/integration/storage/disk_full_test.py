@@ -136,9 +136,9 @@ def says_full(node):
 
 
 class DiskFull(unittest.TestCase):
-    def check(self, cluster, written):
+    def check(self, reader, written):
         for key, value in written.items():
-            self.assertEqual(cluster.call("GET", key), value.encode(), key)
+            self.assertEqual(reader.call("GET", key), value.encode(), key)
 
     def write(self, cluster, written, name, count=50):
         for i in range(count):
@@ -216,7 +216,7 @@ class DiskFull(unittest.TestCase):
         for node in cluster.nodes:
             self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
-    def stop_while_it_writes_a_table_file(self, cluster):
+    def stop_while_it_writes_a_table_file(self, followers):
         """Pauses a follower that has a part of a table file on its disk. (Not the leader: while all disks are full,
         no other node can replace it.)"""
         def in_the_middle(path):
@@ -230,7 +230,6 @@ class DiskFull(unittest.TestCase):
             except FileNotFoundError:
                 return False
 
-        followers = cluster.followers()
         old = {path for node in followers for path in table_files(node)}
 
         def caught():
@@ -245,15 +244,17 @@ class DiskFull(unittest.TestCase):
 
         return until(caught, 30, "a node is caught while it writes a table file", pause=0.001)
 
-    def take_the_room_while_a_table_file_is_written(self, cluster):
-        """Returns when RocksDB has found the disk full, and all nodes report full disks."""
-        caught = self.stop_while_it_writes_a_table_file(cluster)
-        for node in cluster.nodes:
-            take_the_room(node)
+    def take_the_room_while_a_table_file_is_written(self, leader, followers):
+        """Returns the follower whose RocksDB has found the disk full, once all nodes report full disks."""
+        caught = self.stop_while_it_writes_a_table_file(followers)
+        take_the_room(caught)
         caught.resume()
         until(lambda: rocksdb_met_the_end(caught), 10, f"{caught} meets the end of its disk")
-        for node in cluster.nodes:
+        # The leader is last, or it could transfer leadership to a node that then can't store its vote.
+        for node in [*followers, leader]:
+            take_the_room(node)
             until(lambda node=node: says_full(node), 10, f"{node} notices that its disk is full")
+        return caught
 
     def give_room(self, cluster):
         for node in cluster.nodes:
@@ -263,16 +264,23 @@ class DiskFull(unittest.TestCase):
 
     def test_a_disk_fills_up_in_the_middle_of_a_table_file(self):
         """RocksDB's flush fails after it has accepted the writes. From then on it refuses all writes."""
-        with SmallDisks(3, ["--digest_interval_s=1", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
+        with SmallDisks(3, ["--digest_interval_s=1", "--follower_reads=stale", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
             written = {}
             self.write(cluster, written, "before")
             pids = [node.process.pid for node in cluster.nodes]
+            leader, followers = cluster.wait_leader(), cluster.followers()
+            for node in followers:
+                cluster.wait_caught_up(node)
             with BigWriter(cluster, "big-a") as a, BigWriter(cluster, "big-b") as b:
-                self.take_the_room_while_a_table_file_is_written(cluster)
-                refusal = cluster.wait_leader().call("SET", "before:0", "full")
+                caught = self.take_the_room_while_a_table_file_is_written(leader, followers)
+                refusal = leader.call("SET", "before:0", "full")
                 self.assertIsInstance(refusal, ErrorReply)
                 self.assertTrue(refusal.startswith("MISCONF the disk of this node is full"), refusal)
-                self.check(cluster, written)
+                # Not on the leader: there a read waits for --disk_stall_ms if the hash of its key collides with that
+                # of a write in flight.
+                with caught.connect() as reader:
+                    self.assertEqual(reader.call("READONLY"), "OK")
+                    self.check(reader, written)
                 self.give_room(cluster)
                 acknowledged = len(a.acknowledged) + len(b.acknowledged)
                 until(lambda: len(a.acknowledged) + len(b.acknowledged) > acknowledged + 50, 20, "writes go on")
