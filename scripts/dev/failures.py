@@ -15,14 +15,17 @@ GTEST_FAILURE = re.compile(r"^(\S+:\d+|unknown file): Failure$")
 GTEST_MARK = re.compile(r"^\[( RUN |  FAILED |       OK |  SKIPPED |-+\])")
 UNITTEST_FAILURE = re.compile(r"^(FAIL|ERROR): ")
 UNITTEST_END = re.compile(r"^(={70}|Ran \d+ tests? in )")
+TEST_FRAME = re.compile(r'^  File ".*_test\.py", line ')
 
 
 def shorten(block):
-    """Keeps the beginning of a failure, which names the place, and the end, which has the values."""
+    """Keeps the beginning of a failure, which names the place, and the end, which has the values. Between them it
+    keeps the frames of the test's own file."""
     if len(block) <= LINES_MAX:
         return block
     half = LINES_MAX // 2
-    return [*block[:half], f"... {len(block) - 2 * half} lines ...", *block[-half:]]
+    frames = [line for line in block[half:-half] if TEST_FRAME.match(line)][:half]
+    return [*block[:half], *frames, f"... {len(block) - 2 * half - len(frames)} lines ...", *block[-half:]]
 
 
 def failures(output):

@@ -60,6 +60,17 @@ class Failures(unittest.TestCase):
         self.assertIn("    AssertionError: 'b' != 'a'", lines)
         self.assertNotIn("    FAILED (failures=1)", lines)
 
+    def test_a_long_traceback_keeps_the_lines_of_the_test(self):
+        def frames(file, count):
+            return "".join(f'  File "/tree/{file}", line {i}, in f\n    return f()\n           ^^^\n' for i in range(count))
+
+        cause = f"{frames('wire.py', 1)}TimeoutError\n\nDuring handling of the above exception, another exception occurred:\n\n"
+        effect = f"Traceback (most recent call last):\n{frames('words_test.py', 2)}{frames('wire.py', 9)}"
+        lines = report({"words": UNITTEST.replace("  File", cause + effect + "  File")}, {"words": "Failed"})
+        for number in range(2):
+            self.assertIn(f'      File "/tree/words_test.py", line {number}, in f', lines)
+        self.assertIn("    AssertionError: 'b' != 'a'", lines)
+
     def test_a_test_without_assertions_shows_its_last_lines(self):
         output = "\n".join(map(str, range(1000)))
         lines = report({"slow": output}, {"slow": "Timeout"})
