@@ -433,9 +433,11 @@ class Cluster:
             time.sleep(0.02)
 
     def wait_caught_up(self, node, seconds=30):
-        """Waits until `node` has applied all that the leader has applied at the time of this call."""
+        """Waits until `node` has applied and synced all that the leader has applied at the time of this call. A node
+        may apply a committed entry before its own disk has it."""
         goal = int(self.wait_leader().raft()["raft_applied_index"])
-        until(lambda: int(node.raft_if_up().get("raft_applied_index", -1)) >= goal, seconds, f"{node} applies index {goal}")
+        for field in ("raft_applied_index", "raft_durable_index"):
+            until(lambda field=field: int(node.raft_if_up().get(field, -1)) >= goal, seconds, f"{field} of {node} reaches {goal}")
 
     def run_cli(self, *args, seconds=60):
         return subprocess.run(

@@ -243,8 +243,6 @@ class RecoveryPages(unittest.TestCase):
             site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
             site.write()
             site.cluster.wait_caught_up(survivor)
-            written = int(survivor.raft()["raft_last_index"])
-            until(lambda: int(survivor.raft()["raft_durable_index"]) >= written, 30, "the survivor has synced its log")
             survivor.kill()  # it forgets that its last entry is committed
             second.kill()
             site.lose(third)

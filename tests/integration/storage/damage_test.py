@@ -71,14 +71,8 @@ class TornWrite(unittest.TestCase):
                 before = {node: write_ahead_log(node) for node in cluster.nodes}
                 large = os.urandom(LARGE_BYTES)
                 self.assertEqual(cluster.call("SET", "large", large), "OK")
-                written_index = int(cluster.wait_leader().raft()["raft_applied_index"])
                 for node in cluster.nodes:
-                    # A node may apply an entry before its own disk has it.
-                    until(
-                        lambda node=node: int(node.raft()["raft_durable_index"]) >= written_index,
-                        20,
-                        f"{node} has written entry {written_index}",
-                    )
+                    cluster.wait_caught_up(node)
                     node.expected_to_end = True
                 cluster.kill_all()
                 interrupted = chance.sample(cluster.nodes, torn)
