@@ -173,6 +173,16 @@ TEST_F(ClusterTime, IsNotSetByTheWrongClockOfTheFirstLeader) {
   }
 }
 
+TEST_F(ClusterTime, IsNotSetByTheWrongClockOfTheLeaderOfANewCluster) {
+  node.log_store() = {};
+  set_own_clock_ahead_ms(kDayMs);
+  cold_start(0);
+  ASSERT_EQ(node.replica().consensus().term(), 1);
+  report(2);
+  report(3);
+  EXPECT_EQ(skew_ms(), -kDayMs);
+}
+
 TEST_F(ClusterTime, IsTheEarlierOfTwoClocksIfTheThirdStaysSilent) {
   call("SET lock me PX 60000");
   set_own_clock_ahead_ms(kDayMs);
