@@ -24,7 +24,7 @@ def shorten(block):
     if len(block) <= LINES_MAX:
         return block
     half = LINES_MAX // 2
-    frames = [line for line in block[half:-half] if TEST_FRAME.match(line)][:half]
+    frames = [line for line in block[half:-half] if TEST_FRAME.match(line)][-half:]
     return [*block[:half], *frames, f"... {len(block) - 2 * half - len(frames)} lines ...", *block[-half:]]
 
 
