@@ -207,8 +207,8 @@ std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, con
   };
   const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter(Rule::kLoading)));
   const bool all_load = loading == quorum.answering;
-  const auto at =
-      std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : Rule::kDiskHangs));
+  const Rule disk = quorum.writable < quorum.majority() ? Rule::kDiskFull : Rule::kDiskHangs;
+  const auto at = std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : disk));
   if (at == found.end()) return std::nullopt;
   Finding cause = std::move(*at);
   found.erase(at);

@@ -38,10 +38,7 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
   if (report.disk_full) {
-    all.push_back({leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
-                   fmt::format("The disk of {} is full or nearly so{}.", who,
-                               leads ? ": writes are refused" : ""),
-                   "Free some disk space; the node then resumes by itself."});
+    all.push_back(full_disk_finding(id, leads));
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
                    fmt::format("{} has {} left on its disk.", who, human_bytes(report.free_bytes)),
@@ -155,6 +152,13 @@ std::string member_lag_text(const MemberStatus& member) {
 uint64_t clients_max(const NodeReport& report) {
   const auto most = report.settings.find("maxclients");
   return most == report.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
+}
+
+Finding full_disk_finding(uint64_t id, bool leads) {
+  return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
+          fmt::format("The disk of {} is full or nearly so{}.", node_name(id),
+                      leads ? ": writes are refused" : ""),
+          "Free some disk space; the node then resumes by itself."};
 }
 
 void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,

@@ -111,7 +111,11 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
 std::optional<Finding> known_cause(const MemberStatus& member) {
   if (auto disk = diagnose_hanging_disk(member)) return disk;
   if (auto refused = diagnose_failed_handshake(member)) return refused;
-  return was_rolled_back(member) ? std::optional(rolled_back_finding(member)) : std::nullopt;
+  if (was_rolled_back(member)) return rolled_back_finding(member);
+  // A node that can't store a new term does not answer its leader, but still sends reports.
+  const bool reports = member.report && member.silent_us < kRecentReportUs && !is_down(member);
+  if (reports && member.report->disk_full) return full_disk_finding(member.id, /*leads=*/false);
+  return std::nullopt;
 }
 
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member) {

@@ -53,9 +53,14 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
 }
 
 // The finding about a node that answers this client, but not the leader.
-std::optional<Finding> cut_off_finding(const NodeStatus& node, const MembersView& view) {
-  const MemberView* member = view.find(node.id);
+std::optional<Finding> cut_off_finding(const NodeStatus& node, const NodeStatus& informed) {
+  const MemberView* member = informed.membership->find(node.id);
   if (member == nullptr || member->active.value_or(true)) return std::nullopt;
+  // A full disk explains it, too. That rule is not in kCauses, because such a node may still
+  // answer, and must then keep its other findings.
+  for (const Finding& one : informed.findings) {
+    if (one.node == node.id && one.rule == Rule::kDiskFull) return std::nullopt;
+  }
   return Finding{"warning", Rule::kCutOff, member->id,
                  fmt::format("n{} runs, but is cut off from the leader.", member->id),
                  fmt::format("Fix the network or the firewall: n{} and the other nodes must reach "
@@ -208,10 +213,9 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
   for (const NodeStatus& node : status.nodes) {
     if (informed->membership) {
-      const MembersView& view = *informed->membership;
-      if (auto seen = node.up() ? cut_off_finding(node, view) : unreachable_finding(node, view)) {
-        add(all, *std::move(seen));
-      }
+      auto seen = node.up() ? cut_off_finding(node, *informed)
+                            : unreachable_finding(node, *informed->membership);
+      if (seen) add(all, *std::move(seen));
     }
     // A node knows more about itself than the others do, above all if they can't reach it.
     for (const Finding& finding : node.findings) {

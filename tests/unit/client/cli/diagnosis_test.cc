@@ -121,7 +121,7 @@ TEST_F(DiagnosisTest, ALearnerThatIsPartitionedIsNotToBeAddedAgain) {
 
 TEST_F(DiagnosisTest, ACauseThatANodeKnowsIsNotBlamedOnTheNetwork) {
   seen(2).active = false;
-  for (const Rule rule : {Rule::kDiskHangs, Rule::kRefused}) {
+  for (const Rule rule : {Rule::kDiskHangs, Rule::kDiskFull, Rule::kRefused}) {
     const Finding cause = {"warning", rule, 2, "The cause.", "The advice."};
     node(1).findings = {cause};
     EXPECT_THAT(diagnose(status)->findings, ElementsAre(cause));

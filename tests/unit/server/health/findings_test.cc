@@ -220,6 +220,27 @@ TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
   EXPECT_EQ(first(cluster).rule, Rule::kSilent) << "its last report is out of date";
 }
 
+TEST(Findings, AFullDiskExplainsWhyANodeDoesNotAnswerTheLeader) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[2].report->disk_full = true;
+  silence(cluster, {3}, 0);
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kDiskFull)));
+  silence(cluster, {3}, 12);
+  EXPECT_EQ(first(cluster).rule, Rule::kSilent) << "its last report is out of date";
+}
+
+TEST(Findings, FullDisksExplainWhyThereIsNoLeaderIfNoQuorumHasSpace) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  cluster.leaderless_us = 7'000'000;
+  cluster.members[1].report->disk_full = true;
+  EXPECT_EQ(first(cluster).rule, Rule::kLeader);
+  cluster.members[2].report->disk_full = true;
+  EXPECT_EQ(first(cluster).severity, Severity::kError);
+  EXPECT_THAT(first(cluster).what,
+              StartsWith("The disk of n2 is full or nearly so. There is no leader"));
+}
+
 TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   ClusterStatus cluster = cluster_of(3);
   silence(cluster, {3});
