@@ -221,6 +221,7 @@ TEST(RocksCrash, EverythingAcknowledgedBeforeAKillIsThereAndNothingElse) {
 // --- failing disks -----------------------------------------------------------------------------
 
 struct Faults {
+  std::atomic<uint64_t> free_bytes = uint64_t{1} << 40;
   std::atomic<bool> sync_fails = false;
   std::atomic<bool> sync_finds_no_room = false;
   std::atomic<bool> append_fails = false;
@@ -272,6 +273,12 @@ class FaultyFileSystem : public rocksdb::FileSystemWrapper {
   explicit FaultyFileSystem(Faults& faults)
       : FileSystemWrapper(rocksdb::FileSystem::Default()), faults_(faults) {}
   const char* Name() const override { return "raftkv.FaultyFileSystem"; }
+
+  rocksdb::IOStatus GetFreeSpace(const std::string& /*path*/, const rocksdb::IOOptions& /*options*/,
+                                 uint64_t* free, rocksdb::IODebugContext* /*debug*/) override {
+    *free = faults_.free_bytes;
+    return rocksdb::IOStatus::OK();
+  }
 
   rocksdb::IOStatus NewWritableFile(const std::string& name, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* result,
@@ -375,6 +382,32 @@ TEST_F(FailingDisk, RocksDbThatFilledTheDiskResumesOnceThereIsRoom) {
   EXPECT_EQ(contents(**opened, *recovered).entries,
             (std::vector{describe(entry(1, 1, "kept")), describe(entry(2, 2, "waits")),
                          describe(entry(3, 2, "too")), describe(entry(4, 2, "behind"))}));
+}
+
+TEST_F(FailingDisk, OnlyACompactionMayUseTheWholeReserve) {
+  write(*store_, Write().hard_state(1, 0).append(1, 1).append(2, 1));
+  faults_.free_bytes = 2 << 20;
+  // A large write makes the store query the free space.
+  EXPECT_FALSE(try_write(Write().append(3, 1, std::string(1 << 20, 'x'))));
+  EXPECT_FALSE(try_write(Write().compact(1, 1, 2).append(3, 1)));
+  EXPECT_FALSE(try_write(Write().hard_state(1, 2)));
+  EXPECT_FALSE(try_write(Write().hard_state(2, 0)));
+  EXPECT_TRUE(try_write(Write().compact(1, 1, 2)));
+  faults_.free_bytes = 0;
+  EXPECT_FALSE(try_write(Write().compact(2, 1, 3)));
+}
+
+TEST_F(FailingDisk, ACompactionDoesNotReopenRocksDbWithoutTheReserve) {
+  write(*store_, Write().hard_state(1, 1).append(1, 1));
+  const Write compaction = Write().compact(1, 1, 2);
+  faults_.append_fails = true;
+  ASSERT_FALSE(try_write(compaction));
+  faults_.append_fails = false;
+  faults_.free_bytes = 2 << 20;
+  ASSERT_FALSE(try_write(Write().append(2, 1, std::string(1 << 20, 'x'))));
+  EXPECT_FALSE(try_write(compaction));
+  faults_.free_bytes = uint64_t{1} << 40;
+  EXPECT_TRUE(try_write(compaction));
 }
 
 TEST_F(FailingDisk, AWriteOfWhichAPartOrAllReachedAFullDiskIsWrittenAgainAndOnce) {

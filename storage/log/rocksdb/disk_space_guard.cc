@@ -11,6 +11,7 @@ namespace {
 constexpr uint64_t kRefreshAfterBytes = uint64_t{1} << 20;
 constexpr uint64_t kRefreshAfterMs = 200;
 constexpr size_t kSmallWriteBytes = size_t{64} << 10;
+constexpr uint64_t kCompactionFreeBytesMin = uint64_t{1} << 20;
 // Each byte is written to the write-ahead log and to a table file.
 constexpr uint64_t kDiskCopiesPerByte = 2;
 
@@ -38,6 +39,10 @@ bool DiskSpaceGuard::allows(size_t bytes) {
     written_since_refresh_ = kDiskCopiesPerByte * bytes;
   }
   return free_.load(std::memory_order_relaxed) >= floor + written_since_refresh_;
+}
+
+bool DiskSpaceGuard::allows_compaction() const {
+  return free_bytes() >= kCompactionFreeBytesMin;
 }
 
 void DiskSpaceGuard::refresh() {

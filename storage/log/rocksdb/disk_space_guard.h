@@ -14,8 +14,8 @@ class Env;
 namespace raftkv::storage {
 
 struct DiskRoomLimits {
-  // Nothing is written while the disk has less than this. Very small writes (a vote, a leader's
-  // first entry) may use half of it.
+  // Writes wait while the disk has less than this. Very small writes (a vote, a leader's first
+  // entry) may use half of it.
   uint64_t reserve_bytes = 0;
   // is_low_on_space() is true below reserve_bytes + slack_bytes of free space, so that entries that
   // were already accepted can still be written.
@@ -29,6 +29,9 @@ class DiskSpaceGuard {
 
   // True if `bytes` may be written now. Mostly uses a cached value. For the writing thread.
   bool allows(size_t bytes);
+  // True if a log compaction may be recorded now. It may use the reserve, because it is tiny, frees
+  // space, and SAVE waits for it. Any thread.
+  bool allows_compaction() const;
   // Queries the free space. Any thread.
   void refresh();
   // True if free space is so low that no new entries should be accepted. Any thread.

@@ -100,6 +100,7 @@ class RocksLogStore::Impl {
     LogState state;
     raft::HardState hard_state;
     bool needs_sync = false;
+    bool only_compacts = false;  // it records a snapshot, and changes no entry, term or vote
   };
 
   // Opening and closing.
@@ -415,6 +416,9 @@ std::expected<void, Error> RocksLogStore::Impl::write(
   recovered_metadata_.reset();
   PendingWriteBatch draft = begin_write_batch();
   for (const raft::DiskWrite* persist : batch) stage(*persist, draft);
+  // So far only entries are staged. Any other write that needs a sync is a vote or a compaction.
+  draft.only_compacts = draft.updates.Count() == 0 && draft.hard_state.term == hard_state_.term &&
+                        draft.hard_state.vote == hard_state_.vote;
   if (draft.needs_sync) return commit(draft, /*sync=*/true);
   commit_hint_dirty_ = commit_hint_dirty_ || draft.hard_state != hard_state_;
   hard_state_ = draft.hard_state;
@@ -486,10 +490,15 @@ void RocksLogStore::Impl::stage_metadata(uint64_t write_number, PendingWriteBatc
 }
 
 std::expected<void, Error> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
-  if (!space_guard_.allows(draft.updates.GetDataSize())) {
+  // Reopening flushes the memtables, so it needs the reserve.
+  const bool must_reopen = hit_disk_full_ || listener_->background_full();
+  const bool has_room = draft.only_compacts && !must_reopen
+                            ? space_guard_.allows_compaction()
+                            : space_guard_.allows(draft.updates.GetDataSize());
+  if (!has_room) {
     return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
   }
-  if (hit_disk_full_ || listener_->background_full()) {
+  if (must_reopen) {
     hit_disk_full_ = true;
     if (auto reopened = reopen(); !reopened) return reopened;
   }

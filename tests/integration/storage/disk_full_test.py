@@ -68,9 +68,9 @@ def resize(node, size):
     return subprocess.run(command, capture_output=True, timeout=20).returncode == 0
 
 
-def take_the_room(node):
-    """Takes all free space at once, even while files are being written."""
-    for spare in range(0, 64 << 20, 32 << 10):
+def take_the_room(node, leave=0):
+    """Takes all free space but `leave` bytes at once, even while files are being written."""
+    for spare in range(leave, leave + (64 << 20), 32 << 10):
         disk = os.statvfs(os.path.dirname(node.data_dir))
         if resize(node, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + spare):
             return
@@ -176,6 +176,17 @@ class DiskFull(unittest.TestCase):
             cluster.wait_all()
             self.check(cluster, written)
 
+    def test_an_export_needs_only_the_room_for_its_snapshot(self):
+        with SmallDisks(1, flags=ONE_LEADER) as cluster:
+            node, written = cluster.nodes[0], {}
+            self.write(cluster, written, "before")
+            take_the_room(node, leave=100 << 20)  # too little for a vote or an entry
+            until(lambda: says_full(node), 10, f"{node} notices that its disk is full")
+            exported = cluster.run_cli("export", "--out", os.path.join(cluster.home, "dump.rdb"))
+            self.assertEqual(exported.returncode, 0, exported)
+            self.assertTrue(says_full(node))
+            self.check(node, written)
+
     def test_one_full_disk_stops_nobody(self):
         with SmallDisks(3) as cluster:
             written = {}
@@ -195,6 +206,7 @@ class DiskFull(unittest.TestCase):
             self.write(cluster, written, "meanwhile", 100)
             self.check(cluster, written)
             self.assertTrue(full.alive())
+            until(lambda: f"The disk of n{full.id} is full" in cluster.run_cli("doctor").stdout, 20, "the doctor's finding")
             os.remove(ballast(full))
             until(lambda: not says_full(full), 10, f"{full} notices that there is room")
             cluster.wait_caught_up(full)
