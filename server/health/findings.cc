@@ -331,9 +331,12 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   const Quorum quorum(cluster);
   const size_t spare = tolerable_failure_count(cluster, quorum, all);
   const std::optional<Finding> lack = diagnose_outage(cluster, quorum, all);
-  const std::vector<Finding> first =
-      lack ? std::vector{*lack} : diagnose_missing_members(cluster, quorum);
-  all.insert(all.begin(), first.begin(), first.end());
+  // If a quorum answers but elects nobody, starting a missing member may end the outage.
+  if (!lack || (quorum.exists() && lack->severity == Severity::kError)) {
+    const std::vector<Finding> missing = diagnose_missing_members(cluster, quorum);
+    all.insert(all.begin(), missing.begin(), missing.end());
+  }
+  if (lack) all.insert(all.begin(), *lack);
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
     all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0,

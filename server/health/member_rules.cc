@@ -165,6 +165,8 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
+  const bool lags =
+      member.behind.value_or(0) > kLagEntriesMax || member.behind_s > kBehindSecondsMax;
   if (member.report && member.report->hangs_for_us != 0) {
     all.push_back(
         {Severity::kWarning, Rule::kMainThread, member.id,
@@ -183,7 +185,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
         {Severity::kWarning, Rule::kRepairing, member.id,
          fmt::format("{} is recovering its data from the others, and can't lead until then.", who),
          "Take no other node down meanwhile."});
-  } else if (member.behind.value_or(0) > kLagEntriesMax || member.behind_s > kBehindSecondsMax) {
+  } else if (lags && !(member.report && member.report->disk_full)) {
     all.push_back({Severity::kWarning, Rule::kBehind, member.id,
                    fmt::format("{} is {} behind.", who, member_lag_text(member)),
                    "Take no other node down until it has caught up. If it does not, its disk, CPU "

@@ -241,6 +241,24 @@ TEST(Findings, FullDisksExplainWhyThereIsNoLeaderIfNoQuorumHasSpace) {
               StartsWith("The disk of n2 is full or nearly so. There is no leader"));
 }
 
+TEST(Findings, AFullDiskExplainsWhyANodeIsBehind) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[2].report->disk_full = true;
+  cluster.members[2].behind_s = 42;
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kDiskFull)));
+  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+}
+
+TEST(Findings, ASilentNodeIsNamedIfTheOthersCannotElectALeader) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.leader = 0;
+  cluster.leaderless_us = 7'000'000;
+  cluster.members[0].report->disk_full = true;
+  silence(cluster, {2});
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kDiskFull),
+                                             Field(&Finding::rule, Rule::kSilent)));
+}
+
 TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   ClusterStatus cluster = cluster_of(3);
   silence(cluster, {3});
