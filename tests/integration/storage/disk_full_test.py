@@ -182,10 +182,13 @@ class DiskFull(unittest.TestCase):
             self.write(cluster, written, "before")
             take_the_room(node, leave=100 << 20)  # too little for a vote or an entry
             until(lambda: says_full(node), 10, f"{node} notices that its disk is full")
-            exported = cluster.run_cli("export", "--out", os.path.join(cluster.home, "dump.rdb"))
+            dump = os.path.join(cluster.home, "dump.rdb")
+            exported = cluster.run_cli("export", "--out", dump)
             self.assertEqual(exported.returncode, 0, exported)
             self.assertTrue(says_full(node))
             self.check(node, written)
+            with Cluster(1, [f"--import_rdb={dump}", *ONE_LEADER]) as restored:
+                self.check(restored, written)
 
     def test_one_full_disk_stops_nobody(self):
         with SmallDisks(3) as cluster:
@@ -202,11 +205,15 @@ class DiskFull(unittest.TestCase):
                 except (OSError, ConnectionLost):
                     return False
 
+            def diagnosed():
+                report = cluster.run_cli("doctor").stdout
+                return f"The disk of n{full.id} is full" in report and "network" not in report
+
             until(moved, 15, "another node leads and takes writes")
             self.write(cluster, written, "meanwhile", 100)
             self.check(cluster, written)
             self.assertTrue(full.alive())
-            until(lambda: f"The disk of n{full.id} is full" in cluster.run_cli("doctor").stdout, 20, "the doctor's finding")
+            until(diagnosed, 20, "the doctor names the disk, and not the network")
             os.remove(ballast(full))
             until(lambda: not says_full(full), 10, f"{full} notices that there is room")
             cluster.wait_caught_up(full)
