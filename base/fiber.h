@@ -18,6 +18,14 @@
 #include <sanitizer/tsan_interface.h>
 #endif
 
+// Without noipa, GCC may assume that a function preserves the registers that its body does not use,
+// although another stack runs before it returns. Clang makes no such assumption.
+#if __has_cpp_attribute(gnu::noipa)
+#define RAFTKV_SWITCHES_STACKS gnu::noipa, gnu::no_sanitize("address", "thread")
+#else
+#define RAFTKV_SWITCHES_STACKS gnu::noinline, clang::no_sanitize("address", "thread")
+#endif
+
 namespace raftkv {
 
 class Fiber {
@@ -103,13 +111,12 @@ class Fiber {
     finish_stack_switch(fake_stack);
   }
 
-  [[gnu::noipa, gnu::no_sanitize("address", "thread")]] void save_and_jump(Context& from,
-                                                                           Context& to) {
+  [[RAFTKV_SWITCHES_STACKS]] void save_and_jump(Context& from, Context& to) {
     if (__builtin_setjmp(from) == 0) jump(to);
   }
 
   // This can't be in the function that has the __builtin_setjmp().
-  [[gnu::noipa, gnu::no_sanitize("address", "thread")]] void jump(Context& to) {
+  [[RAFTKV_SWITCHES_STACKS]] void jump(Context& to) {
     if (entered_) __builtin_longjmp(to, 1);
     entered_ = true;
     starting_fiber_ = this;

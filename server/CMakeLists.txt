@@ -1,12 +1,6 @@
 # The process. `session`, `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
 raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp PkgConfig::crypto fmt::fmt UNIT 20)
 target_link_libraries(raftkv_command PRIVATE ${re2_LINK_LIBRARIES})
-# Replicas on different processors must come to the same numbers: a product and a sum may not become one
-# operation, which rounds once where two would round twice.
-set_source_files_properties(
-  command/geo/area.cc command/geo/cell.cc command/args/portable_math.cc command/geo/search.cc
-  command/sorted_set/combine.cc
-  PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
 # GCC vectorizes these loops only at -O3.
 set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)

@@ -1,6 +1,7 @@
 #include "client/cli/local_node.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -117,9 +117,14 @@ add_library(raftkv_options INTERFACE)
 target_include_directories(raftkv_options INTERFACE ${CMAKE_SOURCE_DIR})
 # hiredis defines this macro for its users, and a precompiled header must have seen the same macros.
 target_compile_definitions(raftkv_options INTERFACE _FILE_OFFSET_BITS=64)
+# A newer compiler's warning must not stop a user's build, so only .ci/run and the developers' presets set
+# CMAKE_COMPILE_WARNING_AS_ERROR.
 target_compile_options(raftkv_options INTERFACE
-  -Wall -Wextra -Werror -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual
+  -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual
   -Wimplicit-fallthrough -Wextra-semi -fno-omit-frame-pointer)
+# Replicas on different processors must compute the same results. By default, arm64 has an unsigned char, and fuses a
+# multiplication and an addition into one instruction that rounds once instead of twice.
+target_compile_options(raftkv_options INTERFACE -fsigned-char -ffp-contract=off)
 # Failed checks name their file. Without the checkout's path, the binaries are the same wherever they are built.
 target_compile_options(raftkv_options INTERFACE -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 # At -O2, GCC 12 gives false warnings about overlaps and bounds in its own std::string (bugs 105329, 105651).

@@ -1,6 +1,7 @@
 #include "server/net/output_limits.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <sstream>

@@ -1,6 +1,7 @@
 #include "server/recovery/dump_reader.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <glog/logging.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>

@@ -1,6 +1,7 @@
 #include "server/restore/replay.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <chrono>
 #include <optional>

@@ -1,6 +1,7 @@
 #include "server/restore/restore.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <list>

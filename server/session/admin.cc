@@ -1,6 +1,7 @@
 #include "server/session/admin.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cmath>

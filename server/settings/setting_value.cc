@@ -1,5 +1,6 @@
 // Parses, checks and prints the values of settings.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <charconv>
 #include <vector>

@@ -1,6 +1,7 @@
 #include "tests/sim/own_keys.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace raftkv::sim {
 

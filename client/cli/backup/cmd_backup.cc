@@ -1,6 +1,7 @@
 // backup adds to an archive, once or all the time. backup expect and backup end tell the cluster
 // whether it should have one.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <filesystem>
 #include <nlohmann/json.hpp>

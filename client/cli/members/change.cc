@@ -1,6 +1,7 @@
 #include "client/cli/members/change.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <thread>

@@ -1,6 +1,7 @@
 #include "client/cli/migrate/skipped_data.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <vector>
 

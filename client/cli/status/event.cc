@@ -29,10 +29,15 @@ std::vector<Event> parse_events(const Reply& reply, const std::string& node) {
   return events;
 }
 
+std::string local_time_text(std::time_t unix_s) {
+  std::tm local{};
+  localtime_r(&unix_s, &local);
+  return fmt::format("{:%Y-%m-%d %H:%M:%S}", local);
+}
+
 std::string event_line(const Event& event) {
-  const std::time_t seconds = event.time_us / 1'000'000;
   const std::string shard = event.shard == 0 ? "" : fmt::format("shard {:<2} ", event.shard);
-  return fmt::format("{:%Y-%m-%d %H:%M:%S}.{:03} {}{:<4} {:<8} {}", fmt::localtime(seconds),
+  return fmt::format("{}.{:03} {}{:<4} {:<8} {}", local_time_text(event.time_us / 1'000'000),
                      event.time_us / 1000 % 1000, shard, event.node, event.severity, event.text);
 }
 

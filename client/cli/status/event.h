@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <ctime>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,9 @@ struct Event {
 
 // Parses the reply of `node` to RAFT.EVENTS. The oldest event is first.
 std::vector<Event> parse_events(const Reply& reply, const std::string& node);
+
+// "2026-03-01 14:02:11", in local time.
+std::string local_time_text(std::time_t unix_s);
 
 // "2026-03-01 14:02:11.204 n2   note     n2 leads in term 5.", in local time.
 std::string event_line(const Event& event);

@@ -1,6 +1,5 @@
 #include "client/cli/status/watch.h"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -190,7 +189,7 @@ std::vector<ScreenLine> WatchView::render(size_t columns, size_t rows) const {
 }
 
 std::string WatchView::render_plain_text() const {
-  std::string text = fmt::format("{:%Y-%m-%d %H:%M:%S}\n", fmt::localtime(std::time(nullptr)));
+  std::string text = local_time_text(std::time(nullptr)) + "\n";
   for (const ScreenLine& line : header_lines(kAnyWidth)) text += line.text + "\n";
   for (size_t i = updates_.size() - std::min(updates_.size(), kBlockEventsMax); i < updates_.size();
        ++i) {

@@ -1,6 +1,7 @@
 #include "server/command/acl/acl_file.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

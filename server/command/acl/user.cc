@@ -1,6 +1,7 @@
 #include "server/command/acl/user.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 

@@ -1,6 +1,7 @@
 // The subcommands of ACL. Those that change users are in changes.cc.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/rand.h>
 
 #include <algorithm>

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <cmath>
 
-// Compiled with -ffp-contract=off: fused multiply-add would change the rounding on some machines.
-
 namespace raftkv::server {
 namespace {
 

@@ -1,6 +1,7 @@
 #include "server/command/config/shared_setting.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <limits>
 #include <set>

@@ -6,9 +6,6 @@
 
 #include "server/command/args/portable_math.h"
 
-// Compiled with -ffp-contract=off: the results decide what is stored, so they must be the same on
-// all machines.
-
 namespace raftkv::server::geo {
 namespace {
 

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-// Compiled with -ffp-contract=off: the results are stored, and must be the same on all machines.
-
 namespace raftkv::server::geo {
 namespace {
 

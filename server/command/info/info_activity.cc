@@ -1,6 +1,9 @@
 // INFO's sections about what clients do: Clients, Persistence, Stats, Commandstats, Errorstats,
 // Latencystats, Keyspace.
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 #include "server/command/config/config_command.h"

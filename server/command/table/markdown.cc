@@ -1,6 +1,7 @@
 // Writes docs/reference/commands.md from the command table.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <map>
 

@@ -1,6 +1,7 @@
 // RAFT.IMPORT APPLY on the leader. The log gets the call without its commands, and then each of
 // them as an ordinary write.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <vector>
 

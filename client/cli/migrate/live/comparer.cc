@@ -1,6 +1,7 @@
 #include "client/cli/migrate/live/comparer.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>

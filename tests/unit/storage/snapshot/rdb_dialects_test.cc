@@ -1,6 +1,7 @@
 // What KeyDB, Dragonfly and some releases of Redis add to the RDB format. The files are built here,
 // field by field.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
