@@ -96,6 +96,10 @@ class BenchNode(Node):
     def arguments(self):
         return [*self.cluster.launcher, *super().arguments()[1:]]
 
+    def with_io_threads(self, arguments):
+        """A benchmark measures the server's defaults."""
+        return arguments, None
+
 
 class RaftKV(Cluster):
     name = "RaftKV"

@@ -35,6 +35,8 @@ PATIENCE = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.item
 # For tests that need the same leader from beginning to end. A node does not count as dead, or its disk as hung, if
 # the machine stands still for some seconds.
 ONE_LEADER = [f"--election_timeout_ms={round(3000 * TIME_FACTOR)}", f"--disk_stall_ms={round(20000 * TIME_FACTOR)}"]
+# With this variable a server has I/O threads on any machine, and moves even a lone client to them.
+ALWAYS_IO_THREADS = "RAFTKV_TEST_ALWAYS_IO_THREADS"
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
@@ -124,12 +126,24 @@ class Node:
             *self.flags,
         ]
 
+    def with_io_threads(self, arguments):
+        """Returns the arguments and the environment of the process. In a cluster of several nodes, those with odd ids
+        have I/O threads and the others have none, on any machine, unless the test or the environment decides."""
+        decided = ALWAYS_IO_THREADS in os.environ or any(str(word).startswith("--io_threads") for word in arguments)
+        if decided or len(self.cluster.nodes) == 1:
+            return arguments, None
+        if self.id % 2:
+            return arguments, {**os.environ, ALWAYS_IO_THREADS: "1"}
+        return [*arguments, "--io_threads=1"], None
+
     def start(self):
         assert not self.alive(), f"{self} runs already"
         os.makedirs(self.home, exist_ok=True)
+        arguments, environment = self.with_io_threads(list(self.arguments()))
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                self.arguments(),
+                arguments,
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

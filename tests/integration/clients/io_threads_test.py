@@ -1,4 +1,4 @@
-"""I/O threads. With RAFTKV_TEST_ALWAYS_IO_THREADS=1 in the environment, all other tests run with them, too."""
+"""I/O threads. All other tests with several nodes run with them on some of the nodes."""
 
 import os
 import tempfile
@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import ONE_LEADER, Cluster, main, until
+from tests.harness.cluster import ALWAYS_IO_THREADS, ONE_LEADER, Cluster, main, until
 from tests.harness.wire import Connection, ConnectionLost
 
 CLIENTS = 16
@@ -26,6 +26,16 @@ def writes_by_thread(node):
 
 
 class IoThreads(unittest.TestCase):
+    @unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "all nodes have I/O threads")
+    def test_a_default_test_cluster_has_nodes_with_and_without_io_threads_and_each_can_lead(self):
+        cluster = self.enterContext(Cluster(3, ONE_LEADER))
+        self.assertEqual([node.info("server")["io_threads_active"] for node in cluster.nodes], ["1", "0", "1"])
+        for count, node in enumerate(cluster.nodes, 1):
+            if cluster.wait_leader() is not node:
+                self.assertEqual(cluster.call("RAFT.TRANSFER", node.id), "OK")
+            until(lambda node=node: cluster.wait_leader() is node, 10, f"{node} leads")
+            self.assertEqual(node.call("INCR", "leaders"), count)
+
     def test_plain_and_tls_clients_are_served_by_all_threads_until_the_node_stops(self):
         authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
         flags = [*authority.server_flags(authority.issue("node"), "allow"), *ONE_LEADER, "--io_threads=3"]
