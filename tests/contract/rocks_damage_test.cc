@@ -111,14 +111,14 @@ class DamagedRocks : public testing::Test {
   void tamper(const std::function<void(rocksdb::DB&, rocksdb::ColumnFamilyHandle* log,
                                        rocksdb::ColumnFamilyHandle* meta)>& change) {
     std::vector<rocksdb::ColumnFamilyHandle*> handles;
-    rocksdb::DB* raw = nullptr;
+    OpenedDb opened = nullptr;
     const auto status = rocksdb::DB::Open(log_db_options(nullptr), path_,
                                           {{"default", meta_family_options(kSmallMemtable)},
                                            {kLogFamily, log_family_options(kSmallMemtable)},
                                            {kMetaFamily, meta_family_options(kSmallMemtable)}},
-                                          &handles, &raw);
+                                          &handles, &opened);
     ASSERT_TRUE(status.ok()) << status.ToString();
-    const std::unique_ptr<rocksdb::DB> db(raw);
+    const std::unique_ptr<rocksdb::DB> db(std::exchange(opened, nullptr));
     change(*db, handles[1], handles[2]);
     ASSERT_TRUE(db->Flush(rocksdb::FlushOptions(), handles).ok());
     for (auto* handle : handles) db->DestroyColumnFamilyHandle(handle);
@@ -563,9 +563,9 @@ TEST_F(DamagedRocks, ADatabaseWhoseCreationWasInterruptedIsRecreated) {
   {
     rocksdb::Options options;
     options.create_if_missing = true;
-    rocksdb::DB* raw = nullptr;
-    ASSERT_TRUE(rocksdb::DB::Open(options, path_, &raw).ok());
-    delete raw;
+    OpenedDb opened = nullptr;
+    ASSERT_TRUE(rocksdb::DB::Open(options, path_, &opened).ok());
+    const std::unique_ptr<rocksdb::DB> db(std::exchange(opened, nullptr));
   }
   live([](LogStore& store) { fill(store, 3); });
   const auto found = find();

@@ -42,13 +42,13 @@ std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::op
   opened->plain_env_ = db_options.env;
   opened->guarded_env_ = make_table_checking_env(*db_options.env);
   db_options.env = opened->guarded_env_.get();
-  rocksdb::DB* db = nullptr;
+  OpenedDb db = nullptr;
   const rocksdb::Status status =
       mode == Mode::kReadWrite || mode == Mode::kDamaged
           ? rocksdb::DB::Open(db_options, path, families, &opened->handles_, &db)
           : rocksdb::DB::OpenForReadOnly(db_options, path, families, &opened->handles_, &db);
   if (!status.ok()) return std::unexpected(status);
-  opened->db_.reset(db);
+  opened->db_ = std::unique_ptr<rocksdb::DB>(std::exchange(db, nullptr));
   opened->meta_ = opened->handles_[1];
   if (mode != Mode::kReadOnlyMetadata) opened->log_ = opened->handles_[2];
   return opened;

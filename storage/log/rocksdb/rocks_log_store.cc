@@ -25,6 +25,7 @@
 #include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/disk_space_guard.h"
 #include "storage/log/rocksdb/flush_rate.h"
+#include "storage/log/rocksdb/format_check.h"
 #include "storage/log/rocksdb/log_survey.h"
 #include "storage/log/rocksdb/log_sweeper.h"
 #include "storage/log/rocksdb/rocks_database.h"
@@ -623,6 +624,7 @@ RocksLogStore::~RocksLogStore() = default;
 
 std::expected<std::unique_ptr<RocksLogStore>, Error> RocksLogStore::open(
     const std::string& path, const RocksLogOptions& options) {
+  if (auto known = check_file_formats(); !known) return std::unexpected(known.error());
   auto impl = std::make_unique<Impl>(path, options);
   const auto opened = impl->open();
   if (!opened) return std::unexpected(opened.error());

@@ -25,8 +25,11 @@ constexpr int32_t kRateLimiterFairness = 10;  // RocksDB's default, between prio
 
 rocksdb::BlockBasedTableOptions table_options() {
   rocksdb::BlockBasedTableOptions table;
+  // Pins the format that table_guard.h and table_scan.h parse, whatever a release's defaults are.
   table.checksum = rocksdb::kXXH3;
   table.format_version = kTableFormatVersion;
+  table.data_block_index_type = rocksdb::BlockBasedTableOptions::kDataBlockBinarySearch;
+  table.block_align = false;
   // Reads are runs of entries for a follower that fell behind. So the blocks are large, and the
   // cache only has to hold index blocks.
   table.block_size = 32 << 10;
@@ -58,6 +61,9 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   if (env != nullptr) options.env = env;
   options.create_if_missing = true;
   options.create_missing_column_families = true;
+  // Pins the format that wal_reader.h parses: either option would add record types.
+  options.wal_compression = rocksdb::kNoCompression;
+  options.recycle_log_file_num = 0;
   // Blocks that are allocated but were never written make a sync slower, not faster.
   options.allow_fallocate = false;
 

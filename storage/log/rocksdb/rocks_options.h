@@ -3,8 +3,22 @@
 #pragma once
 
 #include <rocksdb/options.h>
+#include <rocksdb/version.h>
+
+#include <memory>
+
+namespace rocksdb {
+class DB;
+}
 
 namespace raftkv::storage {
+
+// The output parameter of DB::Open(). Moving it into a unique_ptr works with each release.
+#if ROCKSDB_MAJOR >= 10
+using OpenedDb = std::unique_ptr<rocksdb::DB>;
+#else
+using OpenedDb = rocksdb::DB*;
+#endif
 
 inline constexpr char kLogFamily[] = "log";    // entry_key(index) -> header and payload
 inline constexpr char kMetaFamily[] = "meta";  // the keys below -> a metadata record

@@ -15,6 +15,7 @@
 
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/damaged_database.h"
+#include "storage/log/rocksdb/format_check.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_replace.h"
 
@@ -204,6 +205,7 @@ class PartReader {
 std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
                                                 const raft::SnapshotMeta& base,
                                                 const std::string& into) {
+  if (auto known = check_file_formats(); !known) return std::unexpected(known.error());
   const auto made = RocksDatabase::open(into, RocksDatabase::Mode::kReadWrite,
                                         {.memtable_bytes = kSalvageMemtableBytes});
   if (!made) {

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "storage/log/rocksdb/rocks_database.h"
@@ -107,10 +108,10 @@ std::expected<TableFiles, Error> inspect_table_files(const std::string& path, ro
       {rocksdb::kDefaultColumnFamilyName, meta_family_options(kMemtableBytes)},
       {kMetaFamily, meta_family_options(kMemtableBytes)}};
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
-  rocksdb::DB* raw = nullptr;
-  status = rocksdb::DB::OpenForReadOnly(options, path, descriptors, &handles, &raw);
+  OpenedDb opened = nullptr;
+  status = rocksdb::DB::OpenForReadOnly(options, path, descriptors, &handles, &opened);
   if (!status.ok()) return status_error(status);
-  const std::unique_ptr<rocksdb::DB> db(raw);
+  const std::unique_ptr<rocksdb::DB> db(std::exchange(opened, nullptr));
 
   rocksdb::ColumnFamilyHandle* meta = handles[1];
   TableFiles found{.complete = true, .meta_family_id = meta->GetID(), .flushed = {}};
