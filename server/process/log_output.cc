@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
@@ -21,6 +22,8 @@ struct LevelNames {
   std::string_view word;
   std::string_view journal_prefix;  // the priority of syslog, see sd-daemon(3)
 };
+constexpr std::array kSeverities = {google::GLOG_INFO, google::GLOG_WARNING, google::GLOG_ERROR,
+                                    google::GLOG_FATAL};
 // By glog's severity.
 constexpr std::array<LevelNames, google::NUM_SEVERITIES> kLevelNames = {
     {{"info", "<6>"}, {"warning", "<4>"}, {"error", "<3>"}, {"fatal", "<2>"}}};
@@ -48,12 +51,25 @@ std::string one_line(std::string_view text) {
   return line;
 }
 
+// The types of timestamps changed in glog 0.7, which defines this macro for its users.
+#ifdef GLOG_USE_GLOG_EXPORT
+using GlogTime = const std::chrono::system_clock::time_point&;
+time_t unix_seconds(const google::LogMessageTime& time) {
+  return std::chrono::system_clock::to_time_t(time.when());
+}
+#else
+using GlogTime = time_t;
+time_t unix_seconds(const google::LogMessageTime& time) {
+  return time.timestamp();
+}
+#endif
+
 // Escapes the lines that glog writes into a file (--log_dir).
 class EscapingLogger final : public google::base::Logger {
  public:
   explicit EscapingLogger(google::base::Logger& file) : file_(file) {}
 
-  void Write(bool flush, time_t time, const char* message, size_t length) override {
+  void Write(bool flush, GlogTime time, const char* message, size_t length) override {
     const std::string line = length == 0 ? "" : one_line({message, length - 1}) + "\n";
     file_.Write(flush, time, line.data(), line.size());
   }
@@ -79,7 +95,7 @@ class StderrSink final : public google::LogSink {
           nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
       text =
           fmt::format(R"({{"time":"{:%FT%T}.{:06}Z","level":"{}","source":"{}:{}","message":{}}})",
-                      fmt::gmtime(time.timestamp()), time.usec(), level.word, file, line, quoted);
+                      fmt::gmtime(unix_seconds(time)), time.usec(), level.word, file, line, quoted);
     } else {
       text = one_line(journal_ ? text : ToString(severity, file, line, time, message, length));
     }
@@ -97,7 +113,7 @@ class StderrSink final : public google::LogSink {
 bool start_log_output(LogFormat format) {
   const bool journal = stderr_is_journal();
   if (!FLAGS_logtostderr) {
-    for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
+    for (const google::LogSeverity severity : kSeverities) {
       google::base::SetLogger(severity, new EscapingLogger(*google::base::GetLogger(severity)));
     }
     return false;
@@ -105,9 +121,7 @@ bool start_log_output(LogFormat format) {
   // Never destroyed, because threads may log while the process exits.
   static auto* const sink = new StderrSink(format, journal);
   google::AddLogSink(sink);
-  for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
-    google::SetLogDestination(severity, "");
-  }
+  for (const google::LogSeverity severity : kSeverities) google::SetLogDestination(severity, "");
   FLAGS_logtostderr = false;
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
   return format != LogFormat::kText || journal;

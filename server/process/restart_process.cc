@@ -47,20 +47,20 @@ void restart_process(const std::string& why) {
 
 void exit_because(const std::string& why, int code) {
   LOG(ERROR) << why;
-  google::FlushLogFiles(google::INFO);
+  google::FlushLogFiles(google::GLOG_INFO);
   _exit(code);
 }
 
 void restart_as_planned(const std::string& why) {
   LOG(INFO) << why << ": this node restarts";
-  google::FlushLogFiles(google::INFO);
+  google::FlushLogFiles(google::GLOG_INFO);
   restart_process("");
   exit_because("this process can't start itself again: start it by hand", 1);
 }
 
 void restart_after_error(const std::string& why) {
   LOG(ERROR) << "restarting: " << why;
-  google::FlushLogFiles(google::INFO);
+  google::FlushLogFiles(google::GLOG_INFO);
   restart_process(why);
   LOG(FATAL) << "this process can't start itself again: start it by hand";
 }

@@ -34,7 +34,8 @@ bool is_raftkv_flag(const Flag& flag) {
 }
 bool is_flag(const Flag& flag) {
   return is_raftkv_flag(flag) || is_flag_defined_in(flag, "src/logging.cc") ||
-         is_flag_defined_in(flag, "src/vlog_is_on.cc");
+         is_flag_defined_in(flag, "src/vlog_is_on.cc") ||
+         is_flag_defined_in(flag, "src/flags.cc");  // since glog 0.7
 }
 
 std::optional<Flag> find_flag(const std::string& name) {

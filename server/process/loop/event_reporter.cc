@@ -25,8 +25,8 @@ void EventReporter::report(Severity severity, std::string_view kind, const std::
 }
 
 void EventReporter::audit(Severity severity, const std::string& text, const std::string& summary) {
-  const google::LogSeverity level =
-      std::clamp(FLAGS_minloglevel, log_severity(severity), google::GLOG_ERROR);
+  const auto level = static_cast<google::LogSeverity>(
+      std::clamp<int>(FLAGS_minloglevel, log_severity(severity), google::GLOG_ERROR));
   for (size_t at = 0; at < text.size(); at += kAuditLineBytesMax) {
     google::LogMessage("audit", 1, level).stream()
         << (at == 0 ? "" : "... ") << std::string_view(text).substr(at, kAuditLineBytesMax);
