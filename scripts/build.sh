@@ -4,7 +4,7 @@
 #   scripts/build.sh [preset] [target ...]
 #
 # Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan,
-# coverage (into build-PRESET/).
+# coverage, clang, arm64 (into build-PRESET/).
 # Run scripts/bootstrap.sh first: it installs the packages that the build needs.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -15,8 +15,8 @@ case "${1:-}" in
 esac
 preset="${1:-release}"
 (($#)) && shift
-[[ "$preset" =~ ^(release|dev|debug|asan|tsan|coverage)$ ]] ||
-  die "no preset '$preset': release, dev, debug, asan, tsan or coverage"
+[[ "$preset" =~ ^(release|dev|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
+  die "no preset '$preset': release, dev, debug, asan, tsan, coverage, clang or arm64"
 
 cd "$ROOT"
 dir="build-$preset"
@@ -24,6 +24,13 @@ dir="build-$preset"
 log="$dir/configure.log"
 mkdir -p "$dir"
 if ! cmake --preset "$preset" >"$log" 2>&1; then
+  has_apt || die "$(grep -m 1 -A 3 'CMake Error' "$log" || tail -n 1 "$log")
+
+This system has no apt, so install these with its package manager, with their headers:
+  g++ 12 or clang 19, CMake 3.25, Ninja, pkg-config, RocksDB 7.8 (each or newer); libuv, OpenSSL 3, gflags, glog,
+  hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, Boost, nlohmann/json,
+  RapidJSON, GoogleTest
+Or use a release's tarball, which needs no library, or containers: $COMPOSE_ADVICE"
   cat "$log" >&2
   die "cmake could not configure $dir (delete the folder if it was made by another generator)"
 fi

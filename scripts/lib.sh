@@ -10,6 +10,12 @@ die() {
   exit 1
 }
 
+COMPOSE_ADVICE="docker compose -f docker/docker-compose.yml up --build -d"
+[[ "$OSTYPE" == linux* ]] ||
+  die "RaftKV runs only on Linux. On macOS and Windows, start a cluster in containers: $COMPOSE_ADVICE"
+
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
+
 # The comment block at the head of the calling script is its manual.
 usage() {
   awk 'NR == 1 { next } /^#/ { sub(/^# ?/, ""); print; next } { exit }' "$0"
@@ -24,7 +30,18 @@ need_number() {
 
 # Prints the absolute path of a folder, without symbolic links. The folder need not exist.
 absolute() {
-  realpath -m -- "$1"
+  # Not realpath -m, which BusyBox lacks.
+  if [[ -e "$1" ]]; then
+    readlink -f -- "$1"
+  else
+    local parent
+    parent="$(absolute "$(dirname -- "$1")")"
+    case "$(basename -- "$1")" in
+      .) printf '%s\n' "$parent" ;;
+      ..) dirname -- "$parent" ;;
+      *) printf '%s/%s\n' "${parent%/}" "$(basename -- "$1")" ;;
+    esac
+  fi
 }
 
 # How many compilers to run at once: one for each core, if there are about 1.5 GiB of memory for each.
@@ -35,6 +52,9 @@ build_jobs() {
   ((memory_mb / 1500 < jobs)) && jobs=$((memory_mb / 1500))
   printf '%s\n' "$((jobs < 1 ? 1 : jobs))"
 }
+
+# The tarball has these scripts beside finished programs, and no source.
+[[ -e "$ROOT/CMakeLists.txt" ]] || : "${RAFTKV_BUILD_DIR:=$ROOT/bin}"
 
 # The folder with raftkv-server and raftkv-cli.
 build_dir() {
@@ -251,6 +271,42 @@ learn_members() {
   sed -n 's/^raft_cluster_id://p' <<<"$found" >"$dir/cluster.id"
   sed -nE 's/^raft_member[0-9]+:id=([0-9]+),role=[a-z]+,addr=([^,]+),peer_addr=(.+)$/\1 \2 \3/p' \
     <<<"$found" >"$dir/members"
+}
+
+source_version() { sed -nE 's/.*kRaftkvVersion\[\] = "(.*)";/\1/p' "$ROOT/server/command/core/version.h"; }
+
+# The time of the last commit in Unix seconds, so that the same programs give the same package.
+source_date() { say "${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}"; }
+
+# Prints the URL of this machine's Debian mirror.
+debian_mirror() {
+  local mirror
+  # shellcheck disable=SC2016  # apt expands it
+  mirror="$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$' || true)"
+  printf '%s\n' "${mirror:-http://deb.debian.org/debian/}"
+}
+
+# bootstrap_debian SUITE FOLDER [OPTION ...]: installs a minimal Debian in the folder, unless it has one already. The
+# options are for debootstrap.
+bootstrap_debian() {
+  local suite="$1" root="$2" log
+  # debootstrap removes its own folder when it has finished.
+  if [[ ! -x "$root/usr/bin/apt" || -e "$root/debootstrap" ]]; then
+    [[ -e "$root/debootstrap" || -z "$(ls -A "$root" 2>/dev/null)" ]] || die "$root is neither empty nor a Debian root"
+    say "Installing Debian $suite in $root"
+    mkdir -p "$root"
+    chmod 755 "$root"
+    log="$(timeout 1800 debootstrap --variant=minbase "${@:3}" "$suite" "$root" "$(debian_mirror)" 2>&1)" ||
+      die "debootstrap failed: $(tail -n 20 <<<"$log")"
+  fi
+  grep -qw "$suite" "$root/etc/apt/sources.list" || die "$root has another Debian than $suite"
+  # The root is disposable, so dpkg may skip its syncs.
+  say force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
+  # How to reach the network depends on this machine.
+  cp /etc/resolv.conf /etc/hosts "$root/etc/"
+  apt-config dump Acquire::http Acquire::https >"$root/etc/apt/apt.conf.d/90machine"
+  [[ ! -r /etc/ssl/certs/ca-certificates.crt ]] ||
+    install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/machine-ca.crt"
 }
 
 # exec_python MODULE [ARGUMENT ...]: becomes a Python module of tests/. Debian's packages are installed only for

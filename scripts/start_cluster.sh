@@ -23,8 +23,8 @@
 #
 # The nodes share this machine's memory: together they hold no more data than one node would (--maxmemory).
 #
-# First installs missing Debian packages and builds into build/. With RAFTKV_SKIP_BUILD=1 build/ is used as it
-# is; RAFTKV_BUILD_DIR=DIR uses the binaries of another build. RAFTKV_START_TIMEOUT: seconds to wait for a
+# In a source tree, first installs missing packages and builds into build/. With RAFTKV_SKIP_BUILD=1 build/ is used
+# as it is; RAFTKV_BUILD_DIR=DIR uses the binaries of another build. RAFTKV_START_TIMEOUT: seconds to wait for a
 # leader, 30 by default. scripts/stop_cluster.sh stops the cluster.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -90,6 +90,7 @@ say_next_steps() {
   local talks="$1" stop="scripts/stop_cluster.sh" page
   [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $dir"
   [[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
+  command -v redis-cli >/dev/null || talks="Any Redis client, such as $talks,"
   say ""
   say "$talks talks to it; $stop stops it."
   # The address of the status page is in the log, because its usual port may have been in use.
@@ -237,6 +238,7 @@ secret="$shared/cluster.secret"
 earlier_flags=()
 if [[ -s "$dir/flags" ]] && has_data "$dir"; then mapfile -d '' -t earlier_flags <"$dir/flags"; fi
 if cluster_runs "$dir" && ((${#server_flags[@]} == 0)); then server_flags=("${earlier_flags[@]}"); fi
+((tls == 0)) || command -v openssl >/dev/null || die "--tls needs the program openssl: install it first"
 if ((tls)) && [[ " ${server_flags[*]}" != *" --tls_cert_file"* ]]; then
   [[ -s "$shared/tls/node.crt" ]] || problem="$(make_certificates "$shared/tls" 2>&1)" || die "no certificates: $problem"
   server_flags=(--tls=require --tls_auth_clients=optional --tls_ca_cert_file="$shared/tls/ca.crt"

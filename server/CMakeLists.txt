@@ -1,13 +1,15 @@
 # The process. `session`, `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
 raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp PkgConfig::crypto fmt::fmt UNIT 20)
-target_link_libraries(raftkv_command PRIVATE ${re2_LINK_LIBRARIES})
+target_link_libraries(raftkv_command PRIVATE ${RE2_LIBRARY})
 # GCC vectorizes these loops only at -O3.
 set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net peer process proxy recovery sentinel settings
-  LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog
+  LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto Boost::headers gflags glog::glog
   Threads::Threads UNIT 12)
+# Keeps the headers of Boost away from the other files.
+set_source_files_properties(http/http_request_parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 raftkv_module(restore DIRS restore LINK raftkv_replica raftkv_log raftkv_archive PROFILE json)
 
 # The page over HTTP is copied into the program: page_files.cc is compiled anew when the page changes.

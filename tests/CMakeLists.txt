@@ -56,7 +56,7 @@ set(peer ${CMAKE_SOURCE_DIR}/server/peer)
 file(GLOB cluster CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/server/cluster/*.cc)
 add_library(raftkv_sim_book STATIC ${peer}/peer_registry.cc ${peer}/hello.cc ${peer}/tagged_fields.cc
   ${peer}/founding.cc ${cluster})
-target_link_libraries(raftkv_sim_book PUBLIC raftkv_replica raftkv_log PkgConfig::glog)
+target_link_libraries(raftkv_sim_book PUBLIC raftkv_replica raftkv_log glog::glog)
 raftkv_use_profile(raftkv_sim_book plain)
 raftkv_unite(raftkv_sim_book 5)
 add_library(raftkv_sim STATIC ${sim_sources})

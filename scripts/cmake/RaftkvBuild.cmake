@@ -71,6 +71,9 @@ if(RAFTKV_SANITIZE STREQUAL "thread")
   set(RAFTKV_TEST_ENVIRONMENT "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp")
 endif()
 
+# The programs of tests/unit and tests/contract.
+add_custom_target(unit_tests)
+
 # raftkv_test(unit/raft LINK raftkv_raft): one GoogleTest program from the files of a folder. The program is
 # raft_test, and ctest calls it unit/raft.
 #   PROGRAM      another name for the program
@@ -87,10 +90,14 @@ function(raftkv_test folder)
   target_link_libraries(${T_PROGRAM} PRIVATE ${T_LINK} GTest::gtest_main)
   raftkv_use_profile(${T_PROGRAM} test)
   raftkv_unite(${T_PROGRAM} 20)
+  if(folder MATCHES "^(unit|contract)")
+    add_dependencies(unit_tests ${T_PROGRAM})
+  endif()
   set(entries ${folder})
   if(T_LONG)
     list(JOIN T_LONG : long)
-    add_test(NAME ${folder} COMMAND sh -c "exec \"$0\" --gtest_filter=\"\${GTEST_FILTER:--${long}}\"" $<TARGET_FILE:${T_PROGRAM}>)
+    add_test(NAME ${folder} COMMAND sh -c "exec \"$@\" --gtest_filter=\"\${GTEST_FILTER:--${long}}\"" sh
+      ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${T_PROGRAM}>)
     add_test(NAME ${folder}/long COMMAND ${T_PROGRAM} --gtest_filter=${long})
     set_tests_properties(${folder}/long PROPERTIES LABELS long)
     list(APPEND entries ${folder}/long)
@@ -98,7 +105,7 @@ function(raftkv_test folder)
     add_test(NAME ${folder} COMMAND ${T_PROGRAM})
   endif()
   set(timeout 600)
-  if(RAFTKV_SANITIZE OR T_LONG)
+  if(RAFTKV_SANITIZE OR CMAKE_CROSSCOMPILING OR T_LONG)
     set(timeout 1800)
   endif()
   set_tests_properties(${entries} PROPERTIES TIMEOUT ${timeout} ENVIRONMENT "${RAFTKV_TEST_ENVIRONMENT}")
@@ -160,8 +167,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT RAFTKV_SANITIZE)
   target_link_options(raftkv_options INTERFACE LINKER:-z,relro,-z,now)
 endif()
 
-find_program(MOLD mold)
-if(MOLD)
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=mold RAFTKV_HAS_MOLD)
+if(RAFTKV_HAS_MOLD)
   target_link_options(raftkv_options INTERFACE -fuse-ld=mold)
 endif()
 
@@ -169,35 +177,39 @@ find_package(Threads REQUIRED)
 find_package(GTest REQUIRED)
 find_package(gflags REQUIRED)
 find_package(PkgConfig REQUIRED)
-pkg_check_modules(glog REQUIRED IMPORTED_TARGET libglog)
+# glog 0.7 needs the definitions of its CMake package.
+find_package(glog 0.7 CONFIG QUIET)
+if(NOT glog_FOUND)
+  pkg_check_modules(glog REQUIRED IMPORTED_TARGET libglog>=0.6)
+  add_library(glog::glog ALIAS PkgConfig::glog)
+endif()
 pkg_check_modules(libuv REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
-pkg_check_modules(rocksdb REQUIRED IMPORTED_TARGET rocksdb)
-# storage/log/rocksdb reads RocksDB's write-ahead log and table files itself, and their formats are private.
-set(RAFTKV_ROCKSDB_MAJOR 7 CACHE STRING "The major version of RocksDB with which the log was tested")
-if(NOT rocksdb_VERSION MATCHES "^${RAFTKV_ROCKSDB_MAJOR}\\.")
-  message(FATAL_ERROR "RocksDB ${rocksdb_VERSION} was found, but the log was tested only with version "
-    "${RAFTKV_ROCKSDB_MAJOR}. To try another major version, set -DRAFTKV_ROCKSDB_MAJOR, and run the tests in "
-    "tests/contract before you trust it with data.")
+pkg_check_modules(rocksdb REQUIRED IMPORTED_TARGET rocksdb>=7.8)
+if(rocksdb_VERSION VERSION_GREATER_EQUAL 10)
+  message(WARNING "RocksDB ${rocksdb_VERSION} is newer than the tested releases, 7.8 to 9.11. The server checks its "
+    "file formats at each start. Run `scripts/test.sh contract` before you use this build in production.")
 endif()
 pkg_check_modules(xxhash REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(lzf REQUIRED IMPORTED_TARGET liblzf)
 pkg_check_modules(rapidjson REQUIRED RapidJSON) # only headers
-pkg_check_modules(re2 REQUIRED re2) # no target: its flags would not match the precompiled headers
+# Not by pkg-config, which takes minutes to resolve the dependencies of newer releases on Abseil.
+find_library(RE2_LIBRARY re2 REQUIRED)
 pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(openssl REQUIRED IMPORTED_TARGET libssl libcrypto)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
 # Lua 5.1 with its library bit, as shared libraries, so that Debian's security updates reach them.
-find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
+# Other distributions have other names, and BitOp only as a module.
+find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 lua-5.1 lua51 REQUIRED)
+find_library(LUA_LIBRARY NAMES lua5.1 lua-5.1 lua51 REQUIRED)
+find_library(LUA_BITOP_LIBRARY NAMES lua5.1-bitop bit.so PATH_SUFFIXES lua/5.1 REQUIRED)
 add_library(lua_libraries INTERFACE)
 target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
-foreach(library lua5.1-bitop lua5.1)
-  find_library(${library}_LIBRARY ${library} REQUIRED)
-  target_link_libraries(lua_libraries INTERFACE ${${library}_LIBRARY})
-endforeach()
+target_link_libraries(lua_libraries INTERFACE ${LUA_BITOP_LIBRARY} ${LUA_LIBRARY})
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
+find_package(Boost 1.74 CONFIG REQUIRED) # only the headers of Beast
 find_package(nlohmann_json REQUIRED)
 
 raftkv_add_profile(plain HEADERS <filesystem> <mutex> <thread>)

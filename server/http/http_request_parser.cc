@@ -1,18 +1,14 @@
 #include "server/http/http_request_parser.h"
 
 #include <algorithm>
+#include <boost/beast/http/empty_body.hpp>
+#include <boost/beast/http/parser.hpp>
 #include <cctype>
 #include <utility>
 
 namespace raftkv::server {
 
-namespace {
-
-char lower(char c) {
-  return static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-}
-
-}  // namespace
+namespace http = boost::beast::http;
 
 bool HttpRequest::has_parameter(std::string_view name) const {
   std::string_view rest = query;
@@ -37,49 +33,6 @@ std::string_view HttpRequest::parameter(std::string_view name) const {
   return {};
 }
 
-const http_parser_settings HttpRequestParser::kParserCallbacks = [] {
-  const auto self = [](http_parser* parser) -> HttpRequestParser& {
-    return *static_cast<HttpRequestParser*>(parser->data);
-  };
-  static constexpr auto kSelf = self;
-  http_parser_settings settings{};
-  settings.on_url = [](http_parser* parser, const char* at, size_t length) {
-    kSelf(parser).url_.append(at, length);
-    return 0;
-  };
-  settings.on_header_field = [](http_parser* parser, const char* at, size_t length) {
-    return kSelf(parser).add_to_name({at, length});
-  };
-  settings.on_header_value = [](http_parser* parser, const char* at, size_t length) {
-    return kSelf(parser).add_to_value({at, length});
-  };
-  settings.on_headers_complete = [](http_parser* parser) { return kSelf(parser).end_head(); };
-  settings.on_message_complete = [](http_parser* parser) {
-    kSelf(parser).complete_ = true;
-    http_parser_pause(parser, 1);
-    return 0;
-  };
-  return settings;
-}();
-
-HttpRequestParser::HttpRequestParser() {
-  http_parser_init(&parser_, HTTP_REQUEST);
-  parser_.data = this;
-}
-
-int HttpRequestParser::add_to_name(std::string_view part) {
-  if (!std::exchange(in_name_, true)) header_.clear();
-  for (const char c : part) header_ += lower(c);
-  return 0;
-}
-
-int HttpRequestParser::add_to_value(std::string_view part) {
-  in_name_ = false;
-  if (header_ == "host") request_.host += part;
-  if (header_ == "authorization") request_.authorization += part;
-  return 0;
-}
-
 // The target is "/metrics" or, from clients that use this node as a proxy,
 // "http://10.0.0.1:8001/metrics". In the second form the host in the target replaces the Host
 // header (RFC 9112, 3.2.2).
@@ -99,39 +52,56 @@ void HttpRequestParser::read_target(std::string_view target) {
   if (question != std::string::npos) request_.query = target.substr(question + 1);
 }
 
-int HttpRequestParser::end_head() {
-  if (parser_.method != HTTP_GET && parser_.method != HTTP_HEAD) {
+// Parses the lines so far. True if they are a complete and acceptable request.
+bool HttpRequestParser::parse_head() {
+  http::request_parser<http::empty_body> parser;
+  parser.header_limit(2 * kHeadBytesMax);  // each bare LF has become CRLF
+  boost::beast::error_code error;
+  parser.put(boost::asio::buffer(head_), error);
+  if (error == http::error::need_more) return false;
+  const auto& message = parser.get();
+  if ((error && error != http::error::body_limit) || message.count(http::field::host) > 1) {
+    error_ = 400;
+  } else if (message.method() != http::verb::get && message.method() != http::verb::head) {
     error_ = 405;
-    return -1;
-  }
-  const bool has_length = (parser_.flags & F_CONTENTLENGTH) != 0 && parser_.content_length != 0;
-  if (has_length || (parser_.flags & F_CHUNKED) != 0) {
+  } else if (!parser.is_done() || message.count(http::field::transfer_encoding) != 0) {
     error_ = 413;
-    return -1;
   }
-  read_target(url_);
-  request_.head = parser_.method == HTTP_HEAD;
-  request_.keep_alive = http_should_keep_alive(&parser_) != 0;
-  return 0;
+  if (error_ != 0) return false;
+  request_ = {.head = message.method() == http::verb::head,
+              .host = std::string(message[http::field::host]),
+              .authorization = std::string(message[http::field::authorization]),
+              .keep_alive = parser.keep_alive()};
+  read_target(std::string(message.target()));
+  head_.clear();
+  head_bytes_ = 0;
+  return true;
+}
+
+// Accepts a bare LF as the end of a line, and empty lines before a request (RFC 9112, 2.2). True at
+// the end of a request.
+bool HttpRequestParser::end_line() {
+  std::string line = std::exchange(line_, {});
+  line.resize(line.size() - (line.ends_with("\r\n") ? 2 : 1));
+  const bool first = head_.empty();
+  if (first && line.empty()) return false;
+  head_ += line + "\r\n";
+  // The first line is checked immediately, so that a client of another protocol gets an error.
+  return (first || line.empty()) && parse_head();
 }
 
 HttpRequestParser::Status HttpRequestParser::parse(std::string_view& input) {
-  if (error_ != 0) return Status::kError;
-  if (std::exchange(complete_, false)) {
-    http_parser_pause(&parser_, 0);
-    request_ = {};
-    url_.clear();
-    head_bytes_ = 0;
-  }
-  const std::string_view part = input.substr(0, kHeadBytesMax + 1 - head_bytes_);
-  const size_t taken = http_parser_execute(&parser_, &kParserCallbacks, part.data(), part.size());
-  head_bytes_ += taken;
-  input.remove_prefix(taken);
-  if (complete_) return Status::kRequest;
-  if (HTTP_PARSER_ERRNO(&parser_) != HPE_OK) {
-    if (error_ == 0) error_ = 400;
-  } else if (head_bytes_ > kHeadBytesMax) {
-    error_ = 431;
+  while (error_ == 0 && !input.empty()) {
+    const char c = input.front();
+    input.remove_prefix(1);
+    line_ += c;
+    if (++head_bytes_ > kHeadBytesMax) {
+      error_ = 431;
+    } else if (c == '\n') {
+      if (end_line()) return Status::kRequest;
+    } else if (head_.empty() && c != '\r' && std::iscntrl(static_cast<unsigned char>(c)) != 0) {
+      error_ = 400;  // a binary protocol, such as TLS, may never send a line end
+    }
   }
   return error_ == 0 ? Status::kNeedMore : Status::kError;
 }

@@ -2,8 +2,6 @@
 // without a body.
 #pragma once
 
-#include <http_parser.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -34,10 +32,6 @@ class HttpRequestParser {
 
   enum class Status : uint8_t { kNeedMore, kRequest, kError };
 
-  HttpRequestParser();
-  HttpRequestParser(const HttpRequestParser&) = delete;
-  HttpRequestParser& operator=(const HttpRequestParser&) = delete;
-
   // Removes the bytes that it has parsed from the front of `input`. It stops at the end of a
   // request.
   Status parse(std::string_view& input);
@@ -47,20 +41,14 @@ class HttpRequestParser {
   int error() const { return error_; }
 
  private:
-  int add_to_name(std::string_view part);
-  int add_to_value(std::string_view part);
-  int end_head();
+  bool end_line();
+  bool parse_head();
   void read_target(std::string_view target);
 
-  static const http_parser_settings kParserCallbacks;
-
-  http_parser parser_{};
   HttpRequest request_;
-  std::string url_;
-  std::string header_;  // the name of the header being parsed, in lower case
-  bool in_name_ = false;
-  bool complete_ = false;
-  size_t head_bytes_ = 0;
+  std::string head_;  // the complete lines so far, each with CRLF
+  std::string line_;
+  size_t head_bytes_ = 0;  // as received
   int error_ = 0;
 };
 

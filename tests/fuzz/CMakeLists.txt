@@ -40,12 +40,12 @@ raftkv_fuzz_target(fuzz_codec raft/codec*.cc raft/membership.cc)
 raftkv_fuzz_target(fuzz_http server/http/http_request_parser.cc server/http/access.cc
   server/command/core/local_text.cc server/net/sockets.cc)
 set_target_properties(fuzz_http PROPERTIES UNITY_BUILD OFF) # names of two modules would collide
-target_link_libraries(fuzz_http PRIVATE http_parser PkgConfig::crypto PkgConfig::libuv)
+target_link_libraries(fuzz_http PRIVATE Boost::headers PkgConfig::crypto PkgConfig::libuv)
 
 add_library(fuzzed_peer STATIC)
 raftkv_fuzz_sources(fuzzed_peer server/peer/frame.cc server/peer/handshake.cc server/peer/hello.cc
   server/peer/tagged_fields.cc server/peer/snapshot/snapshot_frames.cc)
-target_link_libraries(fuzzed_peer PUBLIC PkgConfig::crypto PkgConfig::glog PkgConfig::xxhash)
+target_link_libraries(fuzzed_peer PUBLIC PkgConfig::crypto glog::glog PkgConfig::xxhash)
 foreach(name fuzz_frames fuzz_hello)
   raftkv_fuzz_target(${name})
   target_link_libraries(${name} PRIVATE fuzzed_peer)
@@ -68,7 +68,7 @@ raftkv_fuzz_target(fuzz_json)
 raftkv_fuzz_target(fuzz_cbor)
 raftkv_fuzz_target(fuzz_json_path server/command/json/path.cc server/command/json/regex.cc server/command/json/select.cc)
 foreach(name fuzz_json fuzz_cbor fuzz_json_path)
-  target_link_libraries(${name} PRIVATE fuzzed_values ${re2_LINK_LIBRARIES})
+  target_link_libraries(${name} PRIVATE fuzzed_values ${RE2_LIBRARY})
 endforeach()
 
 raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
@@ -76,7 +76,7 @@ raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/comma
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
   server/command/json/*.cc server/command/core/keys.cc server/command/core/local_text.cc)
-target_link_libraries(fuzz_restore PRIVATE fuzzed_values ${re2_LINK_LIBRARIES})
+target_link_libraries(fuzz_restore PRIVATE fuzzed_values ${RE2_LIBRARY})
 
 add_library(fuzzed_lua STATIC)
 raftkv_fuzz_sources(fuzzed_lua base/*.cc server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)

@@ -32,7 +32,7 @@ class Scenario(NamedTuple):
 SCENARIOS = {
     "ioredis": Scenario("node/ioredis_writes.js", ("ioredis",)),
     "node-redis": Scenario("node/node_redis_writes.js", ("redis",)),
-    "predis": Scenario("predis_replicas.php", ("php-nrk-predis",)),
+    "predis": Scenario("predis_replicas.php", ("php-*predis",)),
     "redis-rb": Scenario("redis_rb_replicas.rb", ("ruby-redis",)),
     "bullmq": Scenario("node/bullmq.js", ("bullmq",)),
     "bull": Scenario("node/bull.js", ("bull",)),

@@ -92,6 +92,22 @@ TEST(HttpRequestParser, RefusesWhatWouldChangeSomething) {
   EXPECT_EQ(refusal_of("*1\r\n$4\r\nPING\r\n"), 400);
 }
 
+TEST(HttpRequestParser, AcceptsBareLineFeedsAndLeadingEmptyLines) {
+  std::string_view input = "\r\n\nGET /livez HTTP/1.1\nHost: a\n\n";
+  HttpRequestParser parser;
+  ASSERT_EQ(parser.parse(input), Status::kRequest);
+  EXPECT_EQ(parser.request().path, "/livez");
+  EXPECT_EQ(parser.request().host, "a");
+}
+
+TEST(HttpRequestParser, RefusesAmbiguousRequestsAndOtherProtocols) {
+  EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n"), 400);
+  EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n"), 413);
+  EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"), 413);
+  EXPECT_EQ(refusal_of("\x16\x03\x01"), 400);
+  EXPECT_EQ(refusal_of("PING\r\n"), 400);
+}
+
 TEST(HttpRequestParser, RefusesLongHeads) {
   const std::string long_line(HttpRequestParser::kHeadBytesMax, 'a');
   EXPECT_EQ(refusal_of("GET /" + long_line), 431);
