@@ -124,7 +124,7 @@ restart() {
   [[ -x "${command[0]}" ]] || die "${command[0]} is missing: run scripts/build.sh, or set RAFTKV_BUILD_DIR"
   kill -TERM "$pid"
   wait_until "$timeout_s" has_ended "$home" "$pid" || die "$name (pid $pid) did not end within $timeout_s s"
-  setsid nohup "${command[@]}" "${more_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
+  setsid "${command[@]}" "${more_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   printf '%s\n' "$!" >"$home/server.pid"
   if ! wait_until "$timeout_s" caught_up "$port"; then
     tail -n 5 "$home/server.log" >&2

@@ -286,7 +286,7 @@ start_node() {
     if is_available --sentinel "$sentinel" "$id"; then who+=(--sentinel_listen="127.0.0.1:$((sentinel + id - 1))"); fi
   fi
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.
-  setsid nohup "$server" --node_id="$id" --listen="${client_of[$id]}" --peer_listen="${peer_of[$id]}" \
+  setsid "$server" --node_id="$id" --listen="${client_of[$id]}" --peer_listen="${peer_of[$id]}" \
     "${who[@]}" --cluster_secret_file="$secret" --data_dir="$home/data" \
     --maxmemory="$((percent > 0 ? percent : 1))%" "${server_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   pid_of[$id]=$!
@@ -363,7 +363,8 @@ while :; do
   sleep 0.05
 done
 
-addresses="$(for i in $(ids); do printf '%s\n' "${client_of[$i]}"; done | paste -sd ,)"
+addresses=""
+for i in $(ids); do addresses+="${addresses:+,}${client_of[$i]}"; done
 printf '%s\n' "$addresses" >"$dir/addresses"
 if [[ -z "$shard" ]]; then
   "$(build_dir)/raftkv-cli" status --nodes "$addresses"

@@ -14,6 +14,9 @@
 // Null unless the program is linked with jemalloc (the server is, tests are not).
 extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void*, const char*),
                                                          void* context, const char* options);
+// Called only without jemalloc. In a static link with it, they must not pull in glibc's allocator.
+#pragma weak mallinfo2
+#pragma weak malloc_trim
 
 namespace raftkv::server {
 namespace {

@@ -1,0 +1,126 @@
+#!/usr/bin/env bash
+# Builds raftkv-VERSION-linux-ARCH.tar.gz, whose programs are statically linked and need only a Linux kernel. They have
+# the object code of the release build that the tests run. Needs Debian 13, and its mirror for four source packages.
+#
+#   scripts/tarball.sh [--arm64] [FOLDER]     where the tarball goes; default: build-tarball/
+#
+#   --arm64   from the cross build in build-arm64/; see scripts/dev/platforms.sh
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+
+preset=release
+build="$ROOT/build"
+case "${1:-}" in
+  -h | --help) usage; exit 0 ;;
+  --arm64) preset=arm64 build="$ROOT/build-arm64"; shift ;;
+  -*) die "unknown argument '$1'; see --help" ;;
+esac
+out="$(absolute "${1:-$ROOT/build-tarball}")"
+has_apt || die "needs Debian 13: scripts/dev/bare_debian.sh runs a command in one"
+"$ROOT/scripts/bootstrap.sh" build tarball
+"$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
+
+cxx="$(sed -n 's/^set(CMAKE_CXX_COMPILER "\(.*\)")$/\1/p' "$build"/CMakeFiles/*/CMakeCXXCompiler.cmake | tail -n 1)"
+triplet="$("$cxx" -dumpmachine)"
+arch="$(dpkg-architecture --host-type "$triplet" --query DEB_HOST_ARCH 2>/dev/null)"
+name="raftkv-$(source_version)-linux-$arch"
+stage="$(mktemp -d)"
+trap 'rm -rf "$stage"' EXIT
+flags=(-O2 -fPIE -fstack-protector-strong -D_FORTIFY_SOURCE=2)
+
+# --- libraries of which Debian has no usable archive
+
+compile_fmt() { "$cxx" "${flags[@]}" -std=c++20 -Iinclude -c src/format.cc && "$triplet-ar" rcs "$1" format.o; }
+compile_liblzf() { "$triplet-gcc" "${flags[@]}" -c lzf_{c,d}.c && "$triplet-ar" rcs "$1" lzf_{c,d}.o; }
+compile_libunwind() {
+  ./configure CFLAGS="${flags[*]}" --disable-{shared,cxx-exceptions,minidebuginfo,zlibdebuginfo,tests,documentation} &&
+    make -C src -j "$(nproc)" libunwind.la && cp src/.libs/libunwind.a "$1"
+}
+compile_isal() {
+  make -f Makefile.unx -j "$(nproc)" lib units=crc CC="$triplet-gcc" AR="$triplet-ar" host_cpu="${triplet%%-*}" &&
+    cp bin/isa-l.a "$1"
+}
+
+# An apt with its own state, because the machine's apt need not know source packages.
+source_apt() {
+  apt-get -qq -o Dir::Etc::SourceList="$stage/sources.list" -o Dir::Etc::SourceParts=- \
+    -o Dir::State::Lists="$stage/lists" -o Dir::Cache="$stage/cache" -o APT::Sandbox::User="$(id -un)" "$@"
+}
+
+# from_source LIBRARY PACKAGE: compiles the source of this installed package, once, and adds it to `archives`.
+archives=()
+compiled=()
+from_source() {
+  local source archive log
+  source="$(dpkg-query -W -f '${source:Package}=${source:Version}' "$2:$arch")"
+  archive="$build/static/${source//[=:~+]/_}.a"
+  archives+=("$archive")
+  compiled+=("$(dpkg-query -W -f '${binary:Package}' "$2:$arch")")
+  [[ ! -e "$archive" ]] || return 0
+  say "Compiling $source"
+  if [[ ! -e "$stage/sources.list" ]]; then
+    mkdir -p "$stage"/{lists,cache} "$build/static"
+    # shellcheck disable=SC2016  # apt expands these
+    apt-get indextargets --format 'deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(REPO_URI) $(RELEASE) main' \
+      'Origin: Debian' | sort -u >"$stage/sources.list"
+    source_apt update
+  fi
+  mkdir "$stage/$1"
+  log="$( (cd "$stage/$1" && source_apt source "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
+    die "could not compile $source; if the mirror has a newer version, upgrade $2: $(tail -n 20 <<<"$log")"
+}
+from_source fmt libfmt-dev
+from_source liblzf liblzf-dev
+from_source isal libisal-dev
+# glog needs it on x86-64, and Debian's archive is not position-independent.
+[[ "$arch" != amd64 ]] || from_source libunwind libunwind-dev
+
+# --- the programs
+
+"$cxx" "${flags[@]}" -c "$ROOT/packaging/tarball/static_runtime.cc" -o "$stage/static_runtime.o"
+# The shared libraries of the ordinary programs are replaced by their archives. The archives also need these.
+dependencies=(-lbz2 -llz4 -lsnappy -lz -lzstd "/usr/lib/$triplet"/libabsl_*.a)
+
+# link_statically PROGRAM: repeats the program's last build step with archives.
+link_statically() {
+  local word inputs=() allocator=()
+  for word in $(ninja -C "$build" -t commands -s "$1"); do
+    case "$word" in
+      */libfmt.so* | */liblzf.so* | */libisal.so*) ;;
+      # After libstdc++, because jemalloc's operator new would conflict with ours.
+      */libjemalloc.so*) allocator=(-lstdc++ -ljemalloc) ;;
+      *.so | *.so.[0-9]*) inputs+=("${word%%.so*}.a") ;;
+      *.o | *.a | -l*) inputs+=("$word") ;;
+    esac
+  done
+  # The linker's warnings are about functions that may call dlopen(); see static_runtime.cc.
+  (cd "$build" && "$cxx" -static-pie -pthread -s -Wl,-z,relro,-z,now,--gc-sections,-Map="$stage/$1.map" \
+    -o "$stage/$name/bin/$1" "$stage/static_runtime.o" \
+    -Wl,--start-group "${inputs[@]}" "${archives[@]}" "${dependencies[@]}" -Wl,--end-group "${allocator[@]}") >"$stage/log" 2>&1 ||
+    die "could not link $1: $(grep -v -e warning: -e note: "$stage/log" | tail -n 20)"
+}
+mkdir -p "$stage/$name"/{bin,licenses}
+link_statically raftkv-server
+link_statically raftkv-cli
+
+# --- the licence of each package that has contributed a header or an archive member
+
+packages="$({
+  ninja -C "$build" -t inputs raftkv-server raftkv-cli | grep -E '\.(o|gch)$' | xargs ninja -C "$build" -t deps |
+    grep -o '/usr/include/.*'
+  grep -ohE '^(/usr)?/lib/[^ (]+\.a\(' "$stage"/*.map | tr -d '('
+} | sort -u | xargs realpath | xargs dpkg-query -S | sed 's/: .*//')"
+packages="$(printf '%s\n' "$packages" "${compiled[@]}" | sort -u)"
+for package in $packages; do
+  cp "/usr/share/doc/${package%:*}/copyright" "$stage/$name/licenses/${package%:*}.txt"
+  dpkg-query -W -f '${Package} ${Version} (source: ${source:Package} ${source:Version})\n' "$package"
+done >"$stage/$name/licenses/PACKAGES"
+cp -rL /usr/share/common-licenses "$stage/$name/licenses/"
+
+install -D -t "$stage/$name/scripts" "$ROOT"/scripts/{lib,start_cluster,stop_cluster}.sh
+cp -r "$ROOT"/{CHANGELOG.md,LICENSE,docs,packaging/tarball/README.md} "$stage/$name/"
+mkdir -p "$out"
+tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@$(source_date)" -c "$name" |
+  gzip -n >"$out/$name.tar.gz"
+say "$out/$name.tar.gz"
