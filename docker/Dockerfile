@@ -1,7 +1,7 @@
-# raftkv-server and raftkv-cli on Debian 12. Build from the root of the repository:
+# raftkv-server and raftkv-cli on Debian 13. Build from the root of the repository:
 #   docker build -f docker/Dockerfile -t raftkv .
-# Another Debian 12 will do: --build-arg BASE=registry.example/debian:12
-ARG BASE=debian:12-slim
+# Another Debian 13 will do: --build-arg BASE=registry.example/debian:13
+ARG BASE=debian:13-slim
 FROM ${BASE} AS build
 WORKDIR /src
 COPY scripts/packages.txt scripts/lib.sh scripts/bootstrap.sh scripts/

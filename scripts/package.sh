@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Debian packages raftkv and raftkv-cli, from the same release build that the tests run.
+# Builds the Debian packages raftkv and raftkv-cli for this release of Debian, from the release build that the
+# tests run.
 #
 #   scripts/package.sh [FOLDER]     where the packages go; default: build-deb/
 #
@@ -24,14 +25,15 @@ install -D -t "$source/bin" "$(build_dir)"/raftkv-{server,cli}
 cp -r "$ROOT"/{CHANGELOG.md,README.md,docs,packaging,packaging/debian} "$source"
 
 version="$("$source/bin/raftkv-cli" --version | cut -d ' ' -f 2)"
-# The time of the last commit, so that the same programs give the same packages.
-seconds="${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}"
+# The packages depend on this release's libraries, so each release has its own: 1.0.0+deb13.
+# shellcheck source=/dev/null
+source /etc/os-release
 cat >"$source/debian/changelog" <<END
-raftkv ($version) bookworm; urgency=medium
+raftkv ($version+${ID/debian/deb}${VERSION_ID:-}) $VERSION_CODENAME; urgency=medium
 
   * See /usr/share/doc/raftkv/CHANGELOG.md.
 
- -- $(sed -n 's/^Maintainer: //p' "$source/debian/control")  $(date -R -u -d "@$seconds")
+ -- $(sed -n 's/^Maintainer: //p' "$source/debian/control")  $(date -R -u -d "@$(source_date)")
 END
 
 if ! (cd "$source" && dpkg-buildpackage --build=binary --no-sign) >"$stage/log" 2>&1; then

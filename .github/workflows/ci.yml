@@ -8,7 +8,7 @@ jobs:
   test:
     runs-on: ubuntu-latest
     container:
-      image: debian:12
+      image: debian:13
       # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
       options: --privileged --shm-size=4g
     timeout-minutes: 90

@@ -11,9 +11,9 @@ permissions:
 jobs:
   check:
     name: ${{ matrix.name }}
-    runs-on: ubuntu-latest
+    runs-on: ${{ matrix.runner || 'ubuntu-latest' }}
     container:
-      image: debian:12
+      image: ${{ matrix.image || 'debian:13' }}
       # For the full disks of the chaos run, and for the address space that the sanitizers need.
       # Tests keep data in /dev/shm, which has 64 MB by default.
       options: --privileged --shm-size=4g
@@ -22,6 +22,23 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          - name: full
+            run: scripts/test.sh --full
+          - name: full-debian-12
+            image: debian:12
+            run: scripts/test.sh --full
+          - name: ubuntu-24.04
+            image: ubuntu:24.04
+            run: scripts/test.sh
+          - name: arm64
+            runner: ubuntu-24.04-arm
+            run: scripts/test.sh
+          - name: bare-debian
+            run: scripts/dev/platforms.sh bookworm trixie
+          - name: newest-compilers
+            run: scripts/dev/platforms.sh testing clang
+          - name: tarball-and-mixed-cluster
+            run: scripts/dev/platforms.sh tarball arm64 mixed
           - name: asan
             run: scripts/test.sh --asan
           - name: tsan
@@ -43,7 +60,7 @@ jobs:
           - name: chaos-tsan
             run: scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10
           - name: upgrade
-            run: git config --global --add safe.directory "$PWD" && scripts/dev/upgrade.sh --minutes 10
+            run: scripts/dev/upgrade.sh --minutes 10
           - name: fuzz
             run: scripts/dev/fuzz.sh 600 # seconds for each target
           - name: redis-suite
@@ -56,5 +73,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade test builds an older commit
-      - run: scripts/bootstrap.sh build run test
+      - name: Install micromamba, without which the tests with Redis 8, Valkey, S3 and Helm are skipped
+        if: startsWith(matrix.name, 'full')
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$PWD" && scripts/bootstrap.sh build run test
       - run: ${{ matrix.run }}

@@ -1,4 +1,5 @@
-# For a tag such as v1.0.0: tests, builds the packages, the image and the chart, and attaches them to a draft release.
+# For a tag such as v1.0.0: tests, builds the packages, the tarball and the image for x86-64 and arm64, and attaches
+# them and the chart to a draft release.
 name: release
 on:
   push:
@@ -9,9 +10,13 @@ permissions:
 
 jobs:
   packages:
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        debian: [12, 13]
+    runs-on: ${{ matrix.runner }}
     container:
-      image: debian:12
+      image: debian:${{ matrix.debian }}
       # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
       options: --privileged --shm-size=4g
     timeout-minutes: 90
@@ -19,15 +24,36 @@ jobs:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
       - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
       - run: scripts/test.sh
+      - name: Build and test the tarball
+        if: matrix.debian == 13
+        run: |
+          scripts/dev/release.sh "$GITHUB_REF_NAME" tarball
+          scripts/bootstrap.sh busybox
+          unshare --fork --pid --net --mount python3 -B -m tests.packaging.tarball build-release/*.tar.gz
       - uses: actions/upload-artifact@v4
         with:
-          name: packages
-          path: build-release/*.deb
+          name: debian-${{ matrix.debian }}-${{ matrix.runner }}
+          path: build-release/raftkv*
+
+  image:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/dev/release.sh "$GITHUB_REF_NAME" image
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.runner }}
+          path: build-release/raftkv*
 
   release:
-    needs: packages
+    needs: [packages, image]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:
@@ -36,9 +62,9 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          name: packages
+          merge-multiple: true
           path: build-release
-      - run: for part in image chart notes; do scripts/dev/release.sh "$GITHUB_REF_NAME" "$part"; done
+      - run: for part in chart notes; do scripts/dev/release.sh "$GITHUB_REF_NAME" "$part"; done
       - name: Make the draft
         working-directory: build-release
         env:

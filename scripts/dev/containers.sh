@@ -4,8 +4,8 @@
 #
 #   scripts/dev/containers.sh [--base IMAGE | --debootstrap] [--built] [--keep]
 #
-#   --base IMAGE    build on this image of Debian 12 instead of the one that docker/Dockerfile names
-#   --debootstrap   build on an image of Debian 12 that is made here, for machines that reach no registry
+#   --base IMAGE    build on this image of Debian 13 instead of the one that docker/Dockerfile names
+#   --debootstrap   build on an image of Debian 13 that is made here, for machines that reach no registry
 #   --built         use the image raftkv:latest as it is
 #   --keep          leave the cluster running
 #
@@ -23,7 +23,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --base) (($# >= 2)) || die "--base needs an image"; base=(--build-arg "BASE=$2"); shift 2 ;;
-    --debootstrap) base=(--build-arg BASE=localhost/raftkv-debian:12); shift ;;
+    --debootstrap) base=(--build-arg BASE=localhost/raftkv-debian:13); shift ;;
     --built) built=true; shift ;;
     --keep) keep=true; shift ;;
     *) die "unknown argument '$1'; --help tells more" ;;
@@ -70,17 +70,13 @@ export CONTAINERS_CONF="$work/containers.conf"
 compose() { podman-compose -p raftkv -f "$ROOT/docker/docker-compose.yml" -f "$work/limits.yml" "$@"; }
 
 make_debian() {
-  say "== A Debian 12 from its packages"
-  debootstrap --variant=minbase bookworm "$work/debian" >"$work/debootstrap.log" 2>&1 ||
-    die "debootstrap failed: $(tail -n 5 "$work/debootstrap.log")"
-  # An image need not survive a crash of the machine, so dpkg may skip its syncs.
-  say force-unsafe-io >"$work/debian/etc/dpkg/dpkg.cfg.d/image"
-  tar -C "$work/debian" -cf - . | podman import --quiet - localhost/raftkv-debian:12 >/dev/null
+  bootstrap_debian trixie "$work/debian"
+  tar -C "$work/debian" -cf - . | podman import --quiet - localhost/raftkv-debian:13 >/dev/null
   rm -rf "$work/debian"
 }
 
 build_image() {
-  if [[ "${base[*]}" == *localhost/raftkv-debian:12 ]] && ! podman image exists localhost/raftkv-debian:12; then
+  if [[ "${base[*]}" == *localhost/raftkv-debian:13 ]] && ! podman image exists localhost/raftkv-debian:13; then
     make_debian
   fi
   # With this cache the next build compiles only changed files.

@@ -4,8 +4,8 @@
 #
 #   scripts/dev/debian.sh [--base FOLDER] [lintian] [piuparts] [machines]     default: all three
 #
-#   --base FOLDER   the bare Debian 12 that all machines begin with; it is made if it is missing, and kept.
-#                   Default: build-deb/base
+#   --base FOLDER   the bare Debian of this machine's release that all machines begin with; it is made if it is
+#                   missing, and kept. Default: build-deb/base
 #
 # The mirror is the one that this machine's apt uses. RAFTKV_BUILD_DIR is as for scripts/package.sh.
 set -euo pipefail
@@ -29,9 +29,8 @@ done
 "$ROOT/scripts/bootstrap.sh" debian
 "$ROOT/scripts/package.sh" "$packages"
 
-# shellcheck disable=SC2016  # apt expands it
-mirror="$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Codename: bookworm' | sed -n 1p)"
-[[ -n "$mirror" ]] || die "apt knows no mirror of Debian 12: run apt-get update"
+# shellcheck source=/dev/null
+suite="$(source /etc/os-release && say "$VERSION_CODENAME")"
 
 # quietly COMMAND...: shows the end of its output only if it fails.
 quietly() {
@@ -40,14 +39,7 @@ quietly() {
   die "$1 failed; see $packages/log"
 }
 
-make_base() {
-  # debootstrap removes its own folder when it has finished.
-  [[ -x "$base/usr/bin/apt" && ! -e "$base/debootstrap" ]] ||
-    quietly debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,nftables bookworm "$base" "$mirror"
-  # How to reach the mirror depends on this machine.
-  cp /etc/resolv.conf /etc/hosts "$base/etc/"
-  apt-config dump Acquire::http Acquire::https >"$base/etc/apt/apt.conf.d/90machine"
-}
+make_base() { bootstrap_debian "$suite" "$base" --include=systemd,systemd-sysv,dbus,iproute2,nftables; }
 
 run_lintian() {
   lintian --fail-on error,warning --tag-display-limit 0 "$packages"/*.deb
@@ -55,7 +47,8 @@ run_lintian() {
 
 run_piuparts() {
   make_base
-  quietly unshare --mount piuparts --distribution bookworm --mirror "$mirror main" --existing-chroot "$base" "$packages"/*.deb
+  quietly unshare --mount piuparts --distribution "$suite" --mirror "$(debian_mirror) main" \
+    --existing-chroot "$base" "$packages"/*.deb
 }
 
 run_machines() {

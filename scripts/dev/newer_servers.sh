@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs servers that Debian 12 does not have from conda-forge, unless they are there already: Redis 8.8 and
+# Installs servers that Debian does not have from conda-forge, unless they are there already: Redis 8.8 and
 # Valkey 9.1, or with "s3" the S3 server SeaweedFS.
 #
 #   scripts/dev/newer_servers.sh [s3]

@@ -23,13 +23,14 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 product=redis
 release=7.0
+suite=bookworm
 stock=0
 source_dir=""
 arguments=()
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
-    --valkey) product=valkey; release=9.1; shift ;;
+    --valkey) product=valkey; release=9.1; suite=unstable; shift ;;
     --stock) stock=1; arguments+=("$1"); shift ;;
     --source)
       (($# >= 2)) || die "--source needs a folder"
@@ -46,10 +47,8 @@ done
 fetch_source() {
   local dir="$1" options
   mkdir -p "$dir/apt/lists" "$dir/apt/cache" "$dir/apt/sources"
-  sed -E 's/^Types:.*/Types: deb-src/; s/^deb /deb-src /' /etc/apt/sources.list.d/debian.sources \
-    >"$dir/apt/sources/debian.sources"
-  # The first entry is the machine's mirror of Debian itself.
-  [[ "$product" == redis ]] || sed -i -E 's/^Suites:.*/Suites: unstable/; /^$/,$d' "$dir/apt/sources/debian.sources"
+  say "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) $suite main" \
+    >"$dir/apt/sources/debian.list"
   options=(-qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$dir/apt/sources"
     -o Dir::State::lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
   say "Fetching the source package $product into $dir"
