@@ -53,7 +53,8 @@ endforeach()
 
 # All types of values, and their forms in RDB files.
 add_library(fuzzed_values STATIC)
-raftkv_fuzz_sources(fuzzed_values base/*.cc storage/data/*.cc storage/data/*/*.cc
+set_source_files_properties(${CMAKE_SOURCE_DIR}/storage/data/json/parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+raftkv_fuzz_sources(fuzzed_values base/*.cc base/math/*.cc storage/data/*.cc storage/data/*/*.cc
   storage/snapshot/format/*.cc storage/snapshot/rdb/*.cc)
 target_link_libraries(fuzzed_values PUBLIC PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree)
 

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <clocale>
-#include <cmath>
-#include <cstdlib>
-#include <cstring>
+#include <cstdio>
+
+#include "base/math/portable_float.h"
 #include "base/split_mix.h"
 
 namespace raftkv::server {
@@ -65,15 +65,8 @@ std::string invalid_expire_time(std::string_view command) {
 
 std::optional<long double> parse_long_double(std::string_view text) {
   if (text.empty() || text.size() >= kFloatBytesMax || is_space(text.front())) return std::nullopt;
-  char copy[kFloatBytesMax];
-  std::memcpy(copy, text.data(), text.size());
-  copy[text.size()] = '\0';
-  char* end = nullptr;
-  errno = 0;
-  const long double value = strtold_l(copy, &end, c_locale());
-  if (end != copy + text.size() || std::isnan(value)) return std::nullopt;
-  const bool lost = errno == ERANGE && (std::isinf(value) || value == 0);
-  return lost ? std::nullopt : std::optional(value);
+  const auto parsed = parse_extended(text);
+  return parsed && !parsed->out_of_range ? std::optional(parsed->value) : std::nullopt;
 }
 
 std::string format_long_double(long double value) {

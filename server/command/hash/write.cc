@@ -3,6 +3,7 @@
 #include <charconv>
 #include <cmath>
 
+#include "base/math/portable_float.h"
 #include "server/command/hash/field_args.h"
 #include "server/command/hash/handlers.h"
 
@@ -121,7 +122,7 @@ void hincrbyfloat(DataContext& context) {
   const Cursor at = hash->find(args[2]);
   const std::optional<long double> value = at ? parse_long_double(at.value()) : 0.0L;
   if (!value) return context.reply.error("ERR hash value is not a float");
-  const long double sum = *value + *amount;
+  const long double sum = add_extended(*value, *amount);
   if (!std::isfinite(sum)) {
     return context.reply.error("ERR increment would produce NaN or Infinity");
   }

@@ -398,9 +398,8 @@ std::span<const CommandSpec> string_commands() {
        .since = "2.6.0",
        .complexity = "O(1)",
        .arguments = kFloatArguments,
-       .remark =
-           "Computed with the processor's extended precision, as in Redis: all members must run on "
-           "the same kind of processor. A result without decimals has the encoding `int`."},
+       .remark = "Computed as Redis does on x86-64, with 64 bits of precision, on every processor. "
+                 "A result without decimals has the encoding `int`."},
       {.name = "lcs",
        .arity = -3,
        .flags = kReadonly,

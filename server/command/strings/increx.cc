@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <limits>
 
+#include "base/math/portable_float.h"
 #include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
 #include "server/command/strings/ttl_option.h"
@@ -55,10 +55,13 @@ IncrexCall read_increx(ArgReader& in) {
 struct IntegerArithmetic {
   using Number = int64_t;
   __extension__ using Sum = __int128;
+  static constexpr Number kMin = INT64_MIN;
+  static constexpr Number kMax = INT64_MAX;
   static constexpr char kEvent[] = "incrby";
   static constexpr char kInvalid[] = "is not an integer or out of range";
   static constexpr char kOverflow[] = "ERR applied increment would overflow";
 
+  static Sum add(Sum a, Sum b) { return a + b; }
   static std::optional<Number> parse(std::string_view text) { return parse_integer(text); }
   static std::string text(Number number) { return std::to_string(number); }
   static void reply(resp::ReplyWriter& reply, Number number) { reply.integer(number); }
@@ -67,10 +70,13 @@ struct IntegerArithmetic {
 struct FloatArithmetic {
   using Number = long double;
   using Sum = long double;
+  static constexpr Number kMin = -kExtendedMax;
+  static constexpr Number kMax = kExtendedMax;
   static constexpr char kEvent[] = "incrbyfloat";
   static constexpr char kInvalid[] = "is not a valid float";
   static constexpr char kOverflow[] = "ERR applied increment would be Infinity";
 
+  static Sum add(Sum a, Sum b) { return add_extended(a, b); }
   static std::optional<Number> parse(std::string_view text) { return parse_long_double(text); }
   static std::string text(Number number) { return format_long_double(number); }
   // Writes the long double as text itself: ReplyWriter::double_value() would round it to a double.
@@ -94,20 +100,20 @@ class Increx {
     const Number value = entry ? number_of(in, data::string_of(*entry, buffer), "value") : 0;
     if (!fits(value)) in.fail("ERR value cannot be Infinity");
     if (in.failed()) return context_.reply.error(in.error());
-    const Sum sum = Sum{value} + by_;
+    const Sum sum = By::add(value, by_);
     const Sum result = std::clamp<Sum>(sum, lower_, upper_);
     if (result != sum && !call_.saturate) return reply(value, 0);
-    if (!fits(result) || !fits(result - value)) return context_.reply.error(By::kOverflow);
+    const Sum applied = By::add(result, -Sum{value});
+    if (!fits(result) || !fits(applied)) return context_.reply.error(By::kOverflow);
     store(entry, By::text(static_cast<Number>(result)));
-    reply(static_cast<Number>(result), static_cast<Number>(result - value));
+    reply(static_cast<Number>(result), static_cast<Number>(applied));
   }
 
  private:
   using Number = typename By::Number;
   using Sum = typename By::Sum;
-  using Limits = std::numeric_limits<Number>;
 
-  static bool fits(Sum sum) { return sum >= Limits::lowest() && sum <= Limits::max(); }
+  static bool fits(Sum sum) { return sum >= By::kMin && sum <= By::kMax; }
 
   static Number number_of(ArgReader& in, std::string_view text, const char* name) {
     const std::optional<Number> number = By::parse(text);
@@ -150,8 +156,8 @@ class Increx {
   DataContext& context_;
   const IncrexCall& call_;
   Number by_ = 1;
-  Number lower_ = Limits::lowest();
-  Number upper_ = Limits::max();
+  Number lower_ = By::kMin;
+  Number upper_ = By::kMax;
   std::optional<data::TimeMs> expiry_;  // empty: the key keeps its TTL
 };
 

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <limits>
 
+#include "base/math/portable_float.h"
 #include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
 
@@ -69,7 +70,7 @@ void incrbyfloat(DataContext& context) {
       entry ? parse_long_double(data::string_of(*entry, buffer)) : std::optional(0.0L);
   const auto amount = parse_long_double(context.args[2]);
   if (!value || !amount) return context.reply.error(kNotAFloat);
-  const long double sum = *value + *amount;
+  const long double sum = add_extended(*value, *amount);
   if (!std::isfinite(sum)) {
     return context.reply.error("ERR increment would produce NaN or Infinity");
   }
