@@ -33,7 +33,6 @@ enum Tag : uint8_t {
   kTargetId = 5,
   kClusterId = 6,
   kPurpose = 7,
-  kFloatDigitsHere = 8,
   kClaimIndex = 9,
   kClaimCommitted = 10,
   kClaimMark = 11,
@@ -128,7 +127,6 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_field(out, kTargetId, hello.target_id);
   put_field(out, kClusterId, hello.cluster_id);
   put_field(out, kPurpose, static_cast<uint8_t>(hello.purpose));
-  put_field(out, kFloatDigitsHere, hello.float_digits);
   if (hello.claim) {
     put_field(out, kClaimIndex, hello.claim->index);
     put_field(out, kClaimCommitted, static_cast<uint8_t>(hello.claim->committed));
@@ -153,8 +151,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kHighestVersion, hello.highest_version) &&
       fields->get(kIncarnation, hello.incarnation) && fields->get(kTargetId, hello.target_id) &&
       fields->get(kClusterId, kClusterIdBytesMax, hello.cluster_id) &&
-      fields->get(kPurpose, purpose) && fields->get(kFloatDigitsHere, hello.float_digits) &&
-      get_claim(*fields, hello.claim) &&
+      fields->get(kPurpose, purpose) && get_claim(*fields, hello.claim) &&
       fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&

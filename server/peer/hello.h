@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <map>
 #include <optional>
 #include <string>
@@ -31,9 +30,6 @@ inline constexpr size_t kMarkBytesMax = 255;
 inline constexpr size_t kImportDigestBytesMax = 127;
 inline constexpr size_t kFoundersMax = 31;
 inline constexpr size_t kNonceBytes = 32;
-// INCRBYFLOAT calculates with the processor's long double, which has 64 binary digits on x86-64 and
-// 113 on ARM. All replicas must get the same result.
-inline constexpr uint16_t kFloatDigits = std::numeric_limits<long double>::digits;
 
 // What the dialler wants to use the connection for.
 enum class Purpose : uint8_t {
@@ -65,7 +61,6 @@ struct Hello {
   uint64_t target_id = 0;  // the node that the sender expects to talk to
   std::string cluster_id{};
   Purpose purpose = Purpose::kMessages;
-  uint16_t float_digits = kFloatDigits;
   std::optional<MembershipClaim> claim{};  // nothing if its own log does not name it as a member
   // The sender's address. A node that knows no members yet sends its replies there.
   std::string client_host{};

@@ -247,12 +247,6 @@ PeerError PeerRegistry::incompatibility(const Hello& hello) const {
                 "this is node {}, not node {}: the addresses of the members are mixed up",
                 self_id(), hello.target_id)};
   }
-  if (hello.float_digits != own.float_digits) {
-    return peer_refusal(fmt::format("node {} calculates with {} binary digits and node {} with {}, "
-                                    "so INCRBYFLOAT would leave them with different data",
-                                    hello.node_id, hello.float_digits, self_id(), own.float_digits),
-                        "all nodes of a cluster need the same kind of processor");
-  }
   return {};
 }
 

@@ -22,7 +22,6 @@ Hello full_hello() {
           .target_id = 9,
           .cluster_id = "alpha",
           .purpose = Purpose::kSnapshot,
-          .float_digits = 53,
           .claim = MembershipClaim{.index = 10, .committed = true, .mark = "5.9"},
           .client_host = "client.example",
           .client_port = 7001,
@@ -47,7 +46,6 @@ TEST(Hello, SurvivesARoundTrip) {
   EXPECT_EQ(read->target_id, 9u);
   EXPECT_EQ(read->cluster_id, "alpha");
   EXPECT_EQ(read->purpose, Purpose::kSnapshot);
-  EXPECT_EQ(read->float_digits, 53);
   ASSERT_TRUE(read->claim);
   EXPECT_EQ(read->claim->index, 10u);
   EXPECT_TRUE(read->claim->committed);

@@ -119,16 +119,6 @@ TEST(PeerRegistry, EachThingThatIsWrongIsNamed) {
               AllOf(HasSubstr("node 2 speaks versions 9 to 9"), HasSubstr("--version")));
 }
 
-// The datasets of such nodes would differ, and the check of digests would discard one after the
-// other.
-TEST(PeerRegistry, NodesThatCalculateDifferentlyAreKeptApart) {
-  BookKeeper one(1);
-  Hello hello = hello_of_two();
-  hello.float_digits = kFloatDigits == 64 ? 113 : 64;
-  EXPECT_THAT(one.refuses(hello), AllOf(HasSubstr("INCRBYFLOAT"), HasSubstr("kind of processor")));
-  EXPECT_FALSE(one.registry.validate_welcome(hello, 2));
-}
-
 TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {
   BookKeeper one(1);
   EXPECT_TRUE(one.registry.validate_welcome(hello_of_two(), 2));
