@@ -4,9 +4,6 @@
 // So the result never depends on the order in a large set.
 
 #include <algorithm>
-#include <cerrno>
-#include <cmath>
-#include <cstdlib>
 #include <expected>
 #include <map>
 #include <span>
@@ -19,6 +16,7 @@
 #include "server/command/sort/values.h"
 #include "server/command/strings/handlers.h"
 #include "storage/data/type/list.h"
+#include "storage/data/type/score.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
 
@@ -65,19 +63,12 @@ Elements elements_of(const data::Entry* entry, uint64_t first, uint64_t count) {
   return elements;
 }
 
-// Parses a sort weight with strtod(), so a zero byte ends the number. Nothing if `text` is empty,
+// Parses a sort weight. As in Redis, a zero byte ends the number. Nothing if `text` is empty,
 // begins with white space, or is not a number within the range of a double.
 std::optional<double> weight_of(std::string_view text) {
   constexpr size_t kDigitsMax = 400;  // the largest double has 309
   if (text.empty() || text.size() > kDigitsMax) return std::nullopt;
-  if (std::string_view(" \t\n\v\f\r").contains(text.front())) return std::nullopt;
-  const std::string terminated(text);
-  char* end = nullptr;
-  errno = 0;
-  const double weight = std::strtod(terminated.c_str(), &end);
-  const bool lost = errno == ERANGE && (std::isinf(weight) || weight == 0);
-  const bool whole = *end == '\0' && !lost && !std::isnan(weight);
-  return whole ? std::optional(weight) : std::nullopt;
+  return text.front() == '\0' ? 0 : data::parse_score(text.substr(0, text.find('\0')));
 }
 
 // An element, and the number that it is sorted by.

@@ -1,22 +1,20 @@
 #include "server/command/sorted_set/bounds.h"
 
-#include <cmath>
-#include <cstdlib>
 #include <string>
+
+#include "base/math/portable_float.h"
 
 namespace raftkv::server::sorted_set {
 namespace {
 
 using data::SortedSet;
 
-// Redis accepts more as a bound than as a score: an empty text, spaces in front, and numbers
-// outside of the range of a double.
+// Redis accepts more as a bound than as a score: an empty text, spaces in front, anything after a
+// zero byte, and numbers outside of the range of a double.
 std::optional<double> parse_bound(std::string_view text) {
   if (const auto score = data::parse_score(text)) return score;
-  const std::string terminated(text);
-  char* end = nullptr;
-  const double value = std::strtod(terminated.c_str(), &end);
-  return *end == '\0' && !std::isnan(value) ? std::optional(value) : std::nullopt;
+  const auto parsed = parse_double(text.substr(0, text.find('\0')));
+  return parsed ? std::optional(parsed->value) : std::nullopt;
 }
 
 // Reads "1.5", or "(1.5", which excludes the score itself.

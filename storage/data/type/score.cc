@@ -1,14 +1,11 @@
 #include "storage/data/type/score.h"
 
-#include <locale.h>
-
-#include <cerrno>
 #include <charconv>
 #include <cmath>
-#include <cstdlib>
 #include <iterator>
-#include <string>
 #include <system_error>
+
+#include "base/math/portable_float.h"
 
 namespace raftkv::data {
 
@@ -25,14 +22,8 @@ std::optional<double> parse_score(std::string_view text) {
   const auto [plain_end, plain_error] = std::from_chars(text.data(), text_end, plain);
   if (plain_error == std::errc() && plain_end == text_end && !std::isnan(plain)) return plain;
   if (text.empty() || std::string_view(" \t\n\v\f\r").contains(text.front())) return std::nullopt;
-  static const locale_t kPlainLocale = newlocale(LC_ALL_MASK, "C", nullptr);
-  const std::string copy(text);
-  char* end = nullptr;
-  errno = 0;
-  const double value = strtod_l(copy.c_str(), &end, kPlainLocale);
-  if (end != copy.c_str() + copy.size() || std::isnan(value)) return std::nullopt;
-  const bool lost = errno == ERANGE && (std::isinf(value) || value == 0);
-  return lost ? std::nullopt : std::optional(value);
+  const auto parsed = parse_double(text);
+  return parsed && !parsed->out_of_range ? std::optional(parsed->value) : std::nullopt;
 }
 
 }  // namespace raftkv::data
