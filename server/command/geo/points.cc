@@ -1,7 +1,6 @@
 // Commands that add points, and return their positions and distances.
 
-#include <fmt/format.h>
-
+#include <charconv>
 #include <cmath>
 #include <vector>
 
@@ -29,13 +28,21 @@ std::string hash_text(Point point) {
   return text + kLetters[0];
 }
 
+// RAFT.ONCE makes replies a part of the state, so this uses a function whose rounding the C++
+// standard defines. fmt has changed its algorithm between releases.
+std::string with_decimals(double number, int decimals) {
+  char text[320];  // the largest double has 309 digits
+  return {text,
+          std::to_chars(text, std::end(text), number, std::chars_format::fixed, decimals).ptr};
+}
+
 }  // namespace
 
 Point read_point(ArgReader& in) {
   const double x = in.require(data::parse_score(in.word()), kNotAFloat);
   const double y = in.require(data::parse_score(in.word()), kNotAFloat);
   if (std::abs(x) <= kLongitudeMax && std::abs(y) <= kLatitudeMax) return {x, y};
-  in.fail(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", x, y));
+  in.fail("ERR invalid longitude,latitude pair " + with_decimals(x, 6) + "," + with_decimals(y, 6));
   return {};
 }
 
@@ -62,7 +69,7 @@ void reply_point(resp::ReplyWriter& reply, Point point) {
 }
 
 void reply_distance(resp::ReplyWriter& reply, double distance) {
-  reply.bulk(fmt::format("{:.4f}", distance));
+  reply.bulk(with_decimals(distance, 4));
 }
 
 // Like ZADD, with a point instead of each score.

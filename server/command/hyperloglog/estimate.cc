@@ -1,5 +1,6 @@
 // Estimates the number of elements from the registers.
 
+#include <algorithm>
 #include <array>
 #include <cmath>
 #include <cstring>
@@ -70,7 +71,8 @@ uint64_t estimate(const Registers& registers) {
   double sum = kSize * tau((kSize - with_value[kFull]) / kSize);
   for (size_t value = kFull - 1; value > 0; --value) sum = (sum + with_value[value]) * 0.5;
   sum += kSize * sigma(with_value[0] / kSize);
-  return static_cast<uint64_t>(std::llroundl(kHalfByLog2 * kSize * kSize / sum));
+  // Forged registers can give a count that overflows. Redis on x86-64 then returns 2^63.
+  return static_cast<uint64_t>(std::min(std::round(kHalfByLog2 * kSize * kSize / sum), 0x1p63));
 }
 
 }  // namespace raftkv::server::hyperloglog
