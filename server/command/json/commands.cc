@@ -59,7 +59,8 @@ constexpr ArgDoc kArrpopArguments[] = {
     {.name = "path-index", .type = "block", .flags = ArgDoc::kOptional, .children = kPathIndex}};
 constexpr ArgDoc kArrtrimArguments[] = {kKey, kPath, kStart, {.name = "stop", .type = "integer"}};
 
-// Each write counts as a read, too: whether a filter matches gives the content away.
+// Each command with a path needs kKeyAccess, even a write or one that returns only a size: whether
+// a filter matches gives the content away.
 constexpr KeySpec kUpdatedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
 constexpr KeySpec kKeysBeforePath = {.access = kKeyRo | kKeyAccess, .first = 1, .last = -2};
 
@@ -67,7 +68,7 @@ constexpr CommandSpec kDebugCommands[] = {
     {.name = "memory",
      .arity = -3,
      .flags = kReadonly,
-     .keys = key_at(2, kKeyRo),
+     .keys = key_at(2, kKeyRo | kKeyAccess),
      .data = json::debug_memory,
      .group = "json",
      .summary = "Returns the sizes in bytes of the values at a path.",

@@ -272,6 +272,19 @@ TEST_F(JsonCommands, APatternThatWouldTakeTooMuchIsNotRun) {
   }
 }
 
+// Whether a filter matches gives the content away, whatever the command returns.
+TEST(JsonKeys, EachCommandNeedsReadPermission) {
+  size_t checked = 0;
+  for (const CommandSpec& spec : CommandTable::instance().by_id()) {
+    if (std::string_view(spec.group) != "json") continue;
+    for (const KeySpec& key : spec.keys.specs()) {
+      EXPECT_NE(key.access & kKeyAccess, 0U) << CommandTable::instance().full_name(spec);
+      ++checked;
+    }
+  }
+  EXPECT_GT(checked, 20U);
+}
+
 TEST(JsonPatch, TheTimeLimitStopsChangesThatAllocateNothing) {
   const std::atomic<uint64_t> clock = 1;
   data::json::Patch patch;
