@@ -9,6 +9,7 @@
 #include <thread>
 #include <variant>
 
+#include "server/command/core/pattern_results.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/format/payload.h"
 #include "storage/data/cluster_version.h"
@@ -109,7 +110,8 @@ class Replay {
     }
     if (!spec->is_write()) return true;
     resp::ReplyWriter reply(discarded_replies_);
-    machine_.run_write(*spec, reader_.args(), reader_.database(), reply);
+    PatternResults logged(reader_.pattern_results());
+    machine_.run_write(*spec, reader_.args(), reader_.database(), logged, reply);
     discarded_replies_.clear();
     return true;
   }

@@ -25,6 +25,7 @@ struct Credentials;
 
 struct CommandSpec;
 struct LocalContext;
+class PatternResults;
 
 // The context of a data command, identical on every replica. Nothing else may influence a write.
 struct DataContext {
@@ -43,6 +44,8 @@ struct DataContext {
   bool needs_upgrade = false;                         // see require_version()
   // If set, there may be keys of other slots, which a command that lists keys must leave out.
   const SlotSet* visible_slots = nullptr;
+  // Each match of a regular expression must go through this. Null for a read, which is not logged.
+  PatternResults* pattern_results = nullptr;
 
   bool is_visible(std::string_view key) const {
     return visible_slots == nullptr || visible_slots->contains(key_slot(key));

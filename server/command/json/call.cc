@@ -52,7 +52,7 @@ std::optional<Parsed> value_or_reply(DataContext& context, std::string_view text
 
 std::optional<Matches> select_or_reply(DataContext& context, std::span<const Segment> segments,
                                        const Json& document, uint64_t limit) {
-  auto matches = select(segments, document.root(), limit);
+  auto matches = select(segments, document.root(), limit, context.pattern_results);
   if (!matches) {
     context.reply.error(
         "ERR the path takes too many steps in this document; use fewer '..', '*' and filters, or "

@@ -15,7 +15,8 @@ namespace {
 
 using data::json::Children;
 
-// A step is about the work of visiting one value.
+// A step is about the work of visiting one value. A replay counts the steps of a Selection, too, so
+// a change of their costs needs a new cluster version.
 constexpr uint64_t kStepsForAnyDocument = 10'000'000;
 constexpr uint64_t kStepsPerDocumentByte = 8;
 constexpr uint64_t kBytesPerStep = 32;  // of text that is scanned
@@ -92,14 +93,52 @@ IndexRange range_of(const Selector& slice, int64_t size) {
   return {highest - (highest - below - 1) / -slice.step * -slice.step, highest + 1};
 }
 
+// Runs the patterns of a path. Their steps depend on the release of RE2, and a replay does not take
+// them. So they have a budget of their own.
+class Matcher {
+ public:
+  explicit Matcher(uint64_t steps) : steps_left_(steps) {}
+
+  PatternResult match(Expression::Kind kind, const Value& subject, const Value& pattern) {
+    const Regex& regex =
+        compiled(pattern, kind == Expression::Kind::kRedisSearch ? Regex::Syntax::kRedis
+                                                                 : Regex::Syntax::kInteroperable);
+    // Most patterns take a few nanoseconds for a byte, whatever their size is.
+    spend(steps_to_scan(subject) * (1 + regex.size() / 4));
+    if (steps_left_ == 0 || subject.text_bytes() * regex.size() > kMatchWorkMax)
+      return PatternResult::kTooMuchWork;
+    const std::string text = data::json::unquote(subject.packed_text());
+    const bool found =
+        kind == Expression::Kind::kMatch ? regex.matches_all_of(text) : regex.matches_part_of(text);
+    return found ? PatternResult::kMatch : PatternResult::kNoMatch;
+  }
+
+ private:
+  void spend(uint64_t steps) { steps_left_ -= std::min(steps, steps_left_); }
+
+  const Regex& compiled(const Value& pattern, Regex::Syntax syntax) {
+    const std::pair key(pattern.packed_text(), syntax);
+    if (const auto known = regexes_.find(key); known != regexes_.end()) return known->second;
+    if (regexes_.size() == kCompiledRegexesMax) regexes_.clear();
+    const Regex& regex =
+        regexes_.try_emplace(key, data::json::unquote(key.first), syntax).first->second;
+    spend(kStepsPerRegex + 8 * regex.size());
+    return regex;
+  }
+
+  uint64_t steps_left_;
+  std::map<std::pair<std::string_view, Regex::Syntax>, Regex> regexes_;
+};
+
 // A depth-first search. The methods that take a Found return whether it should go on.
 class Selection {
  public:
   using Segments = std::span<const Segment>;
 
-  explicit Selection(const Value& root)
+  Selection(const Value& root, PatternResults* pattern_results)
       : root_(root),
-        steps_left_(kStepsForAnyDocument + kStepsPerDocumentByte * root.text_bytes()) {}
+        steps_left_(kStepsForAnyDocument + kStepsPerDocumentByte * root.text_bytes()),
+        pattern_results_(pattern_results) {}
 
   bool exhausted() const { return steps_left_ == 0; }
 
@@ -285,41 +324,31 @@ class Selection {
   }
 
   bool matches(Expression::Kind kind, const Operand& subject, const Operand& pattern) {
-    if (!subject.is_string() || !pattern.is_string() || !spend(steps_to_scan(*pattern)))
+    if (!subject.is_string() || !pattern.is_string() ||
+        !spend(steps_to_scan(*subject) + steps_to_scan(*pattern)))
       return false;
-    const Regex& regex =
-        compiled(pattern, kind == Expression::Kind::kRedisSearch ? Regex::Syntax::kRedis
-                                                                 : Regex::Syntax::kInteroperable);
-    if ((*subject).text_bytes() * regex.size() > kMatchWorkMax) steps_left_ = 0;
-    // Most patterns take a few nanoseconds for a byte, whatever their size is.
-    if (!spend(steps_to_scan(*subject) * (1 + regex.size() / 4))) return false;
-    return kind == Expression::Kind::kMatch ? regex.matches_all_of(subject.string())
-                                            : regex.matches_part_of(subject.string());
-  }
-
-  const Regex& compiled(const Operand& pattern, Regex::Syntax syntax) {
-    const std::pair key((*pattern).packed_text(), syntax);
-    if (const auto known = regexes_.find(key); known != regexes_.end()) return known->second;
-    if (regexes_.size() == kCompiledRegexesMax) regexes_.clear();
-    const Regex& regex = regexes_.try_emplace(key, pattern.string(), syntax).first->second;
-    spend(kStepsPerRegex + 8 * regex.size());
-    return regex;
+    const auto match = [&] { return matcher_.match(kind, *subject, *pattern); };
+    const PatternResult result =
+        pattern_results_ != nullptr ? pattern_results_->next(match) : match();
+    if (result == PatternResult::kTooMuchWork) steps_left_ = 0;
+    return result == PatternResult::kMatch;
   }
 
   const Value root_;
   uint64_t steps_left_;
+  Matcher matcher_{steps_left_};
+  PatternResults* const pattern_results_;
   uint32_t levels_ = 0;
   std::map<const Expression*, Found> absolute_queries_;
-  std::map<std::pair<std::string_view, Regex::Syntax>, Regex> regexes_;
 };
 
 }  // namespace
 
-std::optional<Matches> select(std::span<const Segment> segments, const Value& root,
-                              uint64_t limit) {
+std::optional<Matches> select(std::span<const Segment> segments, const Value& root, uint64_t limit,
+                              PatternResults* pattern_results) {
   Matches matches;
   Found found{limit, &matches};
-  Selection selection(root);
+  Selection selection(root, pattern_results);
   selection.run(segments, root, found);
   if (selection.exhausted()) return std::nullopt;
   return matches;

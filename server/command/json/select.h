@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "server/command/core/pattern_results.h"
 #include "server/command/json/path.h"
 #include "storage/data/json/patch.h"
 
@@ -22,8 +23,10 @@ struct Matches {
 };
 
 // Stops after `limit` matches. Returns nothing if the path takes too many steps for the size of the
-// document, as `$..*..*..*` may. Steps do not depend on time, so each replica has the same result.
+// document, as `$..*..*..*` may. The result depends only on the arguments, unless the path has a
+// pattern and `pattern_results` does not replay.
 std::optional<Matches> select(std::span<const Segment> segments, const Value& root,
-                              uint64_t limit = UINT64_MAX);
+                              uint64_t limit = UINT64_MAX,
+                              PatternResults* pattern_results = nullptr);
 
 }  // namespace raftkv::server::json

@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "base/check.h"
+#include "server/command/core/pattern_results.h"
 
 namespace raftkv::server {
 
@@ -137,7 +138,8 @@ void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
   const CommandSpec* flushes = find_flush_command(spec, reader_.args());
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
   resp::ReplyWriter reply(discarded_reply_);
-  state_.run_write(spec, reader_.args(), reader_.database(), reply, {.listener = listener});
+  PatternResults logged(reader_.pattern_results());
+  state_.run_write(spec, reader_.args(), reader_.database(), logged, reply, {.listener = listener});
   discarded_reply_.clear();
   if (flushes == nullptr || state_.databases().size() == keys) return;
   if (!flush_) flush_ = {.command = flushes};

@@ -8,6 +8,7 @@
 #include "server/command/acl/changes.h"
 #include "server/command/connection/access.h"
 #include "server/command/core/local_text.h"
+#include "server/command/core/pattern_results.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/execute/only_reads.h"
 
@@ -31,8 +32,8 @@ std::string time_ceiling_error(uint64_t limit_us) {
 
 std::string entry_too_large_error(size_t limit) {
   return fmt::format(
-      "ERR the script writes more than --max_entry_bytes={} allows, and has changed nothing; raise "
-      "the limit on every node",
+      "ERR the command writes more to the log than --max_entry_bytes={} allows, and has changed "
+      "nothing; split it, or raise the limit on every node",
       limit);
 }
 
@@ -244,9 +245,10 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
   const CommandSpec* flushes = find_flush_command(spec, args);
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
-  on_result(state_.run_write(spec, args, database, reply, caller), spec, args);
+  PatternResults pattern_results;
+  on_result(state_.run_write(spec, args, database, pattern_results, reply, caller), spec, args);
   if (stopped() || state_.replay_inputs().writes == writes) return;
-  add_record(args, database);
+  add_record(args, database, pattern_results.recorded());
   // A retry of RAFT.ONCE is logged, but does not run the command that it carries.
   const CommandSpec& command = *unwrap(spec, args).spec;
   const bool ran = &command == &spec || state_.databases().live_memory() != used;
@@ -260,10 +262,10 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
 
 // Adds a command to the item's log records. They are limited by --max_entry_bytes, and not charged
 // to the item's memory limit, so that a DEL of many keys runs even if memory is full.
-void Item::add_record(Args args, uint32_t database) {
-  if (!ceiling_) return append_command(records_, args, database);
+void Item::add_record(Args args, uint32_t database, std::string_view pattern_results) {
+  if (!ceiling_) return append_command(records_, args, database, pattern_results);
   ceiling_->pause();
-  append_command(records_, args, database);
+  append_command(records_, args, database, pattern_results);
   ceiling_->resume();
   const size_t limit = consensus_.options().command_bytes_max;
   if (records_.size() > limit) stop(entry_too_large_error(limit));

@@ -182,7 +182,7 @@ class Item {
   void audit(acl::Audit::Record record);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void stop_at_ceiling();
-  void add_record(Args args, uint32_t database);
+  void add_record(Args args, uint32_t database, std::string_view pattern_results);
 
   const Consensus& consensus_;
   StateMachine& state_;

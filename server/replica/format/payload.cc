@@ -10,8 +10,9 @@ namespace raftkv::server {
 
 namespace {
 
-// A flag in a command's argument count: a database number follows the count.
+// Flags in a command's argument count.
 constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
+constexpr uint64_t kHasPatternResults = uint64_t{1} << 33;
 
 constexpr uint64_t kReplayInputsRecord = 1;
 constexpr uint64_t kExpiryRecord = 2;
@@ -24,12 +25,15 @@ size_t encoded_size(Args args) {
   return size;
 }
 
-void append_command(std::string& out, Args args, uint32_t database) {
+void append_command(std::string& out, Args args, uint32_t database,
+                    std::string_view pattern_results) {
+  const uint64_t head = args.size() + (database != 0 ? kNamesDatabase : 0) +
+                        (pattern_results.empty() ? 0 : kHasPatternResults);
   // Each command passes here, and one resize is faster than an append for each part.
   const size_t before = out.size();
   out.resize_and_overwrite(before + encoded_size(args), [&](char* begin, size_t) {
     char* end = begin + before;
-    end += write_varint(end, args.size() + (database != 0 ? kNamesDatabase : 0));
+    end += write_varint(end, head);
     if (database != 0) end += write_varint(end, database);
     for (std::string_view arg : args) {
       end += write_varint(end, arg.size());
@@ -37,6 +41,9 @@ void append_command(std::string& out, Args args, uint32_t database) {
     }
     return static_cast<size_t>(end - begin);
   });
+  if (pattern_results.empty()) return;
+  put_varint(out, pattern_results.size());
+  out += pattern_results;
 }
 
 void append_replay_inputs(std::string& out, const ReplayInputs& replay_inputs) {
@@ -60,6 +67,14 @@ uint64_t PayloadReader::varint() {
     if (byte < 0x80) return value;
   }
   die("a log entry's payload holds an overlong number");
+}
+
+std::string_view PayloadReader::string() {
+  const uint64_t length = varint();
+  RAFTKV_CHECK(length <= rest_.size(), "a log entry's payload ends inside a string");
+  const std::string_view bytes = rest_.substr(0, length);
+  rest_.remove_prefix(length);
+  return bytes;
 }
 
 PayloadReader::Record PayloadReader::next() {
@@ -86,21 +101,17 @@ Args PayloadReader::next_command() {
 }
 
 void PayloadReader::read_command(uint64_t head) {
-  const uint64_t database = head >= kNamesDatabase ? varint() : 0;
+  const uint64_t database = (head & kNamesDatabase) != 0 ? varint() : 0;
   RAFTKV_CHECK(database < data::Databases::kMax,
                "the log names a database that this version does not have; upgrade this node");
   database_ = static_cast<uint32_t>(database);
-  const uint64_t argc = head % kNamesDatabase;
+  const uint64_t argc = head & ~(kNamesDatabase | kHasPatternResults);
   RAFTKV_CHECK(argc > 0, "a log entry holds a command without a name");
   RAFTKV_CHECK(argc <= rest_.size(), "a log entry's payload ends inside a command");
   args_.clear();
   args_.reserve(argc);
-  for (uint64_t i = 0; i < argc; ++i) {
-    const uint64_t length = varint();
-    RAFTKV_CHECK(length <= rest_.size(), "a log entry's payload ends inside an argument");
-    args_.push_back(rest_.substr(0, length));
-    rest_.remove_prefix(length);
-  }
+  for (uint64_t i = 0; i < argc; ++i) args_.push_back(string());
+  pattern_results_ = (head & kHasPatternResults) != 0 ? string() : std::string_view();
 }
 
 }  // namespace raftkv::server

@@ -2,8 +2,9 @@
 //
 //   batch   := record*
 //   record  := command | stamp | expiry
-//   command := varint argc (>= 1), plus 2^32 if the command does not run in database 0: then
-//              varint database; then per argument: varint length, bytes
+//   command := varint head, [varint database], string per argument, [string pattern results]
+//   head    := argc (>= 1), plus 2^32 if the database is not 0, plus 2^33 if there are results
+//   string  := varint length, bytes
 //   stamp   := 0, 0, 1, varint time_us, varint seed, varint writes
 //   expiry  := 0, 0, 2, varint limit
 //
@@ -33,12 +34,14 @@ struct ReplayInputs {
   data::TimeMs time_ms() const { return static_cast<data::TimeMs>(time_us / 1000); }
 };
 
-void append_command(std::string& out, Args args, uint32_t database);
+// `pattern_results`: see PatternResults.
+void append_command(std::string& out, Args args, uint32_t database,
+                    std::string_view pattern_results = {});
 void append_replay_inputs(std::string& out, const ReplayInputs& replay_inputs);
 // The record deletes up to `limit` keys and fields that have expired at the time of the last stamp.
 void append_expiry(std::string& out, uint64_t limit);
 
-// Returns an upper bound for the bytes that append_command() adds.
+// Returns an upper bound for the bytes that append_command() adds, without pattern results.
 size_t encoded_size(Args args);
 
 class PayloadReader {
@@ -56,6 +59,7 @@ class PayloadReader {
   // The arguments point into the payload.
   Args args() const { return args_; }
   uint32_t database() const { return database_; }
+  std::string_view pattern_results() const { return pattern_results_; }
   const ReplayInputs& replay_inputs() const { return replay_inputs_; }
   uint64_t expiry_limit() const { return expiry_limit_; }
 
@@ -64,11 +68,13 @@ class PayloadReader {
 
  private:
   uint64_t varint();
+  std::string_view string();
   void read_command(uint64_t head);
 
   std::string_view rest_;
   uint32_t database_ = 0;
   std::vector<std::string_view> args_;
+  std::string_view pattern_results_;
   ReplayInputs replay_inputs_;
   uint64_t expiry_limit_ = 0;
 };

@@ -231,6 +231,7 @@ bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContex
     }
     DataContext carried{context.databases,   context.database, context.clock, command.args, reply,
                         context.random_state};
+    carried.pattern_results = context.pattern_results;
     const bool done = run(*spec, carried, caller);
     context.needs_upgrade = carried.needs_upgrade;
     return done;

@@ -275,9 +275,11 @@ bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Call
 }
 
 RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t database,
-                                  resp::ReplyWriter& reply, const Caller& caller) {
+                                  PatternResults& pattern_results, resp::ReplyWriter& reply,
+                                  const Caller& caller) {
   const data::TimeMs now = replay_inputs_.time_ms();
   DataContext context{databases_, database, {std::min(log_time_ms(), now), now}, args, reply};
+  context.pattern_results = &pattern_results;
   context.clock.imported = in_import_mode();
   if (shard_.has_hidden_keys()) [[unlikely]] {
     // Imports and the trim must find hidden keys that are due.

@@ -102,7 +102,8 @@ class StateMachine {
   void skip_write() { ++replay_inputs_.writes; }
 
   RunResult run_write(const CommandSpec& spec, Args args, uint32_t database,
-                      resp::ReplyWriter& reply, const Caller& caller = {});
+                      PatternResults& pattern_results, resp::ReplyWriter& reply,
+                      const Caller& caller = {});
   RunResult run_read(const CommandSpec& spec, Args args, uint32_t database, data::Clock clock,
                      resp::ReplyWriter& reply, const Caller& caller = {});
   // Deletes up to `limit` keys and fields that have expired at the stamp, and some expired
