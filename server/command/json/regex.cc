@@ -64,6 +64,10 @@ uint64_t Regex::size() const {
   return compiled_ && compiled_->ok() ? static_cast<uint64_t>(compiled_->ProgramSize()) : 0;
 }
 
+bool Regex::is_oversized() const {
+  return compiled_ && compiled_->error_code() == RE2::ErrorPatternTooLarge;
+}
+
 bool Regex::matches_all_of(std::string_view subject) const {
   const MemoryCeiling::UninterruptibleScope uninterruptible;
   return compiled_ && RE2::FullMatch({subject.data(), subject.size()}, *compiled_);

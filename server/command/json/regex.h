@@ -23,6 +23,8 @@ class Regex {
   // The number of its instructions. Compiling takes about so many steps, and so may each byte of a
   // subject.
   uint64_t size() const;
+  // True if compiling has failed at the memory limit.
+  bool is_oversized() const;
   bool matches_all_of(std::string_view subject) const;
   bool matches_part_of(std::string_view subject) const;
 

@@ -22,12 +22,14 @@ constexpr uint64_t kStepsPerDocumentByte = 8;
 constexpr uint64_t kBytesPerStep = 32;  // of text that is scanned
 constexpr uint64_t kStepsPerMatch = 8;  // for its memory
 constexpr uint64_t kStepsPerRegex = 1000;
+// RE2 compiles until it reaches its memory limit, which takes about 10 ms.
+constexpr uint64_t kStepsPerOversizedRegex = 200'000;
 // Of a subject's bytes times a pattern's instructions. The time limit can't stop a match, and at
 // worst one of this size takes most of a second.
 constexpr uint64_t kMatchWorkMax = 100'000'000;
 // Limits the stack: a query in a filter may begin at the root again.
 constexpr uint32_t kLevelsMax = 4 * data::json::kDepthMax;
-constexpr size_t kCompiledRegexesMax = 16;
+constexpr size_t kCompiledRegexesMax = 64;
 
 // A node on the stack, which is copied to the Matches only if a match needs it.
 struct Visit {
@@ -103,10 +105,10 @@ class Matcher {
     const Regex& regex =
         compiled(pattern, kind == Expression::Kind::kRedisSearch ? Regex::Syntax::kRedis
                                                                  : Regex::Syntax::kInteroperable);
+    const uint64_t work = subject.text_bytes() * regex.size();
     // Most patterns take a few nanoseconds for a byte, whatever their size is.
-    spend(steps_to_scan(subject) * (1 + regex.size() / 4));
-    if (steps_left_ == 0 || subject.text_bytes() * regex.size() > kMatchWorkMax)
-      return PatternResult::kTooMuchWork;
+    spend(work / (4 * kBytesPerStep));
+    if (steps_left_ == 0 || work > kMatchWorkMax) return PatternResult::kTooMuchWork;
     const std::string text = data::json::unquote(subject.packed_text());
     const bool found =
         kind == Expression::Kind::kMatch ? regex.matches_all_of(text) : regex.matches_part_of(text);
@@ -122,7 +124,7 @@ class Matcher {
     if (regexes_.size() == kCompiledRegexesMax) regexes_.clear();
     const Regex& regex =
         regexes_.try_emplace(key, data::json::unquote(key.first), syntax).first->second;
-    spend(kStepsPerRegex + 8 * regex.size());
+    spend(regex.is_oversized() ? kStepsPerOversizedRegex : kStepsPerRegex + 8 * regex.size());
     return regex;
   }
 

@@ -272,6 +272,19 @@ TEST_F(JsonCommands, APatternThatWouldTakeTooMuchIsNotRun) {
   }
 }
 
+TEST_F(JsonCommands, PatternsAreChargedForTheirWork) {
+  store('[' + json_repeated(R"("user1234",)", 1999) + R"("a777"])");
+  EXPECT_EQ(get(R"($[?match(@,'\\p{L}{1,20}777')])"), R"(["a777"])");
+  const auto any_of_patterns = [](std::string_view prefix, int count) {
+    std::string path = "$[?@=='a777'";
+    for (int i = 0; i < count; ++i) path += fmt::format("||@=~'{}{}'", prefix, i);
+    return path + ']';
+  };
+  EXPECT_EQ(get(any_of_patterns("^x", 17)), R"(["a777"])");
+  store(R"(["a"])");
+  EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 100)), HasSubstr("too many steps"));
+}
+
 // Whether a filter matches gives the content away, whatever the command returns.
 TEST(JsonKeys, EachCommandNeedsReadPermission) {
   size_t checked = 0;
