@@ -28,8 +28,8 @@ if ! cmake --preset "$preset" >"$log" 2>&1; then
 
 This system has no apt, so install these with its package manager, with their headers:
   g++ 12 or clang 19, CMake 3.25, Ninja, pkg-config, RocksDB 7.8 (each or newer); libuv, OpenSSL 3, gflags, glog,
-  hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, Boost, nlohmann/json,
-  RapidJSON, GoogleTest
+  hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, Boost 1.81, nlohmann/json,
+  GoogleTest
 Or use a release's tarball, which needs no library, or containers: $COMPOSE_ADVICE"
   cat "$log" >&2
   die "cmake could not configure $dir (delete the folder if it was made by another generator)"

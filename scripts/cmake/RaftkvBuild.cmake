@@ -193,7 +193,6 @@ endif()
 pkg_check_modules(xxhash REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(lzf REQUIRED IMPORTED_TARGET liblzf)
-pkg_check_modules(rapidjson REQUIRED RapidJSON) # only headers
 # Not by pkg-config, which takes minutes to resolve the dependencies of newer releases on Abseil.
 find_library(RE2_LIBRARY re2 REQUIRED)
 pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
@@ -209,7 +208,7 @@ target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
 target_link_libraries(lua_libraries INTERFACE ${LUA_BITOP_LIBRARY} ${LUA_LIBRARY})
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
-find_package(Boost 1.74 CONFIG REQUIRED) # only the headers of Beast
+find_package(Boost 1.81 CONFIG REQUIRED) # only the headers of Beast and JSON
 find_package(nlohmann_json REQUIRED)
 
 raftkv_add_profile(plain HEADERS <filesystem> <mutex> <thread>)

@@ -26,7 +26,7 @@ std::string error_of(const data::json::ParseError& error) {
     case data::json::ParseError::Kind::kSyntax:
       break;
   }
-  return fmt::format("ERR invalid JSON at byte {}: {}", error.offset, error.problem);
+  return fmt::format("ERR invalid JSON after byte {}: {}", error.offset, error.problem);
 }
 
 }  // namespace

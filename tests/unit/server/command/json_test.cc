@@ -61,6 +61,7 @@ TEST_F(JsonCommands, TextComesBackInOneSpelling) {
              {"[18446744073709551615,-9223372036854775808,100000000000000000000]",
               "[18446744073709551615,-9223372036854775808,1e20]"},
              {"[1e-324,5e-324,0.10000000000000001]", "[0.0,5e-324,0.1]"},
+             {"[0e999,-1e-99999999]", "[0.0,-0.0]"},
              {R"("\u0041\/\u0000\u000a\u001F\ud83d\ude00")",
               "\"A/\\u0000\\n\\u001f\xf0\x9f\x98\x80\""},
              {R"({"a":1,"b":{"c":1,"c":2},"\u0061":[3]})", R"({"a":[3],"b":{"c":2}})"}}) {
@@ -83,11 +84,34 @@ TEST_F(JsonCommands, EachDoubleIsReadBackExactly) {
   }
 }
 
-TEST_F(JsonCommands, InvalidTextIsRefused) {
-  for (const std::string& text : std::vector<std::string>{
-           "", "{", "[1,]", "01", "1 2", "NaN", "1.8e308", "'a'", "\"\n\"", R"("\udc00")",
-           "\"\xc0\x80\"", "{\"\xff\":1}", std::string("1\0x", 3)}) {
-    EXPECT_THAT(error_of({"JSON.SET", "k", "$", text}), StartsWith("-ERR invalid JSON at byte"));
+// RAFT.ONCE keeps the reply, so it must be the same with each release of the parser.
+TEST_F(JsonCommands, InvalidTextIsRefusedAfterItsLastValidToken) {
+  for (const auto& [text, offset] :
+       std::vector<std::pair<std::string, int>>{{"", 0},
+                                                {"{", 1},
+                                                {"[1,]", 2},
+                                                {"[01]", 3},
+                                                {"1 2", 1},
+                                                {"NaN", 0},
+                                                {"[tru]", 1},
+                                                {"'a'", 0},
+                                                {"/**/1", 0},
+                                                {"\xef\xbb\xbf[]", 0},
+                                                {std::string("1\0x", 3), 1},
+                                                {"1.8e308", 0},
+                                                {"[1e-100000000]", 1},
+                                                {"[0e99999999999]", 1},
+                                                {"\"\n\"", 0},
+                                                {R"("\udc00")", 0},
+                                                {R"("\ud800a")", 0},
+                                                {"\"\xc0\x80\"", 0},
+                                                {"{\"\xff\":1}", 1},
+                                                {R"( {"a\"]" : [-1.5E+3, null} )", 25}}) {
+    EXPECT_EQ(error_of({"JSON.SET", "k", "$", text}),
+              fmt::format("-ERR invalid JSON after byte {}: wrong syntax, invalid UTF-8, or a "
+                          "number that is too large",
+                          offset))
+        << text;
   }
 }
 
