@@ -51,6 +51,8 @@ jobs:
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --shards --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: valkey-suite
             run: scripts/dev/redis_suite.sh --valkey --jobs 2
+          - name: model
+            run: scripts/dev/model.sh
           - name: mutants
             run: scripts/dev/mutants.sh
           - name: chaos

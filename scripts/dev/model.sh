@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Checks the Promela models in tests/model with Spin. Each design must keep its invariants, and must break one
+# when a switch takes a rule out of it.
+#
+#   scripts/dev/model.sh
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+
+case "${1:-}" in
+  "") ;;
+  -h | --help) usage; exit 0 ;;
+  *) die "unknown argument '$1'; --help tells more" ;;
+esac
+"$ROOT/scripts/bootstrap.sh" model
+
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+# check safe|reached MODEL [MACRO ...]: searches all states of the model for one in which its macro NEVER is true.
+check() {
+  local expected="$1" model="$ROOT/tests/model/$2.pml" found=incomplete
+  local macros=("${@:3}")
+  spin "${macros[@]/#/-D}" -a "$model"
+  gcc -w -DSAFETY -o pan pan.c
+  ./pan -m100000 >report
+  if grep -q 'assertion violated' report; then
+    found=reached
+  elif grep -q 'errors: 0' report && ! grep -qE 'too small|not completed' report; then
+    found=safe
+  fi
+  echo "${*:2}: $found, $(awk '/states, stored/ { print $1 }' report) states"
+  [[ "$found" == "$expected" ]] && return
+  if [[ "$found" == reached ]]; then spin "${macros[@]/#/-D}" -k "$2.pml.trail" -p "$model"; else cat report; fi
+  die "expected: $expected"
+}
+
+check safe logins
+check reached logins NEVER=confirmed_login_changes_users
+check reached logins NEVER=confirmed_login_survives_new_password
+check reached logins NEVER=revoked_login_changes_users CONFIRM_LOCALLY
+check reached logins NEVER=revoked_login_changes_users FORWARD_UNCONFIRMED
+check reached logins NEVER=revoked_login_changes_users ANSWER_WITHOUT_ROUND
+check reached logins NEVER=revoked_login_changes_users TAKE_ANY_ANSWER
+check reached logins NEVER=revoked_login_survives_catching_up KEEP_LOGINS_AT_JOIN
+check reached logins NEVER=left_shard_changes_users TRUST_LEFT_SHARD
