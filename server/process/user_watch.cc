@@ -38,20 +38,6 @@ void UserWatch::prepare_turn() {
     next_announcement_us_ = 0;
     replica_.access().set_announced(0);
   }
-  request_round();
-}
-
-void UserWatch::request_round() {
-  const uint64_t last_login = replica_.access().last_login();
-  if (last_login == confirmed_login_) return;
-  const uint64_t now_us = replica_.monotonic_us();
-  if (confirmation_ && now_us < confirmation_->deadline_us) return;
-  // On a node that lags, a newer round would never be confirmed before its deadline either. So the
-  // oldest one is kept: the grant of a later round counts for it, too.
-  ReadBarrier& barrier = replica_.read_barrier();
-  const ReadRound round = barrier.request();
-  if (!confirmation_) confirmation_ = {.round = round, .last_login = last_login};
-  confirmation_->deadline_us = now_us + barrier.timeout_us();
 }
 
 bool UserWatch::follow() {
@@ -62,11 +48,6 @@ bool UserWatch::follow() {
     const auto before = std::exchange(last_seen_accounts_, access.accounts());
     access.audit().users_changed(before->users(), last_seen_accounts_->users());
     close_revoked(before->locked() && !last_seen_accounts_->locked());
-  }
-  // Only after close_revoked(): the changes that the round has waited for may come in this turn.
-  if (confirmation_ && replica_.gates().is_open({.round = confirmation_->round})) {
-    confirmed_login_ = std::exchange(confirmation_, std::nullopt)->last_login;
-    access.confirm_logins(confirmed_login_);
   }
   write();
   return changed;

@@ -27,8 +27,7 @@ class UserWatch {
   UserWatch(uv_loop_t* loop, Host& host, Replica& replica, std::string data_dir, UsersFile file,
             bool may_join);
 
-  // Call this before Replica::end_turn(). Announces changes of users to the followers, and requests
-  // a ReadIndex round for new logins.
+  // Call this before Replica::end_turn(). Announces changes of users to the followers.
   void prepare_turn();
   // Call this after each turn, before replies are sent. True if Access::accounts() has changed.
   bool follow();
@@ -40,14 +39,6 @@ class UserWatch {
   static constexpr uint64_t kRetryMs = 1000;
   static constexpr uint64_t kAnnounceIntervalUs = 500'000;
 
-  // A ReadIndex round that confirms the logins up to `last_login`.
-  struct Confirmation {
-    ReadRound round = 0;
-    uint64_t last_login = 0;
-    uint64_t deadline_us = 0;  // when it is requested again
-  };
-
-  void request_round();
   void announce();
   void send(raft::NodeId to, SideMessageType type, uint64_t changes);
   void compare_with_leader();
@@ -59,9 +50,6 @@ class UserWatch {
   Replica& replica_;
   const std::string data_dir_;
   std::shared_ptr<const acl::Accounts> last_seen_accounts_;
-
-  uint64_t confirmed_login_ = 0;
-  std::optional<Confirmation> confirmation_;
 
   std::optional<uint64_t> announced_changes_;  // by the leader, which may be this node
   uint64_t next_announcement_us_ = 0;

@@ -136,6 +136,10 @@ void Replica::on_shard_message(std::string_view envelope) {
       return shared_changes_.on_request(received->from, body);
     case SideMessageType::kSharedChangeReply:
       return shared_changes_.on_reply(body);
+    case SideMessageType::kSharedVersionRequest:
+      return logins_.on_version_request(received->from, body);
+    case SideMessageType::kSharedVersion:
+      return logins_.on_version(body);
     default:
       return;
   }
@@ -182,6 +186,7 @@ raft::MonotonicUs Replica::next_deadline() const {
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),
                    turn_waits_.next_deadline(), feed_.next_deadline(), gossip_.next_deadline(),
+                   logins_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }
 

@@ -24,6 +24,7 @@
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
 #include "server/replica/shard/gossip.h"
+#include "server/replica/shard/login_confirmation.h"
 #include "server/replica/shard/shared_changes.h"
 
 namespace raftkv::server {
@@ -57,7 +58,8 @@ class Replica {
   // that index by itself in the meantime. Then the caller must not remove the file: it may be one
   // of the replica's own, and old files are removed later.
   bool install(const raft::SnapshotMeta& meta);
-  // Proposes, sends, persists, applies and answers. True: call it again at once.
+  // Proposes, sends, persists, applies and answers. True: call it again at once. Before the next
+  // call the host must close the connections for which Access::is_revoked() is true.
   bool end_turn();
   // When end_turn() must be called even if no input comes, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;
@@ -174,6 +176,7 @@ class Replica {
   Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_};
   SharedChanges shared_changes_{shard_peers_, state_.shard(), options_.raft.id,
                                 options_.raft.random_seed};
+  LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;
   bool installing_ = false;   // the awaited snapshot is another member's

@@ -24,6 +24,7 @@ bool Replica::end_turn() {
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
+  logins_.begin_turn();
   // Repeats while the core has output, because a commit lets the next batch of writes be proposed.
   do {
     applier_.apply_slice();
@@ -36,6 +37,7 @@ bool Replica::end_turn() {
   // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
   // index from before the restart, which a log that an operator has truncated does not reach.
   if (state_.users().remembers() && executor_.is_ready_leader()) state_.users().applied(UINT64_MAX);
+  const bool confirms_logins = logins_.end_turn();
   versions_.advance();
   clock_sync_.advance();
   const bool more_in_background = work_in_background();
@@ -52,7 +54,7 @@ bool Replica::end_turn() {
   RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
                "a node that does not lead has only committed state");
   consensus_.end_turn();
-  return more_in_background || applier_.more() || executor_.more();
+  return more_in_background || confirms_logins || applier_.more() || executor_.more();
 }
 
 // Adopts the core's membership and role.

@@ -24,9 +24,19 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
       client_(client),
       password_required_(replica.access().password_required()),
       args_(args.begin(), args.end()),
-      timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs) {
-  forward({});
-  retry_us_ = replica.monotonic_us() + kTicketRoundTripMaxUs;
+      timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs),
+      retry_us_(timeout_us_) {}
+
+// Shard 1 gets only the name of the user, so it can't tell whether the password was revoked.
+void SharedChange::await_login(Replica& replica) {
+  const acl::Access& access = replica.access();
+  if (access.is_revoked(client_)) {
+    error_ = "NOPERM the login of this connection is no longer valid";
+  } else if (access.is_confirmed(client_.login.number) ||
+             client_.login.user_id == acl::kOperatorId) {
+    forward({});
+    retry_us_ = std::min(replica.monotonic_us() + kTicketRoundTripMaxUs, timeout_us_);
+  }
 }
 
 void SharedChange::forward(SharedChanges::Ticket ticket) {
@@ -45,6 +55,8 @@ bool SharedChange::over(Replica& replica) {
         "effect";
     return true;
   }
+  if (id_ == 0) await_login(replica);
+  if (!error_.empty()) return true;
   const uint64_t now_us = replica.monotonic_us();
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   const bool failed = reply != nullptr && reply->bytes.starts_with('-');
@@ -139,6 +151,7 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
   const std::vector<std::string_view> args(request.args.begin(), request.args.end());
   const CommandSpec* spec = CommandTable::instance().resolve(args);
   Change* reservation = find_reservation(request.ticket);
+  const ShardInfo* sender = replica_.state().shard().topology().find(request.from.shard);
   std::string error;
   if (spec == nullptr || !changes_shared_state(*spec)) {
     error = "ERR shard 1 does not know this change; upgrade it";
@@ -146,6 +159,9 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
              replica_.state().shard().checks_slots()) {
     // A restored shard 1 would reuse the versions that the others have.
     error = "CLUSTERDOWN shard 1 does not serve";
+  } else if (sender != nullptr && sender->left) {
+    error = fmt::format("ERR shard {} has left the deployment; send the change to another shard",
+                        request.from.shard);
   } else if (replica_.access().password_required() && !request.password_required &&
              request.client.login.user == acl::kDefaultUser) {
     // Each node has its own requirepass and aclfile. One open node must not open all shards.

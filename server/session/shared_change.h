@@ -17,7 +17,8 @@ namespace raftkv::server {
 
 class Replica;
 
-// At the client's node: forwards the change, and is over when all shards have it.
+// At the client's node: forwards the change once the client's login is confirmed, and is over when
+// all shards have it.
 class SharedChange final : public PendingOperation {
  public:
   SharedChange(Replica& replica, const ClientState& client, Args args);
@@ -29,6 +30,7 @@ class SharedChange final : public PendingOperation {
   uint64_t deadline_us() const override { return retry_us_.value_or(timeout_us_); }
 
  private:
+  void await_login(Replica& replica);
   void forward(SharedChanges::Ticket ticket);
   std::string timeout_error(const Replica& replica) const;
 
@@ -37,7 +39,7 @@ class SharedChange final : public PendingOperation {
   const bool password_required_;
   const std::vector<std::string> args_;
   const uint64_t timeout_us_;
-  uint64_t id_ = 0;
+  uint64_t id_ = 0;                   // of the last request; 0 while the login is not confirmed
   std::optional<uint64_t> retry_us_;  // set while no attempt can take effect
   std::string reply_;
   std::string error_;

@@ -41,9 +41,9 @@ class Deployment:
     def __exit__(self, *exception):
         return self._running.__exit__(*exception)
 
-    def start_shard(self, number, flags=()):
+    def start_shard(self, number, flags=(), nodes=None):
         """Starts a cluster that waits to be joined as this shard."""
-        cluster = Cluster(self.size, [*self.flags, f"--shard={number}", *flags], **self.options)
+        cluster = Cluster(nodes or self.size, [*self.flags, f"--shard={number}", *flags], **self.options)
         cluster.probe = ("RAFT.SHARD", "STATE")
         if self.shards:
             shutil.copyfile(next(iter(self.shards.values())).secret_file, cluster.secret_file)

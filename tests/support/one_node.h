@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -98,10 +99,12 @@ class OneNode final : public server::ReplicaPorts {
     bool more = true;
     while (more) {
       more = replica_->end_turn();
+      if (after_turn) after_turn();
       if (disk_works_) more |= finish_writes();
       more |= deliver_answers();
     }
   }
+  std::function<void()> after_turn;  // of settle()
   // Runs one turn. Nothing is written to the disk.
   void turn() { replica_->end_turn(); }
   // Finishes all writes to the disk, and tells the replica.

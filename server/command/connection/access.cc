@@ -104,7 +104,8 @@ std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientSt
 // --- calls --------------------------------------------------------------------------------------
 
 bool Access::has_stale_credentials(const Login& login) const {
-  return login.number > confirmed_login_ && users_.learned_revision() > login.verified_revision &&
+  const uint64_t learned = shares_users_ ? users_.revision_in_force() : users_.learned_revision();
+  return !is_confirmed(login.number) && learned > login.verified_revision &&
          login.user_id != kOperatorId &&
          accounts()->verify(login, /*from_loopback=*/false) == nullptr;
 }

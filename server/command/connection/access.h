@@ -81,6 +81,10 @@ class Access {
   // confirm_logins() says that the node has all changes from before the login with that number.
   uint64_t last_login() const { return last_login_; }
   void confirm_logins(uint64_t last) { confirmed_login_ = last; }
+  bool is_confirmed(uint64_t login_number) const { return login_number <= confirmed_login_; }
+  // With several shards even a change that this node commits as the leader may be older than a
+  // login, because shard 1 has committed it first.
+  void set_shares_users(bool shares) { shares_users_ = shares; }
 
   // True while the node has reason to believe that its users are out of date.
   bool may_lack_changes() const { return may_lack_changes_; }
@@ -109,6 +113,7 @@ class Access {
   mutable uint64_t accounts_revision_ = 0;  // Users::revision_in_force() of accounts_
   bool may_lack_changes_ = false;
   bool locked_ = false;
+  bool shares_users_ = false;
   uint64_t announced_changes_ = UINT64_MAX;
   uint64_t last_login_ = 0;
   uint64_t confirmed_login_ = UINT64_MAX;

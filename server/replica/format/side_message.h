@@ -28,6 +28,8 @@ enum class SideMessageType : uint8_t {
   kSharedState = 42,
   kSharedChange = 43,  // these two: shard/shared_changes.h
   kSharedChangeReply = 44,
+  kSharedVersionRequest = 45,  // these two: shard/login_confirmation.h
+  kSharedVersion = 46,
 };
 
 }  // namespace raftkv::server

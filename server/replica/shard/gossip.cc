@@ -63,7 +63,9 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   contact.due |= is_silent(number) || shared_version < own_version;
   contact.heard_us = consensus_.monotonic_us();
   contact.shared_version = shared_version;
-  if (shared_version > own_version && !shared_state_ && consensus_.monotonic_us() >= request_us_) {
+  // A shard that has left may have changes that were lost when shard 1 was replaced.
+  const bool has_newer = shared_version > own_version && !sender->left && !(known && known->left);
+  if (has_newer && !shared_state_ && consensus_.monotonic_us() >= request_us_) {
     request_us_ = consensus_.monotonic_us() + kGossipIntervalUs;
     peers_.send(number, node, begin_message(SideMessageType::kSharedStateRequest));
   }
