@@ -18,5 +18,6 @@ esac
 "$ROOT/scripts/bootstrap.sh" format
 
 cd "$ROOT"
-find base raft resp storage server client tests -name '*.cc' -o -name '*.h' | sort |
-  xargs -r clang-format "${mode[@]}"
+# Releases of clang-format disagree, and Debian 12 and 13 both have this one.
+find base packaging raft resp storage server client tests -name '*.cc' -o -name '*.h' | sort |
+  xargs -r clang-format-19 "${mode[@]}"
