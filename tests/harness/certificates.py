@@ -4,6 +4,7 @@ import collections
 import os
 import ssl
 import subprocess
+import time
 
 Pair = collections.namedtuple("Pair", "cert key")
 NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc")
@@ -13,6 +14,14 @@ def openssl(*args, stdin=None):
     return subprocess.run(["openssl", *args], input=stdin, capture_output=True, check=True).stdout
 
 
+def validity(days):
+    """OpenSSL 3.4 refuses negative days, and has options for the dates instead."""
+    if days >= 0 or b"-not_after" not in subprocess.run(["openssl", "x509", "-help"], capture_output=True).stderr:
+        return ("-days", str(days))
+    start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400 * day)) for day in (days - 1, days))
+    return ("-not_before", start, "-not_after", end)
+
+
 class Authority:
     """A certificate authority with its files in `home`."""
 
@@ -20,7 +29,11 @@ class Authority:
         self.home = os.path.join(home, name)
         os.makedirs(self.home)
         self.cert, self.key = self._paths("ca")
-        openssl("req", "-x509", *NEW_KEY, "-days", str(days), "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.cert)
+        self.extensions = os.path.join(self.home, "extensions.cnf")
+        with open(self.extensions, "w") as file:
+            file.write("authorityKeyIdentifier=keyid\n")
+        usage = ("-addext", "keyUsage=critical,keyCertSign")  # required by Python 3.13
+        openssl("req", "-x509", *NEW_KEY, *usage, "-days", str(days), "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.cert)
 
     def _paths(self, name):
         return Pair(os.path.join(self.home, name + ".crt"), os.path.join(self.home, name + ".key"))
@@ -30,7 +43,8 @@ class Authority:
         pair = self._paths(name)
         request = openssl("req", "-new", *NEW_KEY, "-subj", f"/CN={name}", "-addext", f"subjectAltName={hosts}", "-keyout", pair.key)
         signer = ("-CA", self.cert, "-CAkey", self.key)
-        openssl("x509", "-req", *signer, "-days", str(days), "-copy_extensions", "copy", "-out", pair.cert, stdin=request)
+        extensions = ("-copy_extensions", "copy", "-extfile", self.extensions)
+        openssl("x509", "-req", *signer, *validity(days), *extensions, "-out", pair.cert, stdin=request)
         return pair
 
     def server_flags(self, pair, mode="require"):
