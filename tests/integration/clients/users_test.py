@@ -169,6 +169,7 @@ class AccessControl(ClusterTestCase):
         self.leader.call("SAVE")
         snapshot = self.leader.call("RAFT.SNAPSHOT", "INFO")
         self.leader.call("SET", "a", 1)
+        self.cluster.wait_caught_up(self.leader)  # a backup gets only the entries on this node's disk
         copies = [f"RAFT.SNAPSHOT READ {snapshot[3]} {snapshot[5]} 1 9", f"RAFT.BACKUP LOG {snapshot[3] + 1} 1"]
         others = ["MIGRATE 127.0.0.1 1 none 0 9", "RAFT.BACKUP EXPECT a 0", "RAFT.BACKUP END a"]
         others += ["CLIENT KILL ID 99999", "CLIENT PAUSE 0", "SLOWLOG RESET", "CONFIG RESETSTAT", "MONITOR"]
