@@ -80,10 +80,10 @@ constexpr ProtocolReply kProtocolReplies[] = {
        if (reply.protocol() != resp::Protocol::kResp3) {
          return reply.error("ERR RESP2 is not supported by this command");
        }
+       reply.bulk("Some real reply following the push reply");  // although it comes first
        reply.push(2);
        reply.bulk("server-cpu-usage");
        reply.integer(42);
-       reply.bulk("Some real reply following the push reply");
      }},
     {"true", [](resp::ReplyWriter& reply) { reply.boolean(true); }},
     {"false", [](resp::ReplyWriter& reply) { reply.boolean(false); }},

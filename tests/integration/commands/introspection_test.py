@@ -4,7 +4,7 @@ import socket
 
 from tests.harness.beside_redis import BesideRedis
 from tests.harness.cluster import HOST, TIME_FACTOR, main, until
-from tests.harness.wire import Connection
+from tests.harness.wire import Connection, ErrorReply
 
 
 class Server:
@@ -367,7 +367,11 @@ class Introspection(BesideRedis):
         redis, node = (server.call("MEMORY", "STATS") for server in self.servers)
         names = set(node[::2])
         absent = {b"replication.backlog", b"clients.slaves", b"cluster.links", b"aof.buffer", b"db.0"}
-        self.assertEqual(set(redis[::2]) - names, absent | {b"lua.caches", b"functions.caches"})
+        absent |= {b"lua.caches", b"functions.caches"}
+        # Of Redis 7.4 and 8.0, and also about what does not exist here.
+        newer = {b"overhead.db.hashtable.lut", b"overhead.db.hashtable.rehashing", b"db.dict.rehashing.count"}
+        newer |= {b"replica.fullsync.buffer", b"script.VMs", b"allocator.muzzy"}
+        self.assertEqual(set(redis[::2]) - names - newer, absent)
         facts = dict(zip(node[::2], node[1::2]))
         self.assertEqual(facts[b"keys.count"], 1)
         self.assertGreater(facts[b"dataset.bytes"], 100000)
@@ -381,7 +385,7 @@ class Introspection(BesideRedis):
     def test_replies_of_each_type_for_tests_of_clients(self):
         def scenario(server):
             client = server.connect()
-            types = "string integer double bignum null array set map attrib push verbatim true false".split()
+            types = "string integer double bignum null array set map attrib verbatim true false".split()
             replies = []
             for protocol in ("2", "3"):
                 client.call("HELLO", protocol)
@@ -389,6 +393,13 @@ class Introspection(BesideRedis):
             return replies
 
         self.same(scenario)
+        # As in Redis 8 and Valkey 9; Redis 7.0 sends the push message first.
+        client = self.servers[1].connect()
+        self.assertIsInstance(client.call("DEBUG", "PROTOCOL", "push"), ErrorReply)
+        client.call("HELLO", "3")
+        reply = b"$40\r\nSome real reply following the push reply\r\n"
+        push = b">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n"
+        self.assertEqual(raw_reply(client, "DEBUG", "PROTOCOL", "push"), reply + push + b"$7\r\nthe end\r\n")
 
     def test_values_are_described(self):
         """Without a list, which Redis 7.0 encodes in another way than later versions."""
