@@ -96,7 +96,10 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.server = Connection((HOST, source.port_of(tag)), timeout=60 * TIME_FACTOR)
         self.cluster, self.tag, self.step = cluster, tag, step
-        self.may_run_scripts = b"redis_version:6" not in self.server.call("INFO", "server")
+        info = self.server.call("INFO", "server")
+        self.may_run_scripts = b"redis_version:6" not in info
+        # Redis 8.0.2 replicates HINCRBYFLOAT as HSET, so each of its replicas loses the field's TTL.
+        self.hash_for_floats = "f" if re.search(rb"redis_version:(7\.4|8\.0)\.", info) else "h"
         self.done = 0  # the sum of what step() has returned
         self.pause_s = None
 
@@ -139,7 +142,8 @@ def anything(writer, tag):
         SETEX @t 1000 v, COPY @s @t REPLACE, DEL {tag}{random.randrange(3000)}, PEXPIRE {tag}{random.randrange(3000)} {ms}
         SADD @set {n} {ms}, SPOP @set, SORT @set STORE @list, LMOVE @list @list LEFT RIGHT, PEXPIRE @set {ms}
         ZINCRBY @z 0.3 {n}, ZPOPMIN @z, ZUNIONSTORE @u 2 @z @set, GEOADD @geo 1.{ms} 2.{n} {n}, PFADD @p {ms} {n}, PFCOUNT @p
-        HSET @h {n} 1, HINCRBYFLOAT @h {n} 0.1, HPEXPIRE @h {ms} FIELDS 1 {n}, HPERSIST @h FIELDS 1 {n}, HGETDEL @h FIELDS 1 {n}
+        HSET @h {n} 1, HINCRBYFLOAT @{writer.hash_for_floats} {n} 0.1
+        HPEXPIRE @h {ms} FIELDS 1 {n}, HPERSIST @h FIELDS 1 {n}, HGETDEL @h FIELDS 1 {n}
         HSETEX @h PX {ms} FIELDS 1 {n} 2, HGETEX @h PX {ms} FIELDS 1 {n}, MSETEX 2 @s 1 @t 2 PX {ms}, SET @s 2 IFEQ 1
         DELEX @s IFEQ 1, DELIFEQ @s 2, INCREX @s PX {ms}, BITFIELD @b INCRBY u8 {n} 1, PUBLISH channel {n}
         XADD @x MAXLEN ~ 9 * f {n}, XADD @x {n + 1}-* f v, XGROUP CREATE @x g 0 MKSTREAM, XAUTOCLAIM @x g c{n} 0 0 COUNT 1

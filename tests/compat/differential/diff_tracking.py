@@ -144,7 +144,8 @@ def drawn(r):
         return [[b"MULTI"], *steps, [b"EXEC"]]
     # It reads all keys that it declares. Redis 7.0 tracks those that are declared, later releases those that are read.
     script = b"redis.call('MGET', KEYS[1], KEYS[2]) return redis.call('SET', KEYS[2], '1')"
-    return [r.choice([[b"FLUSHDB"], [b"EVAL", script, b"2", key, other]])]
+    # Without ASYNC, Redis 8.0 blocks the client meanwhile, and so sends its invalidation before its reply.
+    return [r.choice([[b"FLUSHDB", b"ASYNC"], [b"EVAL", script, b"2", key, other]])]
 
 
 def main():
