@@ -24,11 +24,13 @@ dir="build-$preset"
 log="$dir/configure.log"
 mkdir -p "$dir"
 if ! cmake --preset "$preset" >"$log" 2>&1; then
-  has_apt || die "$(grep -m 1 -A 3 'CMake Error' "$log" || tail -n 1 "$log")
+  command -v cmake >/dev/null || say "CMake was not found" >"$log"
+  has_apt || die "$(grep -m 2 -iE '(package|cmake).* not found|could not find|required, but' "$log" || tail -n 3 "$log")
+(details: $ROOT/$log)
 
 This system has no apt, so install these with its package manager, with their headers:
-  g++ 12 or clang 19, CMake 3.25, Ninja, pkg-config, RocksDB 7.8 (each or newer); libuv, OpenSSL 3, gflags, glog,
-  hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, Boost 1.81, nlohmann/json,
+  g++ 12 or clang 19, CMake 3.25, RocksDB 7.8, Boost 1.81, glog 0.6, OpenSSL 3 (each or newer); Ninja, pkg-config,
+  libuv, gflags, hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, nlohmann/json,
   GoogleTest
 Or use a release's tarball, which needs no library, or containers: $COMPOSE_ADVICE"
   cat "$log" >&2

@@ -68,7 +68,7 @@ ensure_binaries() {
   dir="$(build_dir)"
   if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
     [[ -x "$dir/raftkv-server" ]] ||
-      say "Installing missing packages, and building the server and the client: 4 to 9 minutes on two cores."
+      say "Checking the dependencies, and building the server and the client: 4 to 9 minutes on two cores."
     "$ROOT/scripts/bootstrap.sh" build run
     "$ROOT/scripts/build.sh" release raftkv-server raftkv-cli
   fi

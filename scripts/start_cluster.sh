@@ -28,7 +28,7 @@
 # leader, 30 by default. scripts/stop_cluster.sh stops the cluster.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
-source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/lib.sh"
 
 nodes=""
 port=""
@@ -72,6 +72,7 @@ done
 timeout_s="${RAFTKV_START_TIMEOUT:-30}"
 need_number RAFTKV_START_TIMEOUT "$timeout_s" 1 3600
 dir="$(absolute "$dir")"
+printf -v quoted_dir %q "$dir"
 
 has_data() {
   local data
@@ -87,14 +88,15 @@ first_port() { sed -E 's/^[^@]*@[^@]*:([0-9]+)@.*/\1/' "$1/cluster"; }
 
 # say_next_steps CLIENT_COMMAND DIR_OF_NODES
 say_next_steps() {
-  local talks="$1" stop="scripts/stop_cluster.sh" page
-  [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $dir"
+  local talks="$1" stop="scripts/stop_cluster.sh" page log
+  [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $quoted_dir"
   [[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
   command -v redis-cli >/dev/null || talks="Any Redis client, such as $talks,"
   say ""
   say "$talks talks to it; $stop stops it."
   # The address of the status page is in the log, because its usual port may have been in use.
-  page="$(grep -ho 'https\?://[0-9.:]*/' "$2"/n*/server.log | head -n 1 || true)"
+  # A log also has the addresses of earlier starts.
+  page="$(for log in "$2"/n*/server.log; do grep -o 'https\?://[0-9.:]*/' "$log" | tail -n 1; done | head -n 1 || true)"
   [[ -z "$page" ]] || say "$page shows its state."
 }
 
@@ -149,7 +151,7 @@ start_shards() {
     all+=("$(<"$home/addresses")")
     [[ -e "$home/joined" ]] || new+=("${all[-1]}")
   done
-  ((started || ${#new[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $dir stops it"
+  ((started || ${#new[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $quoted_dir stops it"
   if [[ ! -e "$dir/shard-1/joined" ]]; then
     "$(build_dir)/raftkv-cli" shards create "${all[@]}"
   else
@@ -221,7 +223,7 @@ missing=()
 for i in $(ids); do
   is_local "$i" && ! server_of "$dir/n$i" >/dev/null && missing+=("$i")
 done
-((${#missing[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $dir stops it"
+((${#missing[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $quoted_dir stops it"
 for i in "${missing[@]}"; do
   for taken in "${client_of[$i]##*:}" "${peer_of[$i]##*:}"; do
     port_taken "$taken" && die "port $taken, which node $i needs, is occupied$(port_holder "$taken"): give another --port"
@@ -230,7 +232,7 @@ done
 
 ensure_binaries
 server="$(build_dir)/raftkv-server"
-mkdir -p "$dir"
+mkdir -p "$dir" || die "choose a writable folder with --dir"
 printf '%s\n' "$founders" >"$dir/cluster"
 # By this secret the nodes recognize each other. A node that is added by hand needs it, too.
 secret="$shared/cluster.secret"

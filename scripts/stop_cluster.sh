@@ -9,7 +9,7 @@
 # A node that was started by hand with the data in DIR/nN/data is stopped, too. Other processes are left alone.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
-source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/lib.sh"
 
 dir=run
 timeout_s=20
