@@ -9,7 +9,7 @@
 #                     hash, server/peer, failover, unit
 #   --full            also the long tests, those that need a browser, Node.js or Prometheus, and each fuzz target
 #                     for 10 seconds
-#   --extra           only what --full adds
+#   --extra           only what --full adds, without the longest tests and the fuzz targets; .ci/run uses it
 #   --dev             in the build that compiles fastest (build-dev/). Tests of speed may fail there
 #   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes an hour or more on two cores
 #   --coverage        with counters of executed lines, for scripts/dev/coverage.sh
@@ -46,7 +46,7 @@ if ((${#names[@]})); then
 elif [[ "$level" == usual ]]; then
   selection=(-LE 'full|long')
 elif [[ "$level" == extra ]]; then
-  selection=(-L 'full|long')
+  selection=(-L 'full|long' -LE nightly)
 fi
 
 passed=0
@@ -88,7 +88,7 @@ run_tests() {
 for preset in "${presets[@]}"; do
   run_tests "$preset"
 done
-if [[ "$level" != usual ]]; then
+if [[ "$level" == full ]]; then
   say "== fuzz"
   if "$ROOT/scripts/dev/fuzz.sh" 10 2>&1 | tee "$notes/fuzz.log"; then
     passed=$((passed + 1))

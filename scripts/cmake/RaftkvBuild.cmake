@@ -99,7 +99,7 @@ function(raftkv_test folder)
     add_test(NAME ${folder} COMMAND sh -c "exec \"$@\" --gtest_filter=\"\${GTEST_FILTER:--${long}}\"" sh
       ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${T_PROGRAM}>)
     add_test(NAME ${folder}/long COMMAND ${T_PROGRAM} --gtest_filter=${long})
-    set_tests_properties(${folder}/long PROPERTIES LABELS long)
+    set_tests_properties(${folder}/long PROPERTIES LABELS "long;nightly")
     list(APPEND entries ${folder}/long)
   else()
     add_test(NAME ${folder} COMMAND ${T_PROGRAM})
