@@ -64,8 +64,9 @@ std::optional<Json> ModelStore::execute(const Json& line) {
     if (there && text == nullptr) return std::nullopt;
     done["value"] = there ? Json(*text) : Json();
   } else if (op == "cas") {
-    const bool same =
-        line["expect"].is_null() ? !there : text != nullptr && *text == line["expect"];
+    const bool same = line["expect"].is_null()
+                          ? !there
+                          : text != nullptr && *text == line["expect"].get<std::string>();
     if (same) keys_[key] = line["value"].get<std::string>();
     done["result"] = same;
   } else if (op == "incr") {

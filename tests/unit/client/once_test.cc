@@ -75,7 +75,7 @@ TEST(ClusterClientOnce, OpensASessionWithTheFirstWriteAndNumbersAll) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
   ClusterClient client({node.address()}, quick());
-  client.command({"GET", "k"}, Retry::kRead);
+  (void)client.command({"GET", "k"}, Retry::kRead);
   EXPECT_EQ(servers.sessions(), 0u);
   for (int64_t i = 2; i < 5; ++i) EXPECT_EQ(client.command(incr("k"))->integer, i);
   EXPECT_THAT(node.requests(),
@@ -276,7 +276,7 @@ TEST(ClusterClientOnce, ClosesItsSessionInTheEnd) {
   FakeNode node([&](const Args& args) { return servers.lead(args); });
   {
     ClusterClient client({node.address()}, quick());
-    client.command(incr("k"));
+    (void)client.command(incr("k"));
     EXPECT_EQ(servers.sessions(), 1u);
   }
   const auto latest = std::chrono::steady_clock::now() + 10s;

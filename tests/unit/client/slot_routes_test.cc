@@ -160,7 +160,7 @@ TEST(ClusterClientDeadline, AWriteIsNotRetriedWithAlmostNoTimeLeft) {
     if (!std::exchange(first, false)) return silence();
     return Answer{.bytes = "-CLUSTERDOWN no leader\r\n", .delay = 760ms};
   });
-  ClusterClient({node.address()}, quick(1000ms)).command({"INCR", "k"}, Retry::kUnsafe);
+  (void)ClusterClient({node.address()}, quick(1000ms)).command({"INCR", "k"}, Retry::kUnsafe);
   EXPECT_THAT(node.requests(), ElementsAre(Args{"INCR", "k"}));
 }
 

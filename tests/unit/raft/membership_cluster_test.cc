@@ -91,12 +91,12 @@ TEST(GroupOfMembers, IsReplacedWhollyWhileItServes) {
   }
   ASSERT_TRUE(cluster[cluster.leader()].propose("a"));
   cluster.settle();
-  cluster[cluster.leader()].change({{Kind::kPromote, 4},
-                                    {Kind::kPromote, 5},
-                                    {Kind::kPromote, 6},
-                                    {Kind::kRemove, 1},
-                                    {Kind::kRemove, 2},
-                                    {Kind::kRemove, 3}});
+  (void)cluster[cluster.leader()].change({{Kind::kPromote, 4},
+                                          {Kind::kPromote, 5},
+                                          {Kind::kPromote, 6},
+                                          {Kind::kRemove, 1},
+                                          {Kind::kRemove, 2},
+                                          {Kind::kRemove, 3}});
   cluster.run(2 * kHeartbeat);
   const NodeId next = cluster.leader();
   EXPECT_GE(next, 4U) << "the old leader has handed over";
@@ -110,7 +110,7 @@ TEST(GroupOfMembers, IsReplacedWhollyWhileItServes) {
 TEST(GroupOfMembers, ContinuesWithoutTheLeaderThatItRemoved) {
   Cluster cluster(3);
   const NodeId first = cluster.elect();
-  cluster[first].change({{Kind::kRemove, first}});
+  (void)cluster[first].change({{Kind::kRemove, first}});
   cluster.settle();
   const NodeId second = cluster.leader();
   ASSERT_NE(second, 0U);
@@ -129,7 +129,7 @@ TEST(GroupOfMembers, OfTwoCanLoseEitherByRemoval) {
     const NodeId leader = cluster.elect();
     const NodeId other = 3 - leader;
     const NodeId stays = remove_the_leader ? other : leader;
-    cluster[leader].change({{Kind::kRemove, 3 - stays}});
+    (void)cluster[leader].change({{Kind::kRemove, 3 - stays}});
     cluster.run(2 * kTimeout);
     EXPECT_EQ(cluster.leader(), stays);
     EXPECT_TRUE(cluster[stays]->membership_settled());

@@ -83,7 +83,7 @@ class SnapshotNode {
       return bulk(
           fmt::format("raft_node_id:{}\r\nraft_members:2\r\nraft_role:{}\r\nraft_term:2\r\n"
                       "raft_leader_id:{}\r\n",
-                      id_, id_ == leader_ ? "leader" : "follower", leader_));
+                      id_, id_ == leader_ ? "leader" : "follower", leader_.load()));
     }
     if (args[0] == "RAFT.MEMBERS") return members_of(id_, leader_, members);
     if (args[0] == "READONLY") return ok();
