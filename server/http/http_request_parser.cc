@@ -60,11 +60,14 @@ bool HttpRequestParser::parse_head() {
   parser.put(boost::asio::buffer(head_), error);
   if (error == http::error::need_more) return false;
   const auto& message = parser.get();
-  if ((error && error != http::error::body_limit) || message.count(http::field::host) > 1) {
+  // RFC 9112, 3.2 and 6.3. Older releases of Beast accept a body of unknown length.
+  const bool ambiguous = message.count(http::field::host) > 1 ||
+                         (message.count(http::field::transfer_encoding) != 0 && !parser.chunked());
+  if ((error && error != http::error::body_limit) || ambiguous) {
     error_ = 400;
   } else if (message.method() != http::verb::get && message.method() != http::verb::head) {
     error_ = 405;
-  } else if (!parser.is_done() || message.count(http::field::transfer_encoding) != 0) {
+  } else if (!parser.is_done()) {
     error_ = 413;
   }
   if (error_ != 0) return false;

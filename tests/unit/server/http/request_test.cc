@@ -102,7 +102,7 @@ TEST(HttpRequestParser, AcceptsBareLineFeedsAndLeadingEmptyLines) {
 
 TEST(HttpRequestParser, RefusesAmbiguousRequestsAndOtherProtocols) {
   EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n"), 400);
-  EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n"), 413);
+  EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n"), 400);
   EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"), 413);
   EXPECT_EQ(refusal_of("\x16\x03\x01"), 400);
   EXPECT_EQ(refusal_of("PING\r\n"), 400);
