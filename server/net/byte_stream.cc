@@ -25,6 +25,7 @@ constexpr size_t kEncryptedAtOnce = size_t{4} << 20;
 constexpr size_t kBatchOverheadBytes = 128;
 // The most TLS reads from one socket in a row. libuv has the same limit for plain text.
 constexpr int kReadsAtOnce = 32;
+constexpr unsigned kLibuvAcceptsOnePerTurn = 0x01'2d'00;  // release 1.45.0
 
 using NameFunction = int (*)(const uv_tcp_t*, sockaddr*, int*);
 
@@ -602,14 +603,36 @@ int ListeningSocket::Port::listen(int backlog) {
       [](uv_stream_t* handle, int status) { static_cast<Port*>(handle->data)->offer(status); });
 }
 
-// Passes a pending connection to the TLS acceptor or the owner. Beyond kAcceptsPerTurn it is left
-// unaccepted, which makes libuv stop listening until begin_turn() offers it again.
+// Handles libuv's pending connection. Beyond kAcceptsPerTurn it is left unaccepted, which makes
+// libuv stop listening until begin_turn() offers it again.
 void ListeningSocket::Port::offer(int status) {
   if (status != 0) return on_connection(status);
   uv_idle_start(&next_turn, [](uv_idle_t* idle) { static_cast<Port*>(idle->data)->begin_turn(); });
   if (++offered > kAcceptsPerTurn) return;
+  pass_on();
+  if (uv_version() >= kLibuvAcceptsOnePerTurn) accept_more();
+}
+
+void ListeningSocket::Port::pass_on() {
   if (tls != nullptr && tls->config.mode != TlsMode::kOff) return acceptor->accept(owner);
   on_connection(0);
+}
+
+// Otherwise a busy node would accept connections so slowly that its backlog overflows. Errors are
+// left to libuv, which meets them in the next turn.
+void ListeningSocket::Port::accept_more() {
+  const auto* const handle = reinterpret_cast<uv_handle_t*>(&tcp);
+  uv_os_fd_t listening = -1;
+  // uv_fileno() fails once the owner has closed the port.
+  while (offered < kAcceptsPerTurn && uv_fileno(handle, &listening) == 0) {
+    const int descriptor = ::accept4(listening, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (descriptor < 0) return;
+    ++offered;
+    ready.emplace().descriptor_ = descriptor;
+    if (tls != nullptr) ready->plaintext_count_token_ = tls->plaintext_count_token;
+    pass_on();
+    ready.reset();
+  }
 }
 
 void ListeningSocket::Port::begin_turn() {

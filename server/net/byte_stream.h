@@ -48,6 +48,7 @@ class OpenSocket {
 
  private:
   friend class ByteStream;
+  friend class ListeningSocket;
 
   int descriptor_ = -1;  // -1: no socket, or the process had no descriptor left for it
   std::unique_ptr<tls::Session> session_;
@@ -179,7 +180,7 @@ class ByteStream final : public DuplexStream {
 class ListeningSocket {
  public:
   // Further connections wait in the kernel for the next turn of the loop. libuv alone would accept
-  // for as long as new ones come.
+  // for as long as new ones come or, since release 1.45, only one.
   static constexpr size_t kAcceptsPerTurn = 64;
 
   ListeningSocket() = default;
@@ -211,13 +212,15 @@ class ListeningSocket {
     ~Port();
     int listen(int backlog);
     void offer(int status);
+    void pass_on();
+    void accept_more();
     void begin_turn();
     void on_handle_closed();
 
     ListeningSocket& owner;
     TlsPolicy* tls = nullptr;
     std::unique_ptr<TlsAcceptor> acceptor;  // if there is a policy
-    std::optional<OpenSocket> ready;        // from the acceptor, while it is offered
+    std::optional<OpenSocket> ready;        // not from libuv, while it is offered
     uv_tcp_t tcp{};
     uv_idle_t next_turn{};
     size_t offered = 0;  // in this turn; if over the limit, the last one is not accepted yet

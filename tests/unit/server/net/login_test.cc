@@ -120,7 +120,7 @@ TEST_F(BeforeLoginTest, AFloodOfConnectionsIsAcceptedOverManyTurns) {
     before = listener_->size();
     return before == kCount;
   }));
-  EXPECT_LE(most, ListeningSocket::kAcceptsPerTurn);
+  EXPECT_EQ(most, ListeningSocket::kAcceptsPerTurn);
 }
 
 }  // namespace
