@@ -22,6 +22,15 @@ constexpr size_t kOutputBytesMax = 2 * Session::kBatchBytes;
 constexpr size_t kHelloBytesMax = size_t{8} << 10;
 constexpr size_t kChannelBindingBytes = 32;
 
+// Since release 3.2, OpenSSL does not read ahead during a handshake, and so takes two calls for
+// each record. One step must read a whole ClientHello, or the client would count as stalled in it.
+// The later flights have several records.
+size_t receives_per_handshake_step(bool in_hello) {
+  constexpr unsigned long kRelease32 = 0x3020'0000;
+  if (OpenSSL_version_num() < kRelease32) return 1;
+  return in_hello ? 2 : 16;
+}
+
 Session& session_of(BIO* bio) {
   return *static_cast<Session*>(BIO_get_data(bio));
 }
@@ -189,7 +198,7 @@ void Session::fail() {
 
 std::expected<bool, std::string> Session::step_handshake(int socket) {
   if (failed()) return std::unexpected(error_);
-  begin_call(socket, 1);
+  begin_call(socket, receives_per_handshake_step(is_reading_hello()));
   const int result = SSL_do_handshake(ssl_);
   if (result == 1) {
     has_input_ = SSL_has_pending(ssl_) == 1;
