@@ -50,16 +50,10 @@ class Fiber {
     resume();
   }
   // Outside of the work: true if it has called yield(), and waits for resume().
-  bool paused() const {
-    return work_ != nullptr;
-  }
-  void resume() {
-    switch_context(caller_context_, fiber_context_);
-  }
+  bool paused() const { return work_ != nullptr; }
+  void resume() { switch_context(caller_context_, fiber_context_); }
   // Inside of the work: returns to the caller of start() or resume().
-  void yield() {
-    switch_context(fiber_context_, caller_context_);
-  }
+  void yield() { switch_context(fiber_context_, caller_context_); }
 
  private:
   using Context = void* [5];  // of __builtin_setjmp()

@@ -1,5 +1,5 @@
-// Linked only into the tarball's static programs. They run on any distribution, and so must not load
-// its shared libraries, nor rely on Debian's paths.
+// Linked only into the tarball's static programs. They run on any distribution, and so must not
+// load its shared libraries, nor rely on Debian's paths.
 #include <nss.h>
 #include <openssl/crypto.h>
 #include <unistd.h>

@@ -45,7 +45,7 @@ enum NodeReportTag : uint8_t {
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
 constexpr uint8_t kFirstNumberTag = 128;
-constexpr uint64_t NodeReport::*kReportNumbers[] = {
+constexpr uint64_t NodeReport::* kReportNumbers[] = {
     &NodeReport::uptime_s,
     &NodeReport::applied,
     &NodeReport::commit,

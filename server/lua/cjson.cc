@@ -52,14 +52,14 @@ void set_choice(lua_State* lua, int& setting, const char* const* words) {
   setting <= 1 ? lua_pushboolean(lua, setting) : lua_pushstring(lua, words[setting]);
 }
 
-template <int JsonSettings::*kSetting, int kMax>
+template <int JsonSettings::* kSetting, int kMax>
 int number_setting(lua_State* lua) {
   pad_arguments(lua, 1);
   set_number(lua, 1, settings_of(lua).*kSetting, 1, kMax);
   return 1;
 }
 
-template <int JsonSettings::*kSetting, const char* const* kWords>
+template <int JsonSettings::* kSetting, const char* const* kWords>
 int choice_setting(lua_State* lua) {
   pad_arguments(lua, 1);
   set_choice(lua, settings_of(lua).*kSetting, kWords);

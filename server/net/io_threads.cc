@@ -210,8 +210,7 @@ class IoThreads::Thread final : private ThreadBase, private MailboxCarrier {
 
   void on_inbox_closed(uint64_t) override {
     thread_.join();
-    uv_walk(
-        &loop, [](uv_handle_t* handle, void*) { uv_close(handle, nullptr); }, nullptr);
+    uv_walk(&loop, [](uv_handle_t* handle, void*) { uv_close(handle, nullptr); }, nullptr);
     uv_run(&loop, UV_RUN_DEFAULT);
     RAFTKV_CHECK(uv_loop_close(&loop) == 0, "an I/O thread has left a handle open");
     multiplexer_.disconnect();

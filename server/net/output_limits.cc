@@ -14,7 +14,7 @@ namespace {
 
 struct ClientClass {
   std::string_view name;
-  std::optional<OutputLimit> OutputLimits::*limit;
+  std::optional<OutputLimit> OutputLimits::* limit;
 };
 // As CONFIG GET shows them.
 constexpr ClientClass kClientClasses[] = {{"normal", &OutputLimits::normal},

@@ -74,8 +74,7 @@ int OutputWriter::written(int status) {
   busy_ = false;
   if (pending_replies_.text().capacity() >= kSlowToFreeBytes) {
     const auto text = std::make_shared<std::string>(std::move(pending_replies_.text()));
-    on_pool(
-        stream_->loop(), [text] { std::string().swap(*text); }, [] {});
+    on_pool(stream_->loop(), [text] { std::string().swap(*text); }, [] {});
   }
   pending_replies_.clear();
   return status;

@@ -170,8 +170,7 @@ std::optional<uint32_t> common_version(const Hello& one, const Hello& other) {
 
 std::string printable(std::string_view text) {
   std::string out(text.substr(0, kPrintableMax));
-  std::replace_if(
-      out.begin(), out.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
+  std::replace_if(out.begin(), out.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
   return out;
 }
 

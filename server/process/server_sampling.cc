@@ -27,7 +27,7 @@ void Server::sample_at_start() {
   heap::set_limit(process_.usable_bytes);
   // Containers share the kernel of their machine, so this id is the same in all of them.
   process_.machine = machine_id();
-  struct stat file {};
+  struct stat file{};
   const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
   if (storage_.differences().count != 0 && stat(record.c_str(), &file) == 0) {
     process_.differed_s = static_cast<uint64_t>(file.st_mtime);

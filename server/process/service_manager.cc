@@ -60,8 +60,7 @@ void ServiceManager::ready() {
 void ServiceManager::show(std::string status) {
   status.resize(std::min(status.size(), kStatusBytesMax));
   // A line break would begin another message, and systemd refuses invalid UTF-8.
-  std::ranges::replace_if(
-      status, [](char c) { return c < ' ' || c > '~'; }, ' ');
+  std::ranges::replace_if(status, [](char c) { return c < ' ' || c > '~'; }, ' ');
   if (status != last_status_sent_ && send("STATUS=" + status, MSG_DONTWAIT))
     last_status_sent_ = std::move(status);
 }

@@ -24,7 +24,7 @@ namespace {
 
 void install_crash_handler() {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_handler = report_fatal_signal;
   action.sa_flags = static_cast<int>(SA_RESETHAND);
   for (const int signal : {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL}) {

@@ -39,11 +39,9 @@ void assign(T& field, const SettingValue& value) {
 }
 
 // Says where Config keeps the value of a setting.
-#define FIELD(path)                                                                   \
-  {                                                                                   \
-    [](const Config& config) { return value_of(config.path); },                       \
-        [](Config& config, const SettingValue& value) { assign(config.path, value); } \
-  }
+#define FIELD(path)                                            \
+  {[](const Config& config) { return value_of(config.path); }, \
+   [](Config& config, const SettingValue& value) { assign(config.path, value); }}
 
 constexpr uint64_t kYearS = 365 * 24 * 3600;
 

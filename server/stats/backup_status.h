@@ -25,7 +25,7 @@ struct BackupsStatus {
   std::vector<BackupStatus> all{};  // by location
 
   // The smallest value of one of the ages, such as &BackupStatus::age_s.
-  std::optional<uint64_t> newest(std::optional<uint64_t> BackupStatus::*age) const {
+  std::optional<uint64_t> newest(std::optional<uint64_t> BackupStatus::* age) const {
     std::optional<uint64_t> smallest;
     for (const BackupStatus& backup : all) {
       if (backup.*age && (!smallest || backup.*age < smallest)) smallest = backup.*age;

@@ -128,7 +128,7 @@ class Entry : public EntryHeader {
   static size_t room_for_container(size_t key_length, Type type, std::span<const BTree> trees);
   size_t room_needed() const {
     return room_needed_with_key_length(key_length());
-  }                                                             // by the current value
+  }  // by the current value
   size_t room_needed_with_key_length(size_t key_length) const;  // with another key
 
   // --- properties ------------------------------------------------------------------------------

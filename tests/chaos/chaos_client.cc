@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
     return 2;
   }
   // A run with --secure.
-  if (const char* password = std::getenv("RAFTKV_PASSWORD"), *user = std::getenv("RAFTKV_USER");
+  if (const char *password = std::getenv("RAFTKV_PASSWORD"), *user = std::getenv("RAFTKV_USER");
       password != nullptr && user != nullptr) {
     client::Connection::use_tls(client::TlsFlags("").options().value());
     client::Connection::use_password(password, user);

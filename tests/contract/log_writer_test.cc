@@ -310,8 +310,7 @@ TEST(WriterDeathTest, AFailureHandlerThatReturnsDoesNotKeepTheWriterGoing) {
     GatedStore store;
     store.fail();
     store.open();
-    LogWriter writer(
-        store, [] {}, [](const std::string&) {});
+    LogWriter writer(store, [] {}, [](const std::string&) {});
     writer.submit(numbered(1));
     store.await_write(2);
   };

@@ -208,8 +208,7 @@ class Loop {
     // Ends the wait for events at least once a millisecond, so that the test can move its own
     // sockets.
     uv_timer_init(&loop_, &tick_);
-    uv_timer_start(
-        &tick_, [](uv_timer_t*) {}, 1, 1);
+    uv_timer_start(&tick_, [](uv_timer_t*) {}, 1, 1);
   }
   ~Loop() {
     uv_close(reinterpret_cast<uv_handle_t*>(&check_), nullptr);

@@ -37,8 +37,7 @@ class MemorySource final : public SnapshotSource {
     read_bytes += bytes;
     std::expected<std::string, std::string> result = bytes_.substr(offset, bytes);
     if (!error.empty()) result = std::unexpected(error);
-    on_pool(
-        loop_, [] {}, [result, done = std::move(done)] { done(result); });
+    on_pool(loop_, [] {}, [result, done = std::move(done)] { done(result); });
   }
 
   SnapshotOffer offer_;

@@ -66,8 +66,7 @@ std::string as_recorded_problem(std::string text) {
   constexpr size_t kBytesMax = 500;
   // The end of a message has the cause.
   if (text.size() > kBytesMax) text.replace(kBytesMax / 2, text.size() - kBytesMax, " ... ");
-  std::ranges::replace_if(
-      text, [](unsigned char c) { return c < ' '; }, ' ');
+  std::ranges::replace_if(text, [](unsigned char c) { return c < ' '; }, ' ');
   return text;
 }
 

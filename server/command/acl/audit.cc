@@ -18,8 +18,7 @@ namespace {
 // the log file. The default has room for any host name and any location of a backup.
 std::string printable(std::string_view text, size_t bytes_max = 512) {
   std::string shown(text.substr(0, bytes_max));
-  std::ranges::replace_if(
-      shown, [](char c) { return c < ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(shown, [](char c) { return c < ' ' || c > '~'; }, '?');
   return text.size() > bytes_max ? shown + "..." : shown;
 }
 

@@ -34,7 +34,7 @@ void client_getname(LocalContext& context) {
 void client_setinfo(LocalContext& context) {
   const std::string_view attribute = context.args[2];
   const std::string_view value = context.args[3];
-  std::string ClientState::*field = nullptr;
+  std::string ClientState::* field = nullptr;
   if (same_word(attribute, "lib-name")) field = &ClientState::library_name;
   if (same_word(attribute, "lib-ver")) field = &ClientState::library_version;
   if (!field) return context.reply.error(fmt::format("ERR Unrecognized option '{}'", attribute));

@@ -42,7 +42,7 @@ ParsedPredicate by_type(const FilterArg& call) {
   };
 }
 
-template <std::string ClientState::*kField>
+template <std::string ClientState::* kField>
 ParsedPredicate filter_by_text_field(const FilterArg& call) {
   return [value = call.value](const ClientState& client) { return client.*kField == value; };
 }
@@ -70,7 +70,7 @@ ParsedPredicate by_skipme(const FilterArg& call) {
 }
 
 // Matches the clients for which at least the given seconds have passed since `kSince`.
-template <uint64_t ClientState::*kSince>
+template <uint64_t ClientState::* kSince>
 ParsedPredicate filter_by_elapsed_seconds(const FilterArg& call) {
   const std::optional<int64_t> seconds = parse_integer(call.value);
   if (!seconds) {

@@ -152,8 +152,7 @@ void write_raft_members(const ClusterState& cluster, InfoText& text) {
 
 // The text of an error may have several lines, but a field of INFO has only one.
 std::string one_line(std::string text) {
-  std::ranges::replace_if(
-      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  std::ranges::replace_if(text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return text;
 }
 

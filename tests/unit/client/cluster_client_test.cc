@@ -246,9 +246,8 @@ TEST(ClusterClientUnknown, WhatIsNotRedisLeavesTheOutcomeUnknown) {
 TEST(ClusterClientUnknown, ASafeWriteThatNobodyConfirmsEndsUnknownAndNotAsUndone) {
   FakeNode node(in_turn({hang_up(), text("-CLUSTERDOWN no leader")}));
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] {
-    return client.command({"SET", "k", "v"}, Retry::kSafe);
-  });
+  const Result result =
+      timed(300ms, [&] { return client.command({"SET", "k", "v"}, Retry::kSafe); });
   expect_error(result, Kind::kOutcomeUnknown, "CLUSTERDOWN");
 }
 

@@ -157,7 +157,9 @@ TEST(Task, PassesAnAwaitedResultToItsAwaiter) {
 TEST(Task, BeginsOnlyWhenItIsAwaitedOrStarted) {
   IoLoop loop;
   std::string notes;
-  { const Task<void> never = note_at(loop, Clock::now(), notes, 'n'); }
+  {
+    const Task<void> never = note_at(loop, Clock::now(), notes, 'n');
+  }
   loop.run();
   EXPECT_EQ(notes, "");
 }

@@ -174,7 +174,9 @@ TEST_F(ByteStreamTest, AConnectionContinuesInAnotherStream) {
 }
 
 TEST_F(ByteStreamTest, AConnectionThatNobodyTakesIsClosed) {
-  { const OpenSocket socket = end_.stream.detach(); }
+  {
+    const OpenSocket socket = end_.stream.detach();
+  }
   close(end_);
   EXPECT_TRUE(until([&] { return other_.ended; }));
 }

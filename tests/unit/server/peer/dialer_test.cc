@@ -96,8 +96,7 @@ TEST_F(DialerTest, SlowLookupsDelayNeitherEachOtherNorTheThreadPoolNorTheStop) {
     EXPECT_TRUE(until([&] { return names_->asked(name) == 1; })) << name;
   }
   bool worked = false;
-  on_pool(
-      loop_.get(), [] {}, [&] { worked = true; });
+  on_pool(loop_.get(), [] {}, [&] { worked = true; });
   EXPECT_TRUE(until([&] { return worked; }));
   one->stop();
 }

@@ -73,8 +73,7 @@ TEST_F(TurnLoops, ADeadlineThatNeverComesMeansNoTimeout) {
   uv_timer_t other;
   uv_timer_init(&loop_, &other);
   other.data = this;
-  uv_timer_start(
-      &other, [](uv_timer_t* timer) { end(timer); }, 20, 0);
+  uv_timer_start(&other, [](uv_timer_t* timer) { end(timer); }, 20, 0);
   run([&] {
     ++turns;
     return TurnLoop::NextTurn{.deadline_us = UINT64_MAX - (turns % 2)};

@@ -36,7 +36,7 @@ TEST_F(SettingsFileTest, ARewrittenFileKeepsItsPermissions) {
   write("timeout=5\n");
   ASSERT_EQ(::chmod(path_.c_str(), 0600), 0);
   ASSERT_TRUE(rewrite_settings_file(path_, {{"timeout", "6"}}));
-  struct stat now {};
+  struct stat now{};
   ASSERT_EQ(::stat(path_.c_str(), &now), 0);
   EXPECT_EQ(now.st_mode & 0777, 0600U);
   EXPECT_FALSE(std::filesystem::exists(path_ + ".tmp"));

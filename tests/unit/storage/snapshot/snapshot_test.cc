@@ -206,7 +206,9 @@ TEST(Snapshot, OneThatFailsEndsTheScansOfItsParts) {
   }
   while (databases.work_slice(100)) {
   }
-  { const SnapshotJob ended_with_its_owner(databases, store, header(11, 1), {}, {&part}); }
+  {
+    const SnapshotJob ended_with_its_owner(databases, store, header(11, 1), {}, {&part});
+  }
   EXPECT_FALSE(part.scan_active());
 }
 
