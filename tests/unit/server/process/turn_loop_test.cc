@@ -65,7 +65,9 @@ TEST_F(TurnLoops, ATurnComesAtItsDeadlineAndNotBefore) {
     return TurnLoop::NextTurn{.deadline_us = deadline};
   });
   EXPECT_GE(now_us(), deadline);
-  EXPECT_LE(turns, 4) << "it should sleep in between";
+  // libuv counts whole milliseconds, so the timer may be needed twice. Since release 1.45 it runs
+  // timers after the turn that follows the poll, which makes two turns for each.
+  EXPECT_LE(turns, 5) << "it should sleep in between";
 }
 
 TEST_F(TurnLoops, ADeadlineThatNeverComesMeansNoTimeout) {
