@@ -212,7 +212,8 @@ void set_context_options(SSL_CTX* context) {
   SSL_CTX_set_num_tickets(context, 0);
   // Key exchange with elliptic curves only: with a large finite-field group, any ClientHello could
   // cost 100 ms of CPU time.
-  SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521");
+  char groups[] = "X25519:P-256:P-384:P-521";  // the macro below would cast const away
+  SSL_CTX_set1_groups_list(context, groups);
   // OpenSSL allocates the size that the other side announces for its chain, by default 100 KiB.
   SSL_CTX_set_max_cert_list(context, 32 << 10);
   // Send the certificate chain as it is in the file. By default OpenSSL would build and verify a

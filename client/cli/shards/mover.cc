@@ -193,9 +193,9 @@ OrError<> Mover::settle() {
   if (auto taught = deployment_.teach(deployment_.topology()); !taught) return taught;
   for (auto& [number, shard] : deployment_.shards()) {
     if (!shard || !shard->is_connected()) continue;
-    auto trimmed = shard->wait_for_trim([this, &shard = *shard] {
+    auto trimmed = shard->wait_for_trim([this, &admin = *shard] {
       reporter_.progress(fmt::format("shard {} deletes foreign keys, and has {} keys left",
-                                     shard.number(), shard.report().keys));
+                                     admin.number(), admin.report().keys));
     });
     if (!trimmed) return trimmed;
   }

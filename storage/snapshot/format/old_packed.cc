@@ -95,7 +95,7 @@ bool ziplist_element(PackedBytes& bytes, const PackedVisitor& visit) {
 
 bool read_ziplist(std::string_view ziplist, const PackedVisitor& visit) {
   constexpr uint8_t kLongBefore = 254;
-  constexpr size_t kCountUnknown = 0xffff;
+  constexpr size_t kZiplistCountUnknown = 0xffff;
   if (ziplist.empty() || ziplist.back() != kPackedEnd) return false;
   PackedBytes bytes(ziplist.substr(0, ziplist.size() - 1));
   const uint64_t size = bytes.little_endian(4);
@@ -107,14 +107,14 @@ bool read_ziplist(std::string_view ziplist, const PackedVisitor& visit) {
     if (bytes.byte() >= kLongBefore) bytes.take(4);
     if (!ziplist_element(bytes, visit)) return false;
   }
-  return announced == kCountUnknown || announced == count;
+  return announced == kZiplistCountUnknown || announced == count;
 }
 
 // --- zipmaps: number, 1 | length, field, length, unused bytes, value, those bytes ... | 0xff ----
 
 bool read_zipmap(std::string_view zipmap, const PackedVisitor& visit) {
   constexpr uint8_t kLong = 254;
-  constexpr size_t kCountUnknown = 254;
+  constexpr size_t kZipmapCountUnknown = 254;
   if (zipmap.size() < 2 || zipmap.back() != kPackedEnd) return false;
   PackedBytes bytes(zipmap.substr(0, zipmap.size() - 1));
   const auto length = [&]() -> size_t {
@@ -131,7 +131,7 @@ bool read_zipmap(std::string_view zipmap, const PackedVisitor& visit) {
     bytes.take(unused);
     if (bytes.failed() || !visit(field) || !visit(value)) return false;
   }
-  return announced >= kCountUnknown || announced == count;
+  return announced >= kZipmapCountUnknown || announced == count;
 }
 
 }  // namespace raftkv::storage
