@@ -280,23 +280,23 @@ source_date() { say "${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2
 
 # Prints the URL of this machine's Debian mirror.
 debian_mirror() {
-  local mirror
   # shellcheck disable=SC2016  # apt expands it
-  mirror="$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$' || true)"
-  printf '%s\n' "${mirror:-http://deb.debian.org/debian/}"
+  apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/$/ && !found++; END { exit !found }' ||
+    die "apt has no Debian mirror in its sources: add one, or run this on Debian"
 }
 
 # bootstrap_debian SUITE FOLDER [OPTION ...]: installs a minimal Debian in the folder, unless it has one already. The
 # options are for debootstrap.
 bootstrap_debian() {
-  local suite="$1" root="$2" log
+  local suite="$1" root="$2" mirror log
   # debootstrap removes its own folder when it has finished.
   if [[ ! -x "$root/usr/bin/apt" || -e "$root/debootstrap" ]]; then
     [[ -e "$root/debootstrap" || -z "$(ls -A "$root" 2>/dev/null)" ]] || die "$root is neither empty nor a Debian root"
+    mirror="$(debian_mirror)"
     say "Installing Debian $suite in $root"
     mkdir -p "$root"
     chmod 755 "$root"
-    log="$(timeout 1800 debootstrap --variant=minbase "${@:3}" "$suite" "$root" "$(debian_mirror)" 2>&1)" ||
+    log="$(timeout 1800 debootstrap --variant=minbase "${@:3}" "$suite" "$root" "$mirror" 2>&1)" ||
       die "debootstrap failed: $(tail -n 20 <<<"$log")"
   fi
   grep -qw "$suite" "$root/etc/apt/sources.list" || die "$root has another Debian than $suite"

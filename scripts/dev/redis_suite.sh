@@ -45,9 +45,10 @@ done
 
 # fetch_source DIR: downloads the source package and unpacks it into DIR/PRODUCT-VERSION.
 fetch_source() {
-  local dir="$1" options
+  local dir="$1" options mirror
+  mirror="$(debian_mirror)"
   mkdir -p "$dir/apt/lists" "$dir/apt/cache" "$dir/apt/sources"
-  say "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) $suite main" \
+  say "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" \
     >"$dir/apt/sources/debian.list"
   options=(-qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$dir/apt/sources"
     -o Dir::State::lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
