@@ -6,6 +6,7 @@
 #include <openssl/x509v3.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <system_error>
 #include <utility>
@@ -21,15 +22,9 @@ constexpr size_t kOutputBytesMax = 2 * Session::kBatchBytes;
 // OpenSSL would take 128 KiB, and keep several copies. Real hellos have up to 2 KiB.
 constexpr size_t kHelloBytesMax = size_t{8} << 10;
 constexpr size_t kChannelBindingBytes = 32;
-
-// Since release 3.2, OpenSSL does not read ahead during a handshake, and so takes two calls for
-// each record. One step must read a whole ClientHello, or the client would count as stalled in it.
-// The later flights have several records.
-size_t receives_per_handshake_step(bool in_hello) {
-  constexpr unsigned long kRelease32 = 0x3020'0000;
-  if (OpenSSL_version_num() < kRelease32) return 1;
-  return in_hello ? 2 : 16;
-}
+// The least that a recv() costs of a call's budget, so that tiny records cause few system calls.
+// Since release 3.2, OpenSSL reads each handshake record with two calls of its own.
+constexpr size_t kReceiveCostMin = 64;
 
 Session& session_of(BIO* bio) {
   return *static_cast<Session*>(BIO_get_data(bio));
@@ -138,10 +133,11 @@ std::unique_ptr<Session> Session::connect(const Context& context, const std::str
 int Session::receive(BIO* bio, char* bytes, int size) {
   Session& self = session_of(bio);
   BIO_clear_retry_flags(bio);
-  if (self.receives_left_ != 0) {
+  if (self.receive_budget_ != 0 && !self.is_hello_too_long()) {
     const ssize_t got = ::recv(self.socket_, bytes, static_cast<size_t>(size), MSG_DONTWAIT);
     // After a short read the socket is empty.
-    self.receives_left_ = got == size ? self.receives_left_ - 1 : 0;
+    const size_t cost = got == size ? std::max<size_t>(size, kReceiveCostMin) : SIZE_MAX;
+    self.receive_budget_ -= std::min(cost, self.receive_budget_);
     self.socket_eof_ = got == 0;
     if (got > 0) self.received_bytes_ += static_cast<size_t>(got);
     if (got >= 0) return static_cast<int>(got);
@@ -170,9 +166,9 @@ long Session::bio_control_callback(BIO* bio, int command, long, void*) {
   return command == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
-void Session::begin_call(int socket, size_t receives) {
+void Session::begin_call(int socket, size_t receive_budget) {
   socket_ = socket;
-  receives_left_ = receives;
+  receive_budget_ = receive_budget;
   // SSL_get_error() would take an earlier error of this thread for one of this call.
   if (ERR_peek_error() != 0) ERR_clear_error();
 }
@@ -198,7 +194,8 @@ void Session::fail() {
 
 std::expected<bool, std::string> Session::step_handshake(int socket) {
   if (failed()) return std::unexpected(error_);
-  begin_call(socket, receives_per_handshake_step(is_reading_hello()));
+  // One step must read a whole ClientHello, or the client would count as stalled in it.
+  begin_call(socket, kRecordBytes);
   const int result = SSL_do_handshake(ssl_);
   if (result == 1) {
     has_input_ = SSL_has_pending(ssl_) == 1;
@@ -206,7 +203,7 @@ std::expected<bool, std::string> Session::step_handshake(int socket) {
   }
   if (SSL_get_error(ssl_, result) != SSL_ERROR_WANT_READ) {
     fail();
-  } else if (is_reading_hello() && received_bytes_ > kHelloBytesMax) {
+  } else if (is_hello_too_long()) {
     error_ = "its ClientHello is too long";
   }
   if (failed()) return std::unexpected(error_);
@@ -218,15 +215,19 @@ bool Session::is_reading_hello() const {
   return SSL_is_server(ssl_) == 1 && (state == TLS_ST_BEFORE || state == TLS_ST_SR_CLNT_HELLO);
 }
 
+bool Session::is_hello_too_long() const {
+  return received_bytes_ > kHelloBytesMax && is_reading_hello();
+}
+
 size_t Session::read(int socket, std::span<char> space) {
-  begin_call(socket, 1 + space.size() / kRecordBytes);
+  begin_call(socket, kRecordBytes * (1 + space.size() / kRecordBytes));
   size_t filled = 0;
   while (filled < space.size() && !input_over_) {
     size_t bytes = 0;
     const int result = SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &bytes);
     filled += bytes;
     has_input_ = result == 1 && SSL_has_pending(ssl_) == 1;
-    if (result == 1 && (has_input_ || receives_left_ != 0)) continue;
+    if (result == 1 && (has_input_ || receive_budget_ != 0)) continue;
     if (result == 1) break;
     const int error = SSL_get_error(ssl_, result);
     if (error == SSL_ERROR_WANT_READ) break;

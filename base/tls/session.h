@@ -89,14 +89,15 @@ class Session {
   static int receive(bio_st* bio, char* bytes, int size);
   static int bio_write_callback(bio_st* bio, const char* bytes, int size);
   static long bio_control_callback(bio_st* bio, int command, long, void*);
-  void begin_call(int socket, size_t receives);
+  void begin_call(int socket, size_t receive_budget);
+  bool is_hello_too_long() const;
   void fail();
 
   ssl_st* const ssl_;
   std::string output_;
   std::string error_;
   int socket_ = -1;
-  size_t receives_left_ = 0;  // system calls that the present call may still make
+  size_t receive_budget_ = 0;  // the present call stops reading the socket after this many bytes
   size_t received_bytes_ = 0;
   int socket_error_ = 0;  // an errno
   bool socket_eof_ = false;

@@ -375,6 +375,34 @@ class Strangers(unittest.TestCase):
                     if "jemalloc" in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text():  # no sanitizer
                         self.assertLess(node.resident_bytes() - before, 40 << 20)
 
+    def test_a_hello_after_a_retry_request_has_the_same_size_limit(self):
+        def vector(size_bytes, body):
+            return len(body).to_bytes(size_bytes, "big") + body
+
+        def hello(key_shares, ciphers, record_bytes=16384):
+            """Offers TLS 1.3, X25519, and signatures by RSA-PSS and ECDSA."""
+            bodies = {43: vector(1, b"\3\4"), 10: vector(2, b"\0\x1d"), 13: vector(2, b"\x08\4\4\3"), 51: vector(2, key_shares)}
+            extensions = b"".join(kind.to_bytes(2, "big") + vector(2, body) for kind, body in bodies.items())
+            body = b"\3\3" + bytes(32) + vector(1, b"") + vector(2, b"\x13\1" * ciphers) + b"\1\0" + vector(2, extensions)
+            message = b"\1" + vector(3, body)
+            return b"".join(b"\x16\3\3" + vector(2, message[i : i + record_bytes]) for i in range(0, len(message), record_bytes))
+
+        def is_answered(second_hello):
+            with socket.create_connection(node.address, timeout=20) as client:
+                client.sendall(hello(b"", 1))
+                self.assertEqual(client.recv(4096)[:1], b"\x16")
+                with contextlib.suppress(ConnectionError):
+                    client.sendall(second_hello)
+                    return client.recv(1) == b"\x16"
+                return False
+
+        share = b"\0\x1d" + vector(2, b"\x09" + bytes(31))
+        with Cluster(1, [*CA.server_flags(NODE), "--tls_auth_clients=no"], tls=CA.context()) as cluster:
+            node = cluster.nodes[0]
+            self.assertTrue(is_answered(hello(share, 1)))
+            self.assertTrue(is_answered(hello(share, 1, record_bytes=1)))
+            self.assertFalse(is_answered(hello(share, 30_000)))
+
 
 class Capture(unittest.TestCase):
     WORDS = ("a-secret-key", "a-secret-value", "a-secret-password")
