@@ -9,9 +9,15 @@
 
 namespace {
 
-[[gnu::constructor]] void ignore_host_libraries() {
-  // These two sources are built into glibc. Others in nsswitch.conf would be loaded with dlopen().
+// Runs before other initializers, because that of glog looks up the user's name.
+[[gnu::constructor(101)]] void ignore_host_name_services() {
+  // These sources are built into glibc. Others in nsswitch.conf would be loaded with dlopen().
   __nss_configure_lookup("hosts", "files dns");
+  for (const char* database : {"passwd", "group", "services", "protocols"})
+    __nss_configure_lookup(database, "files");
+}
+
+[[gnu::constructor]] void ignore_host_openssl_config() {
   // The host's openssl.cnf may name providers, which are shared libraries as well.
   OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr);
 }

@@ -109,6 +109,22 @@ class Tarball(unittest.TestCase):
         )
         self.assertIn("read: yes", output)
 
+    def test_no_name_service_module_of_the_host_is_loaded(self):
+        (self.root / "etc/hosts").write_text("127.0.0.1 kv1\n")
+        (self.root / "etc/nsswitch.conf").write_text("passwd: foreign\ngroup: foreign\nhosts: foreign\n")
+        # A process that opens a FIFO without a writer hangs.
+        (self.root / "lib").mkdir()
+        self.addCleanup(shutil.rmtree, self.root / "lib")
+        os.mkfifo(self.root / "lib/libnss_foreign.so.2")
+
+        def run(program, *arguments):
+            """Without a shell, which would look up the user itself."""
+            command = [f"{HOME}/bin/{program}", *arguments]
+            return subprocess.run(command, env={}, preexec_fn=lambda: os.chroot(self.root), capture_output=True, text=True, timeout=20)
+
+        self.assertEqual(run("raftkv-server", "--version").returncode, 0)
+        self.assertIn("refused", run("raftkv-cli", "get", "k", "--nodes", "kv1:7101", "--timeout_ms", "200").stderr)
+
     def test_it_has_the_licence_and_the_version_of_each_library(self):
         listed = [line.split()[0] for line in (self.home / "licenses/PACKAGES").read_text().splitlines()]
         self.assertLessEqual({"libc6-dev", "libssl-dev", "librocksdb-dev", "libisal-dev", "libfmt-dev", "liblzf-dev"}, set(listed))
