@@ -285,6 +285,24 @@ debian_mirror() {
     die "apt has no Debian mirror in its sources: add one, or run this on Debian"
 }
 
+# debian_source SUITE PACKAGE[=VERSION]: unpacks a source package into the current folder. It uses an apt with its own
+# state, because the machine's apt need not know source packages, nor this suite.
+debian_source() {
+  local state mirror status=0
+  mirror="$(debian_mirror)"
+  state="$(mktemp -d)"
+  mkdir "$state"/{lists,cache}
+  # The second command adds the suite's security updates, if the machine has them.
+  # shellcheck disable=SC2016  # apt expands these
+  { say "$mirror $1" && apt-get indextargets --format '$(REPO_URI) $(RELEASE)' 'Origin: Debian' "Codename: $1-security"; } |
+    sort -u | sed 's,.*,deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] & main,' >"$state/sources.list"
+  local apt=(apt-get -qq -o Dir::Etc::SourceList="$state/sources.list" -o Dir::Etc::SourceParts=-
+    -o Dir::State::Lists="$state/lists" -o Dir::Cache="$state/cache" -o APT::Sandbox::User="$(id -un)")
+  "${apt[@]}" update && "${apt[@]}" source --only-source "$2" || status=$?
+  rm -r "$state"
+  return "$status"
+}
+
 # bootstrap_debian SUITE FOLDER [OPTION ...]: installs a minimal Debian in the folder, unless it has one already. The
 # options are for debootstrap.
 bootstrap_debian() {

@@ -17,7 +17,7 @@ case "${1:-}" in
   -*) die "unknown argument '$1'; see --help" ;;
 esac
 out="$(absolute "${1:-$ROOT/build-tarball}")"
-has_apt || die "needs Debian 13: scripts/dev/bare_debian.sh runs a command in one"
+grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "needs Debian 13: scripts/dev/bare_debian.sh runs a command in one"
 "$ROOT/scripts/bootstrap.sh" build tarball
 "$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
 
@@ -42,12 +42,6 @@ compile_isal() {
     cp bin/isa-l.a "$1"
 }
 
-# An apt with its own state, because the machine's apt need not know source packages.
-source_apt() {
-  apt-get -qq -o Dir::Etc::SourceList="$stage/sources.list" -o Dir::Etc::SourceParts=- \
-    -o Dir::State::Lists="$stage/lists" -o Dir::Cache="$stage/cache" -o APT::Sandbox::User="$(id -un)" "$@"
-}
-
 # from_source LIBRARY PACKAGE: compiles the source of this installed package, once, and adds it to `archives`.
 archives=()
 compiled=()
@@ -59,15 +53,8 @@ from_source() {
   compiled+=("$(dpkg-query -W -f '${binary:Package}' "$2:$arch")")
   [[ ! -e "$archive" ]] || return 0
   say "Compiling $source"
-  if [[ ! -e "$stage/sources.list" ]]; then
-    mkdir -p "$stage"/{lists,cache} "$build/static"
-    # shellcheck disable=SC2016  # apt expands these
-    apt-get indextargets --format 'deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(REPO_URI) $(RELEASE) main' \
-      'Origin: Debian' | sort -u >"$stage/sources.list"
-    source_apt update
-  fi
-  mkdir "$stage/$1"
-  log="$( (cd "$stage/$1" && source_apt source "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
+  mkdir -p "$stage/$1" "$build/static"
+  log="$( (cd "$stage/$1" && debian_source trixie "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
     die "could not compile $source; if the mirror has a newer version, upgrade $2: $(tail -n 20 <<<"$log")"
 }
 from_source fmt libfmt-dev

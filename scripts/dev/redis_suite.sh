@@ -45,17 +45,10 @@ done
 
 # fetch_source DIR: downloads the source package and unpacks it into DIR/PRODUCT-VERSION.
 fetch_source() {
-  local dir="$1" options mirror
-  mirror="$(debian_mirror)"
-  mkdir -p "$dir/apt/lists" "$dir/apt/cache" "$dir/apt/sources"
-  say "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" \
-    >"$dir/apt/sources/debian.list"
-  options=(-qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$dir/apt/sources"
-    -o Dir::State::lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
-  say "Fetching the source package $product into $dir"
-  (cd "$dir" && apt-get "${options[@]}" update && apt-get "${options[@]}" source --only-source "$product") \
-    >"$dir/fetch.log" 2>&1 || { tail -n 20 "$dir/fetch.log" >&2; die "apt-get could not fetch it"; }
-  rm -r "$dir/apt"
+  mkdir -p "$1"
+  say "Fetching the source package $product into $1"
+  (cd "$1" && debian_source "$suite" "$product") >"$1/fetch.log" 2>&1 ||
+    die "apt-get could not fetch it: $(tail -n 20 "$1/fetch.log")"
 }
 
 ensure_binaries
