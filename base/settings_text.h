@@ -7,12 +7,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstddef>
-#include <expected>
 #include <fstream>
 #include <string>
 #include <string_view>
 #include <system_error>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::settings_text {
 
@@ -23,7 +24,7 @@ struct Line {
 };
 
 // Reads a settings file of at most 1 MiB. The error is only the reason, without the path.
-inline std::expected<std::string, std::string> read(const std::string& path) {
+inline Result<std::string> read(const std::string& path) {
   constexpr size_t kBytesMax = 1 << 20;
   errno = 0;
   std::ifstream stream(path, std::ios::binary);
@@ -65,7 +66,7 @@ inline std::string_view without_comment(std::string_view line) {
 
 // Parses 'name = value'; both are empty for a blank or comment line. The error does not quote the
 // line, which may be Redis's "requirepass PASSWORD".
-inline std::expected<Line, std::string> parse_line(std::string_view line) {
+inline Result<Line> parse_line(std::string_view line) {
   const std::string_view words = trimmed(without_comment(line));
   if (words.empty()) return Line{};
   const size_t equals = words.find('=');
@@ -79,8 +80,7 @@ inline std::expected<Line, std::string> parse_line(std::string_view line) {
 }
 
 // The lines that have a setting. The error begins with `path` and the number of the line.
-inline std::expected<std::vector<Line>, std::string> parse(const std::string& path,
-                                                           std::string_view text) {
+inline Result<std::vector<Line>> parse(const std::string& path, std::string_view text) {
   std::vector<Line> settings;
   size_t number = 0;
   for (const std::string_view line : lines_of(text)) {
@@ -89,7 +89,7 @@ inline std::expected<std::vector<Line>, std::string> parse(const std::string& pa
     };
     ++number;
     auto setting = parse_line(line);
-    if (!setting) return wrong(setting.error());
+    if (!setting) return wrong(setting.error().text);
     if (setting->name.empty() && setting->value.empty()) continue;
     const auto before = std::ranges::find(settings, setting->name, &Line::name);
     if (before != settings.end()) {

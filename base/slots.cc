@@ -53,7 +53,7 @@ uint16_t key_slot(std::string_view key) {
   return crc16(hash_tag_or_key(key)) % kSlotCount;
 }
 
-std::expected<SlotSet, std::string> SlotSet::parse(std::string_view text) {
+Result<SlotSet> SlotSet::parse(std::string_view text) {
   SlotSet slots;
   for (bool more = !text.empty(); more;) {
     const size_t comma = text.find(',');

@@ -4,10 +4,11 @@
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv {
 
@@ -33,7 +34,7 @@ class SlotSet {
   explicit SlotSet(SlotRange range) { add(range); }
   static SlotSet all() { return SlotSet(Bits().set()); }
   // Parses "0-99,200", or "" for no slot. The error says what is wrong.
-  static std::expected<SlotSet, std::string> parse(std::string_view text);
+  static Result<SlotSet> parse(std::string_view text);
 
   void add(SlotRange range);
   bool contains(uint16_t slot) const { return bits_[slot]; }

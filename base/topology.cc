@@ -181,15 +181,15 @@ void Topology::merge(const Topology& other) {
   slots.merge(other.slots);
 }
 
-std::string Topology::validate() const {
-  if (deployment.empty()) return "it names no deployment";
-  if (find(1) == nullptr || find(1)->left) return "it lacks shard 1";
+Result<> Topology::validate() const {
+  if (deployment.empty()) return std::unexpected("it names no deployment");
+  if (find(1) == nullptr || find(1)->left) return std::unexpected("it lacks shard 1");
   for (const SlotMap::Range& range : slots.ranges()) {
     const ShardInfo* owner = find(range.owner.shard);
     if (owner == nullptr || owner->left)
-      return "no shard owns the slots " + SlotSet(range.slots).text();
+      return std::unexpected("no shard owns the slots " + SlotSet(range.slots).text());
   }
-  return "";
+  return {};
 }
 
 std::string Topology::encode() const {
@@ -210,7 +210,7 @@ std::string Topology::encode() const {
   return text;
 }
 
-std::expected<Topology, std::string> Topology::decode(std::string_view text) {
+Result<Topology> Topology::decode(std::string_view text) {
   Topology topology;
   ShardInfo* shard = nullptr;
   std::vector<SlotMap::Range> ranges;
@@ -270,7 +270,7 @@ std::string ShardRecord::encode() const {
   return text + topology.encode();
 }
 
-std::expected<ShardRecord, std::string> ShardRecord::decode(std::string_view text) {
+Result<ShardRecord> ShardRecord::decode(std::string_view text) {
   ShardRecord record;
   if (text.empty()) return record;
   std::string_view words = take_until(text, '\n');
@@ -281,11 +281,10 @@ std::expected<ShardRecord, std::string> ShardRecord::decode(std::string_view tex
                   record.required_version, importing, record.import_epoch);
   const auto slots = SlotSet::parse(importing);
   if (!read || !slots) return std::unexpected("its first line is malformed");
-  auto topology = Topology::decode(text);
-  if (!topology) return std::unexpected(topology.error());
-  if (topology->find(record.number) == nullptr) return std::unexpected("it lacks its own shard");
+  auto topology = RAFTKV_TRY(Topology::decode(text));
+  if (topology.find(record.number) == nullptr) return std::unexpected("it lacks its own shard");
   record.importing = *slots;
-  record.topology = *std::move(topology);
+  record.topology = std::move(topology);
   return record;
 }
 

@@ -3,13 +3,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/slots.h"
 
 namespace raftkv {
@@ -97,9 +97,8 @@ struct Topology {
   std::vector<uint32_t> live_shards() const;
   // Takes what is newer in `other`, which must be of the same deployment.
   void merge(const Topology& other);
-  // Empty if it has a deployment and shard 1, and each slot has an owner that has not left. Else
-  // what is wrong.
-  std::string validate() const;
+  // Checks that it has a deployment and shard 1, and that each slot has an owner that has not left.
+  Result<> validate() const;
 
   // Lines of words:
   //   deployment ID
@@ -108,7 +107,7 @@ struct Topology {
   //   slots FIRST LAST SHARD EPOCH HANDOFF_MS                  (ascending)
   // An empty word is written as "-". decode() checks the form, and accepts parts of a topology.
   std::string encode() const;
-  static std::expected<Topology, std::string> decode(std::string_view text);
+  static Result<Topology> decode(std::string_view text);
 
   friend bool operator==(const Topology&, const Topology&) = default;
 };
@@ -136,7 +135,7 @@ struct ShardRecord {
 
   // Empty if `number` is 0.
   std::string encode() const;
-  static std::expected<ShardRecord, std::string> decode(std::string_view text);
+  static Result<ShardRecord> decode(std::string_view text);
 
   friend bool operator==(const ShardRecord&, const ShardRecord&) = default;
 };

@@ -6,8 +6,6 @@
 #include <charconv>
 #include <optional>
 
-#include "base/parse_number.h"
-
 namespace raftkv::client {
 namespace {
 
@@ -27,7 +25,7 @@ std::optional<std::string> percent_decoded(std::string_view text) {
 }
 
 // `login`: "user:password" or ":password". As for redis-cli, a single word is a password.
-std::expected<void, std::string> parse_url_login(std::string_view login, Urls& urls) {
+Result<> parse_url_login(std::string_view login, Urls& urls) {
   const size_t colon = login.find(':');
   const auto user = percent_decoded(login.substr(0, colon == login.npos ? 0 : colon));
   const auto password = percent_decoded(login.substr(colon + 1));
@@ -43,7 +41,7 @@ std::expected<void, std::string> parse_url_login(std::string_view login, Urls& u
 
 }  // namespace
 
-std::expected<Urls, std::string> split_urls(std::string_view text) {
+Result<Urls> split_urls(std::string_view text) {
   Urls urls;
   while (!text.empty()) {
     std::string_view one = text.substr(0, text.find(','));
@@ -56,8 +54,7 @@ std::expected<Urls, std::string> split_urls(std::string_view text) {
     }
     if (const size_t at = one.rfind('@'); at != one.npos) {
       if (!is_url) return std::unexpected("a password needs a URL, in which a comma is %2C");
-      const auto taken = parse_url_login(one.substr(0, at), urls);
-      if (!taken) return std::unexpected(taken.error());
+      RAFTKV_TRY(parse_url_login(one.substr(0, at), urls));
       one.remove_prefix(at + 1);
     }
     urls.addresses.append(urls.addresses.empty() ? "" : ",").append(one);
@@ -65,44 +62,17 @@ std::expected<Urls, std::string> split_urls(std::string_view text) {
   return urls;
 }
 
-std::string Address::to_string() const {
-  const bool v6 = host.find(':') != std::string::npos;
-  return v6 ? fmt::format("[{}]:{}", host, port) : fmt::format("{}:{}", host, port);
-}
-
-std::expected<Address, std::string> parse_address(std::string_view text) {
-  // Refuses a URL or a login without quoting `text` in the error: it may contain a password.
-  if (text.contains("://") || text.contains('@')) {
-    return std::unexpected("give an address as host:port, without a user or a password");
-  }
-  const size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) {
-    return std::unexpected(fmt::format("'{}' is not an address of the form host:port", text));
-  }
-  std::string_view host = text.substr(0, colon);
-  if (host.starts_with('[') && host.ends_with(']') && host.size() > 2) {
-    host = host.substr(1, host.size() - 2);
-  }
-  const std::string_view digits = text.substr(colon + 1);
-  uint16_t port = 0;
-  if (!parse_number(digits, port) || port == 0) {
-    return std::unexpected(fmt::format("the port in '{}' is not a number from 1 to 65535", text));
-  }
-  return Address{.host = std::string(host), .port = port};
-}
-
-std::expected<std::vector<Address>, std::string> parse_addresses(std::string_view text) {
+Result<std::vector<Address>> parse_addresses(std::string_view text) {
   std::vector<Address> addresses;
   while (!text.empty()) {
     const std::string_view one = text.substr(0, text.find(','));
     text.remove_prefix(std::min(text.size(), one.size() + 1));
     if (one.empty()) continue;
-    auto address = parse_address(one);
-    if (!address) return std::unexpected(address.error());
-    if (std::find(addresses.begin(), addresses.end(), *address) != addresses.end()) {
-      return std::unexpected(fmt::format("{} is named twice", address->to_string()));
+    auto address = RAFTKV_TRY(parse_address(one));
+    if (std::find(addresses.begin(), addresses.end(), address) != addresses.end()) {
+      return std::unexpected(fmt::format("{} is named twice", address.to_string()));
     }
-    addresses.push_back(*std::move(address));
+    addresses.push_back(std::move(address));
   }
   if (addresses.empty()) return std::unexpected("no address is given");
   return addresses;

@@ -36,20 +36,21 @@ ClusterClient::ClusterClient(std::vector<Address> nodes, ClientOptions options)
   require_precondition(!routes_.given().nodes().empty(), "the list of nodes is not empty");
 }
 
-Result ClusterClient::command(std::vector<std::string> args, Retry retry) {
+Result<Reply> ClusterClient::command(std::vector<std::string> args, Retry retry) {
   return command({.args = std::move(args), .retry = retry});
 }
 
-Result ClusterClient::command(Command command) {
+Result<Reply> ClusterClient::command(Command command) {
   return std::move(pipeline({&command, 1}).front());
 }
 
-std::vector<Result> ClusterClient::pipeline(std::span<const Command> commands) {
+std::vector<Result<Reply>> ClusterClient::pipeline(std::span<const Command> commands) {
   IoLoop loop;
   return loop.run(pipeline(loop, commands));
 }
 
-Task<std::vector<Result>> ClusterClient::pipeline(IoLoop& loop, std::span<const Command> commands) {
+Task<std::vector<Result<Reply>>> ClusterClient::pipeline(IoLoop& loop,
+                                                         std::span<const Command> commands) {
   for (const Command& command : commands) {
     // Nodes do not reply to an empty command. Later replies would go to the wrong commands.
     require_precondition(!command.args.empty(), "a command has a name");
@@ -104,7 +105,7 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, NodeGroup& group, A
   auto made = co_await Connection::connect(
       loop, address, std::min(exchange.deadline(), Clock::now() + options_.connect_timeout));
   if (!made) {
-    exchange.record_error(address, made.error());
+    exchange.record_error(address, made.error().text);
     group.drop_connection(address);
     co_return nullptr;
   }
@@ -113,7 +114,7 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, NodeGroup& group, A
     made->append(std::vector<std::string>{"SELECT", std::to_string(options_.database)});
     const auto reply = co_await made->receive(loop, exchange.deadline(), options_.attempt_timeout);
     if (!reply || reply->is_error()) {
-      exchange.record_error(address, reply ? reply->text : reply.error());
+      exchange.record_error(address, reply ? reply->text : reply.error().text);
       group.drop_connection(address);
       co_return nullptr;
     }
@@ -130,7 +131,7 @@ Task<bool> ClusterClient::open_session(IoLoop& loop, NodeGroup& group, Address t
   const auto reply =
       co_await connection.receive(loop, exchange.deadline(), options_.attempt_timeout);
   if (!reply) {
-    exchange.record_error(target, reply.error());
+    exchange.record_error(target, reply.error().text);
     group.drop_connection(target);
     co_return false;
   }
@@ -177,7 +178,7 @@ Task<void> ClusterClient::attempt(IoLoop& loop, NodeGroup& group, Address target
           waits_to_deadline ? Connection::kNoIdleTimeout : options_.attempt_timeout);
     }
     if (!reply->has_value()) {
-      const std::string& error = reply->error();
+      const std::string& error = reply->error().text;
       exchange.record_error(target, error);
       // A command that was not sent to its last byte can't have been executed.
       for (; n < open.size() && ends[n] <= connection.sent_bytes(); ++n) {

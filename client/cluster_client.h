@@ -5,13 +5,13 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <random>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/address.h"
 #include "client/connection.h"
 #include "client/io_loop.h"
@@ -42,21 +42,6 @@ struct Command {
   size_t key_at = 0;
 };
 
-struct ClientError {
-  enum class Kind : uint8_t {
-    kServer,          // the node's final error (WRONGTYPE ...), which is the text
-    kDeadline,        // timed out; the command did not take effect
-    kNoNodes,         // as kDeadline, and no node could be reached
-    kOutcomeUnknown,  // the command may have taken effect; or it did, and its reply is lost. The
-                      // text says which.
-  };
-
-  Kind kind;
-  std::string text;  // a human-readable sentence
-};
-
-using Result = std::expected<Reply, ClientError>;
-
 struct ClientOptions {
   std::chrono::milliseconds command_timeout{5000};  // for a command or a pipeline, with all retries
   std::chrono::milliseconds connect_timeout{500};   // for one connection
@@ -78,17 +63,18 @@ class ClusterClient {
   ClusterClient& operator=(const ClusterClient&) = delete;
 
   // Returns within command_timeout. Retries after redirects and transient errors (MOVED, LOADING,
-  // CLUSTERDOWN ...). Any other error reply is returned, as kServer or kOutcomeUnknown.
-  Result command(std::vector<std::string> args, Retry retry);
-  Result command(Command command);
+  // CLUSTERDOWN ...). Any other error reply is returned, as kErrorReply or kOutcomeUnknown.
+  // The other codes are kTimedOut and kUnreachable.
+  Result<Reply> command(std::vector<std::string> args, Retry retry);
+  Result<Reply> command(Command command);
 
   // Sends all commands without waiting in between. Returns one result for each, in order. A command
   // that got a redirect or a transient error is retried after later commands of the same pipeline
   // that were accepted. So put commands that depend on each other into MULTI, or into separate
   // pipelines. All shards get their commands at the same time, and none waits for another.
-  std::vector<Result> pipeline(std::span<const Command> commands);
+  std::vector<Result<Reply>> pipeline(std::span<const Command> commands);
   // pipeline() as a coroutine on `loop`. One call at a time. `commands` must outlive the task.
-  Task<std::vector<Result>> pipeline(IoLoop& loop, std::span<const Command> commands);
+  Task<std::vector<Result<Reply>>> pipeline(IoLoop& loop, std::span<const Command> commands);
 
   // The leader of the given nodes, as far as this client knows: the node that answered last, or
   // that a redirect named.

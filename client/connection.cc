@@ -86,29 +86,26 @@ void Connection::use_tls(TlsOptions tls) {
   process_tls_options() = std::move(tls);
 }
 
-std::expected<Connection, std::string> Connection::connect(const Address& address,
-                                                           Deadline deadline, Failure* failure) {
+Result<Connection> Connection::connect(const Address& address, Deadline deadline,
+                                       Failure* failure) {
   IoLoop loop;
   return loop.run(
       open(loop, address, deadline, process_tls_options(), process_auth_command(), failure));
 }
 
-Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, Address address,
-                                                                 Deadline deadline) {
+Task<Result<Connection>> Connection::connect(IoLoop& loop, Address address, Deadline deadline) {
   return open(loop, std::move(address), deadline, process_tls_options(), process_auth_command());
 }
 
-std::expected<Connection, std::string> Connection::connect_without_login(const Address& address,
-                                                                         const TlsOptions& tls,
-                                                                         Deadline deadline) {
+Result<Connection> Connection::connect_without_login(const Address& address, const TlsOptions& tls,
+                                                     Deadline deadline) {
   IoLoop loop;
   return loop.run(open(loop, address, deadline, tls, {}));
 }
 
-Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Address address,
-                                                              Deadline deadline, TlsOptions tls,
-                                                              std::vector<std::string> login,
-                                                              Failure* failure) {
+Task<Result<Connection>> Connection::open(IoLoop& loop, Address address, Deadline deadline,
+                                          TlsOptions tls, std::vector<std::string> login,
+                                          Failure* failure) {
   if (failure != nullptr) *failure = Failure::kOther;
   redisContext* context = redisConnectNonBlock(address.host.c_str(), address.port);
   if (context == nullptr) co_return std::unexpected("out of memory");
@@ -126,7 +123,7 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
                               tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
     const auto done = co_await connection.handshake(loop, deadline);
     if (!done && failure != nullptr) *failure = connection.failure();
-    if (!done) co_return std::unexpected("TLS: " + done.error());
+    if (!done) co_return std::unexpected("TLS: " + done.error().text);
   }
   if (!login.empty()) {
     // No command is sent before the reply. After a failed login it would run as another user: as
@@ -140,12 +137,12 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
   co_return connection;
 }
 
-Task<std::expected<void, std::string>> Connection::handshake(IoLoop& loop, Deadline deadline) {
+Task<Result<>> Connection::handshake(IoLoop& loop, Deadline deadline) {
   for (;;) {
     const auto done = tls_->step_handshake(context_->fd);
     const bool sent = send_records();
     if (!done) co_return std::unexpected(done.error());
-    if (*done) co_return std::expected<void, std::string>();
+    if (*done) co_return Result<>();
     if (!closed_.empty()) co_return std::unexpected(closed_);
     const short wanted = static_cast<short>(sent ? POLLIN : POLLIN | POLLOUT);
     const short ready = co_await loop.ready(context_->fd, wanted, deadline);
@@ -176,31 +173,31 @@ void Connection::append_size(char mark, size_t size) {
   out_ += "\r\n";
 }
 
-std::expected<void, std::string> Connection::flush(Deadline deadline) {
+Result<> Connection::flush(Deadline deadline) {
   IoLoop loop;
   while (has_output()) {
-    if (auto moved = loop.run(exchange(loop, deadline)); !moved) return moved;
+    RAFTKV_TRY(loop.run(exchange(loop, deadline)));
   }
   return {};
 }
 
-std::expected<void, std::string> Connection::wait(Deadline deadline) {
+Result<> Connection::wait(Deadline deadline) {
   IoLoop loop;
   const auto moved = loop.run(exchange(loop, deadline));
-  return closed_.empty() ? std::expected<void, std::string>() : moved;
+  return closed_.empty() ? Result<>() : moved;
 }
 
-std::expected<Reply, std::string> Connection::receive(Deadline deadline) {
+Result<Reply> Connection::receive(Deadline deadline) {
   IoLoop loop;
   return loop.run(receive(loop, deadline));
 }
 
-Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadline deadline) {
+Task<Result<Reply>> Connection::receive(IoLoop& loop, Deadline deadline) {
   return receive(loop, deadline, kNoIdleTimeout);
 }
 
-Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadline deadline,
-                                                            std::chrono::milliseconds silence_max) {
+Task<Result<Reply>> Connection::receive(IoLoop& loop, Deadline deadline,
+                                        std::chrono::milliseconds silence_max) {
   for (;;) {
     auto reply = received();
     if (reply) co_return *std::move(reply);
@@ -211,7 +208,7 @@ Task<std::expected<Reply, std::string>> Connection::receive(IoLoop& loop, Deadli
   }
 }
 
-std::optional<std::expected<Reply, std::string>> Connection::received() {
+std::optional<Result<Reply>> Connection::received() {
   const redisReader& reader = *context_->reader;
   if (!first_byte_ && reader.pos < reader.len) first_byte_ = reader.buf[reader.pos];
   if (refused_commands_ != 0) {
@@ -228,7 +225,7 @@ std::optional<std::expected<Reply, std::string>> Connection::received() {
 }
 
 // Waits until the socket is ready to send or to receive, and does so once.
-Task<std::expected<void, std::string>> Connection::exchange(IoLoop& loop, Deadline deadline) {
+Task<Result<>> Connection::exchange(IoLoop& loop, Deadline deadline) {
   if (!closed_.empty()) co_return std::unexpected(closed_);
   // The deadline is checked at each step, also for a node that keeps sending single bytes.
   timed_out_ = Clock::now() >= deadline;
@@ -237,14 +234,14 @@ Task<std::expected<void, std::string>> Connection::exchange(IoLoop& loop, Deadli
   if (!closed_.empty()) {
     // What the peer said before it closed ("max number of clients reached") may still be read.
     read_some();
-    co_return std::expected<void, std::string>();
+    co_return Result<>();
   }
   const short wanted = static_cast<short>(has_output() ? POLLIN | POLLOUT : POLLIN);
   const short ready = co_await loop.ready(context_->fd, wanted, deadline);
   timed_out_ = ready == 0;
   if (timed_out_) co_return std::unexpected(kTimedOut);
   if ((ready & ~POLLOUT) != 0) read_some();
-  co_return std::expected<void, std::string>();
+  co_return Result<>();
 }
 
 bool Connection::has_output() const {

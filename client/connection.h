@@ -3,7 +3,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <span>
@@ -12,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "base/tls/session.h"
 #include "client/address.h"
 #include "client/io_loop.h"
@@ -58,34 +58,33 @@ class Connection {
   // If `address` has a host name, the system's resolver blocks the thread, also that of an IoLoop,
   // and has its own time limit. The error is short: "Connection refused", "timed out". After an
   // error, `failure` is set unless it is null.
-  [[nodiscard]] static std::expected<Connection, std::string> connect(const Address& address,
-                                                                      Deadline deadline,
-                                                                      Failure* failure = nullptr);
-  [[nodiscard]] static Task<std::expected<Connection, std::string>> connect(IoLoop& loop,
-                                                                            Address address,
-                                                                            Deadline deadline);
+  [[nodiscard]] static Result<Connection> connect(const Address& address, Deadline deadline,
+                                                  Failure* failure = nullptr);
+  [[nodiscard]] static Task<Result<Connection>> connect(IoLoop& loop, Address address,
+                                                        Deadline deadline);
   // For a server outside of the cluster, which must not learn the cluster's password.
-  [[nodiscard]] static std::expected<Connection, std::string> connect_without_login(
-      const Address& address, const TlsOptions& tls, Deadline deadline);
+  [[nodiscard]] static Result<Connection> connect_without_login(const Address& address,
+                                                                const TlsOptions& tls,
+                                                                Deadline deadline);
 
   // Queues a command; nothing is sent before flush() or receive().
   void append(std::span<const std::string> args);
   // Sends the queued commands, and reads replies at the same time. Otherwise a server that waits
   // until it can send its replies would never read the rest of the commands.
-  [[nodiscard]] std::expected<void, std::string> flush(Deadline deadline);
+  [[nodiscard]] Result<> flush(Deadline deadline);
   // The next reply, in the order of the commands. Also sends what is still queued.
-  [[nodiscard]] std::expected<Reply, std::string> receive(Deadline deadline);
-  [[nodiscard]] Task<std::expected<Reply, std::string>> receive(IoLoop& loop, Deadline deadline);
+  [[nodiscard]] Result<Reply> receive(Deadline deadline);
+  [[nodiscard]] Task<Result<Reply>> receive(IoLoop& loop, Deadline deadline);
   static constexpr std::chrono::milliseconds kNoIdleTimeout = std::chrono::hours(24 * 365);
   // This overload also fails when no byte has been sent or received for `silence_max`.
-  [[nodiscard]] Task<std::expected<Reply, std::string>> receive(
-      IoLoop& loop, Deadline deadline, std::chrono::milliseconds silence_max);
+  [[nodiscard]] Task<Result<Reply>> receive(IoLoop& loop, Deadline deadline,
+                                            std::chrono::milliseconds silence_max);
   // Returns the next reply, or an error, if it is already buffered. Does not block.
-  [[nodiscard]] std::optional<std::expected<Reply, std::string>> received();
+  [[nodiscard]] std::optional<Result<Reply>> received();
 
   // For unsolicited data: sends what is queued, and waits once for input. A timeout is not an
   // error.
-  [[nodiscard]] std::expected<void, std::string> wait(Deadline deadline);
+  [[nodiscard]] Result<> wait(Deadline deadline);
   // Switches to raw mode: later input is not parsed as replies, and take_bytes() returns it.
   void bypass_parser() { raw_.emplace(); }
   std::string take_bytes() { return std::exchange(*raw_, {}); }
@@ -109,11 +108,12 @@ class Connection {
   explicit Connection(redisContext* context) : context_(context) {}
 
   // `login`: the words of AUTH; none if there is no login.
-  [[nodiscard]] static Task<std::expected<Connection, std::string>> open(
-      IoLoop& loop, Address address, Deadline deadline, TlsOptions tls,
-      std::vector<std::string> login, Failure* failure = nullptr);
-  [[nodiscard]] Task<std::expected<void, std::string>> handshake(IoLoop& loop, Deadline deadline);
-  [[nodiscard]] Task<std::expected<void, std::string>> exchange(IoLoop& loop, Deadline deadline);
+  [[nodiscard]] static Task<Result<Connection>> open(IoLoop& loop, Address address,
+                                                     Deadline deadline, TlsOptions tls,
+                                                     std::vector<std::string> login,
+                                                     Failure* failure = nullptr);
+  [[nodiscard]] Task<Result<>> handshake(IoLoop& loop, Deadline deadline);
+  [[nodiscard]] Task<Result<>> exchange(IoLoop& loop, Deadline deadline);
   void append_size(char mark, size_t size);
   bool has_output() const;
   void send_some();

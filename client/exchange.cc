@@ -60,12 +60,10 @@ bool ClusterClient::Exchange::has_unexecuted_write(const NodeGroup& group) const
 }
 
 void ClusterClient::Exchange::fail(size_t i, const std::string& error) {
-  using Kind = ClientError::Kind;
   const std::string& unknown = states_[i].unknown_reason;
-  settle(i, std::unexpected(unknown.empty()
-                                ? ClientError{Kind::kServer, error}
-                                : ClientError{Kind::kOutcomeUnknown,
-                                              fmt::format("{}; then {}", unknown, error)}));
+  settle(i, std::unexpected(unknown.empty() ? Error{ErrorCode::kErrorReply, error}
+                                            : Error{ErrorCode::kOutcomeUnknown,
+                                                    fmt::format("{}; then {}", unknown, error)}));
 }
 
 void ClusterClient::Exchange::fail_once_commands(const NodeGroup& group, const std::string& error) {
@@ -115,7 +113,7 @@ void ClusterClient::Exchange::append_to(Connection& connection, size_t i) const 
   }
 }
 
-void ClusterClient::Exchange::settle(size_t i, Result result) {
+void ClusterClient::Exchange::settle(size_t i, Result<Reply> result) {
   states_[i].result = std::move(result);
   states_[i].settled = true;
 }
@@ -141,7 +139,7 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
   }
   switch (classify_error(reply.text)) {
     case ErrorClass::kFinal:
-      settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
+      settle(i, std::unexpected(Error{ErrorCode::kErrorReply, reply.text}));
       return true;
     case ErrorClass::kUnknown:
       mark_outcome_unknown(i, fmt::format("{} answered: {}", node.to_string(), reply.text));
@@ -151,11 +149,11 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
         on_session_expired(i, reply.text, session);
         return false;
       }
-      settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
+      settle(i, std::unexpected(Error{ErrorCode::kErrorReply, reply.text}));
       return true;
     case ErrorClass::kWrongShard:
       if (!is_numbered(i) || !has_key(i)) {
-        settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
+        settle(i, std::unexpected(Error{ErrorCode::kErrorReply, reply.text}));
         return true;
       }
       // This is the reply to all attempts with this number. Only a command that may be executed
@@ -165,7 +163,7 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
       states_[i].misrouted = true;
       return false;
     case ErrorClass::kReplyGone:
-      settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown, reply.text}));
+      settle(i, std::unexpected(Error{ErrorCode::kOutcomeUnknown, reply.text}));
       return true;
     case ErrorClass::kMoved:
     case ErrorClass::kTransient:
@@ -187,7 +185,7 @@ void ClusterClient::Exchange::mark_outcome_unknown(size_t i, const std::string& 
       states_[i].unknown_reason = how;
       return;
     case Retry::kUnsafe:
-      settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown, how}));
+      settle(i, std::unexpected(Error{ErrorCode::kOutcomeUnknown, how}));
       return;
   }
 }
@@ -214,31 +212,30 @@ std::string ClusterClient::Exchange::node_errors_text() const {
 }
 
 void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
-  using Kind = ClientError::Kind;
   if (std::ranges::all_of(states_, &State::settled)) return;
   const auto ms = timeout.count();
   const std::string nodes = node_errors_text();
   for (size_t i = 0; i < states_.size(); ++i) {
     if (states_[i].settled) continue;
     if (!states_[i].unknown_reason.empty()) {
-      settle(i, std::unexpected(
-                    ClientError{Kind::kOutcomeUnknown,
-                                fmt::format("{}; repeating it gave no answer within {} ms ({})",
-                                            states_[i].unknown_reason, ms, nodes)}));
-    } else if (!reached_a_node_) {
-      settle(i, std::unexpected(ClientError{
-                    Kind::kNoNodes,
-                    fmt::format("no node could be reached within {} ms ({})", ms, nodes)}));
-    } else {
       settle(i,
-             std::unexpected(ClientError{
-                 Kind::kDeadline, fmt::format("no leader answered within {} ms ({})", ms, nodes)}));
+             std::unexpected(Error{ErrorCode::kOutcomeUnknown,
+                                   fmt::format("{}; repeating it gave no answer within {} ms ({})",
+                                               states_[i].unknown_reason, ms, nodes)}));
+    } else if (!reached_a_node_) {
+      settle(i, std::unexpected(
+                    Error{ErrorCode::kUnreachable,
+                          fmt::format("no node could be reached within {} ms ({})", ms, nodes)}));
+    } else {
+      settle(i, std::unexpected(
+                    Error{ErrorCode::kTimedOut,
+                          fmt::format("no leader answered within {} ms ({})", ms, nodes)}));
     }
   }
 }
 
-std::vector<Result> ClusterClient::Exchange::take_results() {
-  std::vector<Result> results;
+std::vector<Result<Reply>> ClusterClient::Exchange::take_results() {
+  std::vector<Result<Reply>> results;
   results.reserve(states_.size());
   for (State& state : states_) results.push_back(std::move(state.result));
   return results;

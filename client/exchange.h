@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -62,11 +63,11 @@ class ClusterClient::Exchange {
   // At the end: fails each pending command, with an error that says if its outcome is unknown.
   void give_up(std::chrono::milliseconds timeout);
 
-  std::vector<Result> take_results();
+  std::vector<Result<Reply>> take_results();
 
  private:
   struct State {
-    Result result;  // once settled
+    Result<Reply> result;  // once settled
     bool settled = false;
     std::string unknown_reason;  // if an earlier attempt may have taken effect: how it ended
     OnceNumber number;
@@ -84,7 +85,7 @@ class ClusterClient::Exchange {
   }
   void fail(size_t i, const std::string& error);
   void on_session_expired(size_t i, const std::string& error, OnceSession& session);
-  void settle(size_t i, Result result);
+  void settle(size_t i, Result<Reply> result);
   std::string node_errors_text() const;
 
   std::span<const Command> commands_;

@@ -217,7 +217,7 @@ void encode_message(const Message& message, std::string& out) {
   std::visit([&](const auto& body) { put_body(body, out); }, message.body);
 }
 
-std::expected<Message, std::string> decode_message(std::string_view bytes) {
+Result<Message> decode_message(std::string_view bytes) {
   WireReader in(bytes);
   Message message;
   message.from = in.varint("the sender");
@@ -242,7 +242,7 @@ void encode_entry(const Entry& entry, std::string& out) {
   if (entry.payload) out.append(*entry.payload);
 }
 
-std::expected<Entry, std::string> decode_entry(std::string_view& bytes) {
+Result<Entry> decode_entry(std::string_view& bytes) {
   WireReader in(bytes);
   Entry entry = parse_log_entry(in);
   if (in.failed()) return std::unexpected(in.error());

@@ -28,10 +28,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "raft/types.h"
 
 namespace raftkv::raft {
@@ -40,22 +40,22 @@ namespace raftkv::raft {
 void encode_message(const Message& message, std::string& out);
 
 // Decodes exactly one message. The error is a text that says what is wrong with `bytes`.
-std::expected<Message, std::string> decode_message(std::string_view bytes);
+Result<Message> decode_message(std::string_view bytes);
 
 // One entry, as in a message and in the log on the disk: term, index, time, kind, payload.
 void encode_entry(const Entry& entry, std::string& out);
 // Decodes one entry and removes it from the front of `bytes`.
-std::expected<Entry, std::string> decode_entry(std::string_view& bytes);
+Result<Entry> decode_entry(std::string_view& bytes);
 
 // The payload of an entry of kind kMembership. The membership must be valid, see
 // validate_membership() in raft/membership.h. If it is not, encoding aborts, and decoding returns
 // an error.
 void encode_membership(const Membership& membership, std::string& out);
-std::expected<Membership, std::string> decode_membership(std::string_view bytes);
+Result<Membership> decode_membership(std::string_view bytes);
 
 // The description of a snapshot, on the disk and in a transfer. Its membership is valid, or empty
 // if the node did not know its group yet.
 void encode_snapshot_meta(const SnapshotMeta& meta, std::string& out);
-std::expected<SnapshotMeta, std::string> decode_snapshot_meta(std::string_view bytes);
+Result<SnapshotMeta> decode_snapshot_meta(std::string_view bytes);
 
 }  // namespace raftkv::raft

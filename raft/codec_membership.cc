@@ -16,8 +16,8 @@ void put_ids(const std::vector<NodeId>& ids, std::string& out) {
 }
 
 void put_membership(const Membership& membership, std::string& out) {
-  const std::string fault = validate_membership(membership);
-  RAFTKV_CHECK(fault.empty(), "encoding " + fault);
+  const auto valid = validate_membership(membership);
+  RAFTKV_CHECK(valid, "encoding " + valid.error().text);
   put_flags(out, membership.joint(), false);
   put_ids(membership.voters, out);
   if (membership.joint()) put_ids(membership.outgoing_voters, out);
@@ -54,14 +54,14 @@ Membership parse_membership_fields(WireReader& in) {
     context = in.take(in.varint("a context's length"), "a member's context");
   }
   if (in.failed()) return {};
-  if (const std::string fault = validate_membership(membership); !fault.empty()) {
-    in.fail("", fault.c_str());
+  if (const auto valid = validate_membership(membership); !valid) {
+    in.fail("", valid.error().text.c_str());
   }
   return membership;
 }
 
 template <typename Value>
-std::expected<Value, std::string> value_if_fully_read(const WireReader& in, Value value) {
+Result<Value> value_if_fully_read(const WireReader& in, Value value) {
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
     return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
@@ -75,7 +75,7 @@ void encode_membership(const Membership& membership, std::string& out) {
   put_membership(membership, out);
 }
 
-std::expected<Membership, std::string> decode_membership(std::string_view bytes) {
+Result<Membership> decode_membership(std::string_view bytes) {
   WireReader in(bytes);
   Membership membership = parse_membership_fields(in);
   return value_if_fully_read(in, std::move(membership));
@@ -90,7 +90,7 @@ void encode_snapshot_meta(const SnapshotMeta& meta, std::string& out) {
   if (known) put_membership(meta.membership, out);
 }
 
-std::expected<SnapshotMeta, std::string> decode_snapshot_meta(std::string_view bytes) {
+Result<SnapshotMeta> decode_snapshot_meta(std::string_view bytes) {
   WireReader in(bytes);
   SnapshotMeta meta;
   meta.index = in.varint("a snapshot's index");

@@ -101,7 +101,7 @@ void Core::append(std::span<Entry> entries) {
     if (entry.kind != EntryKind::kMembership) continue;
     auto membership = decode_membership(entry.payload ? std::string_view(*entry.payload) : "");
     RAFTKV_CHECK(membership.has_value(), "the membership at " + std::to_string(entry.index) +
-                                             " can't be read: " + membership.error());
+                                             " can't be read: " + membership.error().text);
     members.append(entry.index, std::move(*membership));
   }
   log.append(entries);
@@ -158,7 +158,7 @@ void Core::compact(Index index, Index first_index) {
 }
 
 bool Core::wants_snapshot(const SnapshotMeta& meta) const {
-  return meta.index > commit() && meta.term != 0 && validate_membership(meta.membership).empty();
+  return meta.index > commit() && meta.term != 0 && validate_membership(meta.membership);
 }
 
 void Core::restore(const SnapshotMeta& meta) {

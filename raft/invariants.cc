@@ -48,7 +48,7 @@ std::string check_members(const Core& core) {
     if (at.index <= before || at.index > core.log.last_index()) {
       return "a membership that is not in the log, or out of order";
     }
-    if (auto fault = validate_membership(at.membership); !fault.empty()) return fault;
+    if (auto valid = validate_membership(at.membership); !valid) return valid.error().text;
     before = at.index;
   }
   if (core.role == Role::kFollower) return "";

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "base/error.h"
 #include "raft/codec.h"
 #include "raft/leader.h"
 
@@ -15,9 +16,8 @@ std::expected<Index, ChangeError> Leader::change_members(const std::vector<Membe
   const MembershipAt& now = core_.members.current();
   const bool in_progress = core_.commit() < noop_index_ || core_.commit() < now.index;
   if (in_progress || now.membership.joint()) return std::unexpected(ChangeError::kInProgress);
-  const auto next = changed(now.membership, changes);
-  if (!next) return std::unexpected(next.error());
-  return append_membership(*next);
+  const auto next = RAFTKV_TRY(changed(now.membership, changes));
+  return append_membership(next);
 }
 
 Index Leader::append_membership(const Membership& membership) {

@@ -68,25 +68,26 @@ std::optional<ChangeError> apply(const MemberChange& change, const Membership& n
 
 }  // namespace
 
-std::string validate_membership(const Membership& membership) {
+Result<> validate_membership(const Membership& membership) {
   const auto& [voters, outgoing, learners, contexts] = membership;
-  if (voters.empty()) return "a membership without voters";
+  if (voters.empty()) return std::unexpected("a membership without voters");
   if (!is_sorted_id_set(voters) || !is_sorted_id_set(outgoing) || !is_sorted_id_set(learners)) {
-    return "a membership's ids are not ascending, or one is 0";
+    return std::unexpected("a membership's ids are not ascending, or one is 0");
   }
   if (voters.size() > Configuration::kVotersMax || outgoing.size() > Configuration::kVotersMax ||
       learners.size() > Configuration::kLearnersMax) {
-    return "a membership of too many";
+    return std::unexpected("a membership of too many");
   }
   const auto all_voters = set_union_of(voters, outgoing);
   for (NodeId learner : learners) {
-    if (contains(all_voters, learner)) return std::to_string(learner) + " is voter and learner";
+    if (contains(all_voters, learner))
+      return std::unexpected(std::to_string(learner) + " is voter and learner");
   }
   const auto members = set_union_of(all_voters, learners);
   const bool same = std::equal(members.begin(), members.end(), contexts.begin(), contexts.end(),
                                [](NodeId id, const auto& context) { return id == context.first; });
-  if (!same) return "a membership's contexts are not those of its members";
-  return "";
+  if (!same) return std::unexpected("a membership's contexts are not those of its members");
+  return {};
 }
 
 Membership normalized(Membership membership) {
@@ -126,8 +127,8 @@ Configuration::Configuration(const Membership& membership)
       outgoing_voters_(membership.outgoing_voters),
       all_voters_(set_union_of(voters_, outgoing_voters_)),
       members_(set_union_of(all_voters_, membership.learners)) {
-  const std::string fault = validate_membership(membership);
-  RAFTKV_CHECK(fault.empty(), fault);
+  const auto valid = validate_membership(membership);
+  RAFTKV_CHECK(valid, valid.error().text);
 }
 
 bool Configuration::is_member(NodeId id) const {

@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "raft/types.h"
 
 namespace raftkv::raft {
 
-// Returns what is wrong with a membership; empty if it is valid.
-std::string validate_membership(const Membership& membership);
+Result<> validate_membership(const Membership& membership);
 // Sorts the sets, and gives an empty context to each member without one. For input from the host.
 Membership normalized(Membership membership);
 

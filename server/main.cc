@@ -98,7 +98,7 @@ int make_new_cluster(const raftkv::server::Config& config) {
     options.addresses = config.announced;
   }
   const auto report = raftkv::server::force_new_cluster(options);
-  if (!report) return fail(report.error());
+  if (!report) return fail(report.error().text);
   std::fputs(report->c_str(), stdout);
   return 0;
 }
@@ -109,7 +109,7 @@ int set_data_aside(const raftkv::server::Config& config) {
     const auto checked = raftkv::server::check_dump(
         {.file = file, .data_dir = config.data_dir, .databases = config.replica.databases},
         config.replica.shard);
-    if (!checked) return fail(checked.error());
+    if (!checked) return fail(checked.error().text);
   }
   const auto folder = raftkv::storage::set_aside(config.data_dir);
   if (!folder) return fail(folder.error().text);
@@ -150,7 +150,7 @@ int main(int argc, char** argv) {
   umask(S_IRWXG | S_IRWXO);
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
-  if (!given) return fail(given.error(), EX_CONFIG);
+  if (!given) return fail(given.error().text, EX_CONFIG);
   // An unset variable in a script must not start a node instead, nor one without its settings.
   for (const char* name : {"config", "list_backup", "restore"}) {
     const auto flag = gflags::GetCommandLineFlagInfoOrDie(name);
@@ -185,12 +185,12 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_IGN);
   raftkv::server::install_crash_handler();
   auto config = raftkv::server::make_config(*given);
-  if (!config) return fail(given->with_location(config.error()), EX_CONFIG);
+  if (!config) return fail(given->with_location(config.error().text), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   if (FLAGS_set_data_aside) return set_data_aside(*config);
   const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
-  const auto require = [own_log](const std::expected<void, std::string>& step, int code) {
-    if (!step) exit_on_startup_error(step.error(), code, own_log);
+  const auto require = [own_log](const raftkv::Result<>& step, int code) {
+    if (!step) exit_on_startup_error(step.error().text, code, own_log);
   };
   raftkv::server::Server server(std::move(*config));
   require(server.read_secret_files(), EX_CONFIG);

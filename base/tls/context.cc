@@ -35,14 +35,12 @@ using Bio = std::unique_ptr<BIO, Deleter<BIO_free>>;
 using Certificate = std::unique_ptr<X509, Deleter<X509_free>>;
 using Key = std::unique_ptr<EVP_PKEY, Deleter<EVP_PKEY_free>>;
 
-using Outcome = std::expected<void, std::string>;
-
-std::unexpected<std::string> tls_config_error(std::string_view name, std::string_view what) {
+std::unexpected<Error> tls_config_error(std::string_view name, std::string_view what) {
   ERR_clear_error();
-  return std::unexpected(fmt::format("{}: {}", name, what));
+  return std::unexpected<Error>(fmt::format("{}: {}", name, what));
 }
 
-std::unexpected<std::string> openssl_file_error(const PemFile& file) {
+std::unexpected<Error> openssl_file_error(const PemFile& file) {
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
   return tls_config_error(file.name, fmt::format("OpenSSL refuses it ({})", reason ? reason : "?"));
 }
@@ -58,7 +56,7 @@ int no_passphrase(char*, int, int, void*) {
 
 // Parses the certificates in a PEM file. A file with none is an error, and so is a half-written
 // file, which must not pass for a shorter chain.
-std::expected<std::vector<Certificate>, std::string> certificates_in(const PemFile& file) {
+Result<std::vector<Certificate>> certificates_in(const PemFile& file) {
   ERR_clear_error();
   const Bio reader = memory_bio_for(file);
   std::vector<Certificate> all;
@@ -78,13 +76,12 @@ int64_t unix_seconds(const ASN1_TIME* time) {
   return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0;
 }
 
-std::expected<Validity, std::string> use_chain(SSL_CTX* context, const PemFile& file) {
-  const auto chain = certificates_in(file);
-  if (!chain) return std::unexpected(chain.error());
+Result<Validity> use_chain(SSL_CTX* context, const PemFile& file) {
+  const auto chain = RAFTKV_TRY(certificates_in(file));
   Validity validity{.from_s = INT64_MIN, .until_s = INT64_MAX};
-  for (const Certificate& each : *chain) {
-    const bool used = each == chain->front() ? SSL_CTX_use_certificate(context, each.get()) == 1
-                                             : SSL_CTX_add1_chain_cert(context, each.get()) == 1;
+  for (const Certificate& each : chain) {
+    const bool used = each == chain.front() ? SSL_CTX_use_certificate(context, each.get()) == 1
+                                            : SSL_CTX_add1_chain_cert(context, each.get()) == 1;
     if (!used) return openssl_file_error(file);
     validity.from_s = std::max(validity.from_s, unix_seconds(X509_get0_notBefore(each.get())));
     validity.until_s = std::min(validity.until_s, unix_seconds(X509_get0_notAfter(each.get())));
@@ -146,7 +143,7 @@ std::pair<Expiry, Expiry> find_expiries(const Credentials& credentials) {
   return {own, any};
 }
 
-Outcome use_key(SSL_CTX* context, const Credentials& credentials) {
+Result<> use_key(SSL_CTX* context, const Credentials& credentials) {
   const PemFile& file = credentials.key;
   const Key key(
       PEM_read_bio_PrivateKey(memory_bio_for(file).get(), nullptr, no_passphrase, nullptr));
@@ -162,10 +159,9 @@ Outcome use_key(SSL_CTX* context, const Credentials& credentials) {
   return {};
 }
 
-Outcome add_trusted_authorities(SSL_CTX* context, const PemFile& file) {
-  const auto authorities = certificates_in(file);
-  if (!authorities) return std::unexpected(authorities.error());
-  for (const Certificate& each : *authorities) {
+Result<> add_trusted_authorities(SSL_CTX* context, const PemFile& file) {
+  const auto authorities = RAFTKV_TRY(certificates_in(file));
+  for (const Certificate& each : authorities) {
     if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), each.get()) != 1) {
       return openssl_file_error(file);
     }
@@ -173,7 +169,7 @@ Outcome add_trusted_authorities(SSL_CTX* context, const PemFile& file) {
   return {};
 }
 
-Outcome use_protocols(SSL_CTX* context, const std::string& protocols) {
+Result<> use_protocols(SSL_CTX* context, const std::string& protocols) {
   std::vector<int> versions;
   std::istringstream words(protocols);
   for (std::string word; words >> word;) {
@@ -190,7 +186,7 @@ Outcome use_protocols(SSL_CTX* context, const std::string& protocols) {
   return {};
 }
 
-Outcome use_algorithms(SSL_CTX* context, const Algorithms& algorithms) {
+Result<> use_algorithms(SSL_CTX* context, const Algorithms& algorithms) {
   constexpr std::string_view kUnknown = "OpenSSL knows none of these; see openssl ciphers";
   if (SSL_CTX_set_cipher_list(context, algorithms.ciphers.c_str()) != 1) {
     return tls_config_error("--tls_ciphers", kUnknown);
@@ -224,7 +220,7 @@ void set_context_options(SSL_CTX* context) {
   SSL_CTX_set_read_ahead(context, 1);
 }
 
-Outcome read_file(const Credentials::Source& source, PemFile& file) {
+Result<> read_file(const Credentials::Source& source, PemFile& file) {
   if (source.path.empty()) return {};
   file.name = fmt::format("{}={}", source.flag, source.path);
   const auto failure = [&file] {
@@ -246,43 +242,37 @@ Outcome read_file(const Credentials::Source& source, PemFile& file) {
 
 }  // namespace
 
-std::expected<Credentials, std::string> Credentials::read(const Source& certificate,
-                                                          const Source& key,
-                                                          const Source& authorities) {
+Result<Credentials> Credentials::read(const Source& certificate, const Source& key,
+                                      const Source& authorities) {
   if (certificate.path.empty() != key.path.empty()) {
     return std::unexpected(fmt::format("give {} and {} together", certificate.flag, key.flag));
   }
   Credentials all;
-  Outcome read = read_file(certificate, all.certificate);
-  if (read) read = read_file(key, all.key);
-  if (read) read = read_file(authorities, all.authorities);
-  if (!read) return std::unexpected(read.error());
+  RAFTKV_TRY(read_file(certificate, all.certificate));
+  RAFTKV_TRY(read_file(key, all.key));
+  RAFTKV_TRY(read_file(authorities, all.authorities));
   return all;
 }
 
-std::expected<Context, std::string> Context::make(const Credentials& credentials,
-                                                  const Algorithms& algorithms) {
+Result<Context> Context::make(const Credentials& credentials, const Algorithms& algorithms) {
   Context made;
   made.context_.reset(SSL_CTX_new(TLS_method()), SSL_CTX_free);
   SSL_CTX* const context = made.context_.get();
   RAFTKV_CHECK(context != nullptr, "OpenSSL makes a context");
   set_context_options(context);
-  if (auto used = use_algorithms(context, algorithms); !used) return std::unexpected(used.error());
+  RAFTKV_TRY(use_algorithms(context, algorithms));
   if (!credentials.certificate.name.empty()) {
-    const auto validity = use_chain(context, credentials.certificate);
-    if (!validity) return std::unexpected(validity.error());
-    made.validity_ = *validity;
-    if (auto used = use_key(context, credentials); !used) return std::unexpected(used.error());
+    const auto validity = RAFTKV_TRY(use_chain(context, credentials.certificate));
+    made.validity_ = validity;
+    RAFTKV_TRY(use_key(context, credentials));
   }
   if (!credentials.authorities.name.empty()) {
-    if (auto set = add_trusted_authorities(context, credentials.authorities); !set)
-      return std::unexpected(set.error());
+    RAFTKV_TRY(add_trusted_authorities(context, credentials.authorities));
   }
   return made;
 }
 
-std::expected<Context, std::string> Context::for_server(const Credentials& credentials,
-                                                        const Algorithms& algorithms) {
+Result<Context> Context::for_server(const Credentials& credentials, const Algorithms& algorithms) {
   RAFTKV_CHECK(!credentials.certificate.name.empty(), "a server has a certificate");
   auto made = make(credentials, algorithms);
   if (made) std::tie(made->chain_expiry_, made->any_expiry_) = find_expiries(credentials);
@@ -297,7 +287,7 @@ bool Context::is_for_host(const std::string& host) const {
   return X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
 }
 
-std::expected<Context, std::string> Context::for_client(const Credentials& credentials) {
+Result<Context> Context::for_client(const Credentials& credentials) {
   auto made = make(credentials, {});
   if (made && credentials.authorities.name.empty()) {
     SSL_CTX_set_default_verify_paths(made->context_.get());

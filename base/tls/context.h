@@ -3,10 +3,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 struct ssl_ctx_st;
 
@@ -33,8 +34,8 @@ struct Credentials {
     std::string path;  // empty: none
   };
   // Reads the three files, which blocks. A certificate without a key is an error, and vice versa.
-  static std::expected<Credentials, std::string> read(const Source& certificate, const Source& key,
-                                                      const Source& authorities);
+  static Result<Credentials> read(const Source& certificate, const Source& key,
+                                  const Source& authorities);
 
   friend bool operator==(const Credentials&, const Credentials&) = default;
 };
@@ -68,10 +69,9 @@ class Context {
   Context() = default;  // none
 
   // Makes a server's context. An expired certificate is accepted: the caller checks validity().
-  static std::expected<Context, std::string> for_server(const Credentials& credentials,
-                                                        const Algorithms& algorithms);
+  static Result<Context> for_server(const Credentials& credentials, const Algorithms& algorithms);
   // Each file is optional. Without authorities, those of the system are trusted.
-  static std::expected<Context, std::string> for_client(const Credentials& credentials);
+  static Result<Context> for_client(const Credentials& credentials);
   // TLS 1.3 for both sides, with a new key. Nobody can verify its certificate, so the two sides
   // must authenticate each other by Session::channel_binding().
   static Context self_signed();
@@ -89,8 +89,7 @@ class Context {
  private:
   friend class Session;
 
-  static std::expected<Context, std::string> make(const Credentials& credentials,
-                                                  const Algorithms& algorithms);
+  static Result<Context> make(const Credentials& credentials, const Algorithms& algorithms);
 
   std::shared_ptr<ssl_ctx_st> context_;
   Validity validity_;

@@ -192,7 +192,7 @@ void Session::fail() {
 
 // --- the conversation -------------------------------------------------------------------------
 
-std::expected<bool, std::string> Session::step_handshake(int socket) {
+Result<bool> Session::step_handshake(int socket) {
   if (failed()) return std::unexpected(error_);
   // One step must read a whole ClientHello, or the client would count as stalled in it.
   begin_call(socket, kRecordBytes);

@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "base/tls/context.h"
 
 struct bio_st;
@@ -50,7 +50,7 @@ class Session {
 
   // Performs one step of the handshake. False: call again when the socket is readable. After an
   // error, output() may have an alert that tells the other side why.
-  std::expected<bool, std::string> step_handshake(int socket);
+  Result<bool> step_handshake(int socket);
   // True while a server has not got a whole ClientHello.
   bool is_reading_hello() const;
 

@@ -286,23 +286,23 @@ LocalNode default_nodes(const Console& console) {
   LocalNode fallback{.nodes = "127.0.0.1:7001"};
   const auto local = find_local_node();
   if (local) return local->value_or(fallback);
-  console.err(fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error(), fallback.nodes));
+  console.err(
+      fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error().text, fallback.nodes));
   return fallback;
 }
 
 // The password that the user has given, or else that of `node`.
-std::expected<std::string, std::string> password_for(const CommonFlags& common,
-                                                     const LocalNode& node) {
+Result<std::string> password_for(const CommonFlags& common, const LocalNode& node) {
   auto given = find_password(common.password_file, {"RAFTKV_PASSWORD", "REDISCLI_AUTH"});
   if (!given) {
     return std::unexpected(
-        fmt::format("--password_file {}: {}", common.password_file, given.error()));
+        fmt::format("--password_file {}: {}", common.password_file, given.error().text));
   }
   if (!given->empty() || (!common.user.empty() && common.user != "default")) return given;
   if (node.password_file.empty()) return node.password;
   auto stored = find_password(node.password_file, {});
   if (stored) return stored;
-  return std::unexpected(fmt::format("{}: {}", node.password_file, stored.error()));
+  return std::unexpected(fmt::format("{}: {}", node.password_file, stored.error().text));
 }
 
 int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
@@ -324,7 +324,7 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   }
   const std::string see = fmt::format("help {}", entry.name);
   if (const auto parsed = flags.parse(args); !parsed) {
-    return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error()), see);
+    return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error().text), see);
   }
   const LocalNode local =
       common.nodes.empty() ? default_nodes(console) : LocalNode{.nodes = common.nodes};
@@ -335,14 +335,15 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   const auto urls = common.tls.read_urls(local.nodes);
   const auto nodes = urls ? parse_addresses(urls->addresses) : std::unexpected(urls.error());
   if (!nodes) {
-    return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error()), see);
+    return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error().text),
+                       see);
   }
   const auto password = password_for(common, local);
   if (!password) {
-    return usage_error(console, fmt::format("{}: {}", entry.name, password.error()), see);
+    return usage_error(console, fmt::format("{}: {}", entry.name, password.error().text), see);
   }
   auto tls = common.tls.options();
-  if (!tls) return usage_error(console, fmt::format("{}: {}", entry.name, tls.error()), see);
+  if (!tls) return usage_error(console, fmt::format("{}: {}", entry.name, tls.error().text), see);
   Connection::use_tls(std::move(*tls));
   Connection::use_password(urls->password.empty() ? *password : urls->password,
                            urls->user.empty() ? common.user : urls->user);

@@ -14,8 +14,8 @@ namespace {
 using Json = nlohmann::json;
 
 // The first argument of `command` is its key.
-Result send_to_leader(const std::vector<Address>& nodes, const CommonFlags& common,
-                      Command command) {
+Result<Reply> send_to_leader(const std::vector<Address>& nodes, const CommonFlags& common,
+                             Command command) {
   const std::chrono::milliseconds timeout(common.timeout_ms);
   // If the session can't be closed at the end, the servers need not remember it for long.
   const auto ttl = std::chrono::ceil<std::chrono::seconds>(timeout) + std::chrono::seconds(60);
@@ -38,7 +38,7 @@ class PutCommand : public CliCommand {
           const CommonFlags& common) override {
     std::vector<std::string> args = {"SET", key_, value_};
     if (ttl_ms_ > 0) args.insert(args.end(), {"PX", std::to_string(ttl_ms_)});
-    const Result result = send_to_leader(
+    const Result<Reply> result = send_to_leader(
         nodes, common, {.args = std::move(args), .retry = Retry::kSafe, .once = true});
     if (!result) {
       return report_failure(console, common.json, "put", result.error(),
@@ -60,7 +60,7 @@ class GetCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const Result result =
+    const Result<Reply> result =
         send_to_leader(nodes, common, {.args = {"GET", key_}, .retry = Retry::kRead});
     if (!result) return report_failure(console, common.json, "get", result.error(), "");
     if (common.json) {
@@ -79,7 +79,7 @@ class GetCommand : public CliCommand {
 
 // Reports the result of a write whose reply is a number.
 int run_integer_command(const Console& console, const CommonFlags& common, std::string_view name,
-                        const std::string& key, const Result& result,
+                        const std::string& key, const Result<Reply>& result,
                         std::string_view unknown_advice) {
   if (!result) return report_failure(console, common.json, name, result.error(), unknown_advice);
   console.out(common.json ? dump({{"ok", true}, {"key", key}, {"value", result->integer}})

@@ -16,28 +16,27 @@ struct ErrorStyle {
   int exit_code;
 };
 
-ErrorStyle error_style_of(ClientError::Kind kind) {
-  switch (kind) {
-    case ClientError::Kind::kServer:
-      return {"server", "the server refused: ", "", kExitFailed};
-    case ClientError::Kind::kDeadline:
+ErrorStyle error_style_of(ErrorCode code) {
+  switch (code) {
+    case ErrorCode::kTimedOut:
       return {"deadline", "",
               "; nothing was changed. Is a majority of the nodes up? See: "
               "raftkv-cli status",
               kExitFailed};
-    case ClientError::Kind::kNoNodes:
+    case ErrorCode::kUnreachable:
       return {"no_nodes", "", "; check --nodes, and that the nodes run", kExitFailed};
-    case ClientError::Kind::kOutcomeUnknown:
+    case ErrorCode::kOutcomeUnknown:
       return {"outcome_unknown", "outcome unknown: ", "", kExitUnknown};
+    default:
+      return {"server", "the server refused: ", "", kExitFailed};
   }
-  std::abort();
 }
 
 }  // namespace
 
-int report_failure(const Console& console, bool json, std::string_view command,
-                   const ClientError& error, std::string_view unknown_advice) {
-  const ErrorStyle style = error_style_of(error.kind);
+int report_failure(const Console& console, bool json, std::string_view command, const Error& error,
+                   std::string_view unknown_advice) {
+  const ErrorStyle style = error_style_of(error.code);
   if (json) {
     const nlohmann::json object = {{"ok", false}, {"kind", style.name}, {"error", error.text}};
     console.out(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n");

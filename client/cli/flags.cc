@@ -156,7 +156,7 @@ std::string Flags::unknown(std::string_view name) const {
                      closest.empty() ? "" : fmt::format("; did you mean --{}?", closest));
 }
 
-std::expected<void, std::string> Flags::parse(std::span<const std::string> args) {
+Result<> Flags::parse(std::span<const std::string> args) {
   for (size_t i = 0; i < args.size(); ++i) {
     const std::string_view arg = args[i];
     if (arg == "-p") return std::unexpected(unknown("p"));

@@ -3,12 +3,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::client {
 
@@ -35,7 +36,7 @@ class Flags {
   void toggle(std::string_view name, bool* value, std::string_view help);   // true if it is given
 
   // The error names the flag and says what is allowed.
-  [[nodiscard]] std::expected<void, std::string> parse(std::span<const std::string> args);
+  [[nodiscard]] Result<> parse(std::span<const std::string> args);
 
   bool has(std::string_view name) const;
 

@@ -91,18 +91,17 @@ std::string packaged_settings() {
 
 }  // namespace
 
-std::expected<std::optional<LocalNode>, std::string> find_local_node() {
+Result<std::optional<LocalNode>> find_local_node() {
   const char* const variable = std::getenv("RAFTKV_CONFIG");
   const bool named = variable != nullptr && *variable != '\0';
   const std::string path = named ? variable : packaged_settings();
   if (!named && access(path.c_str(), F_OK) != 0 && errno == ENOENT) return std::nullopt;
   const auto text = settings_text::read(path);
-  if (!text) return std::unexpected(fmt::format("{}: {}", path, text.error()));
-  const auto lines = settings_text::parse(path, *text);
-  if (!lines) return std::unexpected(lines.error());
-  LocalNode node = local_node_of(*lines);
+  if (!text) return std::unexpected(fmt::format("{}: {}", path, text.error().text));
+  const auto lines = RAFTKV_TRY(settings_text::parse(path, *text));
+  LocalNode node = local_node_of(lines);
   if (const auto nodes = parse_addresses(node.nodes); !nodes) {
-    return std::unexpected(fmt::format("{}: {}", path, nodes.error()));
+    return std::unexpected(fmt::format("{}: {}", path, nodes.error().text));
   }
   return node;
 }

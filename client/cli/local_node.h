@@ -1,9 +1,10 @@
 // How to reach the cluster from the machine of a node, by that node's settings file.
 #pragma once
 
-#include <expected>
 #include <optional>
 #include <string>
+
+#include "base/error.h"
 
 namespace raftkv::client {
 
@@ -23,6 +24,6 @@ struct LocalNode {
 // Reads the file that RAFTKV_CONFIG names, or else /etc/raftkv/raftkv.conf, or the first
 // /etc/raftkv/shard-N.conf if only raftkv@N.service is used. Nothing if the variable
 // is not set and that file does not exist. The error begins with the name of the file.
-[[nodiscard]] std::expected<std::optional<LocalNode>, std::string> find_local_node();
+[[nodiscard]] Result<std::optional<LocalNode>> find_local_node();
 
 }  // namespace raftkv::client

@@ -7,8 +7,8 @@
 
 namespace raftkv::client {
 
-std::expected<std::string, std::string> find_password(
-    const std::string& file, std::initializer_list<const char*> variables) {
+Result<std::string> find_password(const std::string& file,
+                                  std::initializer_list<const char*> variables) {
   if (file.empty()) {
     for (const char* name : variables) {
       const char* value = std::getenv(name);

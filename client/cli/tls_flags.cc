@@ -32,7 +32,7 @@ void TlsFlags::declare(Flags& flags) {
   flags.toggle(prefix_ + "insecure", &insecure_, "accept any server certificate");
 }
 
-std::expected<Urls, std::string> TlsFlags::read_urls(std::string_view addresses) {
+Result<Urls> TlsFlags::read_urls(std::string_view addresses) {
   auto urls = split_urls(addresses);
   on_ |= urls && urls->tls;
   return urls;
@@ -46,15 +46,13 @@ void TlsFlags::complete_from(const LocalNode& node) {
   key_ = node.key;
 }
 
-std::expected<TlsOptions, std::string> TlsFlags::options() const {
+Result<TlsOptions> TlsFlags::options() const {
   if (!on_ && !insecure_ && (cacert_ + cert_ + key_ + sni_).empty()) return TlsOptions{};
   const std::string dashes = "--" + prefix_;
-  const auto files = tls::Credentials::read({dashes + "cert", cert_}, {"--" + key_flag_, key_},
-                                            {dashes + "cacert", cacert_});
-  if (!files) return std::unexpected(files.error());
-  auto context = tls::Context::for_client(*files);
-  if (!context) return std::unexpected(context.error());
-  return TlsOptions{.context = std::move(*context), .server_name = sni_, .insecure = insecure_};
+  const auto files = RAFTKV_TRY(tls::Credentials::read(
+      {dashes + "cert", cert_}, {"--" + key_flag_, key_}, {dashes + "cacert", cacert_}));
+  auto context = RAFTKV_TRY(tls::Context::for_client(files));
+  return TlsOptions{.context = std::move(context), .server_name = sni_, .insecure = insecure_};
 }
 
 }  // namespace raftkv::client

@@ -1,10 +1,10 @@
 // The flags for TLS with one kind of server, named as in redis-cli.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "client/cli/flags.h"
 #include "client/cli/local_node.h"
 #include "client/connection.h"
@@ -19,11 +19,11 @@ class TlsFlags {
 
   void declare(Flags& flags);
   // As split_urls(). Any rediss:// turns TLS on for all.
-  [[nodiscard]] std::expected<Urls, std::string> read_urls(std::string_view addresses);
+  [[nodiscard]] Result<Urls> read_urls(std::string_view addresses);
   // Fills in what the flags and the environment leave unset from the settings of `node`.
   void complete_from(const LocalNode& node);
   // Reads the files. Each of the flags turns TLS on, so that a forgotten --tls sends no plain text.
-  [[nodiscard]] std::expected<TlsOptions, std::string> options() const;
+  [[nodiscard]] Result<TlsOptions> options() const;
 
  private:
   const std::string prefix_;

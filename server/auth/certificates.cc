@@ -16,21 +16,19 @@ std::optional<std::string> TlsSettings::validate() const {
   return std::nullopt;
 }
 
-std::expected<Certificates, std::string> Certificates::renewed(const TlsSettings& settings,
-                                                               std::optional<uint64_t> now_s,
-                                                               const std::string& host) const {
+Result<Certificates> Certificates::renewed(const TlsSettings& settings,
+                                           std::optional<uint64_t> now_s,
+                                           const std::string& host) const {
   Certificates next;
   next.settings_ = settings;
   if (settings.mode == TlsMode::kOff) return next;
-  auto files = tls::Credentials::read({"--tls_cert_file", settings.cert_file},
-                                      {"--tls_key_file", settings.key_file},
-                                      {"--tls_ca_cert_file", settings.ca_cert_file});
-  if (!files) return std::unexpected(files.error());
-  next.files_ = std::move(*files);
+  auto files = RAFTKV_TRY(tls::Credentials::read({"--tls_cert_file", settings.cert_file},
+                                                 {"--tls_key_file", settings.key_file},
+                                                 {"--tls_ca_cert_file", settings.ca_cert_file}));
+  next.files_ = std::move(files);
   if (next == *this) return *this;
-  auto context = tls::Context::for_server(next.files_, settings.algorithms);
-  if (!context) return std::unexpected(context.error());
-  next.context_ = std::move(*context);
+  auto context = RAFTKV_TRY(tls::Context::for_server(next.files_, settings.algorithms));
+  next.context_ = std::move(context);
   const tls::PemFile& certificate = next.files_.certificate;
   if (!now_s || certificate.text == files_.certificate.text) return next;
   const auto now = static_cast<int64_t>(*now_s);

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "base/tls/context.h"
 #include "server/net/tls_policy.h"
 
@@ -34,9 +34,8 @@ class Certificates {
   // Reloads the PEM files, which blocks. A changed certificate must be valid at `now_s` (Unix
   // time), and be for `host` if the present one is. At startup no time is passed: the node has no
   // other certificate, and must run for its peers' sake. The error is one line for the operator.
-  std::expected<Certificates, std::string> renewed(const TlsSettings& settings,
-                                                   std::optional<uint64_t> now_s,
-                                                   const std::string& host = {}) const;
+  Result<Certificates> renewed(const TlsSettings& settings, std::optional<uint64_t> now_s,
+                               const std::string& host = {}) const;
 
   // True if TLS is on, and clients that connect to `host` would refuse the certificate.
   bool lacks(const std::string& host) const {

@@ -25,19 +25,19 @@ uint64_t now_ms() {
 
 }  // namespace
 
-std::expected<ClusterSecrets, std::string> ClusterSecrets::open(std::string file) {
+Result<ClusterSecrets> ClusterSecrets::open(std::string file) {
   ClusterSecrets secrets(std::move(file));
   if (secrets.file_.empty()) return secrets;
   auto read = secrets.read();
   if (!read) {
     return std::unexpected(fmt::format("--cluster_secret_file={}: {}; {}", secrets.file_,
-                                       read.error(), kSecretAdvice));
+                                       read.error().text, kSecretAdvice));
   }
   secrets.secrets_ = std::move(*read);
   return secrets;
 }
 
-std::expected<std::vector<std::string>, std::string> ClusterSecrets::parse(std::string_view text) {
+Result<std::vector<std::string>> ClusterSecrets::parse(std::string_view text) {
   std::vector<std::string> secrets;
   for (size_t line = 1; !text.empty(); ++line) {
     const size_t end = std::min(text.find('\n'), text.size());
@@ -63,7 +63,7 @@ std::expected<std::vector<std::string>, std::string> ClusterSecrets::parse(std::
   return secrets;
 }
 
-std::expected<std::vector<std::string>, std::string> ClusterSecrets::read() const {
+Result<std::vector<std::string>> ClusterSecrets::read() const {
   const auto failure = [] {
     return std::unexpected("it can't be read: " + std::generic_category().message(errno));
   };
@@ -87,7 +87,7 @@ const std::vector<std::string>& ClusterSecrets::current() {
   if (file_.empty()) return secrets_;
   if (auto read = this->read()) {
     secrets_ = std::move(*read);
-  } else if (read_error_throttle_.should_log(read.error(), now_ms())) {
+  } else if (read_error_throttle_.should_log(read.error().text, now_ms())) {
     LOG(ERROR) << "--cluster_secret_file=" << file_ << ": " << read.error()
                << "; what it held before stays in force" << read_error_throttle_.suffix();
   }

@@ -4,11 +4,11 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/log_throttle.h"
 
 namespace raftkv::server {
@@ -27,9 +27,9 @@ class ClusterSecrets {
   static constexpr size_t kSecretsMax = 16;
 
   // If `file` is empty, there are no secrets. The error is one line for the operator.
-  static std::expected<ClusterSecrets, std::string> open(std::string file);
+  static Result<ClusterSecrets> open(std::string file);
   // The secrets in `text`. The error says what is wrong with the text.
-  static std::expected<std::vector<std::string>, std::string> parse(std::string_view text);
+  static Result<std::vector<std::string>> parse(std::string_view text);
 
   // The secrets that the file has now. If the file can't be used any more, the previous secrets
   // stay in force, and an error is logged.
@@ -38,7 +38,7 @@ class ClusterSecrets {
 
  private:
   explicit ClusterSecrets(std::string file) : file_(std::move(file)) {}
-  std::expected<std::vector<std::string>, std::string> read() const;
+  Result<std::vector<std::string>> read() const;
 
   std::string file_;
   std::vector<std::string> secrets_;

@@ -19,8 +19,7 @@ constexpr size_t kPasswordsMax = 16;
 
 }  // namespace
 
-std::expected<Passwords, std::string> Passwords::read(const std::string& file,
-                                                      std::string_view prefix) {
+Result<Passwords> Passwords::read(const std::string& file, std::string_view prefix) {
   const auto wrong = [&](std::string_view what) {
     return std::unexpected(fmt::format("{}{}: {}", prefix, file, what));
   };
@@ -37,13 +36,13 @@ std::expected<Passwords, std::string> Passwords::read(const std::string& file,
   for (std::string line; std::getline(lines, line);) {
     if (line.ends_with('\r')) line.pop_back();
     if (line.empty()) continue;
-    if (const auto added = passwords.add(line); !added) return wrong(added.error());
+    if (const auto added = passwords.add(line); !added) return wrong(added.error().text);
   }
   if (!passwords.required()) return wrong("there is no password in it; write one into a line");
   return passwords;
 }
 
-std::expected<void, std::string> Passwords::add(std::string_view password) {
+Result<> Passwords::add(std::string_view password) {
   if (password.size() > kPasswordBytesMax) {
     return std::unexpected(fmt::format("a password has more than {} bytes", kPasswordBytesMax));
   }

@@ -24,7 +24,7 @@ std::string applied_users_path(const std::string& data_dir) {
   return data_dir + "/users";
 }
 
-std::expected<std::string, std::string> read_user_file(const std::string& path) {
+Result<std::string> read_user_file(const std::string& path) {
   std::error_code error;
   const uintmax_t size = std::filesystem::file_size(path, error);
   if (error) return std::unexpected(fmt::format("{}: {}", path, error.message()));
@@ -37,16 +37,14 @@ std::expected<std::string, std::string> read_user_file(const std::string& path) 
   return std::unexpected(fmt::format("{} can't be read", path));
 }
 
-std::expected<UsersFile, std::string> remember_applied_users(const std::string& path,
-                                                             acl::Users& users) {
+Result<UsersFile> remember_applied_users(const std::string& path, acl::Users& users) {
   if (std::error_code error; !std::filesystem::exists(path, error) && !error)
     return UsersFile::kMissing;
-  const auto text = read_user_file(path);
-  if (!text) return std::unexpected(text.error());
-  const size_t end = text->find('\n');
+  const auto text = RAFTKV_TRY(read_user_file(path));
+  const size_t end = text.find('\n');
   uint64_t index = 0;
-  auto applied = acl::UserSet::decode(std::string_view(*text).substr(end + 1));
-  if (end == std::string::npos || !parse_number(text->substr(0, end), index) || !applied) {
+  auto applied = acl::UserSet::decode(std::string_view(text).substr(end + 1));
+  if (end == std::string::npos || !parse_number(text.substr(0, end), index) || !applied) {
     return std::unexpected(
         fmt::format("{} is damaged. Remove it: this node then admits no client until it has "
                     "learned the users from the cluster",
@@ -61,58 +59,53 @@ uint64_t no_user_id(std::string_view) {
 }
 
 // The users of the aclfile; only `default` if its name is empty.
-std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file) {
+Result<acl::UserSet> read_initial_users(const std::string& acl_file) {
   if (acl_file.empty()) return acl::UserSet();
-  const auto text = read_acl_text(acl_file);
-  if (!text) return std::unexpected(text.error());
-  auto users = acl::parse_acl_file(*text, no_user_id);
-  if (!users) return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, users.error()));
+  const auto text = RAFTKV_TRY(read_acl_text(acl_file));
+  auto users = acl::parse_acl_file(text, no_user_id);
+  if (!users) return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, users.error().text));
   return std::move(*users);
 }
 
 }  // namespace
 
-std::expected<std::string, std::string> read_acl_text(const std::string& acl_file) {
+Result<std::string> read_acl_text(const std::string& acl_file) {
   auto text = read_user_file(acl_file);
-  if (!text) return std::unexpected("--aclfile=" + text.error());
+  if (!text) return std::unexpected("--aclfile=" + text.error().text);
   return text;
 }
 
-std::expected<std::vector<std::string>, std::string> read_operator_passwords(
-    const std::string& data_dir) {
+Result<std::vector<std::string>> read_operator_passwords(const std::string& data_dir) {
   const std::string path = data_dir + "/operator_password";
   struct stat info = {};
   if (::stat(path.c_str(), &info) != 0) return {};
   if ((info.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
     return std::unexpected(fmt::format("{0} is open to other users: chmod 600 {0}", path));
   }
-  const auto passwords = Passwords::read(path, "");
-  if (!passwords) return std::unexpected(passwords.error());
-  return passwords->hashes();
+  const auto passwords = RAFTKV_TRY(Passwords::read(path, ""));
+  return passwords.hashes();
 }
 
-std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
-                                                     const std::string& encoded) {
-  return without_code(storage::replace_file(
-      applied_users_path(data_dir), std::to_string(index) + "\n" + encoded, S_IRUSR | S_IWUSR));
+Result<> write_applied_users(const std::string& data_dir, uint64_t index,
+                             const std::string& encoded) {
+  return storage::replace_file(applied_users_path(data_dir), std::to_string(index) + "\n" + encoded,
+                               S_IRUSR | S_IWUSR);
 }
 
-std::expected<UsersAtStart, std::string> read_users_at_start(const std::string& data_dir,
-                                                             const std::string& acl_file,
-                                                             acl::Users& users) {
-  const auto file = remember_applied_users(applied_users_path(data_dir), users);
-  if (!file) return std::unexpected(file.error());
+Result<UsersAtStart> read_users_at_start(const std::string& data_dir, const std::string& acl_file,
+                                         acl::Users& users) {
+  const auto file = RAFTKV_TRY(remember_applied_users(applied_users_path(data_dir), users));
   auto initial = read_initial_users(acl_file);
   if (initial) {
     users.set_initial(std::move(*initial));
-    return UsersAtStart{*file};
+    return UsersAtStart{file};
   }
   if (!users.remembers()) return std::unexpected(initial.error());
   // Should the cluster's users be lost after all, nobody is let in.
   users.set_initial(*acl::parse_acl_file("user default off", no_user_id));
   return UsersAtStart{
-      *file,
-      initial.error() +
+      file,
+      initial.error().text +
           ". The node starts, because the cluster has users of its own; ACL SAVE writes a valid "
           "file"};
 }

@@ -3,24 +3,23 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/acl/users.h"
 
 namespace raftkv::server {
 
-std::expected<std::string, std::string> read_acl_text(const std::string& acl_file);
+Result<std::string> read_acl_text(const std::string& acl_file);
 
 // The hashes of the passwords in DATA_DIR/operator_password; none if there is no such file.
-std::expected<std::vector<std::string>, std::string> read_operator_passwords(
-    const std::string& data_dir);
+Result<std::vector<std::string>> read_operator_passwords(const std::string& data_dir);
 
 // DATA_DIR/users has the users that this node has applied last. Without it, a node would be open
 // to all while it loads its snapshot. `encoded`: UserSet::encode() at this index of the log.
-std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
-                                                     const std::string& encoded);
+Result<> write_applied_users(const std::string& data_dir, uint64_t index,
+                             const std::string& encoded);
 
 // What DATA_DIR/users says about the node.
 enum class UsersFile : uint8_t {
@@ -36,8 +35,7 @@ struct UsersAtStart {
 
 // Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users. An invalid aclfile
 // is only a warning once the cluster has users of its own.
-std::expected<UsersAtStart, std::string> read_users_at_start(const std::string& data_dir,
-                                                             const std::string& acl_file,
-                                                             acl::Users& users);
+Result<UsersAtStart> read_users_at_start(const std::string& data_dir, const std::string& acl_file,
+                                         acl::Users& users);
 
 }  // namespace raftkv::server

@@ -20,8 +20,7 @@ std::string text_of(const Founders& founders) {
 
 }  // namespace
 
-std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
-                                                                const ClusterFlags& flags) {
+Result<storage::Identity> identity_at_start(storage::Identity stored, const ClusterFlags& flags) {
   if (stored.has_cluster()) {
     if (flags.cluster_id.empty() || flags.cluster_id == stored.cluster_id) return stored;
     return std::unexpected(

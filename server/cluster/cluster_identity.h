@@ -4,12 +4,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/stats/member.h"
 #include "storage/log/identity.h"
 
@@ -29,8 +29,7 @@ struct ClusterFlags {
 // directory without a cluster joins the one that the flags name, or founds one if it is the only
 // listed node. If others are listed it stays without a cluster until all of them have answered
 // (server/peer/founding.h). The error says that the directory belongs to another cluster.
-std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
-                                                                const ClusterFlags& flags);
+Result<storage::Identity> identity_at_start(storage::Identity stored, const ClusterFlags& flags);
 
 // Returns the identity `empty`, which has no cluster yet, with the id and the founding members of a
 // new cluster filled in. `founders` has all nodes in `flags.listed`.

@@ -12,11 +12,11 @@
 namespace raftkv::server {
 namespace {
 
-using Result = JoinHandler::Result;
+using Response = JoinHandler::Response;
 using JoinVerdict = JoinReply::Verdict;
 
-Result make_result(const JoinHandler& self, JoinVerdict verdict, std::string text = "",
-                   uint64_t id = 0) {
+Response make_result(const JoinHandler& self, JoinVerdict verdict, std::string text = "",
+                     uint64_t id = 0) {
   return {
       .answer = {.from = self.description, .verdict = verdict, .text = std::move(text), .id = id}};
 }
@@ -44,7 +44,7 @@ std::string obstacle_to_replacing(const JoinHandler& self, const Member& old,
   return "";
 }
 
-Result admit(const JoinHandler& self, const NodeDescription& asker) {
+Response admit(const JoinHandler& self, const NodeDescription& asker) {
   std::vector<Member> others = members_of(self.membership);
   std::vector<raft::MemberChange> changes;
   std::string doing = "the leader is adding it";
@@ -74,13 +74,13 @@ Result admit(const JoinHandler& self, const NodeDescription& asker) {
   changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,
                      .id = added.id,
                      .context = encode_member_context(added)});
-  Result result =
+  Response result =
       make_result(self, JoinVerdict::kWait, fmt::format("{} as node {}", doing, added.id));
   result.changes = std::move(changes);
   return result;
 }
 
-Result rule_on_existing_member(const JoinHandler& self, const NodeDescription& asker) {
+Response rule_on_existing_member(const JoinHandler& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
   if (asker.cluster_id != self.description.cluster_id)
     return make_result(self, JoinVerdict::kOtherCluster);
@@ -93,7 +93,7 @@ Result rule_on_existing_member(const JoinHandler& self, const NodeDescription& a
 
 }  // namespace
 
-Result JoinHandler::handle(const NodeDescription& asker) const {
+Response JoinHandler::handle(const NodeDescription& asker) const {
   if (description.cluster_id.empty()) return make_result(*this, JoinVerdict::kEmpty);
   const bool empty = asker.cluster_id.empty();
   const auto founder =
@@ -102,7 +102,7 @@ Result JoinHandler::handle(const NodeDescription& asker) const {
   // founder can send it: a node that joined later does not know their addresses.
   if (empty && founder != founders.end() && !founder->context.empty() &&
       founders.size() <= kPeersMax) {
-    Result result = make_result(*this, JoinVerdict::kFounder, "", founder->id);
+    Response result = make_result(*this, JoinVerdict::kFounder, "", founder->id);
     result.answer.founders = founders;
     return result;
   }

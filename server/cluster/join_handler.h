@@ -23,11 +23,11 @@ struct JoinHandler {
   // timeouts.
   static constexpr uint64_t kLearnerTimeouts = 75;
 
-  struct Result {
+  struct Response {
     JoinReply answer;
     std::vector<raft::MemberChange> changes{};  // for one entry. If it fails, the node asks again
   };
-  Result handle(const NodeDescription& asker) const;
+  Response handle(const NodeDescription& asker) const;
 
   NodeDescription description;
   std::vector<storage::Founder> founders;

@@ -24,10 +24,10 @@ std::string parse_join_string(WireReader& in, const char* what) {
   return std::string(text);
 }
 
-Endpoint parse_join_endpoint(WireReader& in) {
-  const auto endpoint = parse_endpoint(parse_join_string(in, "an address"));
+Address parse_join_endpoint(WireReader& in) {
+  const auto endpoint = parse_address(parse_join_string(in, "an address"));
   if (!endpoint) in.fail("invalid: ", "an address");
-  return endpoint.value_or(Endpoint{});
+  return endpoint.value_or(Address{});
 }
 
 NodeDescription parse_node_description(WireReader& in) {
@@ -35,8 +35,8 @@ NodeDescription parse_node_description(WireReader& in) {
   if (!description.name.empty() && !is_node_name(description.name))
     in.fail("invalid: ", "the name");
   const uint64_t id = in.varint("the id");
-  const Endpoint client = parse_join_endpoint(in);
-  const Endpoint peer = parse_join_endpoint(in);
+  const Address client = parse_join_endpoint(in);
+  const Address peer = parse_join_endpoint(in);
   description.member = {id, client.host, client.port, peer.host, peer.port};
   description.incarnation = in.varint("the incarnation");
   description.cluster_id = parse_join_string(in, "the cluster's id");
@@ -65,7 +65,7 @@ std::string encode_join_request(const NodeDescription& description) {
   return out;
 }
 
-std::expected<NodeDescription, std::string> decode_join_request(std::string_view bytes) {
+Result<NodeDescription> decode_join_request(std::string_view bytes) {
   WireReader in(bytes);
   NodeDescription description = parse_node_description(in);
   if (in.failed()) return std::unexpected("the join request can't be read: " + in.error());
@@ -89,12 +89,12 @@ std::string encode_join_reply(const JoinReply& answer) {
   return out;
 }
 
-std::expected<JoinReply, std::string> decode_join_reply(std::string_view bytes) {
+Result<JoinReply> decode_join_reply(std::string_view bytes) {
   using Verdict = JoinReply::Verdict;
   WireReader in(bytes);
-  auto description = decode_join_request(in.take(in.varint("the sender"), "the sender"));
-  if (!description) return std::unexpected(description.error());
-  JoinReply answer{.from = *std::move(description),
+  auto description =
+      RAFTKV_TRY(decode_join_request(in.take(in.varint("the sender"), "the sender")));
+  JoinReply answer{.from = std::move(description),
                    .verdict = static_cast<Verdict>(in.byte("the verdict")),
                    .text = parse_join_string(in, "the text"),
                    .id = in.varint("the id")};

@@ -5,11 +5,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/stats/member.h"
 #include "storage/log/identity.h"
 
@@ -56,8 +56,8 @@ struct JoinReply {
 
 // A release may append fields, so the decoders ignore bytes after the last one that they know.
 std::string encode_join_request(const NodeDescription& description);
-std::expected<NodeDescription, std::string> decode_join_request(std::string_view bytes);
+Result<NodeDescription> decode_join_request(std::string_view bytes);
 std::string encode_join_reply(const JoinReply& answer);
-std::expected<JoinReply, std::string> decode_join_reply(std::string_view bytes);
+Result<JoinReply> decode_join_reply(std::string_view bytes);
 
 }  // namespace raftkv::server

@@ -39,9 +39,9 @@ constexpr char kTwoClustersAdvice[] =
     "restore or --force_new_cluster, stop it or empty its data directory.";
 
 // Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
-uint64_t peer_list_digest(const std::vector<Endpoint>& peers) {
+uint64_t peer_list_digest(const std::vector<Address>& peers) {
   std::set<std::string> sorted;
-  for (const Endpoint& peer : peers) sorted.insert(peer.to_string());
+  for (const Address& peer : peers) sorted.insert(peer.to_string());
   const std::string text = fmt::format("{}", fmt::join(sorted, ","));
   return XXH3_64bits(text.data(), text.size()) | 1;
 }
@@ -83,7 +83,7 @@ void Joiner::on_cluster_seen(const std::string& cluster_id) {
   own_description_.peers_digest = 0;
 }
 
-const std::vector<Endpoint>& Joiner::begin_round(std::string no_founding) {
+const std::vector<Address>& Joiner::begin_round(std::string no_founding) {
   founding_obstacle_ = std::move(no_founding);
   const bool may_found =
       founding_obstacle_.empty() && known_cluster_.empty() && !identity_.has_cluster();
@@ -96,7 +96,7 @@ const std::vector<Endpoint>& Joiner::begin_round(std::string no_founding) {
 Decision Joiner::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
   RAFTKV_CHECK(answers.size() == asked_peers_.size(), "each peer answers or fails");
   if (const JoinReply* hint = find(answers, JoinVerdict::kAskLeader)) {
-    if (const auto leader = parse_endpoint(hint->text)) leader_ = *leader;
+    if (const auto leader = parse_address(hint->text)) leader_ = *leader;
   }
   return identity_.has_cluster() ? decide_as_member(answers, log_is_empty)
                                  : decide_as_empty_node(answers);
@@ -186,8 +186,8 @@ Decision Joiner::enroll(const JoinReply& answer) const {
 }
 
 // Returns why the peer at `asked` can't found a cluster with this node; empty if it can.
-std::string Joiner::validate_cofounder(const Endpoint& asked, const Answer& answer) const {
-  if (!answer) return answer.error();
+std::string Joiner::validate_cofounder(const Address& asked, const Answer& answer) const {
+  if (!answer) return answer.error().text;
   const NodeDescription& description = answer->from;
   // The peer must announce the address at which it was asked. An address that leads to different
   // nodes at different times, such as a load balancer's, could let each found its own cluster.

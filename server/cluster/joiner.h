@@ -13,12 +13,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/cluster/join_request.h"
 #include "server/command/cluster/member_context.h"
 
@@ -29,7 +29,7 @@ class Joiner {
   struct Options {
     std::string name;
     Member addresses;             // at which the others reach this node
-    std::vector<Endpoint> peers;  // not empty, and none twice
+    std::vector<Address> peers;   // not empty, and none twice
     std::string import_digest{};  // of the --import_rdb file that a new cluster begins with
   };
   // `identity` must be durable.
@@ -41,10 +41,10 @@ class Joiner {
 
   // Returns the peers to ask. `no_founding`: why this node may not found a cluster now; empty if it
   // may.
-  const std::vector<Endpoint>& begin_round(std::string no_founding);
+  const std::vector<Address>& begin_round(std::string no_founding);
 
   // The error says why a peer has not answered.
-  using Answer = std::expected<JoinReply, std::string>;
+  using Answer = Result<JoinReply>;
   struct Decision {
     enum class Kind : uint8_t {
       kAskAgain,
@@ -68,16 +68,16 @@ class Joiner {
   Decision decide_as_empty_node(const std::vector<Answer>& answers);
   Decision enroll(const JoinReply& answer) const;
   Decision try_founding(const std::vector<Answer>& answers);
-  std::string validate_cofounder(const Endpoint& asked, const Answer& answer) const;
+  std::string validate_cofounder(const Address& asked, const Answer& answer) const;
   Decision found(std::vector<NodeDescription> founders) const;
 
   const Options options_;
   const storage::Identity identity_;
   NodeDescription own_description_;
   std::string founding_obstacle_;
-  std::string known_cluster_;          // the id of a cluster that exists, or has existed
-  std::optional<Endpoint> leader_;     // as named in the last round
-  std::vector<Endpoint> asked_peers_;  // options_.peers, and then perhaps leader_
+  std::string known_cluster_;         // the id of a cluster that exists, or has existed
+  std::optional<Address> leader_;     // as named in the last round
+  std::vector<Address> asked_peers_;  // options_.peers, and then perhaps leader_
   std::vector<NodeDescription>
       last_round_founders_;  // the answers of the last round, if all could found
 };

@@ -68,8 +68,8 @@ std::string describe_membership_change(const std::vector<Member>& before,
   for (const Member& member : after) {
     const Member* old = member_with_id(before, member.id);
     const char* role = has_vote(&member) ? "voter" : "learner";
-    const Endpoint client = client_endpoint(member);
-    const Endpoint peer = peer_endpoint(member);
+    const Address client = client_endpoint(member);
+    const Address peer = peer_endpoint(member);
     if (member.id == replacement.added) {
       add_sentence(member.id, "replaced " + node_name(replacement.removed));
     } else if (old == nullptr) {

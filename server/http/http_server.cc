@@ -173,11 +173,10 @@ HttpServer::~HttpServer() {
                "the HTTP server was destroyed before its end");
 }
 
-std::expected<void, std::string> HttpServer::start(ListenRequest where) {
+Result<> HttpServer::start(ListenRequest where) {
   where.tls = &tls_;
   tls_.handshakes_max = [this] { return kConnectionsMax - eviction_queue_.size(); };
-  auto opened = listener_.open(loop_, where, [this](int status) { accept(status); });
-  if (!opened) return opened;
+  RAFTKV_TRY(listener_.open(loop_, where, [this](int status) { accept(status); }));
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(

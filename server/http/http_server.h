@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,6 +16,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/http/http_request_parser.h"
 #include "server/net/byte_stream.h"
 #include "server/net/shed_queue.h"
@@ -51,7 +51,7 @@ class HttpServer {
   HttpServer& operator=(const HttpServer&) = delete;
 
   // The error is one line for the operator.
-  std::expected<void, std::string> start(ListenRequest where);
+  Result<> start(ListenRequest where);
   // Sets up TLS from `config`, the TLS settings of the client port. Health checks must work without
   // TLS and without a client certificate, so this port accepts such connections, and only sets
   // HttpRequest::tls_refusal.

@@ -38,7 +38,7 @@ std::string cluster_name(const NodeReport::Settings& settings, const std::string
 // Returns the URL of a node's own status page; empty if the browser may be unable to reach it.
 // Behind port forwarding the browser may not know the containers' names, so the URL then has the
 // host `forwarded_by` and the member's own port.
-std::string status_page_url(const Endpoint& http, const std::string& client_host,
+std::string status_page_url(const Address& http, const std::string& client_host,
                             const std::string& forwarded_by) {
   const bool everywhere = http.host == "0.0.0.0" || http.host == "::";
   if (is_loopback_name(http.host) && !is_loopback_name(client_host)) return "";
@@ -48,8 +48,8 @@ std::string status_page_url(const Endpoint& http, const std::string& client_host
 
 std::string status_page_url(const MemberStatus& member, const std::string& forwarded_by) {
   if (!member.report) return "";
-  const auto http = parse_endpoint(member.report->http);
-  const auto client = parse_endpoint(member.address);
+  const auto http = parse_address(member.report->http);
+  const auto client = parse_address(member.address);
   return http && client ? status_page_url(*http, client->host, forwarded_by) : "";
 }
 
@@ -57,8 +57,8 @@ std::string status_page_url(const MemberStatus& member, const std::string& forwa
 // `self`, with the same distance between its two ports.
 std::string status_page_url(const ShardNode& node, const MemberStatus& self,
                             const std::string& forwarded_by) {
-  auto http = parse_endpoint(self.report ? self.report->http : "");
-  const auto client = parse_endpoint(self.address);
+  auto http = parse_address(self.report ? self.report->http : "");
+  const auto client = parse_address(self.address);
   if (!http || !client) return "";
   http->port = static_cast<uint16_t>(node.client_port + http->port - client->port);
   if (!is_wildcard_host(http->host) && !is_loopback_name(http->host)) http->host = node.client_host;

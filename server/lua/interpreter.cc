@@ -218,7 +218,7 @@ class Interpreter::LuaVm {
 
   // Runs a compiled library and returns the functions that it registers, or the error reply for the
   // client. `done` becomes false if the time or memory limit was reached.
-  std::expected<Functions, std::string> load(std::string_view sha, ScriptHost& host, bool& done) {
+  Result<Functions> load(std::string_view sha, ScriptHost& host, bool& done) {
     Functions functions;
     Registrations registrations{.functions = &functions};
     begin(host, 0, context_.limits().load_us, /*may_continue=*/false);
@@ -505,8 +505,8 @@ bool Interpreter::run(const Run& run, ScriptHost& host, resp::ReplyWriter& reply
   return done;
 }
 
-std::expected<Functions, std::string> Interpreter::load(std::string_view sha,
-                                                        std::string_view source, ScriptHost& host) {
+Result<Functions> Interpreter::load(std::string_view sha, std::string_view source,
+                                    ScriptHost& host) {
   if (std::string error = compile(sha, source, host, true); !error.empty()) {
     return std::unexpected(error);
   }

@@ -8,13 +8,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <future>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "resp/reply_writer.h"
 #include "server/lua/library.h"
 
@@ -76,8 +76,7 @@ class Interpreter {
   std::string compile(std::string_view sha, std::string_view source, ScriptHost& host);
   // Runs the code of a library to find out which functions it registers. `source` is the library
   // without its first line.
-  std::expected<Functions, std::string> load(std::string_view sha, std::string_view source,
-                                             ScriptHost& host);
+  Result<Functions> load(std::string_view sha, std::string_view source, ScriptHost& host);
   // Runs a script or function and writes one reply. False if it was stopped at a limit: then the
   // reply names the limit, and the caller must discard all that the script has written.
   bool run(const Run& run, ScriptHost& host, resp::ReplyWriter& reply);

@@ -13,8 +13,8 @@ namespace raftkv::lua {
 
 namespace {
 
-std::unexpected<std::string> library_header_error(std::string_view text) {
-  return std::unexpected("ERR " + std::string(text));
+std::unexpected<Error> library_header_error(std::string_view text) {
+  return std::unexpected<Error>("ERR " + std::string(text));
 }
 
 char lower(char c) {
@@ -49,7 +49,7 @@ bool is_library_name(std::string_view name) {
 }
 
 // The order of the checks is Redis's.
-std::expected<LibraryHead, std::string> read_library_head(std::string_view code) {
+Result<LibraryHead> read_library_head(std::string_view code) {
   constexpr std::string_view kBegin = "#!";
   constexpr std::string_view kName = "name=";
   if (!code.starts_with(kBegin)) return library_header_error("Missing library metadata");

@@ -5,11 +5,12 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 namespace raftkv::lua {
 
@@ -43,7 +44,7 @@ struct LibraryHead {
   size_t bytes = 0;
 };
 // Parses a library's first line ("#!lua name=mylib"). The error is the reply for the client.
-std::expected<LibraryHead, std::string> read_library_head(std::string_view code);
+Result<LibraryHead> read_library_head(std::string_view code);
 
 // True if the library refers to the global `server`, Valkey's name for `redis`. Any thread.
 bool uses_valkey_name(std::string_view code);

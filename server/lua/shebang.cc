@@ -14,7 +14,7 @@ std::string_view take_word(std::string_view& text, char end) {
 
 }  // namespace
 
-std::expected<Shebang, std::string> read_shebang(std::string_view source) {
+Result<Shebang> read_shebang(std::string_view source) {
   Shebang shebang;
   if (!source.starts_with("#!")) return shebang;
   const size_t end = source.find('\n');

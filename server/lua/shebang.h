@@ -1,9 +1,10 @@
 // Reads the optional first line of a script, which sets flags: "#!lua flags=no-writes,allow-stale".
 #pragma once
 
-#include <expected>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 namespace raftkv::lua {
 
@@ -18,6 +19,6 @@ struct Shebang {
 };
 
 // Parses the script's "#!lua" line, if it has one. The error is the reply for the client.
-std::expected<Shebang, std::string> read_shebang(std::string_view source);
+Result<Shebang> read_shebang(std::string_view source);
 
 }  // namespace raftkv::lua

@@ -423,7 +423,7 @@ void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
   tls_->next_turn.data = this;
 }
 
-std::expected<bool, std::string> ByteStream::step_handshake() {
+Result<bool> ByteStream::step_handshake() {
   const auto done = tls_->session->step_handshake(socket_.descriptor());
   const int error = tls_->writer.send_records();
   if (done && error != 0) return std::unexpected(uv_strerror(error));
@@ -541,12 +541,10 @@ ListeningSocket::~ListeningSocket() {
   RAFTKV_CHECK(!is_open(), "a listening socket must be closed before it is destroyed");
 }
 
-std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
-                                                       const ListenRequest& request,
-                                                       std::function<void(int)> on_connection) {
+Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
+                               std::function<void(int)> on_connection) {
   RAFTKV_CHECK(!is_open(), "a socket is opened once");
-  const auto address = listen_address(request);
-  if (!address) return std::unexpected(address.error());
+  const auto address = RAFTKV_TRY(listen_address(request));
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
   if (request.tls != nullptr) {
     const auto offer = [port = port_.get()](OpenSocket socket) {
@@ -558,7 +556,7 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
     port_->acceptor = std::make_unique<TlsAcceptor>(loop, *request.tls, request.purpose, offer);
     ++port_->handles;
   }
-  int error = uv_tcp_bind(&port_->tcp, as_generic_sockaddr(*address), 0);
+  int error = uv_tcp_bind(&port_->tcp, as_generic_sockaddr(address), 0);
   if (error == 0) error = port_->listen(request.backlog);
   if (error == 0) return {};
   close([] {});
@@ -567,9 +565,8 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
 
 // A unix socket uses a uv_tcp_t, too: libuv accepts any stream socket there, and setting TCP
 // options on it fails harmlessly.
-std::expected<void, std::string> ListeningSocket::open_unix(
-    uv_loop_t* loop, const std::string& path, uint32_t mode, int backlog,
-    std::function<void(int)> on_connection) {
+Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, uint32_t mode,
+                                    int backlog, std::function<void(int)> on_connection) {
   RAFTKV_CHECK(!is_open(), "a socket is opened once");
   const auto failure = [&](const std::string& why) {
     close([] {});
@@ -581,7 +578,7 @@ std::expected<void, std::string> ListeningSocket::open_unix(
   if (socket < 0) return failure(std::strerror(errno));
   RAFTKV_CHECK(uv_tcp_open(&port_->tcp, socket) == 0, "a new descriptor can't be in use");
   if (const auto bound = bind_unix_socket(socket, path, mode); !bound)
-    return failure(bound.error());
+    return failure(bound.error().text);
   port_->file = path;
   if (const int error = port_->listen(backlog); error != 0) return failure(uv_strerror(error));
   return {};

@@ -10,7 +10,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -19,6 +18,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/error.h"
 #include "base/tls/session.h"
 #include "server/net/duplex_stream.h"
 #include "server/net/sockets.h"
@@ -111,7 +111,7 @@ class ByteStream final : public DuplexStream {
   // already for the connections that it offers.
   void start_tls(std::unique_ptr<tls::Session> session);
   // Performs one step of the handshake. False: call it again after Owner::on_input_waiting().
-  std::expected<bool, std::string> step_handshake();
+  Result<bool> step_handshake();
   // Owner::on_input_waiting() follows once, when the socket is readable. Nothing is read.
   void await_input();
   // Null if the connection has plain text.
@@ -192,12 +192,11 @@ class ListeningSocket {
   // `on_connection` is called with 0 when a connection waits for ByteStream::accept(), and with a
   // negative libuv error if one could not be accepted. Use this only while the process starts,
   // because resolving a name blocks. The error is one line for the operator.
-  std::expected<void, std::string> open(uv_loop_t* loop, const ListenRequest& request,
-                                        std::function<void(int status)> on_connection);
+  Result<> open(uv_loop_t* loop, const ListenRequest& request,
+                std::function<void(int status)> on_connection);
   // Like open(), for a unix socket: see bind_unix_socket(). close() removes its file.
-  std::expected<void, std::string> open_unix(uv_loop_t* loop, const std::string& path,
-                                             uint32_t mode, int backlog,
-                                             std::function<void(int status)> on_connection);
+  Result<> open_unix(uv_loop_t* loop, const std::string& path, uint32_t mode, int backlog,
+                     std::function<void(int status)> on_connection);
   // `closed` is called from the loop.
   void close(std::function<void()> closed);
   bool is_open() const { return port_ != nullptr; }

@@ -87,7 +87,7 @@ class MailboxCarrier : public Multiplexer::Carrier {
     if (sender_waits) uv_async_send(&outbox_.wake);
     if (std::exchange(waits_, false)) multiplexer_.on_ready();
     const auto taken = multiplexer_.receive(received_);
-    RAFTKV_CHECK(taken.has_value(), "between two threads: " + taken.error());
+    RAFTKV_CHECK(taken.has_value(), "between two threads: " + taken.error().text);
     received_.clear();
     if (received_.capacity() > kKeptBatchBytes) received_.shrink_to_fit();
     if (closed) on_inbox_closed(*closed);

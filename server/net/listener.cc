@@ -91,9 +91,8 @@ class ClientListener::Impl {
                  "the client listener was destroyed before stop() was done");
   }
 
-  std::expected<void, std::string> start();
-  std::expected<void, std::string> listen_on_second_port(const ListenRequest& request,
-                                                         OpenSession open);
+  Result<> start();
+  Result<> listen_on_second_port(const ListenRequest& request, OpenSession open);
   void stop(uint64_t grace_ms, std::function<void()> done);
   void serve_standalone(OpenSocket socket, const ClientSource& source);
   void serve_proxied(Multiplexer& proxy, uint64_t stream, int descriptor,
@@ -161,7 +160,7 @@ class ClientListener::Impl {
   std::function<void()> done_;
 };
 
-std::expected<void, std::string> ClientListener::Impl::start() {
+Result<> ClientListener::Impl::start() {
   ignore_sigpipe();
   fd_limit_connections_ = context_.options.clients_max;
   descriptors_ = raise_fd_limit(fd_limit_connections_);
@@ -171,9 +170,8 @@ std::expected<void, std::string> ClientListener::Impl::start() {
                               .flag = "--listen",
                               .backlog = kClientBacklog,
                               .tls = &tls_};
-  auto opened = listener_.open(context_.loop, request,
-                               [this](int status) { accept(listener_, open_session_, status); });
-  if (!opened) return opened;
+  RAFTKV_TRY(listener_.open(context_.loop, request,
+                            [this](int status) { accept(listener_, open_session_, status); }));
   RAFTKV_CHECK(uv_timer_init(context_.loop, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(
@@ -187,8 +185,8 @@ std::expected<void, std::string> ClientListener::Impl::start() {
   return {};
 }
 
-std::expected<void, std::string> ClientListener::Impl::listen_on_second_port(
-    const ListenRequest& request, OpenSession open) {
+Result<> ClientListener::Impl::listen_on_second_port(const ListenRequest& request,
+                                                     OpenSession open) {
   ListenRequest with_tls = request;
   with_tls.tls = &tls_;
   auto opened = second_listener_.open(context_.loop, with_tls, [this, open](int status) {
@@ -527,11 +525,11 @@ ClientListener::ClientListener(uv_loop_t* loop, ClientOptions options, Stats& st
                                    std::move(open_session))) {}
 ClientListener::~ClientListener() = default;
 
-std::expected<void, std::string> ClientListener::start() {
+Result<> ClientListener::start() {
   return impl_->start();
 }
-std::expected<void, std::string> ClientListener::listen_on_second_port(const ListenRequest& request,
-                                                                       OpenSession open_session) {
+Result<> ClientListener::listen_on_second_port(const ListenRequest& request,
+                                               OpenSession open_session) {
   return impl_->listen_on_second_port(request, std::move(open_session));
 }
 void ClientListener::stop(uint64_t grace_ms, std::function<void()> done) {

@@ -6,12 +6,12 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "base/histogram.h"
 #include "server/command/core/client_registry.h"
 #include "server/command/core/command_services.h"
@@ -46,11 +46,10 @@ class ClientListener {
 
   // Also raises the process's limit on open files as far as clients_max needs it, and ignores
   // SIGPIPE. The error is one line for the operator.
-  std::expected<void, std::string> start();
+  Result<> start();
   // After start(), once at most: also accepts clients at a second port, and gives them other
   // sessions. They share all limits with the other clients.
-  std::expected<void, std::string> listen_on_second_port(const ListenRequest& request,
-                                                         OpenSession open_session);
+  Result<> listen_on_second_port(const ListenRequest& request, OpenSession open_session);
   // Stops accepting clients and executing commands. Closes each connection once its outstanding
   // replies are sent, or after `grace_ms`. Then calls `done`, which may destroy the listener. The
   // host must keep calling flush() until then.

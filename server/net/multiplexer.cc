@@ -44,7 +44,7 @@ Multiplexer::~Multiplexer() {
   RAFTKV_CHECK(open_handles_ == 0, "a multiplexer ends by on_finished()");
 }
 
-std::expected<void, std::string> Multiplexer::receive(std::string_view batches) {
+Result<> Multiplexer::receive(std::string_view batches) {
   for (WireReader reader(batches); !reader.rest().empty();) {
     std::array<Received, kPreviewsMax> group;
     size_t count = 0;

@@ -15,7 +15,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
@@ -23,6 +22,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/error.h"
 #include "server/net/byte_buffer.h"
 #include "server/net/duplex_stream.h"
 
@@ -68,7 +68,7 @@ class Multiplexer {
   Multiplexer& operator=(const Multiplexer&) = delete;
 
   // Takes whole batches of the other end. After an error the connection must be closed.
-  std::expected<void, std::string> receive(std::string_view batches);
+  Result<> receive(std::string_view batches);
   // The carrier has room again.
   void on_ready() { wake(); }
   // Asks for Carrier::on_drained().

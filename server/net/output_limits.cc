@@ -23,7 +23,7 @@ constexpr ClientClass kClientClasses[] = {{"normal", &OutputLimits::normal},
 
 }  // namespace
 
-std::expected<OutputLimits, std::string> OutputLimits::parse(std::string_view text) {
+Result<OutputLimits> OutputLimits::parse(std::string_view text) {
   std::istringstream stream{lower_word(text)};
   OutputLimits limits;
   for (std::string name, hard_text, soft_text, seconds_text; stream >> name;) {

@@ -2,10 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -22,7 +23,7 @@ struct OutputLimits {
   std::optional<OutputLimit> pubsub;
 
   // "normal 0 0 0 pubsub 32mb 8mb 60". The error is Redis's.
-  static std::expected<OutputLimits, std::string> parse(std::string_view text);
+  static Result<OutputLimits> parse(std::string_view text);
   std::string text() const;
   // Takes the limits that `changes` has.
   void merge(const OutputLimits& changes);

@@ -13,6 +13,7 @@
 #include <csignal>
 #include <cstring>
 
+#include "base/address.h"
 #include "base/descriptor.h"
 
 namespace raftkv::server {
@@ -48,8 +49,7 @@ bool is_stale_unix_socket(const sockaddr_un& address) {
 }  // namespace
 
 std::string format_host_port(const std::string& host, uint16_t port) {
-  if (host.find(':') != std::string::npos) return fmt::format("[{}]:{}", host, port);
-  return fmt::format("{}:{}", host, port);
+  return Address{host, port}.to_string();
 }
 
 std::string format_address(const sockaddr_storage& address) {
@@ -154,7 +154,7 @@ LookupResult look_up(const std::string& host) {
   return addresses;
 }
 
-std::expected<sockaddr_storage, std::string> listen_address(const ListenRequest& request) {
+Result<sockaddr_storage> listen_address(const ListenRequest& request) {
   const bool any = request.host.empty() || request.host == "*";
   const LookupResult found = look_up(any ? "0.0.0.0" : request.host);
   if (found) return with_port(found->front(), request.port);
@@ -169,8 +169,7 @@ std::string listen_error(const ListenRequest& request, int error) {
                      listen_error_advice(error, request.flag));
 }
 
-std::expected<void, std::string> bind_unix_socket(int socket, const std::string& path,
-                                                  uint32_t mode) {
+Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode) {
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   if (path.size() >= sizeof address.sun_path) {
     return std::unexpected(

@@ -9,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
+
 namespace raftkv::server {
 
 // "127.0.0.1:7001" or "[::1]:7001"; "/run/a.sock:0" for a unix socket, as in Redis; else "?".
@@ -48,14 +50,13 @@ struct ListenRequest {
 };
 
 // The address to listen on. Resolving a name blocks. The error is one line for the operator.
-std::expected<sockaddr_storage, std::string> listen_address(const ListenRequest& request);
+Result<sockaddr_storage> listen_address(const ListenRequest& request);
 // What went wrong, and what the operator can do, as one line. `error` is a libuv error.
 std::string listen_error(const ListenRequest& request, int error);
 
 // Binds a unix socket to `path`, with the permissions `mode` unless that is 0. It replaces the
 // socket file of a process that has crashed, but no other file. The error is only the reason.
-std::expected<void, std::string> bind_unix_socket(int socket, const std::string& path,
-                                                  uint32_t mode);
+Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode);
 
 // Makes a write to a connection that the other side closed return an error. Without this, a signal
 // would kill the process.

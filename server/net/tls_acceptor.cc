@@ -49,7 +49,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
       acceptor_.begun_.push(*this, source_of(remote_));
     }
     const auto done = stream_.step_handshake();
-    if (!done) return fail(done.error());
+    if (!done) return fail(done.error().text);
     if (*done) return hand_over();
     if (!stream_.tls()->is_reading_hello()) return acceptor_.in_hello_.remove(*this);
     acceptor_.in_hello_.push(*this, source_of(remote_));

@@ -95,7 +95,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     stream_->flush();
   }
 
-  std::expected<void, std::string> on_frame(const Frame& frame) override {
+  Result<> on_frame(const Frame& frame) override {
     const auto step = handshake_->on_frame(frame);
     if (!step) {
       return fail(step.error());
@@ -112,7 +112,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return dialer_.registry_.validate_welcome(welcome, request_.peer_id);
   }
 
-  std::expected<void, std::string> on_welcome(const Hello& welcome) {
+  Result<> on_welcome(const Hello& welcome) {
     if (auto verdict = validate(welcome); !verdict) {
       verdict.error().text.insert(0, "we refuse it: ");
       return fail(verdict.error());
@@ -127,7 +127,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
   // Closes the stream, which then calls on_closed().
-  std::unexpected<std::string> fail(const PeerError& error) {
+  std::unexpected<Error> fail(const PeerError& error) {
     handshake_error_ = error;
     return fault(error.text);
   }
@@ -143,7 +143,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   void end(const std::string& reason) {
     const Done done = std::move(done_);
-    const Result failure =
+    const Outcome failure =
         std::unexpected(handshake_error_ ? handshake_error_
                                          : PeerError{.code = connection_failure(), .text = reason});
     dialer_.remove(id_);

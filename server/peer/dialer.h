@@ -40,8 +40,8 @@ class Dialer {
     std::unique_ptr<FrameStream>& stream;
     const Hello& welcome;
   };
-  using Result = std::expected<Connection, PeerError>;
-  using Done = std::function<void(const Result&)>;
+  using Outcome = std::expected<Connection, PeerError>;
+  using Done = std::function<void(const Outcome&)>;
   using Id = uint64_t;  // never 0
 
   // The references must outlive the dialer. One that runs in another loop than the transport takes

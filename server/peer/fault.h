@@ -2,15 +2,14 @@
 // connection. The Dialer's callers need codes, and get a PeerError.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <system_error>
 #include <utility>
 
 namespace raftkv::server {
 
-inline std::unexpected<std::string> fault(std::string text) {
-  return std::unexpected(std::move(text));
+inline std::unexpected<Error> fault(std::string text) {
+  return std::unexpected<Error>(std::move(text));
 }
 
 // The system's text for an errno.

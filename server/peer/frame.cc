@@ -66,7 +66,7 @@ std::span<char> FrameReader::space() {
   return input_.prepare(input_.room_for(missing, kReadBytes));
 }
 
-std::expected<std::optional<size_t>, std::string> FrameReader::payload_length() const {
+Result<std::optional<size_t>> FrameReader::payload_length() const {
   const std::string_view bytes = input_.view();
   if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
   const auto version = load_fixed<uint8_t>(bytes.data() + kVersionAt);
@@ -88,18 +88,17 @@ std::expected<std::optional<size_t>, std::string> FrameReader::payload_length() 
   return length;
 }
 
-std::expected<std::optional<Frame>, std::string> FrameReader::next() {
+Result<std::optional<Frame>> FrameReader::next() {
   input_.consume(returned_frame_bytes_);
   returned_frame_bytes_ = 0;
   expected_frame_bytes_ = 0;
-  const auto length = payload_length();
-  if (!length) return std::unexpected(length.error());
-  if (!*length) return std::nullopt;
-  expected_frame_bytes_ = kFrameHeaderBytes + **length;
+  const auto length = RAFTKV_TRY(payload_length());
+  if (!length) return std::nullopt;
+  expected_frame_bytes_ = kFrameHeaderBytes + *length;
   if (input_.size() < expected_frame_bytes_) return std::nullopt;
 
   const char* const header = input_.view().data();
-  const std::string_view payload(header + kFrameHeaderBytes, **length);
+  const std::string_view payload(header + kFrameHeaderBytes, *length);
   if (load_fixed<uint64_t>(header + kChecksumAt) != checksum(header, payload)) {
     return std::unexpected(
         std::string("a frame's checksum is wrong: bytes were changed on the way"));

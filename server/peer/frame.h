@@ -13,12 +13,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/net/byte_buffer.h"
 
 namespace raftkv::server {
@@ -76,14 +76,14 @@ class FrameReader {
   void received(size_t bytes) { input_.commit(bytes); }
   // The next complete frame, nothing if there is none yet, or an error text. The payload
   // is valid until the next call of next() or space().
-  std::expected<std::optional<Frame>, std::string> next();
+  Result<std::optional<Frame>> next();
   // What has been received after the last frame.
   std::string_view rest() const { return input_.view().substr(returned_frame_bytes_); }
 
  private:
   // Validates the header of the first buffered frame and returns its payload length; nullopt while
   // the header is incomplete.
-  std::expected<std::optional<size_t>, std::string> payload_length() const;
+  Result<std::optional<size_t>> payload_length() const;
 
   size_t payload_bytes_max_;
   ByteBuffer input_;

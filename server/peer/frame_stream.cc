@@ -41,7 +41,7 @@ void FrameStream::on_connected(int status) {
 void FrameStream::on_input_waiting() {
   const auto done = stream_.step_handshake();
   if (!done) {
-    return close("no TLS (" + done.error() + "); does that node have --peer_tls=off?");
+    return close("no TLS (" + done.error().text + "); does that node have --peer_tls=off?");
   }
   if (*done) on_connected(0);
 }
@@ -85,13 +85,13 @@ void FrameStream::on_received(size_t bytes) {
   reader_.received(bytes);
   while (!is_closing() && !closing_after_send_) {
     const auto frame = reader_.next();
-    if (!frame) return close(frame.error());
+    if (!frame) return close(frame.error().text);
     if (!*frame) {
       if (reader_.is_inside_frame()) owner_->on_part_of_frame();
       return;
     }
     const auto handled = owner_->on_frame(**frame);
-    if (!handled) return close(handled.error());
+    if (!handled) return close(handled.error().text);
   }
 }
 

@@ -7,13 +7,13 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/frame.h"
 
@@ -27,7 +27,7 @@ class FrameStream final : private ByteStream::Owner {
     // A dialled connection is established.
     virtual void on_connected() {}
     // Handles one received frame. Returning an error closes the connection.
-    virtual std::expected<void, std::string> on_frame(const Frame& frame) = 0;
+    virtual Result<> on_frame(const Frame& frame) = 0;
     // More bytes of a frame came in, and it is still not complete.
     virtual void on_part_of_frame() {}
     // The socket has taken the frames for which it had no room at flush().

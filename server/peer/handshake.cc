@@ -107,13 +107,13 @@ std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(co
                            "no secret in common"));
     }
     const auto bytes = proved(kRefusalProofLabel, frame.payload);
-    return std::unexpected(bytes ? decode_refusal(*bytes) : no_common_secret(bytes.error()));
+    return std::unexpected(bytes ? decode_refusal(*bytes) : no_common_secret(bytes.error().text));
   }
   if (frame.type == FrameType::kWelcome) {
     const auto bytes = proved(kWelcomeProofLabel, frame.payload);
-    if (!bytes) return std::unexpected(peer_failure(bytes.error()));
+    if (!bytes) return std::unexpected(peer_failure(bytes.error().text));
     auto hello = decode_hello(*bytes);
-    if (!hello) return std::unexpected(peer_failure(hello.error()));
+    if (!hello) return std::unexpected(peer_failure(hello.error().text));
     return Step{.welcome = std::move(*hello)};
   }
   return std::unexpected(peer_failure(
@@ -121,8 +121,8 @@ std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(co
 }
 
 // Verifies the HMAC at the start of `payload`, and returns the bytes after it.
-std::expected<std::string_view, std::string> OutgoingHandshake::proved(
-    std::string_view role, std::string_view payload) const {
+Result<std::string_view> OutgoingHandshake::proved(std::string_view role,
+                                                   std::string_view payload) const {
   const std::string_view proof = payload.substr(0, kProofBytes);
   const std::string_view said = payload.substr(proof.size());
   if (!challenge_.empty() &&
@@ -145,7 +145,7 @@ const std::string& IncomingHandshake::challenge(std::string_view hello) {
   return challenge_;
 }
 
-std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proof) {
+Result<Hello> IncomingHandshake::check(std::string_view proof) {
   const auto known = std::ranges::find_if(secrets_, [&](const std::string& secret) {
     return equal(proof, prove(secret, channel_, {kDiallerProofLabel, hello_, challenge_}));
   });

@@ -24,6 +24,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/peer/frame.h"
 #include "server/peer/hello.h"
 #include "server/peer/peer_error.h"
@@ -47,8 +48,7 @@ class OutgoingHandshake {
   std::expected<Step, PeerError> on_frame(const Frame& frame);
 
  private:
-  std::expected<std::string_view, std::string> proved(std::string_view role,
-                                                      std::string_view payload) const;
+  Result<std::string_view> proved(std::string_view role, std::string_view payload) const;
 
   std::string hello_;
   std::string secret_;
@@ -65,7 +65,7 @@ class IncomingHandshake {
   const std::string& challenge(std::string_view hello);
   // The hello, if the dialler has proved that it knows a secret. Otherwise the dialler must be told
   // nothing: the error is only for this node's log.
-  std::expected<Hello, std::string> check(std::string_view proof);
+  Result<Hello> check(std::string_view proof);
   // After check(): the payload of kWelcome or kRefusal.
   std::string welcome(const Hello& own) const;
   std::string refusal(const PeerError& reason) const;

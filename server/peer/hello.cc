@@ -140,10 +140,10 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_optional(out, hello);
 }
 
-std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
+Result<Hello> decode_hello(std::string_view bytes) {
   if (!bytes.starts_with(kMagic)) return std::unexpected(std::string("this is no RaftKV peer"));
   const auto fields = TaggedFields::parse(bytes.substr(kMagic.size()));
-  if (!fields) return std::unexpected("the hello can't be read: " + fields.error());
+  if (!fields) return std::unexpected("the hello can't be read: " + fields.error().text);
   Hello hello;
   uint8_t purpose = 0;
   const bool whole =

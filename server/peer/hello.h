@@ -4,11 +4,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -87,7 +88,7 @@ struct Hello {
 };
 
 void encode_hello(const Hello& hello, std::string& out);
-std::expected<Hello, std::string> decode_hello(std::string_view bytes);
+Result<Hello> decode_hello(std::string_view bytes);
 
 // The newest version of the protocol that both speak; nothing if there is none.
 std::optional<uint32_t> common_version(const Hello& one, const Hello& other);

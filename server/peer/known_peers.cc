@@ -68,7 +68,7 @@ std::optional<std::map<uint64_t, KnownPeer>> decode_peers(std::string_view text)
 
 }  // namespace
 
-std::expected<KnownPeers, std::string> KnownPeers::open(const std::string& data_dir) {
+Result<KnownPeers> KnownPeers::open(const std::string& data_dir) {
   KnownPeers peers(data_dir);
   const std::string path = data_dir + "/" + kFile;
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -97,17 +97,17 @@ std::expected<KnownPeers, std::string> KnownPeers::open(const std::string& data_
   return peers;
 }
 
-std::expected<void, std::string> KnownPeers::learn(uint64_t id, const KnownPeer& peer) {
+Result<> KnownPeers::learn(uint64_t id, const KnownPeer& peer) {
   peers_[id] = peer;
   return write();
 }
 
-std::expected<void, std::string> KnownPeers::forget(uint64_t id) {
+Result<> KnownPeers::forget(uint64_t id) {
   if (peers_.erase(id) == 0 && !unwritten_) return {};
   return write();
 }
 
-std::expected<void, std::string> KnownPeers::write() {
+Result<> KnownPeers::write() {
   const auto written = storage::replace_file(data_dir_ + "/" + kFile, encode_peers(peers_));
   unwritten_ = !written;
   if (written) return {};

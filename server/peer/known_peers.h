@@ -3,9 +3,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <string>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -24,19 +25,19 @@ class KnownPeers {
 
   // Reads `<data_dir>/peers`; without that file no peers are known. The directory exists and is
   // locked by this process. The error is one line for the operator.
-  static std::expected<KnownPeers, std::string> open(const std::string& data_dir);
+  static Result<KnownPeers> open(const std::string& data_dir);
 
   const std::map<uint64_t, KnownPeer>& all() const { return peers_; }  // by node id
 
   // Each of these functions writes the file before it returns. After an error (a full disk) the
   // change stays in memory, and is written with the next change. The error is one line for the
   // operator.
-  std::expected<void, std::string> learn(uint64_t id, const KnownPeer& peer);
-  std::expected<void, std::string> forget(uint64_t id);
+  Result<> learn(uint64_t id, const KnownPeer& peer);
+  Result<> forget(uint64_t id);
 
  private:
   explicit KnownPeers(std::string data_dir) : data_dir_(std::move(data_dir)) {}
-  std::expected<void, std::string> write();
+  Result<> write();
 
   std::string data_dir_;
   std::map<uint64_t, KnownPeer> peers_;

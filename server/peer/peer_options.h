@@ -3,7 +3,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -11,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/mutex.h"
 #include "base/tls/context.h"
 #include "server/cluster/cluster_identity.h"
@@ -109,7 +109,7 @@ struct PeerOptions {
 
   // For the connection over which another member proxies its clients. The first function accepts or
   // refuses it, and the second takes it. Without these functions it is refused.
-  std::function<std::expected<void, std::string>()> serves_clients;
+  std::function<Result<>()> serves_clients;
   std::function<void(OpenSocket socket, PeerProcess from)> on_proxy;
 
   // Takes a connection of Purpose::kShard. If the function is empty, these are refused.
@@ -117,8 +117,7 @@ struct PeerOptions {
 
   // Answers a connection of Purpose::kJoinRequest (server/cluster/join_request.h) with at most
   // kJoinRequestBytesMax, or refuses it. If the function is empty, all join requests are refused.
-  std::function<std::expected<std::string, std::string>(std::string_view join_request)>
-      on_join_request;
+  std::function<Result<std::string>(std::string_view join_request)> on_join_request;
   // An extra check of each incoming hello, except a join request, before the PeerRegistry's checks.
   // Returns the reason to refuse the connection, or none to continue. May be empty.
   std::function<PeerError(const Hello& hello)> refusal;

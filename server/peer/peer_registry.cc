@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/error.h"
 #include "server/command/cluster/member_context.h"
 #include "server/peer/founding.h"
 
@@ -37,7 +38,7 @@ std::string address_text(const Member& member) {
                      peer_endpoint(member).to_string());
 }
 
-std::optional<Member> parse_address(uint64_t id, const std::string& text) {
+std::optional<Member> parse_stored_member(uint64_t id, const std::string& text) {
   auto member = decode_member_context(id, text);
   return member ? std::optional(*std::move(member)) : std::nullopt;
 }
@@ -64,7 +65,7 @@ bool is_usable_hint(const Member& hint) {
 // True if the sender's own --cluster flag gives it a usable peer address other than the one in the
 // log. `known` is the sender's entry in the membership, or null.
 bool has_other_address(const Hello& hello, const Member* known) {
-  const auto hint = parse_address(hello.node_id, hello.listed_address);
+  const auto hint = parse_stored_member(hello.node_id, hello.listed_address);
   return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
 }
 
@@ -317,8 +318,8 @@ void PeerRegistry::on_pong(const Hello& welcome) {
 
 PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (is_claimed_by(hello) && options_.on_claimed) options_.on_claimed(hello.node_id);
-  if (auto met = check_compatible(hello); !met) return met;
-  if (auto single = validate_process(hello, probe); !single) return single;
+  RAFTKV_TRY(check_compatible(hello));
+  RAFTKV_TRY(validate_process(hello, probe));
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
       hello.purpose != Purpose::kClient) {
     return refusal(
@@ -345,7 +346,7 @@ PeerVerdict PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialle
         fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
                     welcome.node_id, dialled));
   }
-  if (auto met = check_compatible(welcome); !met) return met;
+  RAFTKV_TRY(check_compatible(welcome));
   if (is_second_process(welcome))
     return std::unexpected(second_process_refusal(PeerError::Code::kRefused, dialled));
   // Guests and removed members are dialled because they need replies.
@@ -417,7 +418,7 @@ void PeerRegistry::on_connected(const Hello& hello) {
   peer.incarnation = hello.incarnation;
   const bool restarted = std::exchange(peer.run, hello.run) != hello.run;
   if (peer.rival && peer.rival->run == hello.run) peer.rival.reset();
-  peer.listed = parse_address(hello.node_id, hello.listed_address);
+  peer.listed = parse_stored_member(hello.node_id, hello.listed_address);
   // Keeps dialling a fallback address if the peer's own --cluster names it. Otherwise a peer that
   // has restarted, or has not answered there, is dialled at its regular address again.
   if (peer.trial_address && peer.listed && same_address(*peer.trial_address, *peer.listed)) {
@@ -436,7 +437,7 @@ void PeerRegistry::on_connected(const Hello& hello) {
                                  .mark = hello.claim ? hello.claim->mark : ""}};
   }
   update_peer(hello.node_id, peer);
-  const auto dialled = parse_address(self_id(), hello.target_address);
+  const auto dialled = parse_stored_member(self_id(), hello.target_address);
   if (const Member* own = member(self_id()); own != nullptr && dialled) {
     own_address_ = same_address(*own, *dialled) ? std::nullopt : dialled;
   }

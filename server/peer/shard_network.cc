@@ -39,7 +39,7 @@ class ShardNetwork::Connection final : private FrameStream::Owner {
   void close() { stream_->close(""); }
 
  private:
-  std::expected<void, std::string> on_frame(const Frame& frame) override {
+  Result<> on_frame(const Frame& frame) override {
     if (frame.type != FrameType::kShard) return fault("a frame is out of place");
     network_.on_message_(frame.payload);
     return {};
@@ -68,10 +68,10 @@ void ShardNetwork::send(const std::string& host, uint16_t port, std::string mess
   if (to.dial != 0) return;
   to.dial = dialer_->dial(
       {.purpose = Purpose::kShard, .host = host, .port = port, .attempt = to.attempts++},
-      [this, address](const Dialer::Result& result) { dialled(address, result); });
+      [this, address](const Dialer::Outcome& result) { dialled(address, result); });
 }
 
-void ShardNetwork::dialled(const Address& address, const Dialer::Result& result) {
+void ShardNetwork::dialled(const Address& address, const Dialer::Outcome& result) {
   Destination& to = destinations_.at(address);
   const std::vector<std::string> waiting = std::exchange(to.waiting, {});
   to.dial = to.waiting_bytes = 0;
@@ -81,7 +81,7 @@ void ShardNetwork::dialled(const Address& address, const Dialer::Result& result)
     return;
   }
   to.retry_ms = uv_now(loop_) + kShardRedialMs;
-  const std::string name = format_host_port(address.first, address.second);
+  const std::string name = address.to_string();
   if (failures_.should_log(name, uv_now(loop_))) {
     LOG(WARNING) << "can't reach " << name
                  << ", a node of another shard: " << result.error().message() << failures_.suffix();

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/address.h"
 #include "base/log_throttle.h"
 #include "server/peer/dialer.h"
 
@@ -39,7 +40,6 @@ class ShardNetwork {
 
  private:
   class Connection;
-  using Address = std::pair<std::string, uint16_t>;
   struct Destination {
     Connection* connection = nullptr;
     Dialer::Id dial = 0;               // 0: none is in flight
@@ -50,7 +50,7 @@ class ShardNetwork {
     uint64_t used_ms = 0;
   };
 
-  void dialled(const Address& address, const Dialer::Result& result);
+  void dialled(const Address& address, const Dialer::Outcome& result);
   void on_closed(const Connection& connection);
   void finish_if_stopped();
 

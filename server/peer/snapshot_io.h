@@ -5,11 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -27,7 +28,7 @@ inline constexpr size_t kSnapshotMetaBytesMax = size_t{1} << 20;
 // A snapshot to be sent. It does not change while it lives, even if its file is deleted.
 class SnapshotSource {
  public:
-  using Read = std::function<void(std::expected<std::string, std::string>)>;
+  using Read = std::function<void(Result<std::string>)>;
 
   virtual ~SnapshotSource() = default;
   virtual const SnapshotOffer& offer() const = 0;
@@ -41,8 +42,8 @@ class SnapshotSource {
 // sink.
 class SnapshotSink {
  public:
-  using Opened = std::function<void(std::expected<uint64_t, std::string>)>;
-  using Done = std::function<void(std::expected<void, std::string>)>;
+  using Opened = std::function<void(Result<uint64_t>)>;
+  using Done = std::function<void(Result<>)>;
 
   virtual ~SnapshotSink() = default;
   // The first operation. The result says how many bytes of this very snapshot are there already,
@@ -58,7 +59,7 @@ class SnapshotSink {
 };
 
 // The index that was installed, or why it was not.
-using SnapshotResult = std::expected<uint64_t, std::string>;
+using SnapshotResult = Result<uint64_t>;
 
 struct SnapshotOptions {
   // Sending.
@@ -82,8 +83,7 @@ struct SnapshotOptions {
   // A member offers a snapshot. Returns a sink, or a refusal with a text for the sender's operator.
   // If the function is empty, all offers are refused. It is not called again before the last sink
   // is aborted or its result is reported.
-  std::function<std::expected<std::unique_ptr<SnapshotSink>, std::string>(
-      uint64_t from, const SnapshotOffer& offer)>
+  std::function<Result<std::unique_ptr<SnapshotSink>>(uint64_t from, const SnapshotOffer& offer)>
       offered;
   // The sink has finished. `respond` is to be called once, from the loop, now or much later (the
   // connection lives meanwhile; if it is lost, a new one waits for the same result). It may be

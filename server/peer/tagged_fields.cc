@@ -14,7 +14,7 @@ void put_field(std::string& out, uint8_t tag, std::string_view value) {
   out.append(value);
 }
 
-std::expected<TaggedFields, std::string> TaggedFields::parse(std::string_view bytes) {
+Result<TaggedFields> TaggedFields::parse(std::string_view bytes) {
   TaggedFields fields;
   while (!bytes.empty()) {
     if (bytes.size() < kFieldHeadBytes) return std::unexpected(std::string("it is cut off"));

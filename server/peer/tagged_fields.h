@@ -5,11 +5,11 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/wire.h"
 
 namespace raftkv::server {
@@ -29,7 +29,7 @@ void put_field(std::string& out, uint8_t tag, Number value) {
 class TaggedFields {
  public:
   // Splits `bytes` into fields. Fails if a field is truncated or the tags do not ascend.
-  static std::expected<TaggedFields, std::string> parse(std::string_view bytes);
+  static Result<TaggedFields> parse(std::string_view bytes);
 
   bool has(uint8_t tag) const { return find(tag) != nullptr; }
   // False, and `value` stays as it was, if there is no such field or it has another form.

@@ -34,10 +34,9 @@ Authentication::Authentication(const Config& config, uv_loop_t* loop, PeerLoop& 
       replica_(replica),
       events_(events) {}
 
-std::expected<void, std::string> Authentication::read_cluster_secrets() {
-  auto secrets = ClusterSecrets::open(config_.cluster_secret_file);
-  if (!secrets) return std::unexpected(secrets.error());
-  secrets_.emplace(std::move(*secrets));
+Result<> Authentication::read_cluster_secrets() {
+  auto secrets = RAFTKV_TRY(ClusterSecrets::open(config_.cluster_secret_file));
+  secrets_.emplace(std::move(secrets));
   return require_secret_for_cluster_size(config_.members.size());
 }
 
@@ -45,8 +44,7 @@ void Authentication::add_peer_callbacks(PeerOptions& options) {
   options.secrets = [this] { return secrets_->current(); };
 }
 
-std::expected<void, std::string> Authentication::require_secret_for_cluster_size(
-    size_t nodes) const {
+Result<> Authentication::require_secret_for_cluster_size(size_t nodes) const {
   const std::string refusal = nodes > 1 || config_.may_join() ? why_peers_impossible() : "";
   if (refusal.empty()) return {};
   return std::unexpected(refusal);
@@ -57,44 +55,41 @@ std::string Authentication::why_peers_impossible() const {
   return secrets_->empty() ? secret_is_needed() : "";
 }
 
-std::expected<void, std::string> Authentication::read_client_files() {
+Result<> Authentication::read_client_files() {
   // Only validates the ACL file, so that a mistake is a configuration error. start_users() loads
   // it.
   if (acl::Users users; !config_.acl_file.empty()) {
-    const auto read = read_users_at_start(config_.data_dir, config_.acl_file, users);
-    if (!read) return std::unexpected(read.error());
+    RAFTKV_TRY(read_users_at_start(config_.data_dir, config_.acl_file, users));
   }
   return read_passwords();
 }
 
-std::expected<void, std::string> Authentication::read_passwords() {
+Result<> Authentication::read_passwords() {
   Passwords passwords;
   if (!config_.requirepass_file.empty()) {
-    auto read = Passwords::read(config_.requirepass_file);
-    if (!read) return std::unexpected(read.error());
-    passwords = std::move(*read);
+    auto read = RAFTKV_TRY(Passwords::read(config_.requirepass_file));
+    passwords = std::move(read);
   }
   if (!config_.requirepass.empty()) {
     const std::string& file = config_.given.file();
     if (const auto added = passwords.add(config_.requirepass); !added) {
-      return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error()));
+      return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error().text));
     }
     if (others_can_read(file)) {
       LOG(WARNING) << file << " has a password, and all users of this machine can read it: chmod "
                    << "o-r " << file;
     }
   }
-  auto operator_hashes = read_operator_passwords(config_.data_dir);
-  if (!operator_hashes) return std::unexpected(operator_hashes.error());
+  auto operator_hashes = RAFTKV_TRY(read_operator_passwords(config_.data_dir));
   passwords_ = {.default_user_hashes = passwords.hashes(),
-                .operator_hashes = std::move(*operator_hashes)};
+                .operator_hashes = std::move(operator_hashes)};
   return {};
 }
 
-std::expected<void, std::string> Authentication::reload_passwords(bool settings_accepted) {
+Result<> Authentication::reload_passwords(bool settings_accepted) {
   const acl::NodePasswords before = passwords_;
   if (auto read = read_passwords(); !read) {
-    return std::unexpected(read.error() + ". The previous passwords stay in force");
+    return std::unexpected(read.error().text + ". The previous passwords stay in force");
   }
   replica_->access().set_passwords(passwords_);
   turns_.request_turn();
@@ -122,15 +117,15 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
   return {};
 }
 
-std::expected<void, std::string> Authentication::start_users(Host& host) {
-  auto read = read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users());
-  if (!read) return std::unexpected(read.error());
-  if (!read->warning.empty()) LOG(WARNING) << read->warning;
+Result<> Authentication::start_users(Host& host) {
+  auto read = RAFTKV_TRY(
+      read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users()));
+  if (!read.warning.empty()) LOG(WARNING) << read.warning;
   // The file exists from the first start on, so that its absence means that it was lost.
-  if (read->file == UsersFile::kMissing && replica_->consensus().status().last == 0) {
-    if (auto written = write_applied_users(config_.data_dir, 0, ""); !written) return written;
-    read->file = UsersFile::kInitial;
-  } else if (read->file == UsersFile::kMissing) {
+  if (read.file == UsersFile::kMissing && replica_->consensus().status().last == 0) {
+    RAFTKV_TRY(write_applied_users(config_.data_dir, 0, ""));
+    read.file = UsersFile::kInitial;
+  } else if (read.file == UsersFile::kMissing) {
     events_.audit(Severity::kWarning,
                   config_.data_dir +
                       "/users is missing. Only the operator can log in until this node has "
@@ -150,7 +145,7 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
         "The operator can log in from this machine. When that is no longer needed, remove " +
             config_.data_dir + "/operator_password and send SIGHUP.");
   }
-  user_watch_.emplace(loop_, host, *replica_, config_.data_dir, read->file, config_.may_join());
+  user_watch_.emplace(loop_, host, *replica_, config_.data_dir, read.file, config_.may_join());
   standby_accounts_ = replica_->access().accounts();
   return {};
 }

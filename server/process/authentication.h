@@ -6,11 +6,11 @@
 #include <uv.h>
 
 #include <cstddef>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/auth/cluster_secrets.h"
 #include "server/command/core/host.h"
 #include "server/process/loop/event_reporter.h"
@@ -31,21 +31,21 @@ class Authentication {
   // --- peers ---------------------------------------------------------------------------------
 
   // Call this first.
-  std::expected<void, std::string> read_cluster_secrets();
+  Result<> read_cluster_secrets();
   void add_peer_callbacks(PeerOptions& options);
   // Fails if a cluster of `nodes` members needs a secret, and this node has none.
-  std::expected<void, std::string> require_secret_for_cluster_size(size_t nodes) const;
+  Result<> require_secret_for_cluster_size(size_t nodes) const;
   // Returns why this node can't have peers; empty if it can.
   std::string why_peers_impossible() const;
 
   // --- clients -------------------------------------------------------------------------------
 
   // Checks the ACL file, and reads the passwords.
-  std::expected<void, std::string> read_client_files();
+  Result<> read_client_files();
   // Call this once the replica exists. `host` must live until the loop ends.
-  std::expected<void, std::string> start_users(Host& host);
+  Result<> start_users(Host& host);
   // For SIGHUP. After an error the previous passwords stay in effect.
-  std::expected<void, std::string> reload_passwords(bool settings_accepted);
+  Result<> reload_passwords(bool settings_accepted);
   // Call these in each turn: before Replica::end_turn(), and before replies are sent.
   void prepare_turn() { user_watch_->prepare_turn(); }
   void apply_user_changes();
@@ -58,7 +58,7 @@ class Authentication {
   const acl::Accounts* standby_accounts() const { return standby_accounts_.get(); }
 
  private:
-  std::expected<void, std::string> read_passwords();
+  Result<> read_passwords();
 
   const Config& config_;
   uv_loop_t* const loop_;

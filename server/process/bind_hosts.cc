@@ -61,7 +61,7 @@ std::string loopback_bind_advice(const std::string& given) {
 
 }  // namespace
 
-std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
+Result<BindHosts> find_bind_hosts(const Config& config) {
   BindHosts hosts{.client = config.listen_host,
                   .standalone = config.standalone_host,
                   .sentinel = config.sentinel_host,
@@ -73,15 +73,12 @@ std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
        {&hosts.client, &hosts.standalone, &hosts.sentinel, &hosts.peer, &hosts.http}) {
     if (found.contains(*host)) *host = numeric_host(found.at(*host).front());
   }
-  if (auto checked = check_members_can_connect(config, hosts, config.members); !checked) {
-    return std::unexpected(checked.error());
-  }
+  RAFTKV_TRY(check_members_can_connect(config, hosts, config.members));
   return hosts;
 }
 
-std::expected<void, std::string> check_members_can_connect(const Config& config,
-                                                           const BindHosts& bound,
-                                                           const std::vector<Member>& members) {
+Result<> check_members_can_connect(const Config& config, const BindHosts& bound,
+                                   const std::vector<Member>& members) {
   if (!is_loopback_name(bound.peer)) return {};
   const Member* const remote = find_remote_member(config.node_id, members);
   if (remote == nullptr) return {};

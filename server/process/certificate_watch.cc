@@ -22,17 +22,16 @@ CertificateWatch::CertificateWatch(const Config& config, uv_loop_t* loop, Client
       events_(events),
       process_(process) {}
 
-std::expected<void, std::string> CertificateWatch::read() {
-  auto certificates = Certificates().renewed(config_.tls, std::nullopt);
-  if (!certificates) return std::unexpected(certificates.error());
-  certificates_ = std::move(*certificates);
+Result<> CertificateWatch::read() {
+  auto certificates = RAFTKV_TRY(Certificates().renewed(config_.tls, std::nullopt));
+  certificates_ = std::move(certificates);
   return {};
 }
 
-std::expected<void, std::string> CertificateWatch::use(const TlsSettings& settings) {
-  auto certificates = certificates_.renewed(settings, wall_clock_us() / 1'000'000, host_);
-  if (!certificates) return std::unexpected(certificates.error());
-  apply(std::move(*certificates));
+Result<> CertificateWatch::use(const TlsSettings& settings) {
+  auto certificates =
+      RAFTKV_TRY(certificates_.renewed(settings, wall_clock_us() / 1'000'000, host_));
+  apply(std::move(certificates));
   return {};
 }
 
@@ -55,7 +54,7 @@ void CertificateWatch::tick(const Member* self) {
   process_.tls.failures = client_ports_.listener().tls().failures;
   process_.tls.plain_clients = client_ports_.listener().tls().plain_connections();
   if (config_.tls.mode == TlsMode::kOff || std::exchange(reading_, true)) return;
-  const auto found = std::make_shared<std::expected<Certificates, std::string>>();
+  const auto found = std::make_shared<Result<Certificates>>();
   const auto renew = [found, before = certificates_, host = host_,
                       now_s = wall_clock_us() / 1'000'000] {
     *found = before.renewed(before.settings(), now_s, host);
@@ -69,9 +68,11 @@ void CertificateWatch::tick(const Member* self) {
       return events_.report(Severity::kNote, "settings",
                             "The files for TLS have changed, and new connections use them.");
     }
-    if (std::exchange(process_.tls.reload_error, found->error()) == found->error()) return;
-    events_.report(Severity::kError, "settings",
-                   fmt::format("{}. The previous files for TLS stay in force.", found->error()));
+    if (std::exchange(process_.tls.reload_error, found->error().text) == found->error().text)
+      return;
+    events_.report(
+        Severity::kError, "settings",
+        fmt::format("{}. The previous files for TLS stay in force.", found->error().text));
   });
 }
 

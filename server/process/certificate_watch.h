@@ -5,9 +5,9 @@
 
 #include <uv.h>
 
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "server/auth/certificates.h"
 #include "server/health/process_status.h"
 #include "server/process/client_ports.h"
@@ -24,12 +24,12 @@ class CertificateWatch {
                    StatusService& status, EventReporter& events, ProcessStatus& process);
 
   // Call this first. Reads the files.
-  std::expected<void, std::string> read();
+  Result<> read();
   // Passes what read() has found to the ports, which must be bound.
   void start() { apply(certificates_); }
   // Loads the certificates that `settings` name, and uses them for new connections. For CONFIG SET
   // and SIGHUP. After an error nothing has changed.
-  std::expected<void, std::string> use(const TlsSettings& settings);
+  Result<> use(const TlsSettings& settings);
   // Call this twice a second. Looks for changes of the files. `self`: this node as a member; null
   // if it is none.
   void tick(const Member* self);

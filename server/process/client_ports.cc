@@ -13,7 +13,7 @@ ClientPorts::ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
     : config_(config), loop_(loop), peer_loop_(peer_loop), replica_(replica), peers_(peers) {}
 
 void ClientPorts::add_peer_callbacks(PeerOptions& options) {
-  options.serves_clients = [this]() -> std::expected<void, std::string> {
+  options.serves_clients = [this]() -> Result<> {
     if (peer_loop_.queue_full()) return std::unexpected("this node is busy");
     if (!serves_proxied_) return std::unexpected("this node does not lead");
     return {};
@@ -25,13 +25,13 @@ void ClientPorts::add_peer_callbacks(PeerOptions& options) {
   };
 }
 
-std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
+Result<> ClientPorts::bind_client_port(Host& host) {
   listener_ = std::make_unique<ClientListener>(
       loop_, config_.clients, host.node.stats(),
       ClientListener::Views{.dataset = host.dataset, .services = host.services, .node = host.node},
       [this, &host](SessionOwner& owner, ClientState state) {
         if (state.proxied && sentinel_ && sentinel_->is_replica_client(state.address)) {
-          const Endpoint master = sentinel_->view().master.standalone;
+          const Address master = sentinel_->view().master.standalone;
           state.shown_master_host = master.host;
           state.shown_master_port = master.port;
         }
@@ -40,20 +40,15 @@ std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
   return listener_->start();
 }
 
-std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
+Result<> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
                                                  config_.replica.raft.election_timeout_us / 1000);
-  if (auto bound = standalone_->start(hosts.standalone, config_.standalone_port); !bound)
-    return bound;
-  if (auto bound = standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode);
-      !bound) {
-    return bound;
-  }
+  RAFTKV_TRY(standalone_->start(hosts.standalone, config_.standalone_port));
+  RAFTKV_TRY(standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode));
   return bind_sentinel_port(host, hosts.sentinel);
 }
 
-std::expected<void, std::string> ClientPorts::bind_sentinel_port(Host& host,
-                                                                 const std::string& listen_host) {
+Result<> ClientPorts::bind_sentinel_port(Host& host, const std::string& listen_host) {
   if (config_.sentinel_host.empty()) return {};
   const auto send = [this](uint64_t to, std::string message) {
     replica_->consensus().send_side_message(to, std::move(message));

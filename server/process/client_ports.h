@@ -6,12 +6,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/command/core/host.h"
 #include "server/net/listener.h"
 #include "server/process/bind_hosts.h"
@@ -33,9 +33,9 @@ class ClientPorts final : public ClientRegistry {
   // Sets the callbacks that accept client connections proxied by other members.
   void add_peer_callbacks(PeerOptions& options);
   // `host` must outlive the sessions. The errors are one line for the operator.
-  std::expected<void, std::string> bind_client_port(Host& host);
+  Result<> bind_client_port(Host& host);
   // Call this after the peer transport has started.
-  std::expected<void, std::string> bind_other_ports(Host& host, const BindHosts& hosts);
+  Result<> bind_other_ports(Host& host, const BindHosts& hosts);
   // Calls `done` when all connections have got their replies, or after --shutdown_grace_ms.
   void stop(const std::function<void()>& done);
 
@@ -62,7 +62,7 @@ class ClientPorts final : public ClientRegistry {
   bool kill(uint64_t id) override { return listener_->kill(id); }
 
  private:
-  std::expected<void, std::string> bind_sentinel_port(Host& host, const std::string& listen_host);
+  Result<> bind_sentinel_port(Host& host, const std::string& listen_host);
   StandalonePort::Leader current_leader() const;
 
   const Config& config_;

@@ -50,7 +50,7 @@ ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
       events_(events),
       process_(process) {}
 
-std::expected<void, std::string> ClusterBootstrap::import_dump() {
+Result<> ClusterBootstrap::import_dump() {
   const std::string staged = staged_dump(config_.data_dir);
   const std::string& file = staged.empty() ? config_.import_rdb : staged;
   std::jthread health_checks;
@@ -61,14 +61,13 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
                                  .flags = {config_.members, config_.cluster_id},
                                  .databases = config_.replica.databases,
                                  .cluster_version = config_.replica.cluster_version_max};
-  const auto report = import_rdb(options);
-  if (!report) return std::unexpected(report.error());
+  const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
   // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
-  if (report->keys != 0) release_free_memory();
-  if (report->ignored && config_.named() && !report->has_cluster) {
+  if (report.keys != 0) release_free_memory();
+  if (report.ignored && config_.named() && !report.has_cluster) {
     check_dump_for_founding(options);
-  } else if (report->ignored) {
+  } else if (report.ignored) {
     events_.report(
         Severity::kWarning, "data",
         fmt::format("--import_rdb={} is ignored, because this node belongs to a cluster already. "

@@ -4,10 +4,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/cluster/cluster_identity.h"
 #include "server/health/process_status.h"
 #include "server/process/data_directory.h"
@@ -30,10 +30,10 @@ class ClusterBootstrap {
 
   // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
   // The error is one line for the operator.
-  std::expected<void, std::string> import_dump();
+  Result<> import_dump();
   // The digest of --import_rdb on a named node without an id. An error only prevents founding a
   // cluster.
-  const std::expected<std::string, std::string>& import_digest() const { return import_digest_; }
+  const Result<std::string>& import_digest() const { return import_digest_; }
   void add_peer_callbacks(PeerOptions& options);
 
   // Call these two twice a second. The first logs the founders that this node waits for, and exits
@@ -60,7 +60,7 @@ class ClusterBootstrap {
   EventReporter& events_;
   ProcessStatus& process_;
 
-  std::expected<std::string, std::string> import_digest_;
+  Result<std::string> import_digest_;
   std::vector<uint64_t> awaited_founders_;  // as last logged
   uint64_t founded_us_ = 0;                 // by this process; under the consensus lock
 };

@@ -29,21 +29,20 @@ uint64_t incarnation_for(const std::string& name, const storage::Identity& empty
 
 }  // namespace
 
-std::expected<void, std::string> DataDirectory::open() {
-  auto directory = storage::open_data_directory(config_.data_dir, new_identity(config_.node_id));
-  if (!directory) return std::unexpected(directory.error().text);
-  directory_ = std::move(*directory);
+Result<> DataDirectory::open() {
+  auto directory =
+      RAFTKV_TRY(storage::open_data_directory(config_.data_dir, new_identity(config_.node_id)));
+  directory_ = std::move(directory);
   auto identity = identity_at_start(directory_.identity, {config_.members, config_.cluster_id});
   if (!identity) {
     return std::unexpected(
-        fmt::format("the data directory {} {}", config_.data_dir, identity.error()));
+        fmt::format("the data directory {} {}", config_.data_dir, identity.error().text));
   }
   if (config_.named() && !identity->has_cluster()) {
     identity->incarnation = incarnation_for(config_.node_name, *identity);
   }
   if (*identity != directory_.identity) {
-    if (auto stored = storage::rewrite_identity(config_.data_dir, *identity); !stored)
-      return without_code(stored);
+    RAFTKV_TRY(storage::rewrite_identity(config_.data_dir, *identity));
     directory_.identity = *std::move(identity);
   }
   config_.replica.raft.bootstrap =
@@ -74,8 +73,7 @@ void DataDirectory::exit_as_rolled_back() const {
 }
 
 // Refuses a log whose members are stored nowhere: taking them from the flags could lose data.
-std::expected<void, std::string> DataDirectory::check_members_are_stored(
-    const raft::RecoveredState& recovered) const {
+Result<> DataDirectory::check_members_are_stored(const raft::RecoveredState& recovered) const {
   const bool stored = !first_members(directory_.identity, {}).empty() ||
                       recovered.snapshot.index != 0 || !recovered.memberships.empty();
   if (stored || recovered.last_index == 0 || config_.may_join()) return {};

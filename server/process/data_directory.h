@@ -1,10 +1,10 @@
 // The data directory: its lock, and the identity of the node and of the cluster that it stores.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <utility>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "server/settings/config.h"
 #include "storage/log/identity.h"
@@ -20,10 +20,9 @@ class DataDirectory {
 
   // Creates or opens the directory. From then on, the cluster's id and its first membership in the
   // configuration are those of the directory. The errors are one line for the operator.
-  std::expected<void, std::string> open();
+  Result<> open();
   // Fails if the log has entries, but neither the identity nor the log names the members.
-  std::expected<void, std::string> check_members_are_stored(
-      const raft::RecoveredState& recovered) const;
+  Result<> check_members_are_stored(const raft::RecoveredState& recovered) const;
   // Records that the directory is an old copy (raft::Status::rolled_back), so that open() refuses
   // it while it belongs to this cluster. A new leader would not notice it.
   void mark_as_rolled_back() const;

@@ -36,19 +36,18 @@ void Enrollment::add_peer_callbacks(PeerOptions& options) {
 
 // --- asking ------------------------------------------------------------------------------------
 
-std::expected<void, std::string> Enrollment::finish_setting_aside() {
-  const auto folder = storage::finish_setting_aside(config_.data_dir);
-  if (!folder) return std::unexpected(folder.error().text);
-  if (folder->empty()) return {};
+Result<> Enrollment::finish_setting_aside() {
+  const auto folder = RAFTKV_TRY(storage::finish_setting_aside(config_.data_dir));
+  if (folder.empty()) return {};
   events_.report(
       Severity::kWarning, "members",
       fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
                   "you no longer need it.",
-                  *folder));
+                  folder));
   return {};
 }
 
-void Enrollment::start(std::expected<std::string, std::string> import_digest) {
+void Enrollment::start(Result<std::string> import_digest) {
   if (!config_.named()) return;
   import_digest_ = std::move(import_digest);
   is_enrolling_ = true;
@@ -75,15 +74,14 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
 void Enrollment::ask_peers() {
   if (!is_enrolling_ || process_.stopping || std::exchange(requests_in_flight_, true)) return;
   std::string no_founding = why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000);
-  if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
+  if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error().text;
   const std::lock_guard lock(peer_loop_.lock());
-  const std::vector<Endpoint>& peers = joiner_->begin_round(std::move(no_founding));
+  const std::vector<Address>& peers = joiner_->begin_round(std::move(no_founding));
   const auto answers = std::make_shared<std::vector<Joiner::Answer>>(peers.size());
   const auto missing = std::make_shared<size_t>(peers.size());
   attempts_.resize(peers.size());
   for (size_t i = 0; i < peers.size(); ++i) {
-    const auto done = [=, this,
-                       asked = peers[i]](const std::expected<std::string, std::string>& bytes) {
+    const auto done = [=, this, asked = peers[i]](const Result<std::string>& bytes) {
       Joiner::Answer& answer = (*answers)[i];
       answer = bytes ? decode_join_reply(*bytes) : std::unexpected(bytes.error());
       // Tries the host's next IP address next time if this one failed or belongs to another node.
@@ -155,12 +153,11 @@ JoinHandler Enrollment::handler() {
           .election_timeout_us = config_.replica.raft.election_timeout_us};
 }
 
-std::expected<std::string, std::string> Enrollment::answer_join_request(
-    std::string_view join_request) {
+Result<std::string> Enrollment::answer_join_request(std::string_view join_request) {
   const auto asker = decode_join_request(join_request);
   if (!asker) return std::unexpected(asker.error());
   if (joiner_) joiner_->on_cluster_seen(asker->cluster_id);
-  const JoinHandler::Result result = handler().handle(*asker);
+  const JoinHandler::Response result = handler().handle(*asker);
   if (!result.changes.empty() && !peer_loop_.queue_full()) {
     peer_loop_.post([this, asker = *asker] { admit(asker); });
   }
@@ -178,7 +175,7 @@ PeerError Enrollment::refusal_without_id(const Hello& hello) {
 void Enrollment::admit(const NodeDescription& asker) {
   if (process_.stopping) return;
   replica_->consensus().begin_turn();
-  const JoinHandler::Result result = [&] {
+  const JoinHandler::Response result = [&] {
     const std::lock_guard lock(peer_loop_.lock());
     return handler().handle(asker);
   }();

@@ -4,12 +4,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/cluster/join_handler.h"
 #include "server/cluster/joiner.h"
 #include "server/health/process_status.h"
@@ -32,10 +32,10 @@ class Enrollment {
 
   // Call this before the data directory is opened. If the previous run decided to join as a new
   // node, moves the old data away. The error is one line for the operator.
-  std::expected<void, std::string> finish_setting_aside();
+  Result<> finish_setting_aside();
   void add_peer_callbacks(PeerOptions& options);
   // Call this once the replica exists. `import_digest`: ClusterBootstrap::import_digest().
-  void start(std::expected<std::string, std::string> import_digest);
+  void start(Result<std::string> import_digest);
   // Call this twice a second. Begins a round of join requests, whose result may restart the
   // process.
   void ask_peers();
@@ -52,7 +52,7 @@ class Enrollment {
 
   // Under the consensus lock, in the main thread or in the standby.
   JoinHandler handler();
-  std::expected<std::string, std::string> answer_join_request(std::string_view join_request);
+  Result<std::string> answer_join_request(std::string_view join_request);
   PeerError refusal_without_id(const Hello& hello);
 
   const Config& config_;
@@ -64,7 +64,7 @@ class Enrollment {
   EventReporter& events_;
   ProcessStatus& process_;
 
-  std::expected<std::string, std::string> import_digest_;
+  Result<std::string> import_digest_;
   bool requests_in_flight_ = false;  // a round of join requests is in flight
   bool is_enrolling_ = false;        // until Joiner::Decision::Kind::kDone, or withdraw()
   int ticks_rolled_back_ = 0;

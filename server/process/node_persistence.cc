@@ -62,22 +62,20 @@ DigestStatus NodePersistence::digest_status() const {
   return status;
 }
 
-std::expected<SnapshotFileInfo, std::string> NodePersistence::snapshot_file() {
+Result<SnapshotFileInfo> NodePersistence::snapshot_file() {
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   if (newest.index == 0) return SnapshotFileInfo{};
-  const auto file = storage_.snapshots().store().open({.term = newest.term, .index = newest.index});
-  if (!file) return std::unexpected(file.error().text);
+  const auto file =
+      RAFTKV_TRY(storage_.snapshots().store().open({.term = newest.term, .index = newest.index}));
   return SnapshotFileInfo{
       .index = newest.index,
       .term = newest.term,
       .time_us = newest.time_us - static_cast<uint64_t>(replica_->state().unix_epoch() * 1000),
-      .bytes = (*file)->size()};
+      .bytes = file->size()};
 }
 
-std::expected<std::string, std::string> NodePersistence::read_snapshot(uint64_t index,
-                                                                       uint64_t term,
-                                                                       uint64_t offset,
-                                                                       uint64_t count) {
+Result<std::string> NodePersistence::read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
+                                                   uint64_t count) {
   return snapshot_reads_->read({.term = term, .index = index}, offset, count, monotonic_clock_us());
 }
 

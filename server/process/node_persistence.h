@@ -5,10 +5,10 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/command/core/persistence.h"
 #include "server/health/process_status.h"
 #include "server/process/loop/turn_loop.h"
@@ -40,9 +40,9 @@ class NodePersistence final : public Persistence {
     return storage_.snapshots().load_progress();
   }
   bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
-  std::expected<SnapshotFileInfo, std::string> snapshot_file() override;
-  std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
-                                                        uint64_t offset, uint64_t count) override;
+  Result<SnapshotFileInfo> snapshot_file() override;
+  Result<std::string> read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
+                                    uint64_t count) override;
   LogPart read_log(const ClientState& client, uint64_t index, uint64_t bytes) override {
     return log_reads_->read(client, index, bytes);
   }

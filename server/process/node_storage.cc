@@ -34,44 +34,38 @@ void NodeStorage::add_peer_callbacks(PeerOptions& options) {
   options.snapshots.received = std::bind_front(&SnapshotService::received, &snapshots_);
 }
 
-std::expected<raft::RecoveredState, std::string> NodeStorage::recover() {
-  if (auto opened = directory_.open(); !opened) return std::unexpected(opened.error());
+Result<raft::RecoveredState> NodeStorage::recover() {
+  RAFTKV_TRY(directory_.open());
   raft::RecoveredState recovered;
-  if (auto opened = open_log(recovered); !opened) return std::unexpected(opened.error());
-  if (auto opened = open_crash_marker(recovered); !opened) return std::unexpected(opened.error());
+  RAFTKV_TRY(open_log(recovered));
+  RAFTKV_TRY(open_crash_marker(recovered));
   return recovered;
 }
 
-std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& recovered) {
+Result<> NodeStorage::open_log(raft::RecoveredState& recovered) {
   storage::RocksLogOptions log;
   log.memtable_bytes /= small_machine_divisor(usable_memory());
   log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
-  auto store = storage::open_log(config_.data_dir, log);
-  if (!store) return std::unexpected(store.error().text);
-  store_ = std::move(*store);
+  auto store = RAFTKV_TRY(storage::open_log(config_.data_dir, log));
+  store_ = std::move(store);
   const raft::Options& node = config_.replica.raft;
-  auto recovery = recover_log(*store_, node);
-  if (!recovery) return std::unexpected(recovery.error());
-  if (!recovery->notice.empty()) events_.report(Severity::kError, "disk", recovery->notice);
-  recovered = std::move(recovery->state);
-  if (auto stored = directory_.check_members_are_stored(recovered); !stored) return stored;
-  auto differences = discard_diverged_data(config_.data_dir, *store_, node, recovered);
-  if (!differences) return std::unexpected(differences.error());
-  differences_ = std::move(*differences);
-  const auto opened = snapshots_.open(config_.data_dir, *store_, node, recovered);
-  if (!opened) return std::unexpected(opened.error());
-  if (!opened->empty()) events_.report(Severity::kError, "disk", *opened);
+  auto recovery = RAFTKV_TRY(recover_log(*store_, node));
+  if (!recovery.notice.empty()) events_.report(Severity::kError, "disk", recovery.notice);
+  recovered = std::move(recovery.state);
+  RAFTKV_TRY(directory_.check_members_are_stored(recovered));
+  auto differences = RAFTKV_TRY(discard_diverged_data(config_.data_dir, *store_, node, recovered));
+  differences_ = std::move(differences);
+  const auto opened = RAFTKV_TRY(snapshots_.open(config_.data_dir, *store_, node, recovered));
+  if (!opened.empty()) events_.report(Severity::kError, "disk", opened);
   LOG(INFO) << "data directory " << config_.data_dir << ": term " << recovered.hard_state.term
             << ", last index " << recovered.last_index << ", committed at least "
             << recovered.hard_state.commit;
   return {};
 }
 
-std::expected<void, std::string> NodeStorage::open_crash_marker(
-    const raft::RecoveredState& recovered) {
-  auto record = CrashMarker::open(config_.data_dir);
-  if (!record) return std::unexpected(record.error());
-  crash_marker_.emplace(std::move(*record));
+Result<> NodeStorage::open_crash_marker(const raft::RecoveredState& recovered) {
+  auto record = RAFTKV_TRY(CrashMarker::open(config_.data_dir));
+  crash_marker_.emplace(std::move(record));
   config_.replica.progress = crash_marker_->progress();
   if (const auto& crash = crash_marker_->crash()) {
     events_.report(Severity::kWarning, "process", describe(*crash, *store_, recovered));
@@ -148,7 +142,7 @@ void NodeStorage::record_difference(const DigestDifference& difference) {
                   differences_.last,
                   replica_->consensus().is_leader() ? ", transfers leadership" : ""));
   if (auto written = write_differences(config_.data_dir, differences_); !written) {
-    exit_because(written.error() +
+    exit_because(written.error().text +
                      ". This node exits: without that file its next start would serve the same "
                      "data. Remove it from the cluster (raftkv-cli members replace) and add it "
                      "with an empty directory",

@@ -5,12 +5,12 @@
 
 #include <uv.h>
 
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "base/error.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
 #include "server/process/loop/event_reporter.h"
@@ -40,7 +40,7 @@ class NodeStorage {
 
   // Opens the data directory, recovers the log, and chooses the snapshot to start from. The error
   // is one line for the operator.
-  std::expected<raft::RecoveredState, std::string> recover();
+  Result<raft::RecoveredState> recover();
   // Starts the log writer thread, and creates the replica, which the caller puts into the
   // ReplicaSlot.
   std::unique_ptr<Replica> create_replica(const raft::RecoveredState& recovered, Stats& stats,
@@ -67,8 +67,8 @@ class NodeStorage {
   SnapshotService& snapshots() { return snapshots_; }
 
  private:
-  std::expected<void, std::string> open_log(raft::RecoveredState& recovered);
-  std::expected<void, std::string> open_crash_marker(const raft::RecoveredState& recovered);
+  Result<> open_log(raft::RecoveredState& recovered);
+  Result<> open_crash_marker(const raft::RecoveredState& recovered);
   void start_writer();
 
   Config& config_;

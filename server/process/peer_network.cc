@@ -19,8 +19,7 @@ PeerNetwork::PeerNetwork(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
       directory_(directory),
       watch_(watch) {}
 
-std::expected<void, std::string> PeerNetwork::start(const std::string& listen_host,
-                                                    PeerOptions options) {
+Result<> PeerNetwork::start(const std::string& listen_host, PeerOptions options) {
   options.lock = &peer_loop_.lock();
   options.tls = config_.peer_tls;
   options.cluster_id = config_.cluster_id;
@@ -53,10 +52,9 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
   return transport_->start();
 }
 
-std::expected<void, std::string> PeerNetwork::restore() {
-  auto known_peers = KnownPeers::open(config_.data_dir);
-  if (!known_peers) return std::unexpected(known_peers.error());
-  known_peers_.emplace(std::move(*known_peers));
+Result<> PeerNetwork::restore() {
+  auto known_peers = RAFTKV_TRY(KnownPeers::open(config_.data_dir));
+  known_peers_.emplace(std::move(known_peers));
   transport_->restore(directory_.identity(), known_peers_->all());
   return {};
 }

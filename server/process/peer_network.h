@@ -4,13 +4,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "server/health/event_watch.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/shard_network.h"
@@ -31,9 +31,9 @@ class PeerNetwork final : public ReplicaClusterState {
   // --- before the loops run; the errors are one line for the operator ------------------------
 
   // Binds the peer port. `options` has the callbacks of the other parts of the process.
-  std::expected<void, std::string> start(const std::string& listen_host, PeerOptions options);
+  Result<> start(const std::string& listen_host, PeerOptions options);
   // Passes the identity and the known peers in the open data directory to the transport.
-  std::expected<void, std::string> restore();
+  Result<> restore();
 
   // --- under the consensus lock --------------------------------------------------------------
 

@@ -13,14 +13,14 @@ namespace {
 // Deletes itself after close(), when libuv has closed its handles.
 class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
  public:
-  RemoteConnection(uv_loop_t* loop, Address address, std::shared_ptr<const void> token)
-      : address_(std::move(address)),
+  RemoteConnection(uv_loop_t* loop, Target target, std::shared_ptr<const void> token)
+      : target_(std::move(target)),
         resolver_(
             loop, [token](const std::string& host) { return look_up(host); },
             [this](const std::string&, const std::string&) { try_next_address(); }) {
     uv_timer_init(loop, &timer_);
     timer_.data = this;
-    resolver_.refresh(address_.host);
+    resolver_.refresh(target_.address.host);
   }
 
   void send(resp::ReplyBuffer commands, size_t count, Done done) override {
@@ -46,11 +46,12 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   static constexpr size_t kPieceBytes = size_t{256} << 10;
 
   void try_next_address() {
-    const auto addresses = resolver_.addresses(address_.host);
+    const auto addresses = resolver_.addresses(target_.address.host);
     if (attempts_ == addresses.size()) return fail();
     ByteStream::Owner& owner = *this;
     stream_ = std::make_unique<ByteStream>(timer_.loop, owner);
-    if (stream_->connect(with_port(addresses[attempts_++], address_.port)) != 0) stream_->close();
+    if (stream_->connect(with_port(addresses[attempts_++], target_.address.port)) != 0)
+      stream_->close();
   }
 
   void on_connected(int status) override {
@@ -121,7 +122,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     const auto expired = [](uv_timer_t* timer) {
       static_cast<RemoteConnection*>(timer->data)->fail();
     };
-    uv_timer_start(&timer_, expired, address_.timeout_ms, 0);
+    uv_timer_start(&timer_, expired, target_.timeout_ms, 0);
   }
 
   void finish_if_answered() {
@@ -154,7 +155,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
     connected_&& expected_reply_count_ != 0 ? stream_->reset() : stream_->close();
   }
 
-  const Address address_;
+  const Target target_;
   Resolver resolver_;
   uv_timer_t timer_{};
   std::unique_ptr<ByteStream> stream_;
@@ -174,11 +175,10 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
 
 }  // namespace
 
-std::shared_ptr<RemoteServer> RemoteServers::connect(uv_loop_t* loop,
-                                                     RemoteServer::Address address) {
+std::shared_ptr<RemoteServer> RemoteServers::connect(uv_loop_t* loop, RemoteServer::Target target) {
   if (connection_counter_.use_count() > kConnectionsMax) return nullptr;
   auto token = std::make_shared<std::shared_ptr<const int>>(connection_counter_);
-  return {new RemoteConnection(loop, std::move(address), std::move(token)),
+  return {new RemoteConnection(loop, std::move(target), std::move(token)),
           [](RemoteConnection* connection) { connection->close(); }};
 }
 

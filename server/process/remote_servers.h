@@ -16,7 +16,7 @@ class RemoteServers {
   static constexpr long kConnectionsMax = 32;
 
   // Null if there are too many. The loop must run once more after the result is destroyed.
-  std::shared_ptr<RemoteServer> connect(uv_loop_t* loop, RemoteServer::Address address);
+  std::shared_ptr<RemoteServer> connect(uv_loop_t* loop, RemoteServer::Target target);
 
  private:
   // Its use_count() counts the connections. One counts until its DNS lookup has ended, too.

@@ -63,8 +63,8 @@ class ReplicaEnvironment final : public ReplicaPorts {
     return authentication_.why_peers_impossible();
   }
   Member reached(const Member& logged) const override { return peers_.reached(logged); }
-  std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address& address) override {
-    return remote_servers_.connect(loop_, address);
+  std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Target& target) override {
+    return remote_servers_.connect(loop_, target);
   }
 
   void persist(raft::DiskWrite write) override {

@@ -41,8 +41,7 @@ std::string_view redis_parse_error(SettingSpec::Kind kind) {
   }
 }
 
-std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec,
-                                                         std::string_view text) {
+Result<SettingValue> parse_for_redis(const SettingSpec& spec, std::string_view text) {
   auto value = parse_setting(spec, text);
   if (spec.kind == SettingSpec::Kind::kPercentiles ||
       spec.kind == SettingSpec::Kind::kOutputLimits) {
@@ -62,21 +61,19 @@ std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec
   return value;
 }
 
-std::expected<void, std::string> apply_change_to_config(Config& config,
-                                                        const SettingChange& change) {
+Result<> apply_change_to_config(Config& config, const SettingChange& change) {
   const SettingSpec* const spec = find_by_config_name(change.name);
   if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
     return std::unexpected("can't set immutable config");
   }
-  const auto value = parse_for_redis(*spec, change.value);
-  if (!value) return std::unexpected(value.error());
-  set_setting(*spec, *value, config);
+  const auto value = RAFTKV_TRY(parse_for_redis(*spec, change.value));
+  set_setting(*spec, value, config);
   return {};
 }
 
 // Refuses requirepass among other settings in one CONFIG SET, and an empty one while a password is
 // required. An empty one is accepted otherwise: tools send it to be sure that there is none.
-std::expected<void, std::string> reject_password_change(std::string_view text, bool required) {
+Result<> reject_password_change(std::string_view text, bool required) {
   if (text.empty() && !required) return {};
   return std::unexpected(
       text.empty()
@@ -140,7 +137,7 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
   InertSettings limits = inert_settings_;
   std::string_view suspect;  // the change with which a conflict began
   for (const SettingChange& change : changes) {
-    std::expected<void, std::string> changed;
+    Result<> changed;
     if (change.name == kRequirepass) {
       changed = reject_password_change(change.value, replica_->access().password_required());
     } else if (InertSettings::has(change.name)) {
@@ -148,7 +145,7 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
     } else {
       changed = apply_change_to_config(wanted, change);
     }
-    if (!changed) return std::unexpected(SettingError{change.name, changed.error()});
+    if (!changed) return std::unexpected(SettingError{change.name, changed.error().text});
     if (suspect.empty() && find_conflict(wanted)) suspect = change.name;
   }
   if (const auto conflict = find_conflict(wanted)) {
@@ -158,7 +155,7 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
     if (const auto used = certificates_.use(wanted.tls); !used) {
       const auto about_tls = [](const SettingChange& each) { return each.name.starts_with("tls"); };
       return std::unexpected(
-          SettingError{std::ranges::find_if(changes, about_tls)->name, used.error()});
+          SettingError{std::ranges::find_if(changes, about_tls)->name, used.error().text});
     }
   }
   inert_settings_ = std::move(limits);
@@ -210,15 +207,15 @@ void RuntimeSettings::apply_log_level() {
                                                     : google::GLOG_INFO;
 }
 
-std::expected<void, std::string> RuntimeSettings::reload() {
+Result<> RuntimeSettings::reload() {
   if (config_.given.file().empty()) return {};
   const auto refuse = [](const std::string& error) {
     return std::unexpected(error + ". The node keeps its current settings");
   };
   auto given = config_.given.read_again();
-  if (!given) return refuse(given.error());
+  if (!given) return refuse(given.error().text);
   const auto wanted = make_config(*given);
-  if (!wanted) return refuse(given->with_location(wanted.error()));
+  if (!wanted) return refuse(given->with_location(wanted.error().text));
   const std::vector<std::string> changed = given->changed_since(config_.given);
   // Checks the file's changes together with the values from CONFIG SET, which the node keeps.
   Config merged = config_;
@@ -231,7 +228,7 @@ std::expected<void, std::string> RuntimeSettings::reload() {
     return refuse(given->with_location(*conflict) + ". One of these values comes from CONFIG SET");
   }
   if (merged.tls != config_.tls) {
-    if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error());
+    if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error().text);
   }
   if (changed.empty()) LOG(INFO) << "SIGHUP: no setting has changed in " << given->file();
   for (const std::string& name : changed) {
@@ -254,11 +251,11 @@ std::expected<void, std::string> RuntimeSettings::reload() {
 }
 
 // CONFIG REWRITE: writes the settings that CONFIG SET has changed into the file of --config.
-std::expected<void, std::string> RuntimeSettings::rewrite() {
+Result<> RuntimeSettings::rewrite() {
   const std::string& file = config_.given.file();
   if (file.empty()) return std::unexpected("The server is running without a config file");
   auto given = config_.given.read_again();
-  if (!given) return std::unexpected("Rewriting config file: " + given.error());
+  if (!given) return std::unexpected("Rewriting config file: " + given.error().text);
   std::map<std::string, std::string> changed;
   for (const SettingSpec& spec : setting_table()) {
     if (spec.change != SettingSpec::Change::kAtOnce || spec.kind == SettingSpec::Kind::kSecret) {
@@ -274,10 +271,10 @@ std::expected<void, std::string> RuntimeSettings::rewrite() {
   if (const auto next = make_config(given->with_lines(changed)); !next) {
     return std::unexpected(
         "Rewriting config file: the node would not start with this file and its command line: " +
-        next.error());
+        next.error().text);
   }
   if (auto written = rewrite_settings_file(file, changed); !written) {
-    return std::unexpected("Rewriting config file: " + written.error());
+    return std::unexpected("Rewriting config file: " + written.error().text);
   }
   // Records only the rewritten lines. Lines edited by hand are not in effect yet, so the next
   // SIGHUP must still see them as changed.
@@ -285,13 +282,13 @@ std::expected<void, std::string> RuntimeSettings::rewrite() {
   return {};
 }
 
-std::expected<std::string, std::string> RuntimeSettings::read_acl_file() const {
+Result<std::string> RuntimeSettings::read_acl_file() const {
   return config_.acl_file.empty() ? Settings::read_acl_file() : read_acl_text(config_.acl_file);
 }
 
-std::expected<void, std::string> RuntimeSettings::write_acl_file(std::string_view text) {
+Result<> RuntimeSettings::write_acl_file(std::string_view text) {
   if (config_.acl_file.empty()) return Settings::write_acl_file(text);
-  return without_code(storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR));
+  return storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR);
 }
 
 }  // namespace raftkv::server

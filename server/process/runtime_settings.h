@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/mutex.h"
 #include "server/command/core/settings.h"
 #include "server/process/certificate_watch.h"
@@ -32,15 +33,15 @@ class RuntimeSettings final : public Settings {
 
   // Reads the file of --config again, and applies the settings that may change while the server
   // runs. The error is one line for the operator; nothing has changed then.
-  std::expected<void, std::string> reload();
+  Result<> reload();
   void apply_log_level();
 
   std::vector<Setting> matching(const SettingFilter& wanted) const override;
   NumericSettings numbers() const override;
   std::expected<void, SettingError> change(std::span<const SettingChange> changes) override;
-  std::expected<void, std::string> rewrite() override;
-  std::expected<std::string, std::string> read_acl_file() const override;
-  std::expected<void, std::string> write_acl_file(std::string_view text) override;
+  Result<> rewrite() override;
+  Result<std::string> read_acl_file() const override;
+  Result<> write_acl_file(std::string_view text) override;
 
  private:
   Config exchange_config(Config config);

@@ -70,16 +70,15 @@ Server::~Server() {
 
 // --- the start -----------------------------------------------------------------------------------
 
-std::expected<void, std::string> Server::read_secret_files() {
-  if (auto read = authentication_.read_cluster_secrets(); !read) return read;
-  if (auto read = certificates_.read(); !read) return read;
+Result<> Server::read_secret_files() {
+  RAFTKV_TRY(authentication_.read_cluster_secrets());
+  RAFTKV_TRY(certificates_.read());
   return authentication_.read_client_files();
 }
 
-std::expected<void, std::string> Server::resolve_hosts() {
-  auto hosts = find_bind_hosts(config_);
-  if (!hosts) return std::unexpected(hosts.error());
-  bind_hosts_ = std::move(*hosts);
+Result<> Server::resolve_hosts() {
+  auto hosts = RAFTKV_TRY(find_bind_hosts(config_));
+  bind_hosts_ = std::move(hosts);
   config_.clients.listen_host = bind_hosts_.client;
   return {};
 }
@@ -87,16 +86,16 @@ std::expected<void, std::string> Server::resolve_hosts() {
 // Binds the ports first, so that a node which can't have them does not leave a data directory
 // behind. Only an import comes before the peer port, because it runs the peer loop for HTTP.
 // No connection is accepted before the loop runs.
-std::expected<void, std::string> Server::start() {
+Result<> Server::start() {
   start_timer_and_signals();
-  if (auto bound = client_ports_.bind_client_port(host_); !bound) return bound;
-  if (auto bound = status_.start(host_, bind_hosts_.http); !bound) return bound;
+  RAFTKV_TRY(client_ports_.bind_client_port(host_));
+  RAFTKV_TRY(status_.start(host_, bind_hosts_.http));
   certificates_.start();
-  if (auto finished = enrollment_.finish_setting_aside(); !finished) return finished;
-  if (auto imported = bootstrap_.import_dump(); !imported) return imported;
-  if (auto bound = start_peers(); !bound) return bound;
-  if (auto bound = client_ports_.bind_other_ports(host_, bind_hosts_); !bound) return bound;
-  if (auto started = start_replica(); !started) return started;
+  RAFTKV_TRY(enrollment_.finish_setting_aside());
+  RAFTKV_TRY(bootstrap_.import_dump());
+  RAFTKV_TRY(start_peers());
+  RAFTKV_TRY(client_ports_.bind_other_ports(host_, bind_hosts_));
+  RAFTKV_TRY(start_replica());
   enrollment_.start(bootstrap_.import_digest());
   sample_at_start();
   persistence_.start();
@@ -128,7 +127,7 @@ void Server::start_timer_and_signals() {
   uv_signal_start(&sighup_, on_hangup, SIGHUP);
 }
 
-std::expected<void, std::string> Server::start_peers() {
+Result<> Server::start_peers() {
   PeerOptions options;
   authentication_.add_peer_callbacks(options);
   bootstrap_.add_peer_callbacks(options);
@@ -138,22 +137,20 @@ std::expected<void, std::string> Server::start_peers() {
   return peers_.start(bind_hosts_.peer, std::move(options));
 }
 
-std::expected<void, std::string> Server::start_replica() {
-  const auto recovered = storage_.recover();
-  if (!recovered) return std::unexpected(recovered.error());
-  if (auto known = peers_.restore(); !known) return known;
-  replica_ = storage_.create_replica(*recovered, stats_, replica_environment_);
+Result<> Server::start_replica() {
+  const auto recovered = RAFTKV_TRY(storage_.recover());
+  RAFTKV_TRY(peers_.restore());
+  replica_ = storage_.create_replica(recovered, stats_, replica_environment_);
   services_.tracking().set_keys_max(config_.clients.tracked_keys_max);
   storage_.start_snapshots(peers_.transport());
   return {};
 }
 
-std::expected<void, std::string> Server::check_settings_for_members() const {
+Result<> Server::check_settings_for_members() const {
   // The loopback check skips the stored addresses if --cluster is given: they may be out of date,
   // because all members have moved to this machine.
   if (config_.unparsed.cluster.empty()) {
-    if (auto open = check_members_can_connect(config_, bind_hosts_, peers_.members()); !open)
-      return open;
+    RAFTKV_TRY(check_members_can_connect(config_, bind_hosts_, peers_.members()));
   }
   return authentication_.require_secret_for_cluster_size(peers_.members().size());
 }
@@ -246,8 +243,8 @@ void Server::reload() {
   process_.reload_error.clear();
   for (const auto& step : {passwords, accepted}) {
     if (step) continue;
-    events_.report(Severity::kError, "settings", "SIGHUP: " + step.error());
-    process_.reload_error = step.error();
+    events_.report(Severity::kError, "settings", "SIGHUP: " + step.error().text);
+    process_.reload_error = step.error().text;
   }
   service_manager_.reloaded(process_.reload_error);
 }

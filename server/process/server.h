@@ -6,11 +6,11 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/mutex.h"
 #include "server/command/core/host.h"
 #include "server/health/event_watch.h"
@@ -51,16 +51,16 @@ class Server final : private NodeControl {
 
   // Call this before start(). Reads the files of passwords, secrets and certificates. The
   // error is one line for the operator, who has to change a setting or such a file.
-  std::expected<void, std::string> read_secret_files();
+  Result<> read_secret_files();
   // Call this before start(), too. Resolves the hosts to listen on (bind_hosts.h). The error is one
   // line for the operator, who has to change a setting.
-  std::expected<void, std::string> resolve_hosts();
+  Result<> resolve_hosts();
   // Binds the ports, opens the data directory and recovers the log. The error is one line for the
   // operator: what is wrong and what to do.
-  std::expected<void, std::string> start();
+  Result<> start();
   // Call this after start(): the log may have members that the flags do not name. The error is one
   // line for the operator, who has to change a setting.
-  std::expected<void, std::string> check_settings_for_members() const;
+  Result<> check_settings_for_members() const;
   // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a graceful shutdown.
   void run();
 
@@ -90,8 +90,8 @@ class Server final : private NodeControl {
   void request_shutdown(bool may_save) override { shutdown_.request(may_save); }
 
   void start_timer_and_signals();
-  std::expected<void, std::string> start_peers();
-  std::expected<void, std::string> start_replica();
+  Result<> start_peers();
+  Result<> start_replica();
   void log_start();
   void tick();
   void yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us);

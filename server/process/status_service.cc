@@ -35,7 +35,7 @@ StatusService::StatusService(const Config& config, PeerLoop& peer_loop, const Re
 
 // If the default port can't be used, and the operator has not asked for it, the node runs without
 // HTTP.
-std::expected<void, std::string> StatusService::start(Host& host, const std::string& listen_host) {
+Result<> StatusService::start(Host& host, const std::string& listen_host) {
   http_ = std::make_unique<HttpServer>(peer_loop_.get());
   std::string where;
   if (config_.http_port != 0) {

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -12,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/error.h"
 #include "base/mutex.h"
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
@@ -33,7 +33,7 @@ class StatusService {
   // --- main thread, without the consensus lock -----------------------------------------------
 
   // Call this first. `host` must live until the loop ends. The error is one line for the operator.
-  std::expected<void, std::string> start(Host& host, const std::string& listen_host);
+  Result<> start(Host& host, const std::string& listen_host);
   // Before the loops run: answers health checks in a thread, until the result is destroyed.
   std::jthread serve_during_import();
   void set_tls(const TlsPortConfig& tls_config);

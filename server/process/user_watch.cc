@@ -128,7 +128,7 @@ void UserWatch::write() {
   if (lacks_users_ || host_.dataset.applied_index() == 0) return;
   if (writing_ || written_changes_ == users.changes || uv_now(loop_) < retry_ms_) return;
   writing_ = true;
-  const auto result = std::make_shared<std::expected<void, std::string>>();
+  const auto result = std::make_shared<Result<>>();
   const auto work = [this, result, index = host_.dataset.applied_index(),
                      encoded = users.encode()] {
     *result = write_applied_users(data_dir_, index, encoded);

@@ -91,7 +91,7 @@ std::optional<uint64_t> ProxyLink::unanswered_ms() const {
   return uv_now(loop_) - *asked_ms_;
 }
 
-std::expected<void, std::string> ProxyLink::on_frame(const Frame& frame) {
+Result<> ProxyLink::on_frame(const Frame& frame) {
   asked_ms_.reset();
   if (frame.type != FrameType::kClients) return fault("a frame is out of place");
   auto taken = multiplexer_.receive(frame.payload);

@@ -6,12 +6,12 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/net/client_source.h"
 #include "server/net/multiplexer.h"
 #include "server/net/relay.h"
@@ -58,7 +58,7 @@ class ProxyLink final : private FrameStream::Owner, private Multiplexer::Carrier
   int descriptor() const { return stream_->descriptor(); }
 
  private:
-  std::expected<void, std::string> on_frame(const Frame& frame) override;
+  Result<> on_frame(const Frame& frame) override;
   void on_sent() override;
   void on_closed(const std::string& reason) override;
 

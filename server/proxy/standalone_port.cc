@@ -65,7 +65,7 @@ StandalonePort::~StandalonePort() {
                "the standalone port was destroyed before stop() was done");
 }
 
-std::expected<void, std::string> StandalonePort::start(const std::string& host, uint16_t port) {
+Result<> StandalonePort::start(const std::string& host, uint16_t port) {
   if (!host.empty()) {
     const ListenRequest request{.host = host,
                                 .port = port,
@@ -73,8 +73,7 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
                                 .flag = "--standalone_listen",
                                 .backlog = kClientBacklog,
                                 .tls = &clients_.tls()};
-    auto opened = listener_.open(loop_, request, [this](int status) { accept(listener_, status); });
-    if (!opened) return opened;
+    RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(listener_, status); }));
   }
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
@@ -83,8 +82,7 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
   return {};
 }
 
-std::expected<void, std::string> StandalonePort::listen_unix(const std::string& path,
-                                                             uint32_t mode) {
+Result<> StandalonePort::listen_unix(const std::string& path, uint32_t mode) {
   if (path.empty()) return {};
   auto opened = unix_listener_.open_unix(loop_, path, mode, kClientBacklog,
                                          [this](int status) { accept(unix_listener_, status); });
@@ -187,7 +185,7 @@ void StandalonePort::dial_leader() {
   if (!listens() || leader_.id == 0 || leader_.here || dial_ != 0) return;
   auto leader = peers_.proxy_request(leader_.id);
   if (!leader) return dial_failed(leader.error());
-  dial_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
+  dial_ = dialer_->dial(std::move(*leader), [this](const Dialer::Outcome& result) {
     dial_ = 0;
     return result ? dialled(result->stream) : dial_failed(result.error());
   });

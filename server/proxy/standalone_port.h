@@ -25,13 +25,13 @@
 
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <unordered_map>
 
+#include "base/error.h"
 #include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/net/listener.h"
@@ -60,10 +60,10 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
 
   // Listens on `host` and `port`. With an empty `host` no port is opened, and only clients that
   // other nodes proxy are served. The error is one line for the operator.
-  std::expected<void, std::string> start(const std::string& host, uint16_t port);
+  Result<> start(const std::string& host, uint16_t port);
   // After start(): also accepts clients at a unix socket (bind_unix_socket()), unless `path` is
   // empty.
-  std::expected<void, std::string> listen_unix(const std::string& path, uint32_t mode);
+  Result<> listen_unix(const std::string& path, uint32_t mode);
   // Accepts no more, and closes each connection once its replies have passed or `grace_ms` is over;
   // then `done`.
   void stop(uint64_t grace_ms, std::function<void()> done);

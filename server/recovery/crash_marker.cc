@@ -26,7 +26,7 @@ struct CrashMarker::Page {
   std::array<CommandPosition, kSkippedCommandsMax> accepted;  // newest first; index 0: none
 };
 
-std::expected<CrashMarker, std::string> CrashMarker::open(const std::string& data_dir) {
+Result<CrashMarker> CrashMarker::open(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kFile;
   const auto failure = [&path](const char* what) {
     return std::unexpected(fmt::format("{} can't be {}: {}", path, what, std::strerror(errno)));

@@ -5,12 +5,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/log_reader.h"
 #include "raft/node.h"
 #include "server/replica/format/command_position.h"
@@ -22,7 +22,7 @@ class CrashMarker {
   static constexpr char kFile[] = "applying";
 
   // The error is one line for the operator.
-  static std::expected<CrashMarker, std::string> open(const std::string& data_dir);
+  static Result<CrashMarker> open(const std::string& data_dir);
   ~CrashMarker();
   CrashMarker(CrashMarker&& other) noexcept;
   CrashMarker& operator=(CrashMarker&& other) noexcept;

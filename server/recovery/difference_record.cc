@@ -62,7 +62,7 @@ std::optional<DifferenceRecord> decode_differences(std::string_view text) {
 
 }  // namespace
 
-std::expected<DifferenceRecord, std::string> read_differences(const std::string& data_dir) {
+Result<DifferenceRecord> read_differences(const std::string& data_dir) {
   const std::string path = difference_record_path(data_dir);
   std::error_code error;
   const bool there = std::filesystem::exists(path, error);
@@ -83,32 +83,26 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
   return *std::move(record);
 }
 
-std::expected<void, std::string> write_differences(const std::string& data_dir,
-                                                   const DifferenceRecord& record) {
+Result<> write_differences(const std::string& data_dir, const DifferenceRecord& record) {
   storage::SnapshotOutput sink(data_dir, difference_record_path(data_dir), kSinkStepBytes);
-  auto done = sink.open();
-  if (done) done = sink.append(encode_differences(record));
-  if (done) done = sink.commit();
-  return without_code(done);
+  RAFTKV_TRY(sink.open());
+  RAFTKV_TRY(sink.append(encode_differences(record)));
+  return sink.commit();
 }
 
-std::expected<DifferenceRecord, std::string> discard_diverged_data(
-    const std::string& data_dir, storage::LogStore& log, const raft::Options& options,
-    raft::RecoveredState& recovered) {
+Result<DifferenceRecord> discard_diverged_data(const std::string& data_dir, storage::LogStore& log,
+                                               const raft::Options& options,
+                                               raft::RecoveredState& recovered) {
   auto record = read_differences(data_dir);
   if (!record || !record->discard) return record;
   const std::string wrong =
       fmt::format("the data of {} are known to be wrong: {}", data_dir, record->last);
-  if (auto left = discard_log_for_repair(log, options, wrong, recovered); !left) {
-    return std::unexpected(left.error());
-  }
+  RAFTKV_TRY(discard_log_for_repair(log, options, wrong, recovered));
   LOG(ERROR) << wrong
              << "; its log and snapshots are discarded, and it can't lead until it has recovered "
                 "from the others what it may have acknowledged";
   record->discard = false;
-  if (auto written = write_differences(data_dir, *record); !written) {
-    return std::unexpected(written.error());
-  }
+  RAFTKV_TRY(write_differences(data_dir, *record));
   return record;
 }
 

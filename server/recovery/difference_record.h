@@ -3,9 +3,9 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "storage/log/log_store.h"
 
@@ -23,19 +23,18 @@ struct DifferenceRecord {
 };
 
 // The error is one line for the operator. If there is no file, the data never differed.
-std::expected<DifferenceRecord, std::string> read_differences(const std::string& data_dir);
+Result<DifferenceRecord> read_differences(const std::string& data_dir);
 // Durable when it returns.
-[[nodiscard]] std::expected<void, std::string> write_differences(const std::string& data_dir,
-                                                                 const DifferenceRecord& record);
+[[nodiscard]] Result<> write_differences(const std::string& data_dir,
+                                         const DifferenceRecord& record);
 
 // Call this at a start, when `log` has been recovered and before anything else uses `recovered`. If
 // the record asks for it, discards the log, and `recovered` then says that the others have to
 // repair this node. Term and vote stay, and the node gives no vote that its discarded entries would
 // forbid (raft::RecoveredState::repair_until). After a crash in between, the next start does the
 // rest.
-std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
-                                                                   storage::LogStore& log,
-                                                                   const raft::Options& options,
-                                                                   raft::RecoveredState& recovered);
+Result<DifferenceRecord> discard_diverged_data(const std::string& data_dir, storage::LogStore& log,
+                                               const raft::Options& options,
+                                               raft::RecoveredState& recovered);
 
 }  // namespace raftkv::server

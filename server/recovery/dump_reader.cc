@@ -32,7 +32,7 @@ class HashedSource final : public storage::ByteSource {
                  "OpenSSL can't compute SHA-256");
   }
 
-  std::expected<size_t, Error> read(char* to, size_t size) override {
+  Result<size_t> read(char* to, size_t size) override {
     const auto count = source_.read(to, size);
     if (count)
       RAFTKV_CHECK(EVP_DigestUpdate(hash_.get(), to, *count) == 1, "OpenSSL can't compute SHA-256");
@@ -58,7 +58,7 @@ class DumpReader {
   DumpReader(const ImportRdbOptions& options, bool keeps_keys, Dump& dump)
       : options_(options), keeps_keys_(keeps_keys), dump_(dump) {}
 
-  std::expected<void, std::string> read() {
+  Result<> read() {
     auto file = storage::RdbFile::open(options_.file);
     const std::string problem = file ? read(*file) : file.error().text;
     if (problem.empty()) return {};
@@ -127,13 +127,13 @@ class DumpReader {
   std::string load_parts() {
     storage::SnapshotParts parts = fields_.take_parts();
     auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
-    if (!users) return "its users: " + users.error();
+    if (!users) return "its users: " + users.error().text;
     dump_.users.restore(std::move(*users));
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
-    if (!settings) return "its settings: " + settings.error();
+    if (!settings) return "its settings: " + settings.error().text;
     dump_.settings = *std::move(settings);
     auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
-    if (!shard) return "the record of its shard: " + shard.error();
+    if (!shard) return "the record of its shard: " + shard.error().text;
     if (shard->is_alone()) return "";
     shard->detached = true;
     dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases));
@@ -148,12 +148,9 @@ class DumpReader {
 
 }  // namespace
 
-std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options,
-                                                   uint32_t shard) {
+Result<std::string> check_dump(const ImportRdbOptions& options, uint32_t shard) {
   Dump dump{data::Databases(0, options.databases)};
-  if (auto read = DumpReader(options, false, dump).read(); !read) {
-    return std::unexpected(read.error());
-  }
+  RAFTKV_TRY(DumpReader(options, false, dump).read());
   if (const uint32_t of = std::max(dump.shard.record().number, 1U); shard != 0 && shard != of) {
     return std::unexpected(
         fmt::format("{0} has the data of shard {1}, but this node is of shard {2}. Give it the "
@@ -163,12 +160,9 @@ std::expected<std::string, std::string> check_dump(const ImportRdbOptions& optio
   return dump.digest;
 }
 
-std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
-                                                            uint64_t hash_seed) {
+Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed) {
   auto dump = std::make_unique<Dump>(data::Databases(hash_seed, options.databases));
-  if (auto read = DumpReader(options, true, *dump).read(); !read) {
-    return std::unexpected(read.error());
-  }
+  RAFTKV_TRY(DumpReader(options, true, *dump).read());
   return dump;
 }
 

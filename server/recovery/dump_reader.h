@@ -4,10 +4,10 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "server/recovery/import_libraries.h"
 #include "server/recovery/import_rdb.h"
 #include "server/replica/state/shard_state.h"
@@ -47,10 +47,8 @@ struct Dump {
 
 // Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
 // Unless `shard` is 0, the file must be of that shard. A cluster without shards is shard 1.
-std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options,
-                                                   uint32_t shard = 0);
+Result<std::string> check_dump(const ImportRdbOptions& options, uint32_t shard = 0);
 
-std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
-                                                            uint64_t hash_seed);
+Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed);
 
 }  // namespace raftkv::server

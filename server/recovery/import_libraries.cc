@@ -18,7 +18,7 @@ std::string ImportedLibraries::add(std::string_view code) {
     const auto head = lua::read_library_head(code);
     return fmt::format("{} is refused: {} (raftkv-cli import --skip_unsupported leaves it out)",
                        head ? fmt::format("the library '{}'", head->name) : "a library",
-                       commands.error());
+                       commands.error().text);
   }
   for (const auto& command : *commands) {
     const std::vector<std::string_view> words(command.begin(), command.end());

@@ -20,13 +20,13 @@ namespace raftkv::server {
 
 namespace {
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
 constexpr raft::Index kFirstIndex = 1;
 constexpr raft::Term kFirstTerm = 1;
 
-std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
-                                                const storage::SnapshotHeader& header, Dump& dump) {
+Result<> write_snapshot(const ImportRdbOptions& options, const storage::SnapshotHeader& header,
+                        Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
   if (!directory) return Failure(directory.error().text);
   std::mutex mutex;
@@ -59,8 +59,7 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
   return {};
 }
 
-std::expected<void, std::string> record_snapshot_in_log(storage::LogStore& log,
-                                                        const raft::SnapshotMeta& meta) {
+Result<> record_snapshot_in_log(storage::LogStore& log, const raft::SnapshotMeta& meta) {
   raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
@@ -71,9 +70,8 @@ std::expected<void, std::string> record_snapshot_in_log(storage::LogStore& log,
   return {};
 }
 
-std::expected<void, std::string> store_imported_dump(const ImportRdbOptions& options,
-                                                     const storage::Identity& identity, Dump& dump,
-                                                     storage::LogStore& log) {
+Result<> store_imported_dump(const ImportRdbOptions& options, const storage::Identity& identity,
+                             Dump& dump, storage::LogStore& log) {
   // The time is 0, as in an empty cluster: the first leader starts the log's clock.
   const raft::SnapshotMeta meta{.index = kFirstIndex,
                                 .term = kFirstTerm,
@@ -83,19 +81,16 @@ std::expected<void, std::string> store_imported_dump(const ImportRdbOptions& opt
                                        .hash_seed = dump.databases.hash_seed(),
                                        .databases = options.databases,
                                        .cluster_version = options.cluster_version};
-  if (auto written = write_snapshot(options, header, dump); !written) return written;
+  RAFTKV_TRY(write_snapshot(options, header, dump));
   // The node serves connections while it loads the snapshot, so it needs the users before that.
   const std::string users = dump.users.executed().encode();
-  if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
-    return written;
-  }
+  RAFTKV_TRY(write_applied_users(options.data_dir, meta.index, users));
   return record_snapshot_in_log(log, meta);
 }
 
 // Stores the RDB file as the first snapshot, unless that is done. Returns the number of keys
 // stored.
-std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
-                                              const storage::Identity& identity) {
+Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identity& identity) {
   // No spare WAL files here: the node creates them when it opens the log after the import.
   const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
   if (!log) return Failure(log.error().text);
@@ -115,13 +110,13 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
       identity.import_digest);
   if (options.file.empty()) return Failure("--import_rdb is missing. " + needed);
   const auto dump = read_dump(options, hash_seed_of(founders_of(identity)));
-  if (!dump) return Failure(fmt::format("{}. {}", dump.error(), needed));
+  if (!dump) return Failure(fmt::format("{}. {}", dump.error().text, needed));
   if ((*dump)->digest != identity.import_digest) {
     return Failure(
         fmt::format("--import_rdb={} has {}. {}", options.file, (*dump)->digest, needed));
   }
   if (auto stored = store_imported_dump(options, identity, **dump, **log); !stored) {
-    return Failure(stored.error() + "; solve that, and start again");
+    return Failure(stored.error().text + "; solve that, and start again");
   }
   const uint64_t keys = (*dump)->databases.size();
   LOG(INFO) << "this cluster begins with the " << keys << " keys of " << options.file;
@@ -130,8 +125,7 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
 
 // Does the next step of the import: records `digest` if the directory has no cluster yet, and
 // stores the data once the cluster is founded. Returns the number of keys stored.
-std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& options,
-                                                    const std::string& digest) {
+Result<uint64_t> advance_import(const ImportRdbOptions& options, const std::string& digest) {
   const auto directory =
       storage::open_data_directory(options.data_dir, new_identity(options.node_id));
   if (!directory) return Failure(directory.error().text);
@@ -165,7 +159,7 @@ void remove_imported_dump(const std::string& data_dir) {
   ::unlink(path.c_str());
 }
 
-std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& options) {
+Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options) {
   const auto found = storage::peek_identity(options.data_dir);
   if (!found) return Failure(found.error().text);
   const storage::Identity identity = found->value_or(storage::Identity{});

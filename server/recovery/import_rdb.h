@@ -10,9 +10,9 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "server/cluster/cluster_identity.h"
 #include "storage/data/cluster_version.h"
 #include "storage/data/databases.h"
@@ -46,6 +46,6 @@ void remove_imported_dump(const std::string& data_dir);
 // It refuses a directory that has founded a cluster without a file. It also refuses a file that is
 // damaged or has data that RaftKV can't hold, and then creates nothing. The error is one line for
 // the operator.
-std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& options);
+Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options);
 
 }  // namespace raftkv::server

@@ -21,10 +21,10 @@ namespace raftkv::server {
 
 namespace {
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
-std::expected<Member, std::string> own_member_record(const NewClusterOptions& options,
-                                                     const raft::Membership& membership) {
+Result<Member> own_member_record(const NewClusterOptions& options,
+                                 const raft::Membership& membership) {
   if (options.addresses) return *options.addresses;
   for (const Member& member : members_of(membership)) {
     if (member.id == options.node_id && !member.client_host.empty()) return member;
@@ -34,9 +34,8 @@ std::expected<Member, std::string> own_member_record(const NewClusterOptions& op
       options.data_dir, options.node_id));
 }
 
-std::expected<void, std::string> append_membership(storage::LogStore& log,
-                                                   const raft::RecoveredState& recovered,
-                                                   const Member& self) {
+Result<> append_membership(storage::LogStore& log, const raft::RecoveredState& recovered,
+                           const Member& self) {
   const raft::Term term = recovered.hard_state.term + 1;
   auto payload = std::make_shared<std::string>();
   raft::encode_membership(bootstrap_membership({self}), *payload);
@@ -54,15 +53,14 @@ std::expected<void, std::string> append_membership(storage::LogStore& log,
   return {};
 }
 
-std::expected<void, std::string> rename_cluster(const std::string& data_dir,
-                                                const storage::Identity& identity) {
+Result<> rename_cluster(const std::string& data_dir, const storage::Identity& identity) {
   std::error_code error;
   std::filesystem::remove(data_dir + "/" + KnownPeers::kFile, error);
   if (error) {
     return Failure(
         fmt::format("{}/{} can't be removed: {}", data_dir, KnownPeers::kFile, error.message()));
   }
-  return without_code(storage::rewrite_identity(data_dir, identity));
+  return storage::rewrite_identity(data_dir, identity);
 }
 
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
@@ -120,9 +118,8 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 }
 
 // `source` is the log that becomes the new cluster's, if options.write is set.
-std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
-                                                               const LogToKeep& source,
-                                                               const storage::Identity& old) {
+Result<std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
+                                           const LogToKeep& source, const storage::Identity& old) {
   const raft::RecoveredState& recovered = source.recovered;
   if (recovered.last_index == 0) {
     return Failure(
@@ -151,7 +148,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
       return Failure(renamed.error());
     }
     if (auto appended = append_membership(*source.log, recovered, *self); !appended) {
-      return Failure(appended.error() + "; solve that, and run this again");
+      return Failure(appended.error().text + "; solve that, and run this again");
     }
   }
   return report(options, source, old.cluster_id, identity.cluster_id, *self);
@@ -159,7 +156,7 @@ std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterO
 
 }  // namespace
 
-std::expected<std::string, std::string> force_new_cluster(const NewClusterOptions& options) {
+Result<std::string> force_new_cluster(const NewClusterOptions& options) {
   auto directory = storage::open_existing_directory(options.data_dir, options.node_id);
   if (!directory) return Failure(directory.error().text);
   const auto differences = read_differences(options.data_dir);

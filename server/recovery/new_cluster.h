@@ -4,10 +4,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/stats/member.h"
 
 namespace raftkv::server {
@@ -31,6 +31,6 @@ struct NewClusterOptions {
 // directory gets a new cluster id and incarnation, so that no node of the old cluster talks to it
 // any more. A new last entry in the log makes the node the only voter. After a crash in between,
 // call it again.
-std::expected<std::string, std::string> force_new_cluster(const NewClusterOptions& options);
+Result<std::string> force_new_cluster(const NewClusterOptions& options);
 
 }  // namespace raftkv::server

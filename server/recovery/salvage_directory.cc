@@ -21,15 +21,13 @@ namespace {
 namespace fs = std::filesystem;
 
 // The newest snapshot up to the index `last` whose file is intact; index 0 if there is none.
-std::expected<raft::SnapshotMeta, std::string> newest_intact_snapshot(
+Result<raft::SnapshotMeta> newest_intact_snapshot(
     const std::string& data_dir, raft::Index last = std::numeric_limits<raft::Index>::max()) {
-  const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return std::unexpected(directory.error().text);
-  const auto files = (*directory)->list();
-  if (!files) return std::unexpected(files.error().text);
-  for (const storage::SnapshotInfo& info : *files) {
+  const auto directory = RAFTKV_TRY(storage::SnapshotDirectory::open(data_dir + "/snapshots"));
+  const auto files = RAFTKV_TRY(directory->list());
+  for (const storage::SnapshotInfo& info : files) {
     if (info.id.index > last) continue;
-    const auto file = (*directory)->open(info.id);
+    const auto file = directory->open(info.id);
     const auto header =
         file ? storage::verify_snapshot(**file, info.id, "") : std::unexpected(file.error());
     if (header) return header->meta;
@@ -70,7 +68,7 @@ std::string describe(const storage::SalvageResult& salvaged) {
 
 }  // namespace
 
-std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir) {
+Result<LogToKeep> open_or_salvage(const std::string& data_dir) {
   const std::string path = data_dir + "/log";
   std::string why;
   std::vector<storage::LogPart> parts = {{.path = path}};
@@ -85,9 +83,8 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
           "the other nodes had not finished the repair of {}, which must reach entry {}", path,
           recovered->repair_until);
     } else {
-      const auto base = newest_intact_snapshot(data_dir, recovered->snapshot.index);
-      if (!base) return std::unexpected(base.error());
-      if (starts_from(*base, **log, *recovered)) {
+      const auto base = RAFTKV_TRY(newest_intact_snapshot(data_dir, recovered->snapshot.index));
+      if (starts_from(base, **log, *recovered)) {
         return LogToKeep{.log = *std::move(log), .recovered = *std::move(recovered)};
       }
       why = fmt::format("the snapshot of entry {} in {}/snapshots is damaged or missing",
@@ -95,29 +92,26 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
     }
   }
   if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
-  const auto base = newest_intact_snapshot(data_dir);
-  if (!base) return std::unexpected(base.error());
+  const auto base = RAFTKV_TRY(newest_intact_snapshot(data_dir));
   const std::string salvaged = storage::salvaged_path(path);
   std::error_code ignored;
   fs::remove_all(salvaged, ignored);  // of an attempt that has crashed
-  const auto lost = storage::salvage_log(parts, *base, salvaged);
+  const auto lost = storage::salvage_log(parts, base, salvaged);
   if (!lost) {
     fs::remove_all(salvaged, ignored);
     return std::unexpected(
         fmt::format("{}. The log can't be salvaged: {}", why, lost.error().text));
   }
-  auto log = storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0});
-  if (!log) return std::unexpected(log.error().text);
-  auto recovered = (*log)->recover();
-  if (!recovered) return std::unexpected(recovered.error().text);
-  return LogToKeep{.log = *std::move(log),
-                   .recovered = *std::move(recovered),
+  auto log = RAFTKV_TRY(storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0}));
+  auto recovered = RAFTKV_TRY(log->recover());
+  return LogToKeep{.log = std::move(log),
+                   .recovered = std::move(recovered),
                    .damage = why,
                    .lost = describe(*lost)};
 }
 
-std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir,
-                                                bool keep, const std::string& old_name) {
+Result<> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
+                        const std::string& old_name) {
   kept.log.reset();
   if (kept.damage.empty()) return {};
   const std::string path = data_dir + "/log";
@@ -126,7 +120,7 @@ std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::strin
     fs::remove_all(storage::salvaged_path(path), ignored);
     return {};
   }
-  return without_code(storage::adopt_salvaged(path, data_dir + "/" + old_name));
+  return storage::adopt_salvaged(path, data_dir + "/" + old_name);
 }
 
 }  // namespace raftkv::server

@@ -2,10 +2,10 @@
 // --force_new_cluster.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 
@@ -23,11 +23,11 @@ struct LogToKeep {
 
 // Opens the log of a directory, which must be locked. If a node could not start from it without
 // the help of others, writes a new log beside it. The error is one line for the operator.
-std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir);
+Result<LogToKeep> open_or_salvage(const std::string& data_dir);
 
 // Closes `kept.log`. If it was salvaged and `keep` is true, it replaces the damaged log, which is
 // renamed to `old_name` in `data_dir`. If `keep` is false, the salvaged log is deleted.
-std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir,
-                                                bool keep, const std::string& old_name);
+Result<> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
+                        const std::string& old_name);
 
 }  // namespace raftkv::server

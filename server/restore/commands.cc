@@ -167,11 +167,11 @@ int run_restore(const RestoreArguments& call) {
   if (!call.until.empty()) {
     const auto parsed = parse_time(call.until);
     if (!parsed)
-      return report_error("restore", call.json, "--until: " + parsed.error(), kExitUsage);
+      return report_error("restore", call.json, "--until: " + parsed.error().text, kExitUsage);
     until_us = *parsed;
   }
   const auto files = restore_files(call, until_us);
-  if (!files) return report_error("restore", call.json, files.error());
+  if (!files) return report_error("restore", call.json, files.error().text);
   if (call.json) {
     Json all = Json::array();
     for (const RestoredFile& file : *files) all.push_back(json_of(file));
@@ -190,7 +190,7 @@ int run_restore(const RestoreArguments& call) {
 
 int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   const auto all = History::open_all(from);
-  if (!all) return report_error("backup list", json, all.error());
+  if (!all) return report_error("backup list", json, all.error().text);
   std::vector<ArchivedShard> archives;
   std::vector<std::string> earlier;
   for (const History& history : *all) {

@@ -34,28 +34,26 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all) {
   fmt::print(stderr, "{}: {} of {}\n", what, done, all);
 }
 
-std::expected<std::vector<History>, std::string> History::open_all(const std::string& text) {
-  const auto location = storage::Location::parse(text);
-  if (!location) return std::unexpected(location.error().text);
-  auto listing = location->list();
+Result<std::vector<History>> History::open_all(const std::string& text) {
+  const auto location = RAFTKV_TRY(storage::Location::parse(text));
+  auto listing = location.list();
   if (!listing) return std::unexpected(listing.error().text);
   std::vector<storage::Location> places;
-  if (!storage::is_archive(*location, *listing)) {
+  if (!storage::is_archive(location, *listing)) {
     for (const std::string& name : storage::archive_folders(*listing)) {
-      places.push_back(*location / name);
+      places.push_back(location / name);
     }
   }
   const bool in_folders = !places.empty();
-  if (!in_folders) places.push_back(*location);
+  if (!in_folders) places.push_back(location);
   std::vector<History> all;
   for (const storage::Location& place : places) {
     if (in_folders && !(listing = place.list())) return std::unexpected(listing.error().text);
     if (in_folders && listing->empty()) continue;
-    auto history = open(place, *listing);
-    if (!history) return std::unexpected(history.error());
-    all.push_back(*std::move(history));
+    auto history = RAFTKV_TRY(open(place, *listing));
+    all.push_back(std::move(history));
   }
-  if (all.empty()) return std::unexpected(location->text() + " has only empty archives");
+  if (all.empty()) return std::unexpected(location.text() + " has only empty archives");
   // After --force_new_cluster two folders have the same time in their names.
   const auto time_in_name = [](const History& one) {
     return one.path_.substr(0, one.path_.rfind('-'));
@@ -72,24 +70,22 @@ std::expected<std::vector<History>, std::string> History::open_all(const std::st
   return all;
 }
 
-std::expected<History, std::string> History::open(const storage::Location& location,
-                                                  std::span<const storage::StoredFile> listing) {
+Result<History> History::open(const storage::Location& location,
+                              std::span<const storage::StoredFile> listing) {
   History history;
   history.path_ = location.text();
   if (storage::is_archive(location, listing)) {
-    auto archive = storage::read_archive(location, listing);
-    if (!archive) return std::unexpected(archive.error().text);
-    history.files_ = archive->files;
-    history.cluster_id_ = history.snapshots_cluster_id_ = archive->cluster_id;
-    history.add(*std::move(archive));
+    auto archive = RAFTKV_TRY(storage::read_archive(location, listing));
+    history.files_ = archive.files;
+    history.cluster_id_ = history.snapshots_cluster_id_ = archive.cluster_id;
+    history.add(std::move(archive));
   } else {
     if (location.is_remote()) return std::unexpected(history.path_ + " has no archive");
-    const auto identity = storage::peek_identity(history.path_);
-    if (!identity) return std::unexpected(identity.error().text);
-    if (!*identity) {
+    const auto identity = RAFTKV_TRY(storage::peek_identity(history.path_));
+    if (!identity) {
       return std::unexpected(history.path_ + " has no archive, and is not a data directory");
     }
-    history.cluster_id_ = (*identity)->cluster_id;
+    history.cluster_id_ = identity->cluster_id;
     history.add_data_directory();
   }
   std::ranges::stable_sort(history.runs_, {}, &EntryRange::first);
@@ -148,19 +144,18 @@ void History::add_log() {
                    [log](raft::Index from, const auto& visit) { return log->read(from, visit); }});
 }
 
-std::expected<storage::SnapshotHeader, std::string> History::read_header(
-    const storage::ArchivedSnapshot& base) const {
+Result<storage::SnapshotHeader> History::read_header(const storage::ArchivedSnapshot& base) const {
   auto header = files_ ? files_->read_header(base.path) : storage::read_snapshot_header(base.path);
   if (!header) return std::unexpected(with_stored_names(header.error().text));
   return *std::move(header);
 }
 
-std::expected<void, std::string> History::fetch(const storage::ArchivedSnapshot& base) const {
+Result<> History::fetch(const storage::ArchivedSnapshot& base) const {
   if (!files_ || base.path.empty()) return {};
   if (files_->location().is_remote()) {
     fmt::print(stderr, "downloading {}\n", with_stored_names(base.path));
   }
-  return without_code(files_->fetch({&base.path, 1}));
+  return files_->fetch({&base.path, 1});
 }
 
 void History::release() const {
@@ -185,8 +180,8 @@ raft::Index History::last_contiguous_index(raft::Index index) const {
   return index;
 }
 
-std::expected<void, std::string> History::walk(raft::Index after, raft::Index last,
-                                               const storage::VisitEntry& visit) const {
+Result<> History::walk(raft::Index after, raft::Index last,
+                       const storage::VisitEntry& visit) const {
   bool keep_going = after < last;
   std::string damage;
   if (files_ && keep_going) {
@@ -195,7 +190,7 @@ std::expected<void, std::string> History::walk(raft::Index after, raft::Index la
       if (run.last > after && run.first <= last) paths.push_back(run.path);
     }
     const auto fetched = files_->fetch(paths);
-    if (!fetched && fetched.error().code != ErrorCode::kCorruption) return without_code(fetched);
+    if (!fetched && fetched.error().code != ErrorCode::kCorruption) return fetched;
     if (!fetched) damage = fetched.error().text;
   }
   for (const EntryRange& run : runs_) {

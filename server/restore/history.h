@@ -5,11 +5,11 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/archive/archive.h"
 
 namespace raftkv::server {
@@ -21,7 +21,7 @@ class History {
  public:
   // Opens an archive or a data directory, or each archive in a backup location, the oldest first.
   // Never empty.
-  static std::expected<std::vector<History>, std::string> open_all(const std::string& location);
+  static Result<std::vector<History>> open_all(const std::string& location);
 
   const std::string& path() const { return path_; }
   const std::string& cluster_id() const { return cluster_id_; }
@@ -32,10 +32,9 @@ class History {
   // state before the first entry.
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
   // For a base with a file. Errors are sentences that name it.
-  std::expected<storage::SnapshotHeader, std::string> read_header(
-      const storage::ArchivedSnapshot& base) const;
+  Result<storage::SnapshotHeader> read_header(const storage::ArchivedSnapshot& base) const;
   // Makes the file of a base readable at its path, until release().
-  std::expected<void, std::string> fetch(const storage::ArchivedSnapshot& base) const;
+  Result<> fetch(const storage::ArchivedSnapshot& base) const;
   // Frees the local copies of a remote archive's files.
   void release() const;
   // See storage::ArchiveFiles::with_stored_names().
@@ -50,8 +49,8 @@ class History {
   // Returns the end of the gapless run of entries after `index`; `index` itself if none does.
   raft::Index last_contiguous_index(raft::Index index) const;
   // Visits the entries after `after` up to `last`, which is at most last_contiguous_index(after).
-  [[nodiscard]] std::expected<void, std::string> walk(raft::Index after, raft::Index last,
-                                                      const storage::VisitEntry& visit) const;
+  [[nodiscard]] Result<> walk(raft::Index after, raft::Index last,
+                              const storage::VisitEntry& visit) const;
 
  private:
   // Consecutive entries in one segment or log.
@@ -59,12 +58,12 @@ class History {
     raft::Index first = 0;
     raft::Index last = 0;
     // Visits the entries from this index on, and perhaps earlier ones.
-    std::function<std::expected<void, Error>(raft::Index, const storage::VisitEntry&)> read;
+    std::function<Result<>(raft::Index, const storage::VisitEntry&)> read;
     std::string path{};  // of a segment
   };
 
-  static std::expected<History, std::string> open(const storage::Location& location,
-                                                  std::span<const storage::StoredFile> listing);
+  static Result<History> open(const storage::Location& location,
+                              std::span<const storage::StoredFile> listing);
   void add(storage::Archive archive);
   void add_data_directory();
   void add_log();

@@ -18,7 +18,7 @@ namespace raftkv::server {
 namespace {
 
 namespace fs = std::filesystem;
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
 }  // namespace
 
@@ -27,7 +27,7 @@ RestoreOutput::~RestoreOutput() {
   if (directory_ != nullptr) fs::remove_all(directory_->path(), ignored);
 }
 
-std::expected<void, std::string> RestoreOutput::open() {
+Result<> RestoreOutput::open() {
   if (std::error_code ignored; fs::exists(fs::symlink_status(path_, ignored))) {
     return Failure(path_ + " is there already: name another file");
   }
@@ -41,11 +41,10 @@ std::expected<void, std::string> RestoreOutput::open() {
   return {};
 }
 
-std::expected<void, std::string> RestoreOutput::stage(std::unique_ptr<OfflineState> state,
-                                                      const std::string& cluster_id) {
+Result<> RestoreOutput::stage(std::unique_ptr<OfflineState> state, const std::string& cluster_id) {
   const storage::SnapshotId id{.term = state->term, .index = state->machine.applied_index()};
   const data::Keyspace::Digest digest = state->machine.digest();
-  if (auto written = write(*state, cluster_id); !written) return written;
+  RAFTKV_TRY(write(*state, cluster_id));
   state.reset();
   staged_ = {id, directory_->path_of(id)};
   const auto loaded = load_state(staged_, cluster_id);
@@ -55,21 +54,20 @@ std::expected<void, std::string> RestoreOutput::stage(std::unique_ptr<OfflineSta
   return {};
 }
 
-std::expected<std::unique_ptr<OfflineState>, std::string> RestoreOutput::take_back() {
+Result<std::unique_ptr<OfflineState>> RestoreOutput::take_back() {
   auto state = load_state(staged_, "");
   ::unlink(staged_.path.c_str());
   return state;
 }
 
-std::expected<void, std::string> RestoreOutput::publish(const std::string& path) {
+Result<> RestoreOutput::publish(const std::string& path) {
   const std::string& aside = staged_.path;
   if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path))
     return Failure(fmt::format("cannot name {}: {}", path, std::strerror(errno)));
-  return without_code(storage::sync_directory(directory_->path() + "/.."));
+  return storage::sync_directory(directory_->path() + "/..");
 }
 
-std::expected<void, std::string> RestoreOutput::write(OfflineState& state,
-                                                      const std::string& cluster_id) {
+Result<> RestoreOutput::write(OfflineState& state, const std::string& cluster_id) {
   StateMachine& machine = state.machine;
   const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
                                                 .term = state.term,

@@ -2,10 +2,10 @@
 // directory beside its destination.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "server/restore/replay.h"
 #include "storage/snapshot/snapshot_directory.h"
 
@@ -19,18 +19,17 @@ class RestoreOutput {
   RestoreOutput& operator=(const RestoreOutput&) = delete;
 
   // Fails if the file exists.
-  std::expected<void, std::string> open();
+  Result<> open();
   // Writes `state`, and reads it back to verify it. Frees `state` before reading, so that the data
   // are in memory only once.
-  std::expected<void, std::string> stage(std::unique_ptr<OfflineState> state,
-                                         const std::string& cluster_id);
+  Result<> stage(std::unique_ptr<OfflineState> state, const std::string& cluster_id);
   // Loads the staged file and removes it.
-  std::expected<std::unique_ptr<OfflineState>, std::string> take_back();
+  Result<std::unique_ptr<OfflineState>> take_back();
   // Moves the staged file to `path`, in the directory of the constructor's.
-  std::expected<void, std::string> publish(const std::string& path);
+  Result<> publish(const std::string& path);
 
  private:
-  std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id);
+  Result<> write(OfflineState& state, const std::string& cluster_id);
 
   const std::string path_;
   std::unique_ptr<storage::SnapshotDirectory> directory_;

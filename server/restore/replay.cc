@@ -18,7 +18,7 @@
 namespace raftkv::server {
 namespace {
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
 // How far past the restore target the log is searched for decisions about earlier entries (skipped
 // poison commands, digest verdicts). Only entries that were in flight, and those of elections, lie
@@ -34,9 +34,8 @@ struct LoggedSkipsAndVerdict {
   DigestVerdict verdict;
 };
 
-std::expected<LoggedSkipsAndVerdict, std::string> find_skips_and_verdict(const History& history,
-                                                                         raft::Index base,
-                                                                         raft::Index target) {
+Result<LoggedSkipsAndVerdict> find_skips_and_verdict(const History& history, raft::Index base,
+                                                     raft::Index target) {
   LoggedSkipsAndVerdict decisions;
   raft::Index read = base;
   if (base == target) return decisions;
@@ -58,8 +57,8 @@ std::expected<LoggedSkipsAndVerdict, std::string> find_skips_and_verdict(const H
   });
   if (read >= target) return decisions;
   if (walked) return Failure(fmt::format("entry {} and those after it need a newer release", read));
-  return Failure(
-      fmt::format("{}. The last state before that is --before_index {}", walked.error(), read + 1));
+  return Failure(fmt::format("{}. The last state before that is --before_index {}",
+                             walked.error().text, read + 1));
 }
 
 class Replay {
@@ -169,8 +168,8 @@ std::string why_unreachable(const History& history, raft::Index target) {
 
 }  // namespace
 
-std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
-    const storage::ArchivedSnapshot& snapshot, const std::string& cluster_id) {
+Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot& snapshot,
+                                                 const std::string& cluster_id) {
   auto state = std::make_unique<OfflineState>();
   if (snapshot.id.index == 0) return state;
   auto file = storage::open_snapshot_file(snapshot.path);
@@ -183,14 +182,14 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
   }
   auto taken = loader.take();
   auto loaded = taken ? decode_loaded_state(*std::move(taken)) : Failure(taken.error().text);
-  if (!loaded) return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error()));
+  if (!loaded)
+    return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error().text));
   state->machine.restore(*std::move(loaded));
   state->term = snapshot.id.term;
   return state;
 }
 
-std::expected<OfflineReplayResult, std::string> replay_to(const History& history,
-                                                          raft::Index target) {
+Result<OfflineReplayResult> replay_to(const History& history, raft::Index target) {
   std::vector<std::string> problems = history.problems();
   bool reachable = false;
   for (auto base = history.bases().rbegin(); base != history.bases().rend(); ++base) {
@@ -199,14 +198,14 @@ std::expected<OfflineReplayResult, std::string> replay_to(const History& history
     reachable = true;
     auto decisions = find_skips_and_verdict(history, index, target);
     if (!decisions) {
-      problems.push_back(decisions.error());
+      problems.push_back(decisions.error().text);
       break;
     }
     const auto fetched = history.fetch(*base);
     auto state =
         fetched ? load_state(*base, history.snapshots_cluster_id()) : Failure(fetched.error());
     if (!state) {
-      problems.push_back(history.with_stored_names(state.error()));
+      problems.push_back(history.with_stored_names(state.error().text));
       continue;
     }
     Replay replay(**state, *std::move(decisions));

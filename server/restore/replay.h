@@ -2,11 +2,11 @@
 // machine over the entries after it, as a follower does.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/replica/state/state_machine.h"
 #include "server/restore/history.h"
 
@@ -19,8 +19,8 @@ struct OfflineState {
 };
 
 // Loads and verifies a snapshot of that cluster (empty: of any). The error names the file.
-std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
-    const storage::ArchivedSnapshot& snapshot, const std::string& cluster_id);
+Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot& snapshot,
+                                                 const std::string& cluster_id);
 
 struct OfflineReplayResult {
   std::unique_ptr<OfflineState> state;
@@ -30,7 +30,6 @@ struct OfflineReplayResult {
 };
 
 // The error is a sentence for the operator.
-std::expected<OfflineReplayResult, std::string> replay_to(const History& history,
-                                                          raft::Index target);
+Result<OfflineReplayResult> replay_to(const History& history, raft::Index target);
 
 }  // namespace raftkv::server

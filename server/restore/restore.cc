@@ -18,13 +18,12 @@
 namespace raftkv::server {
 namespace {
 
-using Failure = std::unexpected<std::string>;
-using RestoredFiles = std::expected<std::vector<RestoredFile>, std::string>;
+using Failure = std::unexpected<Error>;
+using RestoredFiles = Result<std::vector<RestoredFile>>;
 
-std::expected<raft::Index, std::string> find_target(const History& history,
-                                                    const RestoreArguments& call,
-                                                    std::optional<int64_t> until_us) {
-  std::expected<raft::Index, std::string> target = history.committed();
+Result<raft::Index> find_target(const History& history, const RestoreArguments& call,
+                                std::optional<int64_t> until_us) {
+  Result<raft::Index> target = history.committed();
   if (until_us) target = last_index_at_time(history, *until_us);
   if (call.before_index != 0) target = call.before_index - 1;
   if (!target) return target;
@@ -81,8 +80,8 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
 // Returns the archive of one cluster, or those of all shards of one deployment. Chooses only if the
 // time leaves no doubt: the newest archive may be of an empty cluster that was started after the
 // disaster.
-std::expected<std::vector<ArchiveChoice>, std::string> choose_archives(
-    std::vector<ArchiveChoice> choices, const RestoreArguments& call) {
+Result<std::vector<ArchiveChoice>> choose_archives(std::vector<ArchiveChoice> choices,
+                                                   const RestoreArguments& call) {
   // The flag that picks these archives and no others.
   const auto flag_for = [&call](const ArchiveChoice& choice) {
     return call.shard == 0 && choice.shard.number != 0 ? "--deployment " + choice.shard.deployment()
@@ -116,8 +115,8 @@ struct StagedFile {
   explicit StagedFile(const std::string& path) : output(path) { file.path = path; }
 
   // Replays the archive, and writes the keys that its shard has served.
-  std::expected<void, std::string> replay(const History& history, const RestoreArguments& call,
-                                          std::optional<int64_t> until_us) {
+  Result<> replay(const History& history, const RestoreArguments& call,
+                  std::optional<int64_t> until_us) {
     const auto target = find_target(history, call, until_us);
     if (!target) return Failure(target.error());
     auto replayed = replay_to(history, *target);
@@ -137,7 +136,7 @@ struct StagedFile {
   }
 
   // Writes the file again if `divided` has other slots, or knows of other shards.
-  std::expected<void, std::string> adopt(const ShardRecord& divided) {
+  Result<> adopt(const ShardRecord& divided) {
     if (divided.owned() == record.owned() && divided.is_alone() == record.is_alone()) return {};
     auto state = output.take_back();
     if (!state) return Failure(state.error());
@@ -145,7 +144,7 @@ struct StagedFile {
     return stage(*std::move(state));
   }
 
-  std::expected<void, std::string> stage(std::unique_ptr<OfflineState> state) {
+  Result<> stage(std::unique_ptr<OfflineState> state) {
     StateMachine& machine = state->machine;
     machine.shard().restore(drop_hidden_keys(record, machine.databases()));
     file.keys = machine.databases().size();
@@ -196,13 +195,13 @@ class ShardRestore {
 
  private:
   // An archive that can't be replayed is no error yet: its shard may have had no slot.
-  std::expected<void, std::string> replay(const ArchiveChoice& archive) {
+  Result<> replay(const ArchiveChoice& archive) {
     const uint32_t number = archive.shard.number;
     StagedFile& part = staged_.emplace_back(storage::shard_file_name(call_.out, number));
-    if (auto opened = part.output.open(); !opened) return opened;
+    RAFTKV_TRY(part.output.open());
     if (const auto replayed = part.replay(*archive.shard.history, call_, until_us_); !replayed) {
-      problems_[number] += ". " + replayed.error();
-      if (archive.covers || !until_us_) warnings_.push_back(replayed.error());
+      problems_[number] += ". " + replayed.error().text;
+      if (archive.covers || !until_us_) warnings_.push_back(replayed.error().text);
       staged_.pop_back();
       return {};
     }

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/restore/commands.h"
 #include "storage/data/keyspace.h"
 
@@ -28,7 +28,7 @@ struct RestoredFile {
 
 // One file, or one for each shard. These have each slot exactly once, and no hidden key. The error
 // is a sentence for the operator.
-std::expected<std::vector<RestoredFile>, std::string> restore_files(
-    const RestoreArguments& call, std::optional<int64_t> until_us);
+Result<std::vector<RestoredFile>> restore_files(const RestoreArguments& call,
+                                                std::optional<int64_t> until_us);
 
 }  // namespace raftkv::server

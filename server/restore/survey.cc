@@ -51,16 +51,16 @@ class Surveyor {
       if (auto header = header_of(base)) {
         bases.push_back(*std::move(header));
       } else {
-        survey_.problems.push_back(header.error());
+        survey_.problems.push_back(header.error().text);
       }
     }
     return bases;
   }
 
-  std::expected<SnapshotHeader, std::string> header_of(const storage::ArchivedSnapshot& base) {
+  Result<SnapshotHeader> header_of(const storage::ArchivedSnapshot& base) {
     if (base.id.index == 0) return SnapshotHeader();
     if (depth_ == SurveyDepth::kTimes) return history_.read_header(base);
-    if (auto fetched = history_.fetch(base); !fetched) return std::unexpected(fetched.error());
+    RAFTKV_TRY(history_.fetch(base));
     auto header = storage::verify_archived(base, history_.snapshots_cluster_id());
     history_.release();
     if (!header) return std::unexpected(history_.with_stored_names(header.error().text));
@@ -86,7 +86,7 @@ class Surveyor {
       on_entry(entry);
       return true;
     });
-    if (!walked) survey_.problems.push_back(walked.error());
+    if (!walked) survey_.problems.push_back(walked.error().text);
   }
 
   void on_entry(const raft::Entry& entry) {
@@ -134,9 +134,8 @@ class Surveyor {
   Survey survey_;
 };
 
-std::expected<raft::Index, std::string> index_at_time_in_period(const History& history,
-                                                                const RestorablePeriod& period,
-                                                                int64_t unix_us) {
+Result<raft::Index> index_at_time_in_period(const History& history, const RestorablePeriod& period,
+                                            int64_t unix_us) {
   const auto time_us = static_cast<uint64_t>(unix_us + period.epoch_us);
   raft::Index index = period.first.index;
   raft::Index last = period.last.index;
@@ -181,15 +180,13 @@ Survey survey(const History& history, SurveyDepth depth) {
   return Surveyor(history, depth).run();
 }
 
-std::expected<raft::Index, std::string> last_index_at_time(const History& history,
-                                                           int64_t unix_us) {
+Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us) {
   const Survey found = survey(history, SurveyDepth::kTimes);
   std::vector<raft::Index> indexes;
   for (const RestorablePeriod& period : found.periods) {
     if (unix_us < period.first.unix_us || unix_us > period.last.unix_us) continue;
-    const auto index = index_at_time_in_period(history, period, unix_us);
-    if (!index) return index;
-    indexes.push_back(*index);
+    const auto index = RAFTKV_TRY(index_at_time_in_period(history, period, unix_us));
+    indexes.push_back(index);
   }
   if (indexes.empty()) return std::unexpected(time_not_covered_error(history, found, unix_us));
   if (indexes.size() == 1) return indexes.front();

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/restore/history.h"
 
 namespace raftkv::server {
@@ -44,6 +44,6 @@ enum class SurveyDepth : uint8_t {
 Survey survey(const History& history, SurveyDepth depth);
 
 // The last entry at or before that time. The error says what can be restored instead.
-std::expected<raft::Index, std::string> last_index_at_time(const History& history, int64_t unix_us);
+Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us);
 
 }  // namespace raftkv::server

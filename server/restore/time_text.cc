@@ -73,7 +73,7 @@ std::set<time_t> unix_times_for_local_time(time_t shown) {
 
 }  // namespace
 
-std::expected<int64_t, std::string> parse_time(std::string_view text) {
+Result<int64_t> parse_time(std::string_view text) {
   std::string_view rest = text;
   const std::optional<time_t> shown = consume_date_time(rest);
   const int64_t fraction_us = consume_fraction_us(rest);

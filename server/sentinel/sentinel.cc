@@ -17,8 +17,8 @@ namespace {
 constexpr uint64_t kReplicaClientMs = 10'000;
 constexpr size_t kReplicaClientsMax = 65'536;
 
-Endpoint with_default_host(const Endpoint& endpoint, std::string_view host) {
-  return is_wildcard_host(endpoint.host) ? Endpoint{std::string(host), endpoint.port} : endpoint;
+Address with_default_host(const Address& endpoint, std::string_view host) {
+  return is_wildcard_host(endpoint.host) ? Address{std::string(host), endpoint.port} : endpoint;
 }
 
 }  // namespace
@@ -242,8 +242,8 @@ std::string_view Sentinel::fail_over() {
 // node has meanwhile given out its own port as the master, so that those clients move back.
 void Sentinel::announce_master() {
   const SentinelNode own = own_node({});
-  const Endpoint master = leads() ? own.standalone : remote_leader()->standalone;
-  Endpoint before = std::exchange(announced_master_, master).value_or(own.standalone);
+  const Address master = leads() ? own.standalone : remote_leader()->standalone;
+  Address before = std::exchange(announced_master_, master).value_or(own.standalone);
   if (std::exchange(claimed_master_as_follower_, false) && before == master)
     before = own.standalone;
   if (before == master) return;
@@ -268,7 +268,7 @@ void Sentinel::publish(std::string_view channel, std::string message) {
 
 // Formats `node` as in the payload of Sentinel's events: "slave <name> <ip> <port> @ <master>".
 std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const {
-  const Endpoint master = announced_master_.value_or(own_node({}).standalone);
+  const Address master = announced_master_.value_or(own_node({}).standalone);
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);
   if (as_sentinel) {
     return fmt::format("sentinel {} {} {} @ {}",

@@ -29,8 +29,8 @@ namespace raftkv::server {
 // A member that has a Sentinel port.
 struct SentinelNode {
   uint64_t id = 0;
-  Endpoint standalone;
-  Endpoint sentinel;
+  Address standalone;
+  Address sentinel;
   std::string run_id;
   bool down = false;
   uint64_t silent_ms = 0;
@@ -120,8 +120,8 @@ class Sentinel {
   uint64_t leaderless_ms_ = 0;
   bool stopping_ = false;
 
-  std::optional<Endpoint> announced_master_;  // the master, as subscribers know it
-  bool claimed_master_as_follower_ = false;   // has since named itself as master while not leading
+  std::optional<Address> announced_master_;  // the master, as subscribers know it
+  bool claimed_master_as_follower_ = false;  // has since named itself as master while not leading
 
   std::map<std::string, uint64_t, std::less<>> replica_clients_;  // host -> ms that it still counts
 

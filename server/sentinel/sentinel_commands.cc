@@ -192,7 +192,7 @@ void describe_commands(Sentinel&, LocalContext& context) {
 
 }  // namespace
 
-std::expected<const SentinelCommand*, std::string> find_sentinel_command(Args args) {
+Result<const SentinelCommand*> find_sentinel_command(Args args) {
   const SentinelTable& table = SentinelTable::instance();
   const SentinelCommand* command = args[0].contains('|') ? nullptr : table.find(args[0]);
   if (command == nullptr) return std::unexpected(unknown_command_error(args));

@@ -2,9 +2,9 @@
 // other ports.
 #pragma once
 
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "server/command/core/host.h"
 #include "server/sentinel/sentinel.h"
 
@@ -25,6 +25,6 @@ struct SentinelCommand {
 
 // The command that `args` call. The error, for an unknown command or a wrong number of arguments,
 // is in Redis's words.
-std::expected<const SentinelCommand*, std::string> find_sentinel_command(Args args);
+Result<const SentinelCommand*> find_sentinel_command(Args args);
 
 }  // namespace raftkv::server

@@ -12,8 +12,8 @@ namespace raftkv::server {
 
 struct SentinelMessage {
   // The sender's ports. A host that stands for all interfaces means the sender's client host.
-  Endpoint standalone;
-  Endpoint sentinel;
+  Address standalone;
+  Address sentinel;
   std::string run_id;
   bool on_loopback = false;      // see SentinelOptions
   uint64_t probe = 0;            // not 0: the receiver is to answer if it leads

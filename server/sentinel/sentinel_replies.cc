@@ -52,7 +52,7 @@ std::optional<SentinelView> view_if_master_name_matches(const Sentinel& sentinel
 struct Instance {
   std::string name;
   std::string_view role;
-  const Endpoint& address;
+  const Address& address;
   const std::string& run_id;
 };
 
@@ -212,7 +212,7 @@ void failover(Sentinel& sentinel, LocalContext& context) {
 // SENTINEL RESET only counts the matching masters: removed members disappear by themselves.
 void reset(Sentinel& sentinel, LocalContext& context) {
   const auto pattern = Glob::compile(context.args[2]);
-  if (!pattern) return context.reply.error(pattern.error());
+  if (!pattern) return context.reply.error(pattern.error().text);
   context.reply.integer(pattern->matches(sentinel.options().name) ? 1 : 0);
 }
 

@@ -71,7 +71,7 @@ Execution SentinelSession::execute(Args args) {
   if (begins_http_line(args[0])) return Execution::kHangUp;
   resp::ReplyWriter reply(output_, state_.protocol);
   const auto found = find_sentinel_command(args);
-  if (const std::string error = found ? refusal(**found) : found.error(); !error.empty()) {
+  if (const std::string error = found ? refusal(**found) : found.error().text; !error.empty()) {
     reply.error(error);
     return Execution::kDone;
   }

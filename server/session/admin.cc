@@ -33,11 +33,11 @@ constexpr std::string_view kTransferOutcomeUnknownError =
 // as used (used_ids.h).
 constexpr raft::NodeId kOperatorChosenIdMax = 1'000'000'000'000'000'000;
 
-std::unexpected<std::string> admin_error(std::string text) {
-  return std::unexpected(std::move(text));
+std::unexpected<Error> admin_error(std::string text) {
+  return std::unexpected<Error>(std::move(text));
 }
 
-std::expected<uint64_t, std::string> parse_id(std::string_view text) {
+Result<uint64_t> parse_id(std::string_view text) {
   uint64_t id = 0;
   if (!parse_number(text, id) || id == 0) {
     return admin_error(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
@@ -141,13 +141,13 @@ BegunAdmin propose_barrier(Replica& replica, const InternalEntry& entry) {
   return std::make_unique<AdminWait>(replica, AdminWait::Barrier{index});
 }
 
-std::expected<Member, std::string> parse_member(Args args) {
+Result<Member> parse_member(Args args) {
   const auto id = parse_id(args[2]);
-  if (!id) return admin_error(id.error());
-  const auto client = parse_endpoint(args[3]);
-  if (!client) return admin_error("ERR client address: " + client.error());
-  const auto peer = parse_endpoint(args[4]);
-  if (!peer) return admin_error("ERR peer address: " + peer.error());
+  if (!id) return admin_error(id.error().text);
+  const auto client = parse_address(args[3]);
+  if (!client) return admin_error("ERR client address: " + client.error().text);
+  const auto peer = parse_address(args[4]);
+  if (!peer) return admin_error("ERR peer address: " + peer.error().text);
   return Member{*id, client->host, client->port, peer->host, peer->port};
 }
 
@@ -156,7 +156,7 @@ std::expected<Member, std::string> parse_member(Args args) {
 // ADD id client_host:port peer_host:port [NOPROMOTE]
 BegunAdmin begin_add(Replica& replica, Args args) {
   auto member = parse_member(args);
-  if (!member) return admin_error(member.error());
+  if (!member) return admin_error(member.error().text);
   if (args.size() > 6 || (args.size() == 6 && !same_word(args[5], "nopromote"))) {
     return admin_error(kSyntaxError);
   }
@@ -197,7 +197,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
 // UPDATE id client_host:port peer_host:port [FORCE]
 BegunAdmin begin_update(Replica& replica, Args args) {
   const auto member = parse_member(args);
-  if (!member) return admin_error(member.error());
+  if (!member) return admin_error(member.error().text);
   const bool force = args.size() == 6 && same_word(args[5], "force");
   if (args.size() > (force ? 6U : 5U)) return admin_error(kSyntaxError);
   const Member* known = replica.members().find(member->id);
@@ -226,7 +226,7 @@ BegunAdmin begin_update(Replica& replica, Args args) {
 // REMOVE id [FORCE], PROMOTE id [FORCE]
 static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind, Args args) {
   const auto id = parse_id(args[2]);
-  if (!id) return admin_error(id.error());
+  if (!id) return admin_error(id.error().text);
   const bool force = args.size() == 4 && same_word(args[3], "force");
   if (args.size() > (force ? 4U : 3U)) return admin_error(kSyntaxError);
   const Member* member = replica.members().find(*id);
@@ -273,7 +273,7 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
   uint64_t target = 0;
   if (args.size() == 2) {
     const auto id = parse_id(args[1]);
-    if (!id) return admin_error(id.error());
+    if (!id) return admin_error(id.error().text);
     target = *id;
     if (target == replica.options().raft.id) return nullptr;
     const Member* member = replica.members().find(target);
@@ -318,7 +318,7 @@ BegunAdmin begin_upgrade(Replica& replica, Args) {
   if (!replica.executor().is_ready_leader())
     return admin_error("TRYAGAIN this leader has just begun");
   const auto version = replica.versions().common();
-  if (!version) return admin_error(version.error());
+  if (!version) return admin_error(version.error().text);
   if (*version <= replica.state().cluster_version()) return nullptr;
   return propose_barrier(replica, Upgrade{.version = *version});
 }

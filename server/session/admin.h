@@ -4,11 +4,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "server/command/core/command.h"
 #include "server/session/pending_operation.h"
@@ -55,7 +55,7 @@ class AdminWait final : public PendingOperation {
 
 // Begins the operation in `args`, on the leader. Null if there is nothing to change. The error has
 // neither '-' nor CRLF.
-using BegunAdmin = std::expected<std::unique_ptr<PendingOperation>, std::string>;
+using BegunAdmin = Result<std::unique_ptr<PendingOperation>>;
 using BeginAdmin = BegunAdmin (*)(Replica& replica, Args args);
 BegunAdmin begin_add(Replica& replica, Args args);
 BegunAdmin begin_remove(Replica& replica, Args args);

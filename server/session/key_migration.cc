@@ -47,7 +47,7 @@ KeyMigration::KeyMigration(Replica& replica, Requester& requester, ReplyQueue& r
     : replica_(replica),
       requester_(requester),
       replies_(replies),
-      address_{std::string(call.host), call.port, call.timeout_ms},
+      destination_{{std::string(call.host), call.port}, call.timeout_ms},
       copy_(call.copy) {
   resp::ReplyWriter login(login_);
   if (!call.credentials.empty()) {
@@ -113,7 +113,7 @@ std::string KeyMigration::dump(Item& item, const Key& key, resp::ReplyBuffer& ou
 
 // The keys are sent only after SELECT has succeeded. Else they would land in database 0.
 void KeyMigration::send() {
-  target_ = replica_.consensus().ports().connect_to(address_);
+  target_ = replica_.consensus().ports().connect_to(destination_);
   if (target_ == nullptr) {
     error_ = "IOERR this node has too many connections for MIGRATE already; nothing was sent";
     return;
@@ -155,7 +155,7 @@ void KeyMigration::delete_keys(Item& item) {
     const Key& key = keys_[i];
     if (!acknowledged_[i]) continue;
     // The ACL may have changed since admission, because the target may be slow.
-    const std::string_view call[] = {"MIGRATE", address_.host, "0", key.name, "0", "0"};
+    const std::string_view call[] = {"MIGRATE", destination_.address.host, "0", key.name, "0", "0"};
     if (item.check_permission(*CommandTable::instance().find("migrate"), call, "toplevel")) {
       error_ = kMigratedButNotDeletedError;
       continue;

@@ -67,7 +67,7 @@ class KeyMigration {
   Replica& replica_;
   Requester& requester_;
   ReplyQueue& replies_;
-  const RemoteServer::Address address_;
+  const RemoteServer::Target destination_;
   const bool copy_;
   Step step_ = Step::kDumped;
   std::deque<Key> keys_;

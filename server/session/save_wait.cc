@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
+Result<SaveWait> SaveWait::begin(Replica& replica) {
   const raft::Index applied = replica.state().applied_index();
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
   // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.

@@ -2,9 +2,9 @@
 // begin. Only the connection waits, as in WAIT.
 #pragma once
 
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "server/session/pending_operation.h"
 
@@ -15,7 +15,7 @@ class Replica;
 class SaveWait final : public PendingOperation {
  public:
   // The error has neither '-' nor CRLF.
-  static std::expected<SaveWait, std::string> begin(Replica& replica);
+  static Result<SaveWait> begin(Replica& replica);
 
   // Asks for a snapshot if none is in progress that is recent enough: an earlier one may have been
   // abandoned without a failure.

@@ -1,7 +1,6 @@
 #include "server/session/session_handlers.h"
 
 #include <algorithm>
-#include <expected>
 #include <limits>
 #include <optional>
 #include <utility>
@@ -24,7 +23,7 @@ struct WaitCommandArgs {
   int64_t replicas = 0;
   int64_t timeout_ms = 0;
 };
-std::expected<WaitCommandArgs, std::string> parse_wait_args(Args args) {
+Result<WaitCommandArgs> parse_wait_args(Args args) {
   std::optional<bool> local_fsync;
   if (args.size() == 4) {
     const std::optional<int64_t> local = parse_integer(args[1]);
@@ -152,7 +151,7 @@ Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args,
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr) {
     auto change = begin(context_.replica, args);
-    if (!change) return context_.refuse(change.error(), &spec);
+    if (!change) return context_.refuse(change.error().text, &spec);
     operation_ = std::move(*change);
     context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
   }
@@ -166,7 +165,7 @@ Execution SessionHandlers::save(const CommandSpec& spec) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr) {
     auto snapshot = SaveWait::begin(context_.replica);
-    if (!snapshot) return context_.refuse(snapshot.error(), &spec);
+    if (!snapshot) return context_.refuse(snapshot.error().text, &spec);
     operation_ = std::make_unique<SaveWait>(std::move(*snapshot));
   }
   return await_operation(spec, WaitReason::kSaved);
@@ -198,7 +197,7 @@ Execution SessionHandlers::sync(const CommandSpec& spec, Args args) {
       {context_.client, context_.requester.host, context_.replies.output(),
        [this] { context_.replies.owner().output_ready(); }},
       args);
-  if (!link) return context_.refuse(link.error(), &spec);
+  if (!link) return context_.refuse(link.error().text, &spec);
   context_.begin_session_command(spec);
   context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
   context_.stop_push_messages();
@@ -212,7 +211,7 @@ Execution SessionHandlers::sync(const CommandSpec& spec, Args args) {
 Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
   if (migration_ == nullptr) {
     const auto call = generic::read_migrate(args);
-    if (!call) return context_.refuse(call.error(), &spec);
+    if (!call) return context_.refuse(call.error().text, &spec);
     if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
     if (!context_.replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
     if (!context_.replica.access().audit().record_migration(context_.client, args,
@@ -243,7 +242,7 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
 Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const auto call = parse_wait_args(args);
-  if (!call) return context_.refuse(call.error(), &spec);
+  if (!call) return context_.refuse(call.error().text, &spec);
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   // Leadership may have been lost since the command was admitted.
   if (!replica.is_leader()) {
@@ -279,7 +278,7 @@ Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
 // Within a transaction WAIT does not wait. It replies with the current number.
 void SessionHandlers::wait_in_exec(Args args, resp::ReplyWriter& reply) {
   const auto call = parse_wait_args(args);
-  if (!call) return reply.error(call.error());
+  if (!call) return reply.error(call.error().text);
   reply_wait(reply, *call, is_durable(context_.replica, context_.replies.last_write_index()),
              context_.replica.consensus().replicas_with(context_.replies.last_write_index()));
 }

@@ -37,26 +37,26 @@ bool is_plain_character(char c) {
 }
 
 // The addresses of a node without --cluster, from --listen and --peer_listen.
-std::expected<Member, std::string> addresses_from_listen(const Config& config) {
+Result<Member> addresses_from_listen(const Config& config) {
   const auto own =
-      parse_endpoint(config.unparsed.listen.empty() ? "127.0.0.1:7001" : config.unparsed.listen);
-  if (!own) return wrong("--listen: " + own.error());
+      parse_address(config.unparsed.listen.empty() ? "127.0.0.1:7001" : config.unparsed.listen);
+  if (!own) return wrong("--listen: " + own.error().text);
   if (config.unparsed.peer_listen.empty() && own->port > UINT16_MAX - kPeerPortOffset) {
     return wrong(fmt::format("--listen={}: port + {} is above 65535; give --peer_listen too",
                              config.unparsed.listen, kPeerPortOffset));
   }
-  Endpoint peer{own->host, static_cast<uint16_t>(own->port + kPeerPortOffset)};
+  Address peer{own->host, static_cast<uint16_t>(own->port + kPeerPortOffset)};
   if (!config.unparsed.peer_listen.empty()) {
-    const auto given = parse_endpoint(config.unparsed.peer_listen);
-    if (!given) return wrong("--peer_listen: " + given.error());
+    const auto given = parse_address(config.unparsed.peer_listen);
+    if (!given) return wrong("--peer_listen: " + given.error().text);
     peer = *given;
   }
   return Member{config.node_id, own->host, own->port, peer.host, peer.port};
 }
 
-std::expected<Member, std::string> addresses_from_cluster(Config& config) {
+Result<Member> addresses_from_cluster(Config& config) {
   auto members = parse_cluster(config.unparsed.cluster);
-  if (!members) return wrong("--cluster: " + members.error());
+  if (!members) return wrong("--cluster: " + members.error().text);
   config.members = std::move(*members);
   const auto self = std::ranges::find(config.members, config.node_id, &Member::id);
   if (self == config.members.end()) {
@@ -67,14 +67,14 @@ std::expected<Member, std::string> addresses_from_cluster(Config& config) {
   }
   Member own = *self;
   if (!config.unparsed.listen.empty()) {
-    const auto listen = parse_endpoint(config.unparsed.listen);
-    if (!listen) return wrong("--listen: " + listen.error());
+    const auto listen = parse_address(config.unparsed.listen);
+    if (!listen) return wrong("--listen: " + listen.error().text);
     own.client_host = listen->host;
     own.client_port = listen->port;
   }
   if (!config.unparsed.peer_listen.empty()) {
-    const auto listen = parse_endpoint(config.unparsed.peer_listen);
-    if (!listen) return wrong("--peer_listen: " + listen.error());
+    const auto listen = parse_address(config.unparsed.peer_listen);
+    if (!listen) return wrong("--peer_listen: " + listen.error().text);
     own.peer_host = listen->host;
     own.peer_port = listen->port;
   }
@@ -96,7 +96,7 @@ std::optional<std::string> join_error(const Config& config) {
   return std::nullopt;
 }
 
-std::expected<std::vector<CommandPosition>, std::string> parse_skip_command(std::string_view text) {
+Result<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
   std::vector<CommandPosition> commands;
   if (text.empty()) return commands;
   for (const std::string_view one : split(text, ',')) {
@@ -114,11 +114,11 @@ std::expected<std::vector<CommandPosition>, std::string> parse_skip_command(std:
                            kSkippedCommandsMax));
 }
 
-std::expected<void, std::string> set_http(Config& config) {
+Result<> set_http(Config& config) {
   if (config.unparsed.http_listen == "off") return {};
   if (!config.unparsed.http_listen.empty()) {
-    const auto given = parse_endpoint(config.unparsed.http_listen);
-    if (!given) return wrong("--http_listen: " + given.error() + "; or give off");
+    const auto given = parse_address(config.unparsed.http_listen);
+    if (!given) return wrong("--http_listen: " + given.error().text + "; or give off");
     config.http_host = given->host;
     config.http_port = given->port;
     config.http_required = true;
@@ -130,15 +130,14 @@ std::expected<void, std::string> set_http(Config& config) {
 }
 
 // Parses `text`, the value of `flag`; returns `default_value` if it is empty.
-std::expected<Endpoint, std::string> parse_endpoint_or_default(std::string_view flag,
-                                                               const std::string& text,
-                                                               const Endpoint& default_value) {
-  const auto given = text.empty() ? default_value : parse_endpoint(text);
-  if (!given) return wrong(fmt::format("{}: {}", flag, given.error()));
+Result<Address> parse_endpoint_or_default(std::string_view flag, const std::string& text,
+                                          const Address& default_value) {
+  const auto given = text.empty() ? default_value : parse_address(text);
+  if (!given) return wrong(fmt::format("{}: {}", flag, given.error().text));
   return given;
 }
 
-std::expected<void, std::string> set_sentinel(Config& config) {
+Result<> set_sentinel(Config& config) {
   const UnparsedSettings& texts = config.unparsed;
   SentinelOptions& options = config.sentinel;
   if (texts.sentinel_listen.empty()) return {};
@@ -149,14 +148,14 @@ std::expected<void, std::string> set_sentinel(Config& config) {
     return wrong("--sentinel_name must be one word without commas, such as mymaster");
   }
   const auto listen = parse_endpoint_or_default("--sentinel_listen", texts.sentinel_listen, {});
-  if (!listen) return wrong(listen.error());
+  if (!listen) return wrong(listen.error().text);
   const auto sentinel =
       parse_endpoint_or_default("--sentinel_announce", texts.sentinel_announce, *listen);
-  if (!sentinel) return wrong(sentinel.error());
+  if (!sentinel) return wrong(sentinel.error().text);
   const auto standalone =
       parse_endpoint_or_default("--standalone_announce", texts.standalone_announce,
                                 {config.standalone_host, config.standalone_port});
-  if (!standalone) return wrong(standalone.error());
+  if (!standalone) return wrong(standalone.error().text);
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;
   options.sentinel = *sentinel;
@@ -169,30 +168,30 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   return {};
 }
 
-std::expected<void, std::string> set_addresses(Config& config) {
+Result<> set_addresses(Config& config) {
   if (auto error = join_error(config)) return wrong(*error);
   const auto own = config.unparsed.cluster.empty() ? addresses_from_listen(config)
                                                    : addresses_from_cluster(config);
-  if (!own) return wrong(own.error());
+  if (!own) return wrong(own.error().text);
   if (config.unparsed.cluster.empty() && !config.may_join()) config.members = {*own};
   config.listen_host = own->client_host;
   config.listen_port = own->client_port;
   config.peer_host = own->peer_host;
   config.peer_port = own->peer_port;
   if (config.unparsed.standalone_listen.empty()) return {};
-  const auto standalone = parse_endpoint(config.unparsed.standalone_listen);
-  if (!standalone) return wrong("--standalone_listen: " + standalone.error());
+  const auto standalone = parse_address(config.unparsed.standalone_listen);
+  if (!standalone) return wrong("--standalone_listen: " + standalone.error().text);
   config.standalone_host = standalone->host;
   config.standalone_port = standalone->port;
   return {};
 }
 
 // Parses the settings one by one, and sets the fields that depend on one setting only.
-std::expected<void, std::string> parse_independent_settings(Config& config) {
+Result<> parse_independent_settings(Config& config) {
   for (const SettingSpec& spec : setting_table()) {
     const std::string text = config.given.text(spec);
     const auto value = parse_setting(spec, text);
-    if (!value) return wrong(fmt::format("--{}={}: {}", spec.name, text, value.error()));
+    if (!value) return wrong(fmt::format("--{}={}: {}", spec.name, text, value.error().text));
     if (!within_limits(spec, *value)) {
       return wrong(fmt::format("--{}={} is out of range; give a value {}", spec.name, text,
                                limits_text(spec)));
@@ -284,7 +283,7 @@ std::optional<std::string> find_conflict(const Config& config) {
   return config.tls.validate();
 }
 
-std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view text) {
+Result<std::vector<Member>> parse_cluster(std::string_view text) {
   std::vector<Member> members;
   std::set<uint64_t> ids;
   std::set<std::string> addresses;
@@ -294,10 +293,10 @@ std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view t
     if (fields.size() != 3 || !parse_number(fields[0], id) || id == 0) {
       return wrong(fmt::format("'{}' is not id@client_host:port@peer_host:port", part));
     }
-    const auto client = parse_endpoint(fields[1]);
-    if (!client) return wrong(fmt::format("member {}: {}", id, client.error()));
-    const auto peer = parse_endpoint(fields[2]);
-    if (!peer) return wrong(fmt::format("member {}: {}", id, peer.error()));
+    const auto client = parse_address(fields[1]);
+    if (!client) return wrong(fmt::format("member {}: {}", id, client.error().text));
+    const auto peer = parse_address(fields[2]);
+    if (!peer) return wrong(fmt::format("member {}: {}", id, peer.error().text));
     if (!ids.insert(id).second) return wrong(fmt::format("member {} is named twice", id));
     for (const auto& address : {*client, *peer}) {
       if (!addresses.insert(fmt::format("{}:{}", address.host, address.port)).second) {
@@ -316,16 +315,16 @@ std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view t
   return members;
 }
 
-std::expected<Config, std::string> make_config(GivenSettings given) {
+Result<Config> make_config(GivenSettings given) {
   Config config;
   config.given = std::move(given);
-  if (auto set = parse_independent_settings(config); !set) return wrong(set.error());
+  if (auto set = parse_independent_settings(config); !set) return wrong(set.error().text);
   if (auto conflict = find_conflict(config)) return wrong(*conflict);
   if (config.data_dir.empty()) return wrong("--data_dir is empty; give a directory");
-  if (auto set = set_addresses(config); !set) return wrong(set.error());
-  if (auto set = set_name(config); !set) return wrong(set.error());
-  if (auto set = set_sentinel(config); !set) return wrong(set.error());
-  if (auto set = set_http(config); !set) return wrong(set.error());
+  if (auto set = set_addresses(config); !set) return wrong(set.error().text);
+  if (auto set = set_name(config); !set) return wrong(set.error().text);
+  if (auto set = set_sentinel(config); !set) return wrong(set.error().text);
+  if (auto set = set_http(config); !set) return wrong(set.error().text);
   if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);
   if (config.cluster_name.size() > kClusterNameBytesMax ||
       !std::ranges::all_of(config.cluster_name, is_plain_character)) {
@@ -334,7 +333,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
                     kClusterNameBytesMax));
   }
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
-  if (!skip_command) return wrong(skip_command.error());
+  if (!skip_command) return wrong(skip_command.error().text);
   config.replica.skip_commands = *skip_command;
   derive_options(config);
   return config;

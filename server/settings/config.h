@@ -3,11 +3,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/auth/certificates.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/core/host.h"
@@ -52,7 +52,7 @@ struct Config {
   std::string cluster_id;    // 40 hexadecimal characters; empty: not given
   std::string cluster_name;  // empty: none
   std::string node_name;     // empty: none. With a name, `members` is empty
-  std::vector<Endpoint> peers;
+  std::vector<Address> peers;
   std::string bootstrap;  // see name_settings.h
   Member announced;  // the addresses to listen on, with the host of --announce if that is given
   std::string listen_host;
@@ -104,10 +104,10 @@ inline constexpr uint16_t kPeerPortOffset = 10'000;
 inline constexpr uint16_t kHttpPortOffset = 1'000;
 
 // The error is one line: which setting, what is wrong with it and what would be right.
-std::expected<Config, std::string> make_config(GivenSettings given);
+Result<Config> make_config(GivenSettings given);
 
 // Parses "1@127.0.0.1:7001@127.0.0.1:17001,2@..." into members, sorted by id.
-std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view text);
+Result<std::vector<Member>> parse_cluster(std::string_view text);
 
 // Returns an error if two settings contradict each other.
 std::optional<std::string> find_conflict(const Config& config);

@@ -93,7 +93,7 @@ Option find_option_by_name(std::string name) {
   return option;
 }
 
-std::expected<Option, std::string> parse_option(const std::string& argument) {
+Result<Option> parse_option(const std::string& argument) {
   if (!argument.starts_with('-')) {
     return wrong(
         fmt::format("unexpected argument '{}'; every setting is a flag, see --help", argument));
@@ -152,21 +152,21 @@ std::string help_entry(std::string_view flag, const std::string& meaning) {
 
 }  // namespace
 
-std::expected<GivenSettings, std::string> GivenSettings::read(std::vector<std::string> arguments) {
+Result<GivenSettings> GivenSettings::read(std::vector<std::string> arguments) {
   GivenSettings given;
   given.arguments_ = std::move(arguments);
   FLAGS_config.clear();
-  if (auto read = given.read_arguments(); !read) return wrong(read.error());
+  if (auto read = given.read_arguments(); !read) return wrong(read.error().text);
   given.file_ = FLAGS_config;
   if (given.file_.empty()) return given;
-  if (auto read = given.read_file(); !read) return wrong(read.error());
+  if (auto read = given.read_file(); !read) return wrong(read.error().text);
   return given;
 }
 
-std::expected<void, std::string> GivenSettings::read_arguments() {
+Result<> GivenSettings::read_arguments() {
   for (size_t i = 0; i < arguments_.size(); ++i) {
     auto option = parse_option(arguments_[i]);
-    if (!option) return wrong(option.error());
+    if (!option) return wrong(option.error().text);
     if (option->setting != nullptr && option->setting->kind == SettingSpec::Kind::kSecret) {
       return wrong(fmt::format(
           "--{0}: all users of this machine can see command lines; write '{0} = ...' into the file "
@@ -183,7 +183,7 @@ std::expected<void, std::string> GivenSettings::read_arguments() {
     };
     if (option->setting != nullptr) {
       const auto value = parse_setting(*option->setting, *option->value);
-      if (!value) return refused(value.error());
+      if (!value) return refused(value.error().text);
       command_line_[std::string(option->setting->name)] = *option->value;
     } else if (gflags::SetCommandLineOption(option->name.c_str(), option->value->c_str()).empty()) {
       return refused(fmt::format("give a value of type {}", option->flag->type));
@@ -192,9 +192,9 @@ std::expected<void, std::string> GivenSettings::read_arguments() {
   return {};
 }
 
-std::expected<void, std::string> GivenSettings::read_file() {
+Result<> GivenSettings::read_file() {
   const auto lines = read_settings_file(file_);
-  if (!lines) return wrong(lines.error());
+  if (!lines) return wrong(lines.error().text);
   for (const SettingLine& line : *lines) {
     const auto refused = [&](const std::string& why) {
       return wrong(fmt::format("{}:{}: {}", file_, line.number, why));
@@ -208,7 +208,7 @@ std::expected<void, std::string> GivenSettings::read_file() {
     if (!value) {
       const bool secret = spec->kind == SettingSpec::Kind::kSecret;
       return refused(fmt::format("{} = {}: {}", line.name, secret ? "(not shown)" : line.value,
-                                 value.error()));
+                                 value.error().text));
     }
     if (command_line_.contains(spec->name)) continue;
     lines_.emplace(spec->name, Line{line.number, line.value});

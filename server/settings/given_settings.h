@@ -6,12 +6,12 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -20,9 +20,9 @@ class GivenSettings {
  public:
   // Also sets the flags that are not settings. The error is one line. It begins with the file and
   // the line number if the mistake is in the file.
-  static std::expected<GivenSettings, std::string> read(std::vector<std::string> arguments);
+  static Result<GivenSettings> read(std::vector<std::string> arguments);
   // Reads the same arguments and the file again. The file may have changed.
-  std::expected<GivenSettings, std::string> read_again() const { return read(arguments_); }
+  Result<GivenSettings> read_again() const { return read(arguments_); }
   // The settings that read_again() would return if the file had these values, by name.
   GivenSettings with_lines(const std::map<std::string, std::string>& values) const;
 
@@ -45,8 +45,8 @@ class GivenSettings {
     std::string value;
   };
 
-  std::expected<void, std::string> read_arguments();
-  std::expected<void, std::string> read_file();
+  Result<> read_arguments();
+  Result<> read_file();
 
   std::vector<std::string> arguments_;
   std::map<std::string, std::string, std::less<>> command_line_;  // settings on the command line

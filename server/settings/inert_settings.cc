@@ -68,7 +68,7 @@ const InertSettingSpec* find(std::string_view name) {
 }
 
 // Parses a value for CONFIG SET, and checks its range. The errors are worded as in Redis.
-std::expected<int64_t, std::string> parse(const InertSettingSpec& limit, std::string_view text) {
+Result<int64_t> parse(const InertSettingSpec& limit, std::string_view text) {
   if (limit.unit == InertValueKind::kSwitch) {
     if (same_word(text, "yes") || same_word(text, "no")) return same_word(text, "yes") ? 1 : 0;
     return std::unexpected("argument must be 'yes' or 'no'");
@@ -117,12 +117,10 @@ bool InertSettings::has(std::string_view name) {
   return find(name) != nullptr;
 }
 
-std::expected<void, std::string> InertSettings::change(std::string_view name,
-                                                       std::string_view value) {
+Result<> InertSettings::change(std::string_view name, std::string_view value) {
   const InertSettingSpec& limit = *find(name);
-  const auto parsed = parse(limit, value);
-  if (!parsed) return std::unexpected(parsed.error());
-  values_[limit.name] = *parsed;
+  const auto parsed = RAFTKV_TRY(parse(limit, value));
+  values_[limit.name] = parsed;
   return {};
 }
 

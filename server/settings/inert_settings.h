@@ -2,12 +2,12 @@
 // (and Redis's test suite) set them and read them back.
 #pragma once
 
-#include <expected>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/core/settings.h"
 
 namespace raftkv::server {
@@ -22,7 +22,7 @@ class InertSettings {
   // For docs/reference/settings.md. has() must be true for `name`.
   static std::string_view why_inert(std::string_view name);
   // `name` must be one for which has() is true. The error is only the reason, in Redis's words.
-  std::expected<void, std::string> change(std::string_view name, std::string_view value);
+  Result<> change(std::string_view name, std::string_view value);
 
  private:
   std::map<std::string_view, int64_t> values_;  // by InertSettingSpec::name, not by the former one

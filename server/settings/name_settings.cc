@@ -14,11 +14,11 @@
 namespace raftkv::server {
 namespace {
 
-std::expected<void, std::string> set_peers(Config& config) {
+Result<> set_peers(Config& config) {
   std::istringstream list(config.unparsed.peers);
   for (std::string text; std::getline(list, text, ',');) {
-    const auto peer = parse_endpoint(text);
-    if (!peer) return wrong("--peers: " + peer.error());
+    const auto peer = parse_address(text);
+    if (!peer) return wrong("--peers: " + peer.error().text);
     if (std::ranges::count(config.peers, *peer) != 0) {
       return wrong(fmt::format("--peers has {} twice", text));
     }
@@ -29,11 +29,11 @@ std::expected<void, std::string> set_peers(Config& config) {
       fmt::format("--node_name needs --peers: the peer addresses of 1 to {} nodes", kPeersMax));
 }
 
-std::expected<void, std::string> set_announced(Config& config) {
+Result<> set_announced(Config& config) {
   if (config.unparsed.listen.empty()) return wrong("--node_name needs --listen");
   if (const std::string& host = config.unparsed.announce; !host.empty()) {
     // Only an IPv6 address has colons, and it has two at least.
-    const auto parsed = parse_endpoint(host + ":1");
+    const auto parsed = parse_address(host + ":1");
     if (!parsed || std::ranges::count(host, ':') == 1) {
       return wrong(
           fmt::format("--announce={} is not a host name or an address without a port", host));
@@ -48,7 +48,7 @@ std::expected<void, std::string> set_announced(Config& config) {
 
 }  // namespace
 
-std::expected<void, std::string> set_name(Config& config) {
+Result<> set_name(Config& config) {
   const UnparsedSettings& texts = config.unparsed;
   config.announced = {config.node_id, config.listen_host, config.listen_port, config.peer_host,
                       config.peer_port};
@@ -71,8 +71,8 @@ std::expected<void, std::string> set_name(Config& config) {
     return wrong(fmt::format(
         "--bootstrap={} is neither a Unix time in seconds nor an absolute path", config.bootstrap));
   }
-  if (auto set = set_peers(config); !set) return set;
-  if (auto set = set_announced(config); !set) return set;
+  RAFTKV_TRY(set_peers(config));
+  RAFTKV_TRY(set_announced(config));
   // An unreadable identity file is ignored here: opening the data directory reports it later.
   const auto identity = storage::peek_identity(config.data_dir);
   config.announced.id = config.node_id =

@@ -4,13 +4,14 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <variant>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -69,8 +70,8 @@ struct SettingSpec {
 };
 
 // Wraps the text of a settings error.
-inline std::unexpected<std::string> wrong(std::string text) {
-  return std::unexpected(std::move(text));
+inline std::unexpected<Error> wrong(std::string text) {
+  return std::unexpected<Error>(std::move(text));
 }
 
 std::span<const SettingSpec> setting_table();
@@ -78,8 +79,7 @@ std::span<const SettingSpec> setting_table();
 const SettingSpec* find_setting(std::string_view name);
 
 // Parses `text`. The error says what is allowed: "give true or false".
-std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
-                                                       std::string_view text);
+Result<SettingValue> parse_setting(const SettingSpec& spec, std::string_view text);
 bool within_limits(const SettingSpec& spec, const SettingValue& value);
 std::string limits_text(const SettingSpec& spec);   // "from 1 to 10, or 0"
 std::string choices_text(const SettingSpec& spec);  // "no, local, yes"

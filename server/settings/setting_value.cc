@@ -5,6 +5,7 @@
 #include <charconv>
 #include <vector>
 
+#include "base/error.h"
 #include "base/parse_number.h"
 #include "server/command/core/local_text.h"
 #include "server/command/inspection/latency_text.h"
@@ -128,13 +129,11 @@ std::string with_unit(const SettingSpec& spec, uint64_t value) {
 
 }  // namespace
 
-std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
-                                                       std::string_view text) {
+Result<SettingValue> parse_setting(const SettingSpec& spec, std::string_view text) {
   if (spec.kind == Kind::kText) return std::string(text);
   if (spec.kind == Kind::kOutputLimits) {
-    const auto limits = OutputLimits::parse(text);
-    if (!limits) return std::unexpected(limits.error());
-    return limits->text();
+    const auto limits = RAFTKV_TRY(OutputLimits::parse(text));
+    return limits.text();
   }
   if (spec.kind == Kind::kPercentiles) {
     if (const auto all = parse_percentiles(text)) return fmt::format("{}", fmt::join(*all, " "));

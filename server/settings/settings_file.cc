@@ -10,22 +10,21 @@
 namespace raftkv::server {
 namespace {
 
-std::expected<std::string, std::string> read_text(const std::string& path) {
+Result<std::string> read_text(const std::string& path) {
   auto text = settings_text::read(path);
-  if (!text) return std::unexpected(fmt::format("--config={}: {}", path, text.error()));
+  if (!text) return std::unexpected(fmt::format("--config={}: {}", path, text.error().text));
   return text;
 }
 
 }  // namespace
 
-std::expected<std::vector<SettingLine>, std::string> read_settings_file(const std::string& path) {
-  const auto text = read_text(path);
-  if (!text) return std::unexpected(text.error());
-  return settings_text::parse(path, *text);
+Result<std::vector<SettingLine>> read_settings_file(const std::string& path) {
+  const auto text = RAFTKV_TRY(read_text(path));
+  return settings_text::parse(path, text);
 }
 
-std::expected<void, std::string> rewrite_settings_file(
-    const std::string& path, const std::map<std::string, std::string>& values) {
+Result<> rewrite_settings_file(const std::string& path,
+                               const std::map<std::string, std::string>& values) {
   for (const auto& [name, value] : values) {
     const auto read = settings_text::parse_line(fmt::format("{} = {}", name, value));
     if (read && read->value == value && !value.contains('\n') && value.size() <= PATH_MAX) continue;
@@ -34,11 +33,10 @@ std::expected<void, std::string> rewrite_settings_file(
                     "blank before '#' or a blank at an end",
                     name));
   }
-  const auto before = read_text(path);
-  if (!before) return std::unexpected(before.error());
+  const auto before = RAFTKV_TRY(read_text(path));
   std::map<std::string, std::string> missing = values;
   std::string text;
-  for (const std::string_view line : settings_text::lines_of(*before)) {
+  for (const std::string_view line : settings_text::lines_of(before)) {
     const auto setting = settings_text::parse_line(line);
     const auto value = setting ? missing.find(setting->name) : missing.end();
     if (value == missing.end()) {
@@ -52,7 +50,7 @@ std::expected<void, std::string> rewrite_settings_file(
     text += '\n';
   }
   for (const auto& [name, value] : missing) text += fmt::format("{} = {}\n", name, value);
-  return without_code(storage::replace_file(path, text));
+  return storage::replace_file(path, text);
 }
 
 }  // namespace raftkv::server

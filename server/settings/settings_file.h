@@ -2,11 +2,11 @@
 // values are not checked here.
 #pragma once
 
-#include <expected>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/settings_text.h"
 
 namespace raftkv::server {
@@ -14,11 +14,11 @@ namespace raftkv::server {
 using SettingLine = settings_text::Line;
 
 // The error begins with the name of the file, and the number of the line if one is wrong.
-std::expected<std::vector<SettingLine>, std::string> read_settings_file(const std::string& path);
+Result<std::vector<SettingLine>> read_settings_file(const std::string& path);
 
 // Writes `values` (by name) into the file. A setting keeps its line, and a new one is added at the
 // end. Everything else in the file stays the same. The file is replaced as a whole.
-std::expected<void, std::string> rewrite_settings_file(
-    const std::string& path, const std::map<std::string, std::string>& values);
+Result<> rewrite_settings_file(const std::string& path,
+                               const std::map<std::string, std::string>& values);
 
 }  // namespace raftkv::server

@@ -51,7 +51,7 @@ std::optional<Segment> parse_segment_name(const std::string& directory, std::str
   return segment;
 }
 
-std::expected<std::string, Error> cluster_of_archive(const std::string& directory) {
+Result<std::string> cluster_of_archive(const std::string& directory) {
   const std::string path = fmt::format("{}/{}", directory, kArchiveFile);
   std::ifstream file(path);
   if (!file) return file_operation_error("read", path);
@@ -98,16 +98,15 @@ std::vector<std::string> archive_folders(std::span<const StoredFile> listing) {
   return names;
 }
 
-std::expected<std::shared_ptr<ArchiveFiles>, Error> ArchiveFiles::open(Location location) {
+Result<std::shared_ptr<ArchiveFiles>> ArchiveFiles::open(Location location) {
   std::shared_ptr<ArchiveFiles> files(new ArchiveFiles(std::move(location)));
   if (!files->location_.is_remote()) return files;
-  auto copies = ScratchDirectory::create();
-  if (!copies) return std::unexpected(copies.error());
-  files->copies_ = *std::move(copies);
+  auto copies = RAFTKV_TRY(ScratchDirectory::create());
+  files->copies_ = std::move(copies);
   return files;
 }
 
-std::expected<void, Error> ArchiveFiles::fetch(std::span<const std::string> paths) const {
+Result<> ArchiveFiles::fetch(std::span<const std::string> paths) const {
   if (!copies_) return {};
   std::vector<std::string> names;
   for (const std::string& path : paths) {
@@ -118,8 +117,7 @@ std::expected<void, Error> ArchiveFiles::fetch(std::span<const std::string> path
   return download(names, false);
 }
 
-std::expected<void, Error> ArchiveFiles::download(std::span<const std::string> names,
-                                                  bool store_answers) const {
+Result<> ArchiveFiles::download(std::span<const std::string> names, bool store_answers) const {
   const auto downloaded = location_.download(names, copies_->path());
   if (downloaded) return {};
   for (const std::string& name : names) ::unlink((directory() + "/" + name).c_str());
@@ -130,7 +128,7 @@ std::expected<void, Error> ArchiveFiles::download(std::span<const std::string> n
   if (names.size() == 1) {
     return make_error(ErrorCode::kCorruption, names.front() + ": " + downloaded.error().text);
   }
-  if (auto half = download(names.first(names.size() / 2), true); !half) return half;
+  RAFTKV_TRY(download(names.first(names.size() / 2), true));
   return download(names.subspan(names.size() / 2), true);
 }
 
@@ -150,13 +148,13 @@ std::string ArchiveFiles::with_stored_names(std::string text) const {
   return text;
 }
 
-std::expected<SnapshotHeader, Error> ArchiveFiles::read_header(const std::string& path) const {
+Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const {
   if (std::error_code ignored; !copies_ || fs::exists(path, ignored)) {
     return read_snapshot_header(path);
   }
-  const auto start = location_.read_start(fs::path(path).filename().string(), kSnapshotStartBytes);
-  if (!start) return std::unexpected(start.error());
-  if (auto written = replace_file(path, *start); !written) return std::unexpected(written.error());
+  const auto start =
+      RAFTKV_TRY(location_.read_start(fs::path(path).filename().string(), kSnapshotStartBytes));
+  RAFTKV_TRY(replace_file(path, start));
   auto header = read_snapshot_header(path);
   ::unlink(path.c_str());
   return header;
@@ -183,30 +181,27 @@ Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluste
   return archive;
 }
 
-std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(const std::string& path) {
+Result<std::vector<ArchivedSnapshot>> list_snapshots(const std::string& path) {
   const auto files = ArchiveFiles::open(Location::directory(path));
-  const auto listing = (*files)->location().list();
-  if (!listing) return std::unexpected(listing.error());
-  return archive_of(*files, "", *listing).snapshots;
+  const auto listing = RAFTKV_TRY((*files)->location().list());
+  return archive_of(*files, "", listing).snapshots;
 }
 
-std::expected<Archive, Error> read_archive(const Location& location,
-                                           std::span<const StoredFile> listing) {
-  const auto files = ArchiveFiles::open(location);
-  if (!files) return std::unexpected(files.error());
+Result<Archive> read_archive(const Location& location, std::span<const StoredFile> listing) {
+  const auto files = RAFTKV_TRY(ArchiveFiles::open(location));
   // The name of the folder comes first: no restore should fail for the marker alone.
-  Archive archive = archive_of(*files, cluster_of_folder(location.name()), listing);
+  Archive archive = archive_of(files, cluster_of_folder(location.name()), listing);
   std::vector<std::string> paths;
   if (archive.cluster_id.empty()) {
-    paths.push_back(fmt::format("{}/{}", (*files)->directory(), kArchiveFile));
+    paths.push_back(fmt::format("{}/{}", files->directory(), kArchiveFile));
   }
   for (const Segment& segment : archive.segments) {
     if (segment.open) paths.push_back(segment.path);
   }
-  if (auto fetched = (*files)->fetch(paths); !fetched) return std::unexpected(fetched.error());
+  RAFTKV_TRY(files->fetch(paths));
   if (archive.cluster_id.empty()) {
-    auto id = cluster_of_archive((*files)->directory());
-    if (!id) return make_error(id.error().code, (*files)->with_stored_names(id.error().text));
+    auto id = cluster_of_archive(files->directory());
+    if (!id) return make_error(id.error().code, files->with_stored_names(id.error().text));
     archive.cluster_id = *std::move(id);
   }
   for (Segment& segment : archive.segments) {
@@ -217,32 +212,30 @@ std::expected<Archive, Error> read_archive(const Location& location,
       return true;
     });
     segment.last = last;
-    if (!read) segment.damage = (*files)->with_stored_names(read.error().text);
+    if (!read) segment.damage = files->with_stored_names(read.error().text);
   }
   return archive;
 }
 
-std::expected<Archive, Error> list_archive(const std::string& directory) {
+Result<Archive> list_archive(const std::string& directory) {
   const Location location = Location::directory(directory);
-  const auto listing = location.list();
-  if (!listing) return std::unexpected(listing.error());
-  return read_archive(location, *listing);
+  const auto listing = RAFTKV_TRY(location.list());
+  return read_archive(location, listing);
 }
 
-std::expected<void, Error> read_archived_segment(const Archive& archive, const Segment& segment,
-                                                 const VisitEntry& visit) {
+Result<> read_archived_segment(const Archive& archive, const Segment& segment,
+                               const VisitEntry& visit) {
   std::string path = segment.path;
   if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
-    const auto listing = Location::directory(archive.files->directory()).list();
-    if (!listing) return std::unexpected(listing.error());
-    for (const Segment& closed : archive_of(archive.files, "", *listing).segments) {
+    const auto listing = RAFTKV_TRY(Location::directory(archive.files->directory()).list());
+    for (const Segment& closed : archive_of(archive.files, "", listing).segments) {
       if (closed.first == segment.first) path = closed.path;
     }
   }
   return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);
 }
 
-std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path) {
+Result<SnapshotHeader> read_snapshot_header(const std::string& path) {
   auto file = RdbFile::open(path);
   if (!file) return unusable_file_error(path, file.error());
   RdbReader reader(*file, {.own = true});
@@ -260,12 +253,11 @@ std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& pat
   return header;
 }
 
-std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
-                                                     std::string_view cluster_id) {
-  const auto file = open_snapshot_file(snapshot.path);
-  if (!file) return std::unexpected(file.error());
-  auto header = verify_snapshot(**file, snapshot.id, cluster_id);
-  if (!header && header.error().code == ErrorCode::kUnsupportedFormat && !is_undamaged(**file)) {
+Result<SnapshotHeader> verify_archived(const ArchivedSnapshot& snapshot,
+                                       std::string_view cluster_id) {
+  const auto file = RAFTKV_TRY(open_snapshot_file(snapshot.path));
+  auto header = verify_snapshot(*file, snapshot.id, cluster_id);
+  if (!header && header.error().code == ErrorCode::kUnsupportedFormat && !is_undamaged(*file)) {
     header.error().code = ErrorCode::kCorruption;
   }
   if (!header) return unusable_file_error(snapshot.path, header.error());

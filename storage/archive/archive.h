@@ -3,7 +3,6 @@
 // read, even while an ArchiveWriter works. Errors name the file and say why.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <optional>
 #include <span>
@@ -42,22 +41,22 @@ struct Segment {
 // fetch() until release(). One thread at a time.
 class ArchiveFiles {
  public:
-  [[nodiscard]] static std::expected<std::shared_ptr<ArchiveFiles>, Error> open(Location location);
+  [[nodiscard]] static Result<std::shared_ptr<ArchiveFiles>> open(Location location);
 
   const Location& location() const { return location_; }
   std::string directory() const { return copies_ ? copies_->path() : location_.argument(); }
   // kCorruption: the store answers, but one file can't be read; those before it are fetched.
-  [[nodiscard]] std::expected<void, Error> fetch(std::span<const std::string> paths) const;
+  [[nodiscard]] Result<> fetch(std::span<const std::string> paths) const;
   void release() const;
   // Lets a message name the files of the archive instead of their copies.
   std::string with_stored_names(std::string text) const;
   // read_snapshot_header(), which needs no fetch().
-  [[nodiscard]] std::expected<SnapshotHeader, Error> read_header(const std::string& path) const;
+  [[nodiscard]] Result<SnapshotHeader> read_header(const std::string& path) const;
 
  private:
   explicit ArchiveFiles(Location location) : location_(std::move(location)) {}
 
-  std::expected<void, Error> download(std::span<const std::string> names, bool store_answers) const;
+  Result<> download(std::span<const std::string> names, bool store_answers) const;
 
   const Location location_;
   std::unique_ptr<ScratchDirectory> copies_;
@@ -86,23 +85,21 @@ bool is_archive(const Location& location, std::span<const StoredFile> listing);
 Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
                    std::span<const StoredFile> listing);
 // Also reads the marker and the open segments.
-[[nodiscard]] std::expected<Archive, Error> read_archive(const Location& location,
-                                                         std::span<const StoredFile> listing);
-[[nodiscard]] std::expected<Archive, Error> list_archive(const std::string& directory);
+[[nodiscard]] Result<Archive> read_archive(const Location& location,
+                                           std::span<const StoredFile> listing);
+[[nodiscard]] Result<Archive> list_archive(const std::string& directory);
 // The snapshots in any directory, ascending by index.
-[[nodiscard]] std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(
-    const std::string& path);
+[[nodiscard]] Result<std::vector<ArchivedSnapshot>> list_snapshots(const std::string& path);
 
 // read_segment() for a segment of `archive`, which may have been closed since it was listed.
-[[nodiscard]] std::expected<void, Error> read_archived_segment(const Archive& archive,
-                                                               const Segment& segment,
-                                                               const VisitEntry& visit);
+[[nodiscard]] Result<> read_archived_segment(const Archive& archive, const Segment& segment,
+                                             const VisitEntry& visit);
 
 // Reads only the beginning of the file, so it does not notice all damage.
-[[nodiscard]] std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path);
+[[nodiscard]] Result<SnapshotHeader> read_snapshot_header(const std::string& path);
 // Reads the whole file, and verifies its checksum, its index and term, and that it belongs to
 // `cluster_id` (empty: to any cluster).
-[[nodiscard]] std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
-                                                                   std::string_view cluster_id);
+[[nodiscard]] Result<SnapshotHeader> verify_archived(const ArchivedSnapshot& snapshot,
+                                                     std::string_view cluster_id);
 
 }  // namespace raftkv::storage

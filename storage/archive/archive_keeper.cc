@@ -61,23 +61,23 @@ void ArchiveKeeper::update_archive() {
 }
 
 // Fails only in an outage. A file that can't be downloaded is then missing, and so is not used.
-std::expected<void, Error> ArchiveKeeper::fetch(std::span<const std::string> paths) {
+Result<> ArchiveKeeper::fetch(std::span<const std::string> paths) {
   auto fetched = archive_.files->fetch(paths);
   if (fetched || fetched.error().code != ErrorCode::kCorruption) return fetched;
   damage_.push_back(fetched.error().text);
   return {};
 }
 
-std::expected<Chain, Error> ArchiveKeeper::check(raft::Index written) {
+Result<Chain> ArchiveKeeper::check(raft::Index written) {
   update_archive();
   Chain chain;
-  if (auto marked = check_marker(); !marked) return std::unexpected(marked.error());
-  if (auto found = find_base(chain); !found) return std::unexpected(found.error());
+  RAFTKV_TRY(check_marker());
+  RAFTKV_TRY(find_base(chain));
   std::vector<const Segment*> due;
   for (const Segment& segment : archive_.segments) {
     if (segment.last > chain.base.index && is_due(known(segment.path))) due.push_back(&segment);
   }
-  if (auto done = read(due); !done) return std::unexpected(done.error());
+  RAFTKV_TRY(read(due));
 
   chain.end = chain.base;
   for (const Segment& segment : archive_.segments) {
@@ -93,21 +93,18 @@ std::expected<Chain, Error> ArchiveKeeper::check(raft::Index written) {
   });
   chain.broken = chain.base.index == 0 || chain.end.index < newest_ || open_damaged;
   // A broken chain is reported without delay.
-  if (auto done = chain.broken ? std::expected<void, Error>() : check_older_files(chain.base.index);
-      !done) {
-    return std::unexpected(done.error());
-  }
+  RAFTKV_TRY(chain.broken ? Result<>() : check_older_files(chain.base.index));
   chain.damage = std::exchange(damage_, {});
   return chain;
 }
 
-std::expected<void, Error> ArchiveKeeper::check_marker() {
+Result<> ArchiveKeeper::check_marker() {
   const std::string path = fmt::format("{}/{}", archive_.files->directory(), kArchiveFile);
   if (!is_due(known(path))) return {};
   const std::string marker = archive_marker(archive_.cluster_id);
   std::stringstream content;
   if (known(path).size == marker.size()) {
-    if (auto fetched = fetch({&path, 1}); !fetched) return fetched;
+    RAFTKV_TRY(fetch({&path, 1}));
     content << std::ifstream(path).rdbuf();
     archive_.files->release();
   }
@@ -118,13 +115,13 @@ std::expected<void, Error> ArchiveKeeper::check_marker() {
   auto written = archive_.files->location().write(kArchiveFile, marker);
   if (written) add_uploaded(name_of(path), marker.size(), {});
   // A directory that is gone must be reported as a broken chain, and not as an outage.
-  return archive_.files->location().is_remote() ? written : std::expected<void, Error>();
+  return archive_.files->location().is_remote() ? written : Result<>();
 }
 
-std::expected<void, Error> ArchiveKeeper::find_base(Chain& chain) {
+Result<> ArchiveKeeper::find_base(Chain& chain) {
   for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
     if (is_due(known(snapshot.path))) {
-      if (auto done = read(snapshot); !done) return done;
+      RAFTKV_TRY(read(snapshot));
     }
     chain.base = known(snapshot.path).end;
     if (chain.base.index != 0) break;
@@ -132,7 +129,7 @@ std::expected<void, Error> ArchiveKeeper::find_base(Chain& chain) {
   return {};
 }
 
-std::expected<void, Error> ArchiveKeeper::check_older_files(raft::Index base) {
+Result<> ArchiveKeeper::check_older_files(raft::Index base) {
   const auto deadline = Clock::now() + options_.time_for_older_files;
   const bool remote = archive_.files->location().is_remote();
   const auto wanted = [&](const std::string& path) {
@@ -141,18 +138,18 @@ std::expected<void, Error> ArchiveKeeper::check_older_files(raft::Index base) {
   };
   for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
     if (!wanted(snapshot.path)) continue;
-    if (auto done = read(snapshot); !done) return done;
+    RAFTKV_TRY(read(snapshot));
   }
   for (const Segment& segment : std::views::reverse(archive_.segments)) {
     if (segment.last > base || !wanted(segment.path)) continue;
     const Segment* one = &segment;
-    if (auto done = read({&one, 1}); !done) return done;
+    RAFTKV_TRY(read({&one, 1}));
   }
   return {};
 }
 
-std::expected<void, Error> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {
-  if (auto fetched = fetch({&snapshot.path, 1}); !fetched) return fetched;
+Result<> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {
+  RAFTKV_TRY(fetch({&snapshot.path, 1}));
   const auto header = verify_archived(snapshot, archive_.cluster_id);
   archive_.files->release();
   KnownFile& file = known(snapshot.path);
@@ -162,14 +159,14 @@ std::expected<void, Error> ArchiveKeeper::read(const ArchivedSnapshot& snapshot)
   return {};
 }
 
-std::expected<void, Error> ArchiveKeeper::read(std::span<const Segment* const> segments) {
+Result<> ArchiveKeeper::read(std::span<const Segment* const> segments) {
   while (!segments.empty()) {
     std::vector<std::string> paths;
     for (uint64_t bytes = 0; paths.size() < segments.size() && bytes < kFetchBytesMax;) {
       paths.push_back(segments[paths.size()]->path);
       bytes += known(paths.back()).size;
     }
-    if (auto fetched = fetch(paths); !fetched) return fetched;
+    RAFTKV_TRY(fetch(paths));
     for (const Segment* segment : segments.first(paths.size())) {
       KnownFile& file = known(segment->path);
       file.read_at = Clock::now();
@@ -213,7 +210,7 @@ void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
   damage_.push_back(std::move(text));
 }
 
-std::expected<size_t, Error> ArchiveKeeper::remove_before(uint64_t time_us) {
+Result<size_t> ArchiveKeeper::remove_before(uint64_t time_us) {
   update_archive();
   raft::Index base = 0;
   for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
@@ -224,9 +221,7 @@ std::expected<size_t, Error> ArchiveKeeper::remove_before(uint64_t time_us) {
     } else if (file.end.index == 0 || file.end.time_us > time_us) {
       continue;
     }
-    if (auto done = is_due(file) ? read(snapshot) : std::expected<void, Error>(); !done) {
-      return std::unexpected(done.error());
-    }
+    RAFTKV_TRY(is_due(file) ? read(snapshot) : Result<>());
     if ((base = file.end.index) != 0) break;
   }
   if (base == 0) return 0;
@@ -245,9 +240,7 @@ std::expected<size_t, Error> ArchiveKeeper::remove_before(uint64_t time_us) {
       names.push_back(name);
     }
   }
-  if (auto removed = archive_.files->location().remove(names); !removed) {
-    return std::unexpected(removed.error());
-  }
+  RAFTKV_TRY(archive_.files->location().remove(names));
   for (const std::string& name : names) known_.erase(name);
   return names.size();
 }

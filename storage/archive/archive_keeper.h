@@ -6,13 +6,13 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/archive/archive.h"
 
 namespace raftkv::storage {
@@ -53,10 +53,10 @@ class ArchiveKeeper {
 
   // `written`: the archive was given the entries up to this one. An error means that the store
   // can't be reached, and says nothing about the archive.
-  [[nodiscard]] std::expected<Chain, Error> check(raft::Index written);
+  [[nodiscard]] Result<Chain> check(raft::Index written);
   // Removes what is not needed to restore the state at `time_us`, or any later one. The snapshot
   // that is needed for this is verified first. Returns the number of files.
-  [[nodiscard]] std::expected<size_t, Error> remove_before(uint64_t time_us);
+  [[nodiscard]] Result<size_t> remove_before(uint64_t time_us);
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -72,12 +72,12 @@ class ArchiveKeeper {
   KnownFile& known(const std::string& path);
   bool is_due(const KnownFile& file) const;
   void update_archive();
-  std::expected<void, Error> fetch(std::span<const std::string> paths);
-  std::expected<void, Error> check_marker();
-  std::expected<void, Error> find_base(Chain& chain);
-  std::expected<void, Error> check_older_files(raft::Index base);
-  std::expected<void, Error> read(const ArchivedSnapshot& snapshot);
-  std::expected<void, Error> read(std::span<const Segment* const> segments);
+  Result<> fetch(std::span<const std::string> paths);
+  Result<> check_marker();
+  Result<> find_base(Chain& chain);
+  Result<> check_older_files(raft::Index base);
+  Result<> read(const ArchivedSnapshot& snapshot);
+  Result<> read(std::span<const Segment* const> segments);
   void set_aside(const std::string& path, const Error& error, std::string intact_name);
 
   Archive archive_;

@@ -19,17 +19,17 @@ namespace fs = std::filesystem;
 
 constexpr mode_t kOwnerOnly = 0600;
 
-std::expected<void, Error> make_private_directories(const fs::path& path) {
+Result<> make_private_directories(const fs::path& path) {
   if (std::error_code ignored; path.empty() || fs::exists(path, ignored)) return {};
-  if (auto made = make_private_directories(path.parent_path()); !made) return made;
+  RAFTKV_TRY(make_private_directories(path.parent_path()));
   if (::mkdir(path.c_str(), S_IRWXU) != 0 && errno != EEXIST) {
     return file_operation_error("create", path);
   }
   return sync_directory(path / "..");
 }
 
-std::expected<Descriptor, Error> lock_archive(const std::string& path) {
-  if (auto made = make_private_directories(path); !made) return std::unexpected(made.error());
+Result<Descriptor> lock_archive(const std::string& path) {
+  RAFTKV_TRY(make_private_directories(path));
   const std::string name = path + "/.lock";
   Descriptor lock(::open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kOwnerOnly));
   if (!lock.valid()) return file_operation_error("create", name);
@@ -47,34 +47,28 @@ void remove_incoming(const std::string& directory, const std::string& prefix) {
 
 }  // namespace
 
-std::expected<ArchiveWriter, Error> ArchiveWriter::open(const std::string& path,
-                                                        const std::string& cluster_id) {
-  auto lock = lock_archive(path);
-  if (!lock) return std::unexpected(lock.error());
+Result<ArchiveWriter> ArchiveWriter::open(const std::string& path, const std::string& cluster_id) {
+  auto lock = RAFTKV_TRY(lock_archive(path));
   if (std::error_code ignored; !fs::exists(fs::path(path) / kArchiveFile, ignored)) {
-    const auto made = Location::directory(path).write(kArchiveFile, archive_marker(cluster_id));
-    if (!made) return std::unexpected(made.error());
+    RAFTKV_TRY(Location::directory(path).write(kArchiveFile, archive_marker(cluster_id)));
   }
-  ArchiveWriter writer(path, cluster_id, *std::move(lock));
+  ArchiveWriter writer(path, cluster_id, std::move(lock));
   remove_incoming(path, fs::path(writer.incoming_path()).filename());
-  if (auto closed = writer.close_abandoned_segments(); !closed) {
-    return std::unexpected(closed.error());
-  }
+  RAFTKV_TRY(writer.close_abandoned_segments());
   return writer;
 }
 
 // Closes the segments that an earlier writer left open. A torn record at the end stays in the file:
 // the final file name says which entry is the last.
-ArchiveWriter::Done ArchiveWriter::close_abandoned_segments() const {
-  const auto archive = list_archive(path_);
-  if (!archive) return std::unexpected(archive.error());
-  for (const Segment& segment : archive->segments) {
+Result<> ArchiveWriter::close_abandoned_segments() const {
+  const auto archive = RAFTKV_TRY(list_archive(path_));
+  for (const Segment& segment : archive.segments) {
     if (!segment.open) continue;
     const Descriptor file(::open(segment.path.c_str(), O_RDWR | O_CLOEXEC));
     if (!file.valid() || ::fdatasync(file.get()) != 0)
       return file_operation_error("sync", segment.path);
     if (segment.last >= segment.first) {
-      if (auto closed = rename_to_closed(segment); !closed) return closed;
+      RAFTKV_TRY(rename_to_closed(segment));
     } else if (!segment.damage.empty()) {
       if (::rename(segment.path.c_str(), (segment.path + std::string(kDamagedSuffix)).c_str()) != 0)
         return file_operation_error("rename", segment.path);
@@ -85,30 +79,29 @@ ArchiveWriter::Done ArchiveWriter::close_abandoned_segments() const {
   return {};
 }
 
-ArchiveWriter::Done ArchiveWriter::append(std::string_view records, raft::Index first,
-                                          raft::Index last) {
+Result<> ArchiveWriter::append(std::string_view records, raft::Index first, raft::Index last) {
   if (file_.valid() && segment_.last + 1 != first) {
-    if (auto closed = close_segment(); !closed) return closed;
+    RAFTKV_TRY(close_segment());
   }
   if (!file_.valid()) {
-    if (auto begun = begin_segment(first); !begun) return begun;
+    RAFTKV_TRY(begin_segment(first));
   }
-  if (auto written = write(records); !written) return written;
+  RAFTKV_TRY(write(records));
   segment_.last = last;
-  return file_bytes_ >= kSegmentBytes ? close_segment() : Done();
+  return file_bytes_ >= kSegmentBytes ? close_segment() : Result<>();
 }
 
-ArchiveWriter::Done ArchiveWriter::begin_segment(raft::Index first) {
+Result<> ArchiveWriter::begin_segment(raft::Index first) {
   const std::string path = path_ + "/" + segment_name(first, 0);
   file_ = Descriptor(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kOwnerOnly));
   if (!file_.valid()) return file_operation_error("create", path);
   segment_ = {.first = first, .last = first - 1, .open = true, .path = path};
   file_bytes_ = 0;
-  if (auto written = write(segment_header(cluster_id_)); !written) return written;
+  RAFTKV_TRY(write(segment_header(cluster_id_)));
   return sync_directory(path_);
 }
 
-ArchiveWriter::Done ArchiveWriter::write(std::string_view bytes) {
+Result<> ArchiveWriter::write(std::string_view bytes) {
   file_bytes_ += bytes.size();
   unsynced_ = true;
   while (!bytes.empty()) {
@@ -120,36 +113,35 @@ ArchiveWriter::Done ArchiveWriter::write(std::string_view bytes) {
   return {};
 }
 
-ArchiveWriter::Done ArchiveWriter::sync() {
+Result<> ArchiveWriter::sync() {
   if (std::exchange(unsynced_, false) && ::fdatasync(file_.get()) != 0) {
     return file_operation_error("sync", segment_.path);
   }
   return {};
 }
 
-ArchiveWriter::Done ArchiveWriter::close_segment() {
+Result<> ArchiveWriter::close_segment() {
   if (!file_.valid()) return {};
-  if (auto synced = sync(); !synced) return synced;
+  RAFTKV_TRY(sync());
   file_.close();
   return rename_to_closed(segment_);
 }
 
-ArchiveWriter::Done ArchiveWriter::rename_to_closed(const Segment& segment) const {
+Result<> ArchiveWriter::rename_to_closed(const Segment& segment) const {
   const std::string path = path_ + "/" + segment_name(segment.first, segment.last);
   if (::rename(segment.path.c_str(), path.c_str()) != 0)
     return file_operation_error("rename", segment.path);
   return sync_directory(path_);
 }
 
-std::expected<ArchivedSnapshot, Error> ArchiveWriter::add_snapshot() const {
+Result<ArchivedSnapshot> ArchiveWriter::add_snapshot() const {
   const std::string incoming = incoming_path();
-  const auto header = read_snapshot_header(incoming);
-  if (!header) return std::unexpected(header.error());
-  const SnapshotId id{.term = header->meta.term, .index = header->meta.index};
+  const auto header = RAFTKV_TRY(read_snapshot_header(incoming));
+  const SnapshotId id{.term = header.meta.term, .index = header.meta.index};
   const std::string path = path_ + "/" + snapshot_name(id);
   if (::rename(incoming.c_str(), path.c_str()) != 0)
     return file_operation_error("rename", incoming);
-  if (auto synced = sync_directory(path_); !synced) return std::unexpected(synced.error());
+  RAFTKV_TRY(sync_directory(path_));
   return ArchivedSnapshot{id, path};
 }
 

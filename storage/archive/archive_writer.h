@@ -7,7 +7,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 
@@ -19,38 +18,36 @@ namespace raftkv::storage {
 
 class ArchiveWriter {
  public:
-  using Done = std::expected<void, Error>;
-
   // A segment is closed when it has this size.
   static constexpr uint64_t kSegmentBytes = uint64_t{64} << 20;
 
   // Makes the directory if it is missing; the caller knows that it belongs to this cluster. Fails
   // if it has another writer. Closes the segment that the last writer has left open.
-  [[nodiscard]] static std::expected<ArchiveWriter, Error> open(const std::string& path,
-                                                                const std::string& cluster_id);
+  [[nodiscard]] static Result<ArchiveWriter> open(const std::string& path,
+                                                  const std::string& cluster_id);
 
   // Appends the encoded log entries `first` to `last`, which must come after all archived entries.
   // They are durable after sync() or close_segment().
-  [[nodiscard]] Done append(std::string_view records, raft::Index first, raft::Index last);
-  [[nodiscard]] Done sync();
+  [[nodiscard]] Result<> append(std::string_view records, raft::Index first, raft::Index last);
+  [[nodiscard]] Result<> sync();
   // Gives the open segment, if any, its final name. It never changes afterwards.
-  [[nodiscard]] Done close_segment();
+  [[nodiscard]] Result<> close_segment();
 
   // Where a snapshot is put before add_snapshot(). The next open() removes the files whose paths
   // begin like this.
   std::string incoming_path() const { return path_ + "/.incoming"; }
   // Moves the complete, verified, synced snapshot at incoming_path() into the archive. It replaces
   // one of the same index and term, which may be damaged. Another thread may call this.
-  [[nodiscard]] std::expected<ArchivedSnapshot, Error> add_snapshot() const;
+  [[nodiscard]] Result<ArchivedSnapshot> add_snapshot() const;
 
  private:
   ArchiveWriter(std::string path, std::string cluster_id, Descriptor lock)
       : path_(std::move(path)), cluster_id_(std::move(cluster_id)), lock_(std::move(lock)) {}
 
-  Done close_abandoned_segments() const;
-  Done begin_segment(raft::Index first);
-  Done rename_to_closed(const Segment& segment) const;
-  Done write(std::string_view bytes);
+  Result<> close_abandoned_segments() const;
+  Result<> begin_segment(raft::Index first);
+  Result<> rename_to_closed(const Segment& segment) const;
+  Result<> write(std::string_view bytes);
 
   std::string path_;
   std::string cluster_id_;

@@ -76,14 +76,14 @@ std::string last_rclone_message(std::string errors) {
   return errors.substr(errors.rfind('\n') + 1);
 }
 
-std::expected<void, Error> without_output(const std::expected<std::string, Error>& result) {
+Result<> without_output(const Result<std::string>& result) {
   if (result) return {};
   return std::unexpected(result.error());
 }
 
 }  // namespace
 
-std::expected<Location, Error> Location::parse(const std::string& given) {
+Result<Location> Location::parse(const std::string& given) {
   std::string text = given;
   while (text.size() > 1 && text.ends_with('/') && !text.ends_with(":/") &&
          !text.ends_with("://")) {
@@ -132,34 +132,32 @@ Location Location::parent() const {
   return with_path(std::filesystem::path(is_remote() ? path_ : canonical_text()).parent_path());
 }
 
-std::expected<std::string, Error> Location::rclone(std::string_view verb,
-                                                   std::vector<std::string> arguments,
-                                                   std::string_view input) const {
+Result<std::string> Location::rclone(std::string_view verb, std::vector<std::string> arguments,
+                                     std::string_view input) const {
   arguments.insert(arguments.begin(), {"rclone", "--quiet", "--log-format="});
-  auto result = run_program({.arguments = std::move(arguments),
-                             .environment = rclone_environment(remote_ == kS3Remote),
-                             .hidden_variable = kAwsCaBundle,
-                             .input = input});
-  if (!result) return std::unexpected(result.error());
-  if (result->exit_code == 0) return std::move(result->output);
-  if (result->exit_code == ProgramResult::kNotStarted) {
+  auto result = RAFTKV_TRY(run_program({.arguments = std::move(arguments),
+                                        .environment = rclone_environment(remote_ == kS3Remote),
+                                        .hidden_variable = kAwsCaBundle,
+                                        .input = input}));
+  if (result.exit_code == 0) return std::move(result.output);
+  if (result.exit_code == ProgramResult::kNotStarted) {
     return make_error(ErrorCode::kRefused,
                       text_ +
                           " needs the program rclone in PATH: apt install rclone. For a "
                           "directory with ':' in its name, begin with ./");
   }
-  std::string why = last_rclone_message(std::move(result->errors));
+  std::string why = last_rclone_message(std::move(result.errors));
   const std::string shown = text_.substr(0, text_.size() - path_.size());
   for (size_t at = 0; (at = why.find(remote_, at)) != std::string::npos; at += shown.size()) {
     why.replace(at, remote_.size(), shown);
   }
-  if (why.empty()) why = fmt::format("exit code {}", result->exit_code);
+  if (why.empty()) why = fmt::format("exit code {}", result.exit_code);
   return make_error(
-      result->exit_code == kRcloneDirectoryNotFound ? ErrorCode::kCorruption : ErrorCode::kIo,
+      result.exit_code == kRcloneDirectoryNotFound ? ErrorCode::kCorruption : ErrorCode::kIo,
       fmt::format("cannot {} {}: rclone: {}", verb, text_, why));
 }
 
-std::expected<std::vector<StoredFile>, Error> Location::list_directory() const {
+Result<std::vector<StoredFile>> Location::list_directory() const {
   std::vector<StoredFile> files;
   std::error_code error;
   for (std::filesystem::directory_iterator it(path_, error), end; !error && it != end;
@@ -176,7 +174,7 @@ std::expected<std::vector<StoredFile>, Error> Location::list_directory() const {
   return files;
 }
 
-std::expected<std::vector<StoredFile>, Error> Location::list() const {
+Result<std::vector<StoredFile>> Location::list() const {
   if (!is_remote()) return list_directory();
   // The server's time comes with the listing; rclone's own would cost a request for each file.
   const auto lines = rclone("list", {"lsf", "--format=stp", "--use-server-modtime", argument()});
@@ -194,13 +192,13 @@ std::expected<std::vector<StoredFile>, Error> Location::list() const {
   return files;
 }
 
-std::expected<void, Error> Location::write(std::string_view name, std::string_view content) const {
+Result<> Location::write(std::string_view name, std::string_view content) const {
   const std::string file = (*this / name).argument();
   if (!is_remote()) return replace_file(file, content, S_IRUSR | S_IWUSR);
   return without_output(rclone("write to", {"rcat", file}, content));
 }
 
-std::expected<void, Error> Location::rename(std::string_view from, std::string_view to) const {
+Result<> Location::rename(std::string_view from, std::string_view to) const {
   const std::string source = (*this / from).argument();
   const std::string target = (*this / to).argument();
   if (is_remote()) return without_output(rclone("rename a file in", {"moveto", source, target}));
@@ -208,7 +206,7 @@ std::expected<void, Error> Location::rename(std::string_view from, std::string_v
   return sync_directory(path_);
 }
 
-std::expected<void, Error> Location::remove(std::span<const std::string> names) const {
+Result<> Location::remove(std::span<const std::string> names) const {
   if (names.empty()) return {};
   if (is_remote()) {
     return without_output(rclone("remove files from", {"delete", "--files-from-raw=-", argument()},
@@ -221,14 +219,13 @@ std::expected<void, Error> Location::remove(std::span<const std::string> names) 
   return {};
 }
 
-std::expected<void, Error> Location::upload(const std::string& path) const {
+Result<> Location::upload(const std::string& path) const {
   const Location target = *this / std::filesystem::path(path).filename().string();
   return without_output(rclone("write to", {"copyto", "--no-check-dest",
                                             directory(path).canonical_text(), target.argument()}));
 }
 
-std::expected<void, Error> Location::download(std::span<const std::string> names,
-                                              const std::string& to) const {
+Result<> Location::download(std::span<const std::string> names, const std::string& to) const {
   if (names.empty()) return {};
   return without_output(rclone("read",
                                {"copy", "--files-from-raw=-", "--no-traverse", "--no-check-dest",
@@ -236,7 +233,7 @@ std::expected<void, Error> Location::download(std::span<const std::string> names
                                fmt::format("{}\n", fmt::join(names, "\n"))));
 }
 
-std::expected<std::string, Error> Location::read_start(std::string_view name, size_t bytes) const {
+Result<std::string> Location::read_start(std::string_view name, size_t bytes) const {
   return rclone("read", {"cat", fmt::format("--head={}", bytes), (*this / name).argument()});
 }
 

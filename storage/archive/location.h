@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <span>
 #include <string>
 #include <string_view>
@@ -23,7 +22,7 @@ struct StoredFile {
 class Location {
  public:
   // A text with ':' before its first '/' is remote.
-  [[nodiscard]] static std::expected<Location, Error> parse(const std::string& text);
+  [[nodiscard]] static Result<Location> parse(const std::string& text);
   static Location directory(const std::string& path) { return Location(path, "", path); }
 
   bool is_remote() const { return !remote_.empty(); }
@@ -39,28 +38,25 @@ class Location {
   Location parent() const;
 
   // Ascending by name; empty if the folder does not exist.
-  [[nodiscard]] std::expected<std::vector<StoredFile>, Error> list() const;
-  [[nodiscard]] std::expected<void, Error> write(std::string_view name,
-                                                 std::string_view content) const;
-  [[nodiscard]] std::expected<void, Error> rename(std::string_view from, std::string_view to) const;
-  [[nodiscard]] std::expected<void, Error> remove(std::span<const std::string> names) const;
+  [[nodiscard]] Result<std::vector<StoredFile>> list() const;
+  [[nodiscard]] Result<> write(std::string_view name, std::string_view content) const;
+  [[nodiscard]] Result<> rename(std::string_view from, std::string_view to) const;
+  [[nodiscard]] Result<> remove(std::span<const std::string> names) const;
 
   // Only for a remote location. download() skips files that do not exist.
-  [[nodiscard]] std::expected<void, Error> upload(const std::string& path) const;
-  [[nodiscard]] std::expected<void, Error> download(std::span<const std::string> names,
-                                                    const std::string& directory) const;
-  [[nodiscard]] std::expected<std::string, Error> read_start(std::string_view name,
-                                                             size_t bytes) const;
+  [[nodiscard]] Result<> upload(const std::string& path) const;
+  [[nodiscard]] Result<> download(std::span<const std::string> names,
+                                  const std::string& directory) const;
+  [[nodiscard]] Result<std::string> read_start(std::string_view name, size_t bytes) const;
 
  private:
   Location(std::string text, std::string remote, std::string path)
       : text_(std::move(text)), remote_(std::move(remote)), path_(std::move(path)) {}
 
   Location with_path(std::string path) const;
-  std::expected<std::vector<StoredFile>, Error> list_directory() const;
-  std::expected<std::string, Error> rclone(std::string_view verb,
-                                           std::vector<std::string> arguments,
-                                           std::string_view input = "") const;
+  Result<std::vector<StoredFile>> list_directory() const;
+  Result<std::string> rclone(std::string_view verb, std::vector<std::string> arguments,
+                             std::string_view input = "") const;
 
   std::string text_;    // ends with path_
   std::string remote_;  // as rclone wants it, up to the ':' before the path

@@ -41,18 +41,16 @@ bool has_whole_record(std::string_view bytes) {
   return bytes.size() - sizeof header >= header.payload_bytes;
 }
 
-std::expected<std::string, Error> read_segment_file(const std::string& path) {
-  auto file = RdbFile::open(path);
-  if (!file) return std::unexpected(file.error());
-  if (file->remaining() > kSegmentFileBytesMax) {
+Result<std::string> read_segment_file(const std::string& path) {
+  auto file = RAFTKV_TRY(RdbFile::open(path));
+  if (file.remaining() > kSegmentFileBytesMax) {
     return make_error(ErrorCode::kCorruption, "it is too large");
   }
-  std::string bytes(file->remaining().value_or(0), '\0');
+  std::string bytes(file.remaining().value_or(0), '\0');
   for (size_t done = 0; done < bytes.size();) {
-    const auto count = file->read(bytes.data() + done, bytes.size() - done);
-    if (!count) return std::unexpected(count.error());
-    if (*count == 0) bytes.resize(done);
-    done += *count;
+    const auto count = RAFTKV_TRY(file.read(bytes.data() + done, bytes.size() - done));
+    if (count == 0) bytes.resize(done);
+    done += count;
   }
   return bytes;
 }
@@ -72,8 +70,7 @@ void append_archive_record(const raft::Entry& entry, std::string& out) {
   store_fixed(out.data() + begin, checksum);
 }
 
-std::expected<raft::Entry, Error> consume_archive_record(std::string_view& bytes,
-                                                         raft::Index index) {
+Result<raft::Entry> consume_archive_record(std::string_view& bytes, raft::Index index) {
   const auto wrong = [index](std::string_view what, ErrorCode code = ErrorCode::kCorruption) {
     return make_error(code, fmt::format("entry {} {}", index, what));
   };
@@ -102,9 +99,8 @@ std::string segment_header(std::string_view cluster_id) {
   return fmt::format("{}{}\n", kSegmentTitle, cluster_id);
 }
 
-std::expected<void, Error> read_segment(const std::string& path, std::string_view cluster_id,
-                                        raft::Index first, raft::Index last,
-                                        const VisitEntry& visit) {
+Result<> read_segment(const std::string& path, std::string_view cluster_id, raft::Index first,
+                      raft::Index last, const VisitEntry& visit) {
   const auto content = read_segment_file(path);
   if (!content) {
     return make_error(content.error().code,

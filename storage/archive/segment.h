@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -17,8 +16,8 @@ namespace raftkv::storage {
 void append_archive_record(const raft::Entry& entry, std::string& out);
 // Decodes the record of the entry `index`, and removes it from the front of `bytes`. The error
 // says what is wrong with it.
-[[nodiscard]] std::expected<raft::Entry, Error> consume_archive_record(std::string_view& bytes,
-                                                                       raft::Index index);
+[[nodiscard]] Result<raft::Entry> consume_archive_record(std::string_view& bytes,
+                                                         raft::Index index);
 
 // The bytes before the first record of a segment.
 std::string segment_header(std::string_view cluster_id);
@@ -32,9 +31,7 @@ inline constexpr raft::Index kReadToEndOfFile = UINT64_MAX;
 // Visits the entries `first` to `last` of a segment that begins with `first`. The whole file is in
 // memory meanwhile. The error names the file, and the entry if one is damaged; the entries before
 // that one have been visited.
-[[nodiscard]] std::expected<void, Error> read_segment(const std::string& path,
-                                                      std::string_view cluster_id,
-                                                      raft::Index first, raft::Index last,
-                                                      const VisitEntry& visit);
+[[nodiscard]] Result<> read_segment(const std::string& path, std::string_view cluster_id,
+                                    raft::Index first, raft::Index last, const VisitEntry& visit);
 
 }  // namespace raftkv::storage

@@ -18,12 +18,12 @@ void ShardFileReader::take(const RdbReader& reader, RdbReader::Item item) {
     error_ = taken.error().text;
 }
 
-std::expected<ShardRecord, std::string> ShardFileReader::record() {
+Result<ShardRecord> ShardFileReader::record() {
   auto record =
       error_.empty()
           ? ShardRecord::decode(fields_.take_parts()[std::string(ShardRecord::kSnapshotPart)])
           : std::unexpected(error_);
-  if (!record) return std::unexpected("the record of its shard: " + record.error());
+  if (!record) return std::unexpected("the record of its shard: " + record.error().text);
   return record;
 }
 
@@ -33,15 +33,13 @@ uint64_t ShardFileReader::keys_in(const SlotSet& slots) const {
   return keys;
 }
 
-std::expected<ShardRecord, std::string> read_shard_record(const std::string& path) {
-  auto source = RdbFile::open(path);
-  if (!source) return std::unexpected(source.error().text);
-  RdbReader reader(*source, {.own = true});
+Result<ShardRecord> read_shard_record(const std::string& path) {
+  auto source = RAFTKV_TRY(RdbFile::open(path));
+  RdbReader reader(source, {.own = true});
   for (ShardFileReader shard;;) {
-    const auto item = reader.next();
-    if (!item) return std::unexpected(item.error().text);
-    if (*item == RdbReader::Item::kEnd) return shard.record();
-    shard.take(reader, *item);
+    const auto item = RAFTKV_TRY(reader.next());
+    if (item == RdbReader::Item::kEnd) return shard.record();
+    shard.take(reader, item);
   }
 }
 

@@ -3,12 +3,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/topology.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_header.h"
@@ -24,7 +24,7 @@ class ShardFileReader {
   // Call this for each item of the file.
   void take(const RdbReader& reader, RdbReader::Item item);
   // At the end of the file. The number of the record is 0 if the file has none.
-  std::expected<ShardRecord, std::string> record();
+  Result<ShardRecord> record();
   uint64_t keys_in(const SlotSet& slots) const;
 
  private:
@@ -34,7 +34,7 @@ class ShardFileReader {
 };
 
 // Reads the whole file.
-std::expected<ShardRecord, std::string> read_shard_record(const std::string& path);
+Result<ShardRecord> read_shard_record(const std::string& path);
 
 // Which of the files of one deployment has the keys of each slot. Only a shard's claim to its own
 // slots counts, and the higher epoch wins. Slots that none claims have the shard 0.

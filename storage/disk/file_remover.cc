@@ -43,7 +43,7 @@ FileRemover::~FileRemover() {
   for (const UnlinkedFile& file : files_) ::close(file.fd);
 }
 
-std::expected<void, Error> FileRemover::remove(const std::string& path) {
+Result<> FileRemover::remove(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
   if (fd < 0 && errno == ENOENT) return {};
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {

@@ -10,7 +10,6 @@
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <mutex>
 #include <string>
 #include <thread>
@@ -33,7 +32,7 @@ class FileRemover {
   // Removes the name `path`; it may be missing already. In the background, the removal becomes
   // durable, and the space is freed. If the file has another name or is open anywhere, its content
   // stays. The error says why the name is still there. Any thread.
-  [[nodiscard]] std::expected<void, Error> remove(const std::string& path);
+  [[nodiscard]] Result<> remove(const std::string& path);
 
   // Like remove(), for a file that the caller has just unlinked from `directory`. `fd` is open for
   // writing; this object closes it. Any thread.

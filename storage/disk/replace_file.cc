@@ -27,8 +27,7 @@ bool write_and_sync(int fd, std::string_view content) {
 
 }  // namespace
 
-std::expected<void, Error> replace_file(const std::string& path, std::string_view content,
-                                        unsigned mode) {
+Result<> replace_file(const std::string& path, std::string_view content, unsigned mode) {
   struct stat old{};
   const bool exists = ::stat(path.c_str(), &old) == 0;
   const std::string draft = path + ".tmp";

@@ -1,7 +1,6 @@
 // Replaces a small file as a whole: after a power cut it has its old content or the new one.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <string_view>
 
@@ -11,8 +10,7 @@ namespace raftkv::storage {
 
 // Keeps the permissions of an existing file; a new one gets `mode`. The error names the file, and
 // says why. After an error, the file may have either content.
-[[nodiscard]] std::expected<void, Error> replace_file(const std::string& path,
-                                                      std::string_view content,
-                                                      unsigned mode = 0644);
+[[nodiscard]] Result<> replace_file(const std::string& path, std::string_view content,
+                                    unsigned mode = 0644);
 
 }  // namespace raftkv::storage

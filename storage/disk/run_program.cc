@@ -26,7 +26,7 @@ std::string content_of(const Descriptor& file) {
 
 }  // namespace
 
-std::expected<ProgramResult, Error> run_program(ProgramCall call) {
+Result<ProgramResult> run_program(ProgramCall call) {
   const std::string& program = call.arguments.front();
   std::vector<char*> arguments;
   for (std::string& argument : call.arguments) arguments.push_back(argument.data());

@@ -1,7 +1,6 @@
 // Runs another program to its end. The program is killed if the calling thread ends first.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +25,6 @@ struct ProgramResult {
   std::string errors;
 };
 
-[[nodiscard]] std::expected<ProgramResult, Error> run_program(ProgramCall call);
+[[nodiscard]] Result<ProgramResult> run_program(ProgramCall call);
 
 }  // namespace raftkv::storage

@@ -41,7 +41,7 @@ void remove_abandoned_scratch(const std::string& parent) {
 
 }  // namespace
 
-std::expected<std::unique_ptr<ScratchDirectory>, Error> ScratchDirectory::create() {
+Result<std::unique_ptr<ScratchDirectory>> ScratchDirectory::create() {
   const char* chosen = std::getenv("TMPDIR");
   const std::string parent = chosen != nullptr && *chosen != '\0' ? chosen : "/var/tmp";
   remove_abandoned_scratch(parent);

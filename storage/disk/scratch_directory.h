@@ -2,7 +2,6 @@
 // it. If the process is killed, the next create() of the same user does.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 
@@ -13,7 +12,7 @@ namespace raftkv::storage {
 
 class ScratchDirectory {
  public:
-  [[nodiscard]] static std::expected<std::unique_ptr<ScratchDirectory>, Error> create();
+  [[nodiscard]] static Result<std::unique_ptr<ScratchDirectory>> create();
   ~ScratchDirectory();
   ScratchDirectory(const ScratchDirectory&) = delete;
   ScratchDirectory& operator=(const ScratchDirectory&) = delete;

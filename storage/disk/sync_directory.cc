@@ -7,10 +7,10 @@
 
 namespace raftkv::storage {
 
-std::expected<void, Error> sync_directory(const std::string& path) {
+Result<> sync_directory(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (fd < 0) return file_operation_error("open", path);
-  std::expected<void, Error> synced;
+  Result<> synced;
   if (::fsync(fd) != 0) synced = file_operation_error("sync", path);
   ::close(fd);
   return synced;

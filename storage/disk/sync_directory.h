@@ -1,6 +1,5 @@
 #pragma once
 
-#include <expected>
 #include <string>
 
 #include "base/error.h"
@@ -9,6 +8,6 @@ namespace raftkv::storage {
 
 // Syncs a directory, so that names that were changed or removed in it stay so after a crash. Waits
 // for the disk. The error names the directory and says why.
-[[nodiscard]] std::expected<void, Error> sync_directory(const std::string& path);
+[[nodiscard]] Result<> sync_directory(const std::string& path);
 
 }  // namespace raftkv::storage

@@ -166,7 +166,7 @@ std::optional<Record> decode_either_copy(std::string_view file) {
 
 // --- the steps -----------------------------------------------------------------------------------
 
-std::expected<void, Error> make_directory(const std::string& path) {
+Result<> make_directory(const std::string& path) {
   std::error_code error;
   const fs::file_status status = fs::status(path, error);
   if (fs::is_directory(status)) return {};
@@ -190,7 +190,7 @@ std::expected<void, Error> make_directory(const std::string& path) {
 // Returns the name of a file that makes the directory `path` non-empty, or nullopt. Ignores
 // leftovers of an interrupted first start, lost+found, hidden files (.keep, .snapshot), and the
 // "removed-" folders.
-std::expected<std::optional<std::string>, Error> find_foreign_file(const std::string& path) {
+Result<std::optional<std::string>> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     std::string name = it->path().filename();
@@ -205,18 +205,17 @@ std::expected<std::optional<std::string>, Error> find_foreign_file(const std::st
   return std::optional<std::string>();
 }
 
-std::expected<void, Error> check_ours_or_empty(const std::string& path) {
+Result<> check_ours_or_empty(const std::string& path) {
   struct stat metadata = {};
   if (::stat((path + "/" + kIdentityFile).c_str(), &metadata) == 0) return {};
-  const auto foreign = find_foreign_file(path);
-  if (!foreign) return std::unexpected(foreign.error());
-  if (*foreign) {
+  const auto foreign = RAFTKV_TRY(find_foreign_file(path));
+  if (foreign) {
     return make_error(
         ErrorCode::kRefused,
         fmt::format(
             "{} is not empty and not a data directory (it holds {} but no {}): give an empty or "
             "new one with --data_dir, or restore the whole directory from its backup",
-            path, **foreign, kIdentityFile));
+            path, *foreign, kIdentityFile));
   }
   return {};
 }
@@ -230,7 +229,7 @@ std::string describe_lock_holder(int lock_fd) {
   return digits.empty() ? "another process" : fmt::format("process {}", digits);
 }
 
-std::expected<Descriptor, Error> acquire_directory_lock(const std::string& path) {
+Result<Descriptor> acquire_directory_lock(const std::string& path) {
   const std::string file = path + "/" + kLockFile;
   Descriptor lock(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   if (!lock.valid()) {
@@ -271,7 +270,7 @@ bool fsync_directory(const std::string& path) {
 }
 
 // Writes the IDENTITY file atomically and durably: a crash never leaves a partial one.
-std::expected<void, Error> write_record(const std::string& path, const Record& record) {
+Result<> write_record(const std::string& path, const Record& record) {
   const std::string parent = fs::absolute(path).lexically_normal().parent_path();
   if (auto written = replace_file(path + "/" + kIdentityFile, encode_two_copies(record));
       !written) {
@@ -288,7 +287,7 @@ std::expected<void, Error> write_record(const std::string& path, const Record& r
 }
 
 // Reads the IDENTITY file of the data directory `path`; nullopt if there is none yet.
-std::expected<std::optional<Record>, Error> read_record(const std::string& path) {
+Result<std::optional<Record>> read_record(const std::string& path) {
   const std::string file = path + "/" + kIdentityFile;
   const Descriptor fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!fd.valid()) {
@@ -323,8 +322,8 @@ std::expected<std::optional<Record>, Error> read_record(const std::string& path)
   return record;
 }
 
-std::expected<void, Error> check_belongs_to_node(const std::string& path, const Identity& found,
-                                                 const Identity& wanted) {
+Result<> check_belongs_to_node(const std::string& path, const Identity& found,
+                               const Identity& wanted) {
   if (found.node_id != wanted.node_id) {
     return make_error(ErrorCode::kRefused,
                       fmt::format("the data directory {} belongs to node {}, not to node {}: check "
@@ -342,51 +341,41 @@ bool is_cluster_id(std::string_view text) {
          });
 }
 
-std::expected<OpenedDirectory, Error> open_data_directory(const std::string& path,
-                                                          const Identity& wanted) {
+Result<OpenedDirectory> open_data_directory(const std::string& path, const Identity& wanted) {
   check_identity(wanted);
-  if (auto made = make_directory(path); !made) return std::unexpected(made.error());
+  RAFTKV_TRY(make_directory(path));
   // Checked before locking, because the lock creates a file: a directory of another program must
   // stay unchanged.
-  if (auto ours = check_ours_or_empty(path); !ours) return std::unexpected(ours.error());
-  auto lock = acquire_directory_lock(path);
-  if (!lock) return std::unexpected(lock.error());
+  RAFTKV_TRY(check_ours_or_empty(path));
+  auto lock = RAFTKV_TRY(acquire_directory_lock(path));
 
   OpenedDirectory opened;
-  auto found = read_record(path);
-  if (!found) return std::unexpected(found.error());
-  if (*found) {
-    if (auto belongs = check_belongs_to_node(path, (*found)->identity, wanted); !belongs) {
-      return std::unexpected(belongs.error());
-    }
-    opened.identity = (*found)->identity;
+  auto found = RAFTKV_TRY(read_record(path));
+  if (found) {
+    RAFTKV_TRY(check_belongs_to_node(path, found->identity, wanted));
+    opened.identity = found->identity;
     // If this write fails, the intact copy is still there.
-    if ((*found)->needs_repair) (void)write_record(path, **found);
+    if (found->needs_repair) (void)write_record(path, *found);
   } else {
     // Checked again, now that no other server can change the directory.
-    if (auto empty = check_ours_or_empty(path); !empty) return std::unexpected(empty.error());
-    if (auto written = write_record(path, {.identity = wanted}); !written) {
-      return std::unexpected(written.error());
-    }
+    RAFTKV_TRY(check_ours_or_empty(path));
+    RAFTKV_TRY(write_record(path, {.identity = wanted}));
     opened.identity = wanted;
     opened.created = true;
   }
-  opened.lock = std::make_unique<HeldLock>(*std::move(lock));
+  opened.lock = std::make_unique<HeldLock>(std::move(lock));
   return opened;
 }
 
-std::expected<std::optional<Identity>, Error> peek_identity(const std::string& path) {
-  const auto record = read_record(path);
-  if (!record) return std::unexpected(record.error());
-  if (!*record) return std::optional<Identity>();
-  return (*record)->identity;
+Result<std::optional<Identity>> peek_identity(const std::string& path) {
+  const auto record = RAFTKV_TRY(read_record(path));
+  if (!record) return std::optional<Identity>();
+  return record->identity;
 }
 
-std::expected<OpenedDirectory, Error> open_existing_directory(const std::string& path,
-                                                              uint64_t node_id) {
-  const auto before = read_record(path);
-  if (!before) return std::unexpected(before.error());
-  if (!*before) {
+Result<OpenedDirectory> open_existing_directory(const std::string& path, uint64_t node_id) {
+  const auto before = RAFTKV_TRY(read_record(path));
+  if (!before) {
     return make_error(ErrorCode::kRefused,
                       fmt::format("{} is not a data directory (it has no {}): check --data_dir",
                                   path, kIdentityFile));
@@ -394,15 +383,14 @@ std::expected<OpenedDirectory, Error> open_existing_directory(const std::string&
   return open_data_directory(path, {.node_id = node_id});
 }
 
-std::expected<void, Error> check_log_is_not_lost(const std::string& path) {
+Result<> check_log_is_not_lost(const std::string& path) {
   const auto exists = [&path](const char* name) {
     return ::access((path + name).c_str(), F_OK) == 0;
   };
-  const auto record = read_record(path);
-  if (!record) return std::unexpected(record.error());
+  const auto record = RAFTKV_TRY(read_record(path));
   // A log may exist without "log made" in IDENTITY: the first start may have crashed before writing
   // that line.
-  const bool was_there = (*record && (*record)->log_made) || exists("/snapshots");
+  const bool was_there = (record && record->log_made) || exists("/snapshots");
   if (!was_there || exists("/log/CURRENT") || exists("/log.replaced")) return {};
   return make_error(
       ErrorCode::kCorruption,
@@ -413,20 +401,19 @@ std::expected<void, Error> check_log_is_not_lost(const std::string& path) {
           path));
 }
 
-std::expected<void, Error> mark_log_created(const std::string& path) {
-  const auto record = read_record(path);
-  if (!record) return std::unexpected(record.error());
-  if (!*record) die(fmt::format("{} has a log before it has an identity", path));
-  if ((*record)->log_made) return {};
+Result<> mark_log_created(const std::string& path) {
+  const auto record = RAFTKV_TRY(read_record(path));
+  if (!record) die(fmt::format("{} has a log before it has an identity", path));
+  if (record->log_made) return {};
   // The log's directory entry must be durable before the mark is. After a crash a mark without a
   // log would mean that the log was lost.
   if (!fsync_directory(path)) {
     return make_error(ErrorCode::kIo, fmt::format("{} can't be synced: {}", path, reason(errno)));
   }
-  return write_record(path, {.identity = (*record)->identity, .log_made = true});
+  return write_record(path, {.identity = record->identity, .log_made = true});
 }
 
-std::expected<void, Error> begin_setting_aside(const std::string& path) {
+Result<> begin_setting_aside(const std::string& path) {
   const std::string draft = path + "/" + kSetAsidePartialDirectory;
   if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
   const int error = errno;
@@ -434,22 +421,20 @@ std::expected<void, Error> begin_setting_aside(const std::string& path) {
                     fmt::format("{} can't be created: {}", draft, reason(error)));
 }
 
-std::expected<std::string, Error> finish_setting_aside(const std::string& path) {
+Result<std::string> finish_setting_aside(const std::string& path) {
   const std::string draft = path + "/" + kSetAsidePartialDirectory;
   if (::access(draft.c_str(), F_OK) != 0) return "";
-  const auto lock = acquire_directory_lock(path);
-  if (!lock) return std::unexpected(lock.error());
+  RAFTKV_TRY(acquire_directory_lock(path));
   const auto failed = [&draft](const std::string& what) {
     return make_error(ErrorCode::kIo,
                       fmt::format("{} can't be moved into {}: {}; move it away, and start again",
                                   what, draft, reason(errno)));
   };
   for (;;) {
-    const auto name = find_foreign_file(path);
-    if (!name) return std::unexpected(name.error());
-    if (!*name) break;
-    const std::string file = path + "/" + **name;
-    if (::rename(file.c_str(), (draft + "/" + **name).c_str()) != 0) return failed(file);
+    const auto name = RAFTKV_TRY(find_foreign_file(path));
+    if (!name) break;
+    const std::string file = path + "/" + *name;
+    if (::rename(file.c_str(), (draft + "/" + *name).c_str()) != 0) return failed(file);
   }
   std::string folder;
   for (uint64_t n = 1; folder.empty() || ::access(folder.c_str(), F_OK) == 0; ++n) {
@@ -465,7 +450,7 @@ std::expected<std::string, Error> finish_setting_aside(const std::string& path) 
   return folder;
 }
 
-std::expected<std::string, Error> set_aside(const std::string& path) {
+Result<std::string> set_aside(const std::string& path) {
   if (auto earlier = finish_setting_aside(path); !earlier || !earlier->empty()) return earlier;
   if (::access((path + "/" + kIdentityFile).c_str(), F_OK) != 0 && errno == ENOENT) return "";
   if (const auto lock = acquire_directory_lock(path); !lock) {
@@ -476,11 +461,10 @@ std::expected<std::string, Error> set_aside(const std::string& path) {
   return finish_setting_aside(path);
 }
 
-std::expected<void, Error> rewrite_identity(const std::string& path, const Identity& identity) {
+Result<> rewrite_identity(const std::string& path, const Identity& identity) {
   check_identity(identity);
-  const auto before = read_record(path);
-  if (!before) return std::unexpected(before.error());
-  return write_record(path, {.identity = identity, .log_made = *before && (*before)->log_made});
+  const auto before = RAFTKV_TRY(read_record(path));
+  return write_record(path, {.identity = identity, .log_made = before && before->log_made});
 }
 
 }  // namespace raftkv::storage

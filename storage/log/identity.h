@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
@@ -56,36 +55,34 @@ struct OpenedDirectory {
 // `wanted.node_id`, and reads the rest of the identity from it. The error is one line for the
 // operator: what is wrong (locked by pid N, another node's, not a data directory and not empty, not
 // writable, damaged identity) and what to do.
-std::expected<OpenedDirectory, Error> open_data_directory(const std::string& path,
-                                                          const Identity& wanted);
+Result<OpenedDirectory> open_data_directory(const std::string& path, const Identity& wanted);
 
 // Reads a data directory's identity without locking it, so the result is only a hint until the
 // directory is opened. nullopt if `path` is missing or has no identity. The error is one line.
-std::expected<std::optional<Identity>, Error> peek_identity(const std::string& path);
+Result<std::optional<Identity>> peek_identity(const std::string& path);
 
 // Like open_data_directory(), but never creates one. The error is one line.
-std::expected<OpenedDirectory, Error> open_existing_directory(const std::string& path,
-                                                              uint64_t node_id);
+Result<OpenedDirectory> open_existing_directory(const std::string& path, uint64_t node_id);
 
 // Fails if a log was there once and is missing now. It must not be created again, because this
 // node's vote was in it. The error is one line: what is missing and what to do. Call this before
 // the log of a locked directory is opened.
-std::expected<void, Error> check_log_is_not_lost(const std::string& path);
+Result<> check_log_is_not_lost(const std::string& path);
 // Records durably that there is a log: if it is missing later, that is an error. Call this after
 // the log of a locked directory was opened, and before the node promises anything.
-std::expected<void, Error> mark_log_created(const std::string& path);
+Result<> mark_log_created(const std::string& path);
 
 // These two empty a data directory without deleting anything: its files go into a new folder
 // "removed-N" in it. The first only records the request durably, and its caller holds the
 // lock. Call the second before each start, without the lock. It also completes what a crash has
 // interrupted. It returns the folder's path, or an empty text if nothing was wanted.
-std::expected<void, Error> begin_setting_aside(const std::string& path);
-std::expected<std::string, Error> finish_setting_aside(const std::string& path);
+Result<> begin_setting_aside(const std::string& path);
+Result<std::string> finish_setting_aside(const std::string& path);
 // Both steps at once, for a directory that is not in use. An empty text: it has no identity.
-std::expected<std::string, Error> set_aside(const std::string& path);
+Result<std::string> set_aside(const std::string& path);
 
 // Gives a directory another identity. The caller holds the lock. After a crash either
 // the old or the new identity is there, complete.
-std::expected<void, Error> rewrite_identity(const std::string& path, const Identity& identity);
+Result<> rewrite_identity(const std::string& path, const Identity& identity);
 
 }  // namespace raftkv::storage

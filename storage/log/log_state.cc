@@ -182,7 +182,7 @@ LogRecovery::LogRecovery(const LogExtent& extent) {
   recovered_.last_index = extent.first_index - 1;
 }
 
-std::expected<void, Error> LogRecovery::add(const raft::Entry& entry) {
+Result<> LogRecovery::add(const raft::Entry& entry) {
   if (entry.index != recovered_.last_index + 1) {
     return make_error(ErrorCode::kCorruption,
                       recovered_.last_index + 2 == entry.index
@@ -200,7 +200,7 @@ std::expected<void, Error> LogRecovery::add(const raft::Entry& entry) {
     if (!membership) {
       return make_error(ErrorCode::kUnsupportedFormat,
                         fmt::format("the membership in log entry {} makes no sense: {}",
-                                    entry.index, membership.error()));
+                                    entry.index, membership.error().text));
     }
     recovered_.memberships.push_back({.index = entry.index, .membership = *std::move(membership)});
   }

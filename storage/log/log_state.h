@@ -2,7 +2,6 @@
 // share these rules.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <vector>
 
@@ -65,7 +64,7 @@ class LogRecovery {
 
   // Fails with kCorruption if `entry` does not fit to the entry before, and with
   // kUnsupportedFormat if this release does not understand its membership.
-  [[nodiscard]] std::expected<void, Error> add(const raft::Entry& entry);
+  [[nodiscard]] Result<> add(const raft::Entry& entry);
   raft::Index last_index() const { return recovered_.last_index; }
   raft::Term last_term() const { return recovered_.last_term(); }
   const std::vector<raft::TermStart>& terms() const { return recovered_.term_starts; }

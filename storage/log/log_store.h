@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
@@ -47,7 +46,7 @@ class LogStore : public raft::LogReader {
   // Errors: kCorruption, kUnsupportedFormat, kIo. If only entries are damaged, damage() tells more.
   // A node that can get them from other nodes may then call discard_log(). Until then the store is
   // not changed.
-  virtual std::expected<raft::RecoveredState, Error> recover() = 0;
+  virtual Result<raft::RecoveredState> recover() = 0;
 
   // The entries that made the last recover() fail. Nothing if it succeeded or had another error.
   virtual const std::optional<LogDamage>& damage() const = 0;
@@ -60,7 +59,7 @@ class LogStore : public raft::LogReader {
   // is set, even after restarts, until the log is as recent as the lost one. The old log is kept
   // aside until then. Call this after recover(), even if that failed because of damage(), and
   // before the first write. Then call recover() once more.
-  virtual std::expected<void, Error> discard_log(Discard what) = 0;
+  virtual Result<> discard_log(Discard what) = 0;
 
   // Makes all of `batch` durable, in order, with one sync. Returns only after the sync. After a
   // crash, either all of the DiskWrites are there or the first ones, each complete. (A commit index
@@ -70,8 +69,7 @@ class LogStore : public raft::LogReader {
   // After kDiskFull nothing of the batch is durable, the store is unharmed, and the same batch may
   // be written again once the disk has room. After any other error the store is unusable, and the
   // process must exit.
-  [[nodiscard]] virtual std::expected<void, Error> write(
-      std::span<const raft::DiskWrite* const> batch) = 0;
+  [[nodiscard]] virtual Result<> write(std::span<const raft::DiskWrite* const> batch) = 0;
 
   // Any thread: the disk has little room left. Accepted entries can still be written, but no more
   // should be accepted.

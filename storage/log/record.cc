@@ -53,7 +53,7 @@ std::string seal_meta_record(std::string record) {
 }
 
 // Fails, and says what is wrong, if the frame of the record is damaged.
-std::expected<void, std::string> check_meta_record(char tag, std::string_view record) {
+Result<> check_meta_record(char tag, std::string_view record) {
   const uint64_t stored = load_fixed<uint64_t>(record.data());
   const uint64_t actual =
       XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes);
@@ -80,14 +80,12 @@ std::string encode_meta_record(char tag, std::span<const uint64_t> numbers) {
 }
 
 template <size_t kCount>
-std::expected<std::array<uint64_t, kCount>, std::string> decode_meta_record(
-    char tag, std::string_view record) {
+Result<std::array<uint64_t, kCount>> decode_meta_record(char tag, std::string_view record) {
   constexpr size_t kSize = kMetaNumbersAt + kCount * 8;
   if (record.size() != kSize) {
     return std::unexpected(fmt::format("it has {} bytes instead of {}", record.size(), kSize));
   }
-  const auto intact = check_meta_record(tag, record);
-  if (!intact) return std::unexpected(intact.error());
+  RAFTKV_TRY(check_meta_record(tag, record));
   std::array<uint64_t, kCount> numbers = {};
   const char* at = record.data() + kMetaNumbersAt;
   for (size_t i = 0; i < kCount; ++i) numbers[i] = load_fixed<uint64_t>(at + i * 8);
@@ -102,7 +100,7 @@ EntryKey entry_key(raft::Index index) {
   return key;
 }
 
-std::expected<raft::Index, std::string> parse_entry_key(std::string_view key) {
+Result<raft::Index> parse_entry_key(std::string_view key) {
   if (key.size() != sizeof(EntryKey)) {
     return std::unexpected(
         fmt::format("a key of {} bytes where {} are due", key.size(), sizeof(EntryKey)));
@@ -122,7 +120,7 @@ EntryHeader entry_header(const raft::Entry& entry) {
   return header;
 }
 
-std::expected<raft::Entry, Error> decode_entry_record(raft::Index index, std::string_view record) {
+Result<raft::Entry> decode_entry_record(raft::Index index, std::string_view record) {
   if (record.size() < kEntryHeaderBytes) {
     return make_error(ErrorCode::kCorruption, fmt::format("it has {} bytes, a header alone has {}",
                                                           record.size(), kEntryHeaderBytes));
@@ -175,10 +173,9 @@ std::string encode_hard_state(const raft::HardState& state) {
   return encode_meta_record(kHardStateTag, numbers);
 }
 
-std::expected<raft::HardState, std::string> decode_hard_state(std::string_view record) {
-  const auto numbers = decode_meta_record<3>(kHardStateTag, record);
-  if (!numbers) return std::unexpected(numbers.error());
-  return raft::HardState{.term = (*numbers)[0], .vote = (*numbers)[1], .commit = (*numbers)[2]};
+Result<raft::HardState> decode_hard_state(std::string_view record) {
+  const auto numbers = RAFTKV_TRY(decode_meta_record<3>(kHardStateTag, record));
+  return raft::HardState{.term = numbers[0], .vote = numbers[1], .commit = numbers[2]};
 }
 
 std::string encode_position(const Position& position) {
@@ -189,18 +186,17 @@ std::string encode_position(const Position& position) {
   return encode_meta_record(kPositionTag, numbers);
 }
 
-std::expected<Position, std::string> decode_position(std::string_view record) {
-  const auto numbers = decode_meta_record<9>(kPositionTag, record);
-  if (!numbers) return std::unexpected(numbers.error());
-  return Position{.write_number = (*numbers)[0],
-                  .extent = {.first_index = (*numbers)[1],
-                             .base_term = (*numbers)[2],
-                             .last_index = (*numbers)[3],
-                             .last_term = (*numbers)[4],
-                             .repair_until = (*numbers)[5],
-                             .lost_term = (*numbers)[7]},
-                  .snapshot_index = (*numbers)[6],
-                  .origin = (*numbers)[8]};
+Result<Position> decode_position(std::string_view record) {
+  const auto numbers = RAFTKV_TRY(decode_meta_record<9>(kPositionTag, record));
+  return Position{.write_number = numbers[0],
+                  .extent = {.first_index = numbers[1],
+                             .base_term = numbers[2],
+                             .last_index = numbers[3],
+                             .last_term = numbers[4],
+                             .repair_until = numbers[5],
+                             .lost_term = numbers[7]},
+                  .snapshot_index = numbers[6],
+                  .origin = numbers[8]};
 }
 
 std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots) {
@@ -214,13 +210,11 @@ std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots) {
   return seal_meta_record(std::move(record));
 }
 
-std::expected<std::vector<raft::SnapshotMeta>, std::string> decode_snapshots(
-    std::string_view record) {
+Result<std::vector<raft::SnapshotMeta>> decode_snapshots(std::string_view record) {
   if (record.size() < kMetaNumbersAt) {
     return std::unexpected(fmt::format("it has {} bytes only", record.size()));
   }
-  const auto intact = check_meta_record(kSnapshotsTag, record);
-  if (!intact) return std::unexpected(intact.error());
+  RAFTKV_TRY(check_meta_record(kSnapshotsTag, record));
   record.remove_prefix(kMetaNumbersAt);
   std::vector<raft::SnapshotMeta> snapshots;
   while (!record.empty()) {
@@ -228,9 +222,8 @@ std::expected<std::vector<raft::SnapshotMeta>, std::string> decode_snapshots(
       return std::unexpected("a snapshot's metadata is truncated");
     }
     const uint64_t length = load_fixed<uint64_t>(record.data());
-    auto snapshot = raft::decode_snapshot_meta(record.substr(8, length));
-    if (!snapshot) return std::unexpected(snapshot.error());
-    snapshots.push_back(*std::move(snapshot));
+    auto snapshot = RAFTKV_TRY(raft::decode_snapshot_meta(record.substr(8, length)));
+    snapshots.push_back(std::move(snapshot));
     record.remove_prefix(8 + length);
   }
   return snapshots;

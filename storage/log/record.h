@@ -5,7 +5,6 @@
 
 #include <array>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,7 +21,7 @@ namespace raftkv::storage {
 using EntryKey = std::array<char, 8>;
 EntryKey entry_key(raft::Index index);
 // Returns the index in an entry's key. Fails if `key` is not 8 bytes long.
-std::expected<raft::Index, std::string> parse_entry_key(std::string_view key);
+Result<raft::Index> parse_entry_key(std::string_view key);
 
 // An entry is this header followed by the payload:
 //   checksum u64 | version u8 | kind u8 | term u64 | index u64 | time_us u64
@@ -33,7 +32,7 @@ EntryHeader entry_header(const raft::Entry& entry);
 
 // `index` is the key under which the record was found. Fails with kUnsupportedFormat if the record
 // is intact, but this release does not know its version or kind, and otherwise with kCorruption.
-std::expected<raft::Entry, Error> decode_entry_record(raft::Index index, std::string_view record);
+Result<raft::Entry> decode_entry_record(raft::Index index, std::string_view record);
 // The index in the header, which may be damaged; 0 if `record` is shorter than a header.
 raft::Index claimed_index(std::string_view record);
 // True if the checksum is right.
@@ -55,14 +54,13 @@ struct Position {
 };
 
 std::string encode_hard_state(const raft::HardState& state);
-std::expected<raft::HardState, std::string> decode_hard_state(std::string_view record);
+Result<raft::HardState> decode_hard_state(std::string_view record);
 
 std::string encode_position(const Position& position);
-std::expected<Position, std::string> decode_position(std::string_view record);
+Result<Position> decode_position(std::string_view record);
 
 // The recorded snapshots, newest first; two at most.
 std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots);
-std::expected<std::vector<raft::SnapshotMeta>, std::string> decode_snapshots(
-    std::string_view record);
+Result<std::vector<raft::SnapshotMeta>> decode_snapshots(std::string_view record);
 
 }  // namespace raftkv::storage

@@ -29,7 +29,7 @@ class DiskFile : public SnapshotFile {
   DiskFile& operator=(const DiskFile&) = delete;
 
   uint64_t size() const override { return size_; }
-  std::expected<size_t, Error> read_at(uint64_t offset, char* to, size_t size) const override {
+  Result<size_t> read_at(uint64_t offset, char* to, size_t size) const override {
     size_t done = 0;
     while (done < size) {
       const ssize_t count = ::pread(fd_, to + done, size - done, static_cast<off_t>(offset + done));
@@ -49,7 +49,7 @@ class DiskFile : public SnapshotFile {
 
 // Calls visit(name, entry) for each entry of the directory; an error ends it.
 template <typename Visit>
-std::expected<void, Error> for_each_entry(const std::string& path, Visit visit) {
+Result<> for_each_entry(const std::string& path, Visit visit) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     visit(it->path().filename().string(), *it);
@@ -67,17 +67,13 @@ bool is_leftover(std::string_view name) {
 
 }  // namespace
 
-std::expected<std::unique_ptr<SnapshotDirectory>, Error> SnapshotDirectory::open(
-    const std::string& path) {
+Result<std::unique_ptr<SnapshotDirectory>> SnapshotDirectory::open(const std::string& path) {
   std::error_code error;
   fs::create_directories(path, error);
   if (error) return file_operation_error("create", path, error.value());
-  if (auto synced = sync_directory(
-          fs::path(path).parent_path().empty() ? "." : fs::path(path).parent_path().string());
-      !synced) {
-    return std::unexpected(synced.error());
-  }
-  std::expected<void, Error> visited;
+  RAFTKV_TRY(sync_directory(
+      fs::path(path).parent_path().empty() ? "." : fs::path(path).parent_path().string()));
+  Result<> visited;
   const auto listed = for_each_entry(path, [&](const std::string& name, const auto& entry) {
     if (!is_leftover(name)) return;
     std::error_code failure;
@@ -95,18 +91,16 @@ std::unique_ptr<SnapshotWriter> SnapshotDirectory::write(SnapshotId id,
   return start_snapshot_thread(std::move(sink), std::move(options));
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::open(
-    SnapshotId id) const {
+Result<std::shared_ptr<const SnapshotFile>> SnapshotDirectory::open(SnapshotId id) const {
   return open_by_path(snapshot_name(id));
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotDirectory::open_by_path(
+Result<std::shared_ptr<const SnapshotFile>> SnapshotDirectory::open_by_path(
     const std::string& name) const {
   return open_snapshot_file(path_ + "/" + name);
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
-    const std::string& path) {
+Result<std::shared_ptr<const SnapshotFile>> open_snapshot_file(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return file_operation_error("open", path);
   struct stat file_stat = {};
@@ -119,9 +113,9 @@ std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
   return std::make_shared<const DiskFile>(fd, static_cast<uint64_t>(file_stat.st_size), path);
 }
 
-std::expected<std::vector<SnapshotInfo>, Error> SnapshotDirectory::list() const {
+Result<std::vector<SnapshotInfo>> SnapshotDirectory::list() const {
   std::vector<SnapshotInfo> found;
-  std::expected<void, Error> visited;
+  Result<> visited;
   const auto listed = for_each_entry(path_, [&](const std::string& name, const auto& entry) {
     SnapshotInfo info;
     if (!parse_snapshot_name(name, info.id)) return;
@@ -136,7 +130,7 @@ std::expected<std::vector<SnapshotInfo>, Error> SnapshotDirectory::list() const 
   return found;
 }
 
-std::expected<void, Error> SnapshotDirectory::remove(SnapshotId id) {
+Result<> SnapshotDirectory::remove(SnapshotId id) {
   return remover_.remove(path_of(id));
 }
 

@@ -2,7 +2,6 @@
 // syncs it, renames it, and syncs the directory.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 
@@ -14,7 +13,7 @@ namespace raftkv::storage {
 
 // Opens a snapshot file by its path, also outside of a store. The error names the path and says
 // why.
-[[nodiscard]] std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
+[[nodiscard]] Result<std::shared_ptr<const SnapshotFile>> open_snapshot_file(
     const std::string& path);
 
 class SnapshotDirectory : public SnapshotStore {
@@ -22,16 +21,14 @@ class SnapshotDirectory : public SnapshotStore {
   // Creates the directory if it is missing. Removes the unfinished files of writers that a crash
   // interrupted, so no writer may be active in it. Other files stay. The error names the path and
   // says why.
-  [[nodiscard]] static std::expected<std::unique_ptr<SnapshotDirectory>, Error> open(
-      const std::string& path);
+  [[nodiscard]] static Result<std::unique_ptr<SnapshotDirectory>> open(const std::string& path);
 
   std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) override;
-  std::expected<std::shared_ptr<const SnapshotFile>, Error> open(SnapshotId id) const override;
+  Result<std::shared_ptr<const SnapshotFile>> open(SnapshotId id) const override;
   // Opens a file that does not have the name of a snapshot yet.
-  std::expected<std::shared_ptr<const SnapshotFile>, Error> open_by_path(
-      const std::string& name) const;
-  std::expected<std::vector<SnapshotInfo>, Error> list() const override;
-  std::expected<void, Error> remove(SnapshotId id) override;
+  Result<std::shared_ptr<const SnapshotFile>> open_by_path(const std::string& name) const;
+  Result<std::vector<SnapshotInfo>> list() const override;
+  Result<> remove(SnapshotId id) override;
 
   const std::string& path() const { return path_; }
   std::string path_of(SnapshotId id) const { return path_ + "/" + snapshot_name(id); }

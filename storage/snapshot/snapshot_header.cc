@@ -59,37 +59,34 @@ bool append_unhexed(std::string_view text, std::string& out) {
   return true;
 }
 
-std::expected<uint64_t, Error> parse_aux_number(std::string_view name, std::string_view text) {
+Result<uint64_t> parse_aux_number(std::string_view name, std::string_view text) {
   uint64_t value = 0;
   if (parse_number(text, value)) return value;
   return make_error(ErrorCode::kCorruption,
                     fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 
-std::expected<void, Error> check_snapshot_format(std::string_view text) {
-  const auto format = parse_aux_number(kFormatField, text);
-  if (!format) return std::unexpected(format.error());
-  if (*format == kFormat) return {};
+Result<> check_snapshot_format(std::string_view text) {
+  const auto format = RAFTKV_TRY(parse_aux_number(kFormatField, text));
+  if (format == kFormat) return {};
   return make_error(
       ErrorCode::kUnsupportedFormat,
-      *format < kFormat
+      format < kFormat
           ? "it was written by a build from before the first release; begin a new cluster from it "
             "with --import_rdb"
-          : fmt::format("it has format {}, but this release knows only {}", *format, kFormat));
+          : fmt::format("it has format {}, but this release knows only {}", format, kFormat));
 }
 
-std::expected<void, Error> parse_aux_cluster_version(std::string_view text,
-                                                     SnapshotHeader& header) {
-  const auto version = parse_aux_number(kVersionField, text);
-  if (!version) return std::unexpected(version.error());
-  if (*version == 0) return make_error(ErrorCode::kCorruption, "its cluster version is 0");
-  if (*version > data::newest_cluster_version()) {
+Result<> parse_aux_cluster_version(std::string_view text, SnapshotHeader& header) {
+  const auto version = RAFTKV_TRY(parse_aux_number(kVersionField, text));
+  if (version == 0) return make_error(ErrorCode::kCorruption, "its cluster version is 0");
+  if (version > data::newest_cluster_version()) {
     return make_error(ErrorCode::kUnsupportedFormat,
                       fmt::format("it has cluster version {}, but this release supports only 1 to "
                                   "{}; use a newer release",
-                                  *version, data::newest_cluster_version()));
+                                  version, data::newest_cluster_version()));
   }
-  header.cluster_version = static_cast<uint32_t>(*version);
+  header.cluster_version = static_cast<uint32_t>(version);
   return {};
 }
 
@@ -131,13 +128,11 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
   out.aux(fmt::format("{}{}", kPartPrefix, part), hex(piece));
 }
 
-std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
-                                                      std::string_view value) {
+Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view value) {
   if (!name.starts_with(kOwnAuxFieldPrefix)) return {};
-  const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, Error> {
-    const auto parsed = parse_aux_number(name, value);
-    if (!parsed) return std::unexpected(parsed.error());
-    fact = *parsed;
+  const auto set = [&](uint64_t& fact, bool& has) -> Result<> {
+    const auto parsed = RAFTKV_TRY(parse_aux_number(name, value));
+    fact = parsed;
     has = true;
     return {};
   };
@@ -157,13 +152,12 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
   }
 
   if (name == kDatabasesField) {
-    const auto count = parse_aux_number(name, value);
-    if (!count) return std::unexpected(count.error());
-    if (*count == 0 || *count > data::Databases::kMax) {
+    const auto count = RAFTKV_TRY(parse_aux_number(name, value));
+    if (count == 0 || count > data::Databases::kMax) {
       return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",
-                                                            name, *count, data::Databases::kMax));
+                                                            name, count, data::Databases::kMax));
     }
-    header_.databases = static_cast<uint32_t>(*count);
+    header_.databases = static_cast<uint32_t>(count);
     return {};
   }
   if (name == kUnixEpochField) {
@@ -176,7 +170,7 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
     auto membership = raft::decode_membership(bytes);
     if (!membership) {
       return make_error(ErrorCode::kCorruption,
-                        fmt::format("the field {}: {}", name, membership.error()));
+                        fmt::format("the field {}: {}", name, membership.error().text));
     }
     header_.meta.membership = std::move(*membership);
     return {};
@@ -189,7 +183,7 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
   return make_error(ErrorCode::kUnsupportedFormat, fmt::format("the field {} is not known", name));
 }
 
-std::expected<SnapshotHeader, Error> SnapshotHeaderReader::finish() {
+Result<SnapshotHeader> SnapshotHeaderReader::finish() {
   if (!has_format_) {
     return make_error(ErrorCode::kRefused,
                       "the file is not a snapshot of a cluster: it has no raftkv-format");

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -41,14 +40,14 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
 class SnapshotHeaderReader {
  public:
   // Skips fields that are not ours. The error names the field and what is wrong with it.
-  [[nodiscard]] std::expected<void, Error> take(std::string_view name, std::string_view value);
+  [[nodiscard]] Result<> take(std::string_view name, std::string_view value);
   // The epoch and the hash seed are 0 until their AUX fields are read, which in RaftKV's files is
   // before the first key.
   data::TimeMs unix_epoch() const { return header_.unix_epoch; }
   uint64_t hash_seed() const { return header_.hash_seed; }
   // Returns the header, after the last AUX field. Fails if a required field is missing, as in a
   // dump of a stock Redis.
-  [[nodiscard]] std::expected<SnapshotHeader, Error> finish();
+  [[nodiscard]] Result<SnapshotHeader> finish();
   // The content of each part, with its pieces put together.
   SnapshotParts take_parts() { return std::move(parts_); }
 

@@ -36,10 +36,9 @@ struct NonKeyState {
 // Reads the file to its end. Calls on_resize(reader, header so far) and on_key(reader, keys so far)
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
-std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                   std::string_view cluster_id,
-                                                   NonKeyState& non_key, OnResize on_resize,
-                                                   OnKey on_key) {
+Result<SnapshotHeader> read_snapshot(const SnapshotFile& file, SnapshotId id,
+                                     std::string_view cluster_id, NonKeyState& non_key,
+                                     OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
@@ -47,22 +46,19 @@ std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, Sna
   uint64_t keys = 0;
   uint64_t announced = 0;
   while (true) {
-    const auto item = reader.next();
-    if (!item) return std::unexpected(item.error());
-    if (*item == Item::kEnd) break;
-    if (*item == Item::kResize) {
+    const auto item = RAFTKV_TRY(reader.next());
+    if (item == Item::kEnd) break;
+    if (item == Item::kResize) {
       announced += reader.keys_announced();
       on_resize(reader, header_reader);
     }
-    if (*item == Item::kKey) {
+    if (item == Item::kKey) {
       ++keys;
-      if (auto taken = on_key(reader, keys); !taken) return std::unexpected(taken.error());
+      RAFTKV_TRY(on_key(reader, keys));
     }
-    if (*item == Item::kLibrary) non_key.libraries.emplace_back(reader.value());
-    if (*item == Item::kAux) {
-      if (auto taken = header_reader.take(reader.name(), reader.value()); !taken) {
-        return std::unexpected(taken.error());
-      }
+    if (item == Item::kLibrary) non_key.libraries.emplace_back(reader.value());
+    if (item == Item::kAux) {
+      RAFTKV_TRY(header_reader.take(reader.name(), reader.value()));
       reader.set_unix_epoch(header_reader.unix_epoch());
     }
   }
@@ -84,9 +80,8 @@ std::unexpected<Error> error_with_snapshot_name(SnapshotId id, const Error& erro
 
 }  // namespace
 
-std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                   std::string_view cluster_id,
-                                                   LoadProgress* progress) {
+Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
+                                     std::string_view cluster_id, LoadProgress* progress) {
   constexpr uint64_t kReportEvery = 1024;
   // The fewest bytes that a key takes in the file. This bounds the table space reserved for the key
   // count that the file claims.
@@ -107,7 +102,7 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
     keyspace.reserve(keys);
     room -= keys;
   };
-  const auto add = [&](const RdbReader& reader, uint64_t keys) -> std::expected<void, Error> {
+  const auto add = [&](const RdbReader& reader, uint64_t keys) -> Result<> {
     if (!store_key(reader, databases)) {
       return make_error(ErrorCode::kCorruption,
                         fmt::format("the key {} comes twice", printable_key(reader.key())));
@@ -134,12 +129,12 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
                         std::move(non_key.libraries)};
 }
 
-std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                     std::string_view cluster_id) {
+Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
+                                       std::string_view cluster_id) {
   NonKeyState unused;
   auto header = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
-      [](const RdbReader&, uint64_t) { return std::expected<void, Error>(); });
+      [](const RdbReader&, uint64_t) { return Result<>(); });
   if (!header) return error_with_snapshot_name(id, header.error());
   return header;
 }
@@ -173,7 +168,7 @@ class SnapshotLoader::Impl {
       result.emplace(load_snapshot(*file, id, cluster_id, &progress));
       if (use && *result) {
         if (auto used = use(**result); !used) {
-          *result = error_with_snapshot_name(id, {ErrorCode::kCorruption, used.error()});
+          *result = error_with_snapshot_name(id, {ErrorCode::kCorruption, used.error().text});
         }
       }
       done = true;
@@ -184,7 +179,7 @@ class SnapshotLoader::Impl {
 
   LoadProgress progress;
   // only the loader thread may touch it until `done`
-  std::optional<std::expected<LoadedSnapshot, Error>> result;
+  std::optional<Result<LoadedSnapshot>> result;
   std::atomic<bool> done = false;
   std::thread thread;
 };
@@ -209,9 +204,9 @@ bool SnapshotLoader::done() const {
   return impl_->done;
 }
 
-std::expected<LoadedSnapshot, Error> SnapshotLoader::take() {
+Result<LoadedSnapshot> SnapshotLoader::take() {
   RAFTKV_CHECK(impl_->done && impl_->result.has_value(), "a load is taken once, when it is done");
-  std::expected<LoadedSnapshot, Error> taken = std::move(*impl_->result);
+  Result<LoadedSnapshot> taken = std::move(*impl_->result);
   impl_->result.reset();
   return taken;
 }

@@ -3,7 +3,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -39,15 +38,13 @@ struct LoadProgress {
 // damage, at which byte. The checksum is at the end of the file, so damage may also show as
 // kUnsupportedFormat, or as kRefused (another snapshot), and the other way round: see
 // is_undamaged().
-[[nodiscard]] std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file,
-                                                                 SnapshotId id,
-                                                                 std::string_view cluster_id,
-                                                                 LoadProgress* progress = nullptr);
+[[nodiscard]] Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
+                                                   std::string_view cluster_id,
+                                                   LoadProgress* progress = nullptr);
 
 // Checks the file as load_snapshot() does, without building a dataset. Returns its header.
-[[nodiscard]] std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file,
-                                                                   SnapshotId id,
-                                                                   std::string_view cluster_id);
+[[nodiscard]] Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
+                                                     std::string_view cluster_id);
 
 // True if the CRC-64 at the file's end is right, even if this release can't parse the file.
 bool is_undamaged(const SnapshotFile& file);
@@ -57,7 +54,7 @@ class SnapshotLoader {
  public:
   // A callback that runs on the loader's thread once the file is loaded. If it fails, the load
   // fails with kCorruption.
-  using Use = std::function<std::expected<void, std::string>(LoadedSnapshot&)>;
+  using Use = std::function<Result<>(LoadedSnapshot&)>;
 
   // Starts the load. `on_done` is called once, on the loader's thread, to wake the owner.
   SnapshotLoader(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string cluster_id,
@@ -71,7 +68,7 @@ class SnapshotLoader {
   void cancel();
   bool done() const;
   // May be called once, after done().
-  [[nodiscard]] std::expected<LoadedSnapshot, Error> take();
+  [[nodiscard]] Result<LoadedSnapshot> take();
 
  private:
   class Impl;

@@ -44,7 +44,7 @@ void SnapshotOutput::close() {
 // Creates the temporary file, with O_DIRECT if the file system supports it. Dirty pages in the page
 // cache would be written by the next commit of the file system's journal, and an fsync of the Raft
 // log would wait for all of them. Besides, they will not be read soon.
-std::expected<void, Error> SnapshotOutput::open() {
+Result<> SnapshotOutput::open() {
   fd_ = ::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
   if (fd_ < 0) return file_operation_error("create", temporary_);
   direct_ = ::fcntl(fd_, F_SETFL, O_DIRECT) == 0;
@@ -56,7 +56,7 @@ std::expected<void, Error> SnapshotOutput::open() {
   return {};
 }
 
-std::expected<void, Error> SnapshotOutput::append(std::string_view bytes) {
+Result<> SnapshotOutput::append(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t count = std::min(step_bytes_ - buffered_, bytes.size());
     std::memcpy(buffer_.get() + buffered_, bytes.data(), count);
@@ -64,21 +64,21 @@ std::expected<void, Error> SnapshotOutput::append(std::string_view bytes) {
     buffered_ += count;
     appended_ += count;
     if (buffered_ < step_bytes_) continue;
-    if (auto written = write_step(); !written) return written;
+    RAFTKV_TRY(write_step());
   }
   return {};
 }
 
-std::expected<void, Error> SnapshotOutput::write_step() {
-  if (auto written = write_all({buffer_.get(), buffered_}); !written) return written;
+Result<> SnapshotOutput::write_step() {
+  RAFTKV_TRY(write_all({buffer_.get(), buffered_}));
   if (!direct_ && buffered_ == step_bytes_) {
-    if (auto started = write_back(); !started) return started;
+    RAFTKV_TRY(write_back());
   }
   buffered_ = 0;
   return {};
 }
 
-std::expected<void, Error> SnapshotOutput::write_all(std::string_view bytes) {
+Result<> SnapshotOutput::write_all(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
     if (count < 0 && errno == EINTR) continue;
@@ -99,7 +99,7 @@ bool SnapshotOutput::stop_direct() {
 
 // Starts the write-back of the last step, and waits for the step before it. So at most two steps
 // are dirty or being written at any time. This is not a sync, but it leaves less to do for one.
-std::expected<void, Error> SnapshotOutput::write_back() {
+Result<> SnapshotOutput::write_back() {
   const auto wait =
       SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
   const auto step = static_cast<off64_t>(step_bytes_);
@@ -113,8 +113,8 @@ std::expected<void, Error> SnapshotOutput::write_back() {
   return {};
 }
 
-std::expected<void, Error> SnapshotOutput::commit() {
-  if (auto written = write_step(); !written) return written;
+Result<> SnapshotOutput::commit() {
+  RAFTKV_TRY(write_step());
   if (::fdatasync(fd_) != 0) return file_operation_error("sync", temporary_);
   if (::rename(temporary_.c_str(), path_.c_str()) != 0)
     return file_operation_error("rename", temporary_);

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <cstdlib>
-#include <expected>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -25,10 +24,10 @@ class SnapshotOutput {
   SnapshotOutput& operator=(const SnapshotOutput&) = delete;
 
   // Errors name the file and say why. After an error, only the destructor may be called.
-  [[nodiscard]] std::expected<void, Error> open();
-  [[nodiscard]] std::expected<void, Error> append(std::string_view bytes);
+  [[nodiscard]] Result<> open();
+  [[nodiscard]] Result<> append(std::string_view bytes);
   // Syncs the file, renames it to its final name, and syncs the directory.
-  [[nodiscard]] std::expected<void, Error> commit();
+  [[nodiscard]] Result<> commit();
 
   uint64_t bytes() const { return appended_; }
 
@@ -37,9 +36,9 @@ class SnapshotOutput {
     void operator()(char* memory) const { std::free(memory); }
   };
 
-  std::expected<void, Error> write_step();
-  std::expected<void, Error> write_all(std::string_view bytes);
-  std::expected<void, Error> write_back();
+  Result<> write_step();
+  Result<> write_all(std::string_view bytes);
+  Result<> write_back();
   bool stop_direct();
 
   void close();

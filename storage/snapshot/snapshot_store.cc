@@ -21,7 +21,7 @@ bool parse_snapshot_name(std::string_view name, SnapshotId& id) {
   return term.ec == std::errc() && name == snapshot_name(id);
 }
 
-std::expected<size_t, Error> SnapshotFileSource::read(char* to, size_t size) {
+Result<size_t> SnapshotFileSource::read(char* to, size_t size) {
   auto count = file_.read_at(offset_, to, size);
   if (count) offset_ += *count;
   return count;

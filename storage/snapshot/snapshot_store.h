@@ -8,7 +8,6 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <string>
@@ -46,8 +45,7 @@ class SnapshotFile {
   virtual ~SnapshotFile() = default;
   virtual uint64_t size() const = 0;
   // Reads up to `size` bytes from `offset` on; fewer only at the end.
-  [[nodiscard]] virtual std::expected<size_t, Error> read_at(uint64_t offset, char* to,
-                                                             size_t size) const = 0;
+  [[nodiscard]] virtual Result<size_t> read_at(uint64_t offset, char* to, size_t size) const = 0;
 };
 
 struct SnapshotWriterOptions {
@@ -107,12 +105,11 @@ class SnapshotStore {
   // Begins to write a file. When it is done, it replaces a file with the same id. If it can't be
   // opened, the state becomes kFailed.
   virtual std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) = 0;
-  [[nodiscard]] virtual std::expected<std::shared_ptr<const SnapshotFile>, Error> open(
-      SnapshotId id) const = 0;
+  [[nodiscard]] virtual Result<std::shared_ptr<const SnapshotFile>> open(SnapshotId id) const = 0;
   // All files, the newest first.
-  [[nodiscard]] virtual std::expected<std::vector<SnapshotInfo>, Error> list() const = 0;
+  [[nodiscard]] virtual Result<std::vector<SnapshotInfo>> list() const = 0;
   // Removes a snapshot, which may be missing already. After a crash the file may reappear.
-  [[nodiscard]] virtual std::expected<void, Error> remove(SnapshotId id) = 0;
+  [[nodiscard]] virtual Result<> remove(SnapshotId id) = 0;
 };
 
 // "snapshot-<index>-<term>.rdb"
@@ -124,7 +121,7 @@ bool parse_snapshot_name(std::string_view name, SnapshotId& id);
 class SnapshotFileSource : public ByteSource {
  public:
   explicit SnapshotFileSource(const SnapshotFile& file) : file_(file) {}
-  std::expected<size_t, Error> read(char* to, size_t size) override;
+  Result<size_t> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return file_.size() - offset_; }
 
  private:

@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/error.h"
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/rdb/rdb_packer.h"
@@ -19,7 +20,6 @@ namespace raftkv::storage {
 namespace {
 
 using Clock = std::chrono::steady_clock;
-using Outcome = std::expected<void, Error>;
 
 // The rate limit is lifted while more copied bytes than this wait in memory, as when the old values
 // of overwritten keys pile up.
@@ -88,7 +88,7 @@ class SnapshotThread final : public SnapshotWriter {
 
   void run() {
     lower_priority();
-    const Outcome outcome = write_all();
+    const Result<> outcome = write_all();
     const bool done = outcome.has_value() && committed_;
     sink_.reset();  // removes an unfinished file
     {
@@ -104,16 +104,16 @@ class SnapshotThread final : public SnapshotWriter {
   // calling thread, and a lower priority is always granted.
   static void lower_priority() { ::setpriority(PRIO_PROCESS, 0, kNiceness); }
 
-  Outcome write_all() {
-    if (Outcome opened = sink_->open(); !opened) return opened;
+  Result<> write_all() {
+    if (Result<> opened = sink_->open(); !opened) return opened;
     RdbBlock block;
     while (true) {
       switch (next(block)) {
         case NextAction::kBlock:
-          if (Outcome written = write_block(block); !written) return written;
+          RAFTKV_TRY(write_block(block));
           continue;
         case NextAction::kCommit:
-          if (Outcome committed = commit(); !committed) return committed;
+          RAFTKV_TRY(commit());
           committed_ = true;
           return {};
         case NextAction::kStop:
@@ -132,8 +132,8 @@ class SnapshotThread final : public SnapshotWriter {
     return NextAction::kBlock;
   }
 
-  Outcome write_block(RdbBlock& block) {
-    Outcome outcome;
+  Result<> write_block(RdbBlock& block) {
+    Result<> outcome;
     packer_.pack(block, packed_, [&](size_t bytes) {
       unpacked_bytes_ += bytes;
       if (outcome) outcome = write_packed();
@@ -156,18 +156,18 @@ class SnapshotThread final : public SnapshotWriter {
     return {};
   }
 
-  Outcome write_packed() {
+  Result<> write_packed() {
     checksum_ = crc64(checksum_, packed_);
-    if (Outcome appended = sink_->append(packed_); !appended) return appended;
+    RAFTKV_TRY(sink_->append(packed_));
     written_.store(sink_->bytes(), std::memory_order_relaxed);
     return {};
   }
 
-  Outcome commit() {
+  Result<> commit() {
     if (options_.append_checksum) {
       std::string bytes;
       put_fixed(bytes, checksum_);
-      if (Outcome appended = sink_->append(bytes); !appended) return appended;
+      RAFTKV_TRY(sink_->append(bytes));
       written_.store(sink_->bytes(), std::memory_order_relaxed);
     }
     return sink_->commit();

@@ -51,12 +51,12 @@ int main(int argc, char** argv) {
   flags.number("timeout_ms", &timeout_ms, 1, 60'000, "Of one command, with all its retries.");
   const std::vector<std::string> args(argv + 1, argv + argc);
   if (auto parsed = flags.parse(args); !parsed) {
-    std::fprintf(stderr, "%s\n%s", parsed.error().c_str(), flags.help().c_str());
+    std::fprintf(stderr, "%s\n%s", parsed.error().text.c_str(), flags.help().c_str());
     return 2;
   }
   auto addresses = client::parse_addresses(nodes);
   if (!addresses) {
-    std::fprintf(stderr, "--nodes: %s\n", addresses.error().c_str());
+    std::fprintf(stderr, "--nodes: %s\n", addresses.error().text.c_str());
     return 2;
   }
   // A run with --secure.

@@ -11,21 +11,18 @@
 namespace raftkv::chaos {
 namespace {
 
-using client::ClientError;
 using client::Reply;
-using client::Result;
 using client::Retry;
 using nlohmann::json;
 
 constexpr int64_t kLockMs = 600;
 
-Outcome outcome_of(const Result& result) {
+Outcome outcome_of(const Result<Reply>& result) {
   if (result) return Outcome::kDone;
-  return result.error().kind == ClientError::Kind::kOutcomeUnknown ? Outcome::kUnknown
-                                                                   : Outcome::kNotDone;
+  return result.error().code == ErrorCode::kOutcomeUnknown ? Outcome::kUnknown : Outcome::kNotDone;
 }
 
-std::string error_of(const Result& result) {
+std::string error_of(const Result<Reply>& result) {
   return result ? "" : result.error().text;
 }
 
@@ -53,7 +50,7 @@ LeaderSession::LeaderSession(const LoadPlan& plan, uint64_t seed) : plan_(plan),
 bool LeaderSession::connect() {
   if (connection_ && connection_->usable()) return true;
   connection_.reset();
-  const client::Address to = target_ ? *target_ : plan_.nodes[next_++ % plan_.nodes.size()];
+  const Address to = target_ ? *target_ : plan_.nodes[next_++ % plan_.nodes.size()];
   target_.reset();
   auto made = client::Connection::connect(to, client::Clock::now() + plan_.client.connect_timeout);
   if (!made) return false;
@@ -62,7 +59,7 @@ bool LeaderSession::connect() {
   return true;
 }
 
-std::expected<Reply, std::string> LeaderSession::ask(std::vector<std::string> args) {
+Result<Reply> LeaderSession::ask(std::vector<std::string> args) {
   connection_->append(args);
   auto reply = connection_->receive(client::Clock::now() + plan_.client.command_timeout);
   if (!reply) {
@@ -73,7 +70,7 @@ std::expected<Reply, std::string> LeaderSession::ask(std::vector<std::string> ar
   if (reply->is_error()) {
     const client::ErrorClass error_class = client::classify_error(reply->text);
     if (error_class != client::ErrorClass::kFinal) {
-      const std::optional<client::Address> from = std::exchange(target_, std::nullopt);
+      const std::optional<Address> from = std::exchange(target_, std::nullopt);
       if (error_class == client::ErrorClass::kMoved) target_ = client::moved_to(reply->text, *from);
       connection_.reset();
     }
@@ -120,7 +117,7 @@ std::string Load::unique() {
 
 void Load::get(const std::string& name) {
   const int64_t call = now_ns();
-  const Result result = client_.command(on_key({"GET", name}, Retry::kRead));
+  const Result<Reply> result = client_.command(on_key({"GET", name}, Retry::kRead));
   json fields = {{"client", id_}, {"op", "get"}, {"key", name}};
   fields["value"] = result ? text_or_null(*result) : json(nullptr);
   history_.record(std::move(fields), call, outcome_of(result), error_of(result));
@@ -128,7 +125,7 @@ void Load::get(const std::string& name) {
 
 json Load::read_elements(const std::string& op, const std::vector<std::string>& args) {
   const int64_t call = now_ns();
-  const Result result = client_.command(on_key(args, Retry::kRead));
+  const Result<Reply> result = client_.command(on_key(args, Retry::kRead));
   const bool scored = op == "zrange";
   json elements = json::array();
   for (size_t i = 0; result && i < result->elements.size(); i += scored ? 2 : 1) {
@@ -140,11 +137,11 @@ json Load::read_elements(const std::string& op, const std::vector<std::string>& 
   return elements;
 }
 
-Result Load::write(json fields, std::vector<std::string> args) {
+Result<Reply> Load::write(json fields, std::vector<std::string> args) {
   fields["client"] = id_;
   const int64_t call = now_ns();
   // The command is never sent twice, because that would be a second operation.
-  Result result = client_.command(on_key(std::move(args), Retry::kUnsafe));
+  Result<Reply> result = client_.command(on_key(std::move(args), Retry::kUnsafe));
   if (result) {
     const std::string op = fields["op"];
     if (op == "cas") {
@@ -279,12 +276,12 @@ Load::Executed Load::execute(std::vector<std::vector<std::string>> commands) {
     const auto queued = session_.ask(std::move(command));
     if (!queued || queued->is_error()) {
       session_.drop();
-      return {Outcome::kNotDone, queued ? queued->text : queued.error(), {}, now_ns()};
+      return {Outcome::kNotDone, queued ? queued->text : queued.error().text, {}, now_ns()};
     }
   }
   const int64_t call = now_ns();
   auto reply = session_.ask({"EXEC"});
-  if (!reply) return {Outcome::kUnknown, reply.error(), {}, call};
+  if (!reply) return {Outcome::kUnknown, reply.error().text, {}, call};
   if (reply->is_nil()) return {Outcome::kNotDone, "", {}, call};  // a watched key has changed
   if (reply->is_error()) {
     const bool unknown = client::classify_error(reply->text) == client::ErrorClass::kUnknown;
@@ -351,13 +348,14 @@ void Load::lock() {
   const std::string name = fmt::format("lock:{}:{}", age, number);
   const std::string token = unique();
   const int64_t call = now_ns();
-  const Result taken = client_.command(
+  const Result<Reply> taken = client_.command(
       on_key({"SET", name, token, "NX", "PX", std::to_string(kLockMs)}, Retry::kUnsafe));
   if (!taken || taken->is_nil()) return;
   json fields = {{"client", id_}, {"op", "lock"}, {"key", name}, {"ttl_ms", kLockMs}};
   fields["held_from"] = now_ns();
   const std::string fence = fmt::format("fence:{}:{}", age, number);
-  const Result fenced = write({{"op", "incr"}, {"key", fence}, {"value", 1}}, {"INCR", fence});
+  const Result<Reply> fenced =
+      write({{"op", "incr"}, {"key", fence}, {"value", 1}}, {"INCR", fence});
   fields["fence"] = fenced ? json(fenced->integer) : json(nullptr);
   // Simulates the work that the lock protects.
   std::this_thread::sleep_for(std::chrono::milliseconds(draw(0, kLockMs / 20)));

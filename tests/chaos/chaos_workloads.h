@@ -9,13 +9,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <random>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cluster_client.h"
 #include "client/connection.h"
 #include "tests/chaos/chaos_history.h"
@@ -23,7 +23,7 @@
 namespace raftkv::chaos {
 
 struct LoadPlan {
-  std::vector<client::Address> nodes;
+  std::vector<Address> nodes;
   int64_t start_ns = 0;  // when the first epoch begins, the same for all processes
   int64_t epoch_ns = 0;
   int64_t keys = 1;  // of each kind, in each epoch
@@ -44,12 +44,12 @@ class LeaderSession {
   bool connect();
   // Returns the reply. An error means that the connection is lost, and the outcome is unknown. If
   // the server's reply names another leader, the next connect() goes there.
-  std::expected<client::Reply, std::string> ask(std::vector<std::string> args);
+  Result<client::Reply> ask(std::vector<std::string> args);
   void drop() { connection_.reset(); }
 
  private:
   const LoadPlan& plan_;
-  std::optional<client::Address> target_;
+  std::optional<Address> target_;
   std::optional<client::Connection> connection_;
   size_t next_;
 };
@@ -85,7 +85,7 @@ class Load {
   // Reads a whole container, and records that as `op`. Returns the elements; none after an error.
   nlohmann::json read_elements(const std::string& op, const std::vector<std::string>& args);
   // Sends a write with the bundled client, and records it.
-  client::Result write(nlohmann::json fields, std::vector<std::string> args);
+  Result<client::Reply> write(nlohmann::json fields, std::vector<std::string> args);
   // Sends WATCH, then a read. Neither changes anything. Without a result the caller must give up;
   // the session has been dropped if that was needed.
   std::optional<client::Reply> watch_and_read(const std::vector<std::string>& keys,

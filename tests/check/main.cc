@@ -226,7 +226,7 @@ int main(int argc, char** argv) {
     return kExitOk;
   }
   if (const auto parsed = flags.parse(args); !parsed) {
-    fmt::print(stderr, "raftkv-check: {}; see --help\n", parsed.error());
+    fmt::print(stderr, "raftkv-check: {}; see --help\n", parsed.error().text);
     return kExitUsage;
   }
   return command.run();

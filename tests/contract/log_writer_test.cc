@@ -24,14 +24,14 @@ using testing::SizeIs;
 // A store whose writes wait until the test lets them through. It remembers its groups.
 class GatedStore : public LogStore {
  public:
-  std::expected<raft::RecoveredState, Error> recover() override { return raft::RecoveredState{}; }
+  Result<raft::RecoveredState> recover() override { return raft::RecoveredState{}; }
 
   const std::optional<LogDamage>& damage() const override { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const override { return {}; }
-  std::expected<void, Error> discard_log(Discard /*what*/) override { return {}; }
+  Result<> discard_log(Discard /*what*/) override { return {}; }
   bool disk_full() const override { return nearly_full_; }
 
-  std::expected<void, Error> write(std::span<const raft::DiskWrite* const> batch) override {
+  Result<> write(std::span<const raft::DiskWrite* const> batch) override {
     std::unique_lock lock(mutex_);
     ++entered_;
     changed_.notify_all();

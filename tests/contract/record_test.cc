@@ -102,7 +102,7 @@ TEST(Record, APositionDoesNotDecodeAsAHardState) {
       encode_position({.write_number = 1, .extent = {.last_index = 2, .last_term = 3}});
   EXPECT_FALSE(decode_hard_state(position));
   EXPECT_FALSE(decode_position(position.substr(1)));
-  EXPECT_THAT(decode_snapshots(position).error(), HasSubstr("of kind 'P' where 'S' belongs"));
+  EXPECT_THAT(decode_snapshots(position).error().text, HasSubstr("of kind 'P' where 'S' belongs"));
 }
 
 TEST(Record, AnEntryOfAnotherFormatIsNotTakenForDamage) {
@@ -116,7 +116,7 @@ TEST(Record, AnEntryOfAnotherFormatIsNotTakenForDamage) {
 TEST(Record, MetadataIsCheckedBeyondItsChecksum) {
   const auto error_of = [](std::string record) {
     store_fixed<uint64_t>(record.data(), XXH3_64bits(&record[8], record.size() - 8));
-    return decode_snapshots(record).error();
+    return decode_snapshots(record).error().text;
   };
   std::string record = encode_snapshots({snapshot(9, 3)});
   EXPECT_THAT(error_of(record.substr(0, 9)), HasSubstr("9 bytes only"));

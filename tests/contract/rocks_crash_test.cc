@@ -303,7 +303,7 @@ class FailingDisk : public testing::Test {
     EXPECT_TRUE(store_->recover());
   }
 
-  std::expected<void, Error> try_write(const Write& write) {
+  Result<> try_write(const Write& write) {
     const raft::DiskWrite* group[] = {&write.get()};
     return store_->write(group);
   }

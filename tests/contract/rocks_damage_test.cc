@@ -50,8 +50,8 @@ class DamagedRocks : public testing::Test {
 
   // What a restart finds, or its error. If entries are damaged, they are discarded, and the log is
   // empty.
-  std::expected<Contents, Error> find() const { return find(path_); }
-  static std::expected<Contents, Error> find(const std::string& path) {
+  Result<Contents> find() const { return find(path_); }
+  static Result<Contents> find(const std::string& path) {
     auto opened = RocksLogStore::open(path, options());
     if (!opened) return std::unexpected(opened.error());
     auto recovered = (*opened)->recover();
@@ -80,8 +80,7 @@ class DamagedRocks : public testing::Test {
     return damage;
   }
   // The same as find(), for a copy of the directory in which one file has other contents.
-  std::expected<Contents, Error> find_with(const fs::path& file,
-                                           const std::string& replaced) const {
+  Result<Contents> find_with(const fs::path& file, const std::string& replaced) const {
     const std::string copy = dir_ / "copy";
     fs::remove_all(copy);
     fs::remove_all(copy + ".damaged");

@@ -221,7 +221,7 @@ constexpr char kChildSteps[] = "RAFTKV_STEPS_CHILD_STEPS";
 constexpr char kChildPowerFails[] = "RAFTKV_STEPS_CHILD_POWER_FAILS";
 
 // Does what a node does that has other voters: it discards damaged entries.
-std::expected<raft::RecoveredState, Error> recover_or_give_up(LogStore& store) {
+Result<raft::RecoveredState> recover_or_give_up(LogStore& store) {
   auto recovered = store.recover();
   if (recovered || !store.damage()) return recovered;
   if (auto discarded = store.discard_log(Discard::kEntries); !discarded) {

@@ -26,7 +26,7 @@ std::string encoded(const Message& message) {
 void check_message(std::string_view bytes) {
   const auto message = decode_message(bytes);
   if (!message) {
-    require(!message.error().empty(), "a refusal says what is wrong");
+    require(!message.error().text.empty(), "a refusal says what is wrong");
     return;
   }
   const std::string first = encoded(*message);
@@ -40,7 +40,7 @@ void check_entries(std::string_view bytes) {
     const size_t before = bytes.size();
     const auto entry = decode_entry(bytes);
     if (!entry) {
-      require(!entry.error().empty(), "a refusal says what is wrong");
+      require(!entry.error().text.empty(), "a refusal says what is wrong");
       return;
     }
     require(bytes.size() < before, "an entry takes its bytes off the front");
@@ -57,7 +57,7 @@ void check_entries(std::string_view bytes) {
 
 void check_membership(std::string_view bytes) {
   if (const auto membership = decode_membership(bytes)) {
-    require(validate_membership(*membership).empty(), "only sound memberships are decoded");
+    require(validate_membership(*membership).has_value(), "only sound memberships are decoded");
     std::string again;
     encode_membership(*membership, again);
     require(again == bytes, "a membership has one encoding");

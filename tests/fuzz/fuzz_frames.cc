@@ -39,7 +39,7 @@ void check_payload(const Frame& frame) {
   const std::string_view payload(copy.data(), copy.size());
   const auto round_trip = [payload](auto decode, auto encode) {
     const auto value = decode(payload);
-    require(value ? encoded(*value, encode) == payload : !value.error().empty(),
+    require(value ? encoded(*value, encode) == payload : !value.error().text.empty(),
             "a payload has one encoding, or is refused with a reason");
   };
   if (frame.type == FrameType::kOffer) round_trip(decode_offer, encode_offer);
@@ -49,7 +49,7 @@ void check_payload(const Frame& frame) {
   if (frame.type == FrameType::kResult) {
     const auto result = decode_result(payload);
     if (!result || *result) return;
-    require(std::ranges::all_of(result->error(), [](char c) { return c >= ' ' && c <= '~'; }),
+    require(std::ranges::all_of(result->error().text, [](char c) { return c >= ' ' && c <= '~'; }),
             "a peer can't write control characters into the log");
   }
 }
@@ -78,7 +78,7 @@ Outcome read_in_pieces(std::string_view stream, size_t piece_size, size_t payloa
       append_frame(outcome.frames, (*frame)->type, (*frame)->payload);
     }
     if (!frame) {
-      outcome.error = frame.error();
+      outcome.error = frame.error().text;
       require(!outcome.error.empty(), "a refusal says what is wrong");
       break;
     }

@@ -39,7 +39,7 @@ Hello member() {
 
 void check_hello(std::string_view bytes) {
   const auto hello = decode_hello(bytes);
-  if (!hello) return require(!hello.error().empty(), "a refusal says what is wrong");
+  if (!hello) return require(!hello.error().text.empty(), "a refusal says what is wrong");
   const std::string first = encoded(*hello);
   require(first.size() <= kHandshakeBytesMax, "a hello fits into a frame of the handshake");
   const auto again = decode_hello(first);

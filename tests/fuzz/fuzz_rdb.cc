@@ -23,7 +23,7 @@ class PieceSource : public ByteSource {
  public:
   PieceSource(std::string_view bytes, size_t piece, bool tells_size)
       : bytes_(bytes), piece_(piece), tells_size_(tells_size) {}
-  std::expected<size_t, raftkv::Error> read(char* to, size_t size) override {
+  raftkv::Result<size_t> read(char* to, size_t size) override {
     require(size > 0, "a read asks for something");
     const size_t count = std::min({size, piece_, bytes_.size()});
     bytes_.copy(to, count);

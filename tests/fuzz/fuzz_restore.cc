@@ -116,7 +116,7 @@ const std::map<Type, Family> kFamilies = {
 
 const CommandSpec* find_in(std::span<const CommandSpec> commands, std::string_view name) {
   const auto found = std::ranges::find_if(
-      commands, [name](const CommandSpec& spec) { return server::same_word(spec.name, name); });
+      commands, [name](const CommandSpec& spec) { return raftkv::same_word(spec.name, name); });
   return found == commands.end() ? nullptr : &*found;
 }
 

@@ -186,7 +186,7 @@ void Safety::written(const SimNode& node, const raft::DiskWrite& persist) {
 void Safety::note_membership(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kMembership) return;
   auto membership = raft::decode_membership(entry.payload ? *entry.payload : std::string());
-  if (!membership) return fail_("a membership can't be read: " + membership.error());
+  if (!membership) return fail_("a membership can't be read: " + membership.error().text);
   memberships_.emplace(std::pair(entry.index, entry.term), std::move(*membership));
 }
 

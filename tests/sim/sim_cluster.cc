@@ -263,7 +263,7 @@ void SimCluster::route(raft::Message message) {
         return;
       }
       auto decoded = raft::decode_message(bytes);
-      if (!decoded) return fail("a message did not survive its encoding: " + decoded.error());
+      if (!decoded) return fail("a message did not survive its encoding: " + decoded.error().text);
       if (may_hear(*nodes_[to - 1], *nodes_[from - 1], ends, *decoded)) {
         nodes_[to - 1]->deliver(std::move(*decoded));
       }

@@ -68,16 +68,16 @@ void SimNode::start() {
   options.raft.bootstrap =
       server::bootstrap_membership(server::first_members(identity_, flags_.listed));
   auto recovery = server::recover_log(disk_, options.raft);
-  if (!recovery) throw std::runtime_error(recovery.error());
+  if (!recovery) throw std::runtime_error(recovery.error().text);
   raft::RecoveredState* const recovered = &recovery->state;
   if (std::exchange(discard_, false)) {
     const auto left =
         server::discard_log_for_repair(disk_, options.raft, "its data differ", *recovered);
-    if (!left) throw std::runtime_error(left.error());
+    if (!left) throw std::runtime_error(left.error().text);
     damaged_ = true;
   }
   const auto start = server::find_start_point(disk_, snapshots_, options.raft, *recovered);
-  if (!start) throw std::runtime_error(start.error());
+  if (!start) throw std::runtime_error(start.error().text);
   const bool as_it_was = start->notice.empty() && recovery->notice.empty();
   // After a repair, a start may still report the old damage, until there is a new snapshot.
   if (!damaged_ && counts_.repairs == 0 && !as_it_was) {

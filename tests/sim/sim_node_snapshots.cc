@@ -16,9 +16,8 @@ storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
 }
 
-std::expected<server::LoadedState, std::string> load_file(const storage::SnapshotMemory& store,
-                                                          storage::SnapshotId id,
-                                                          const std::string& cluster_id) {
+Result<server::LoadedState> load_file(const storage::SnapshotMemory& store, storage::SnapshotId id,
+                                      const std::string& cluster_id) {
   auto file = store.open(id);
   if (!file) return std::unexpected(file.error().text);
   auto loaded = storage::load_snapshot(**file, id, cluster_id);
@@ -41,14 +40,14 @@ NodeCounts SimNode::counts() const {
 
 void SimNode::load(storage::SnapshotId id) {
   // The file is read at once: a file that is open stays readable, even if it is removed later.
-  auto loaded = std::make_shared<std::expected<server::LoadedState, std::string>>(
-      load_file(snapshots_, id, cluster_id_));
+  auto loaded =
+      std::make_shared<Result<server::LoadedState>>(load_file(snapshots_, id, cluster_id_));
   world_.after(snapshot_delay(), [this, id, loaded, life = life_] {
     if (life != life_) return;
     enqueue([this, id, loaded] {
       if (*loaded) return replica_->loaded(std::move(**loaded));
       if (!damaged_ && counts_.repairs == 0)
-        throw std::runtime_error("a snapshot is damaged: " + loaded->error());
+        throw std::runtime_error("a snapshot is damaged: " + loaded->error().text);
       ++counts_.damaged_files;
       (void)snapshots_.remove(id);
       // The process can't end within its own turn.

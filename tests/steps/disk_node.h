@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/codec.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/persistence/snapshot_service.h"
@@ -291,7 +292,7 @@ class DiskNode final : public server::ReplicaPorts {
   template <typename Begin>
   void wait(const char* what, Begin begin) {
     bool over = false;
-    begin([&](std::expected<void, std::string> result) {
+    begin([&](Result<> result) {
       EXPECT_TRUE(result) << what << ": " << result.error();
       over = true;
     });

@@ -27,12 +27,13 @@
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
-#include <expected>
 #include <iterator>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::test {
 
@@ -132,7 +133,7 @@ class Stepper {
 
   // Runs `arguments` as a child process and waits for its end. This process must have no other
   // children. The error says why a child can't be started or traced.
-  std::expected<Life, std::string> run(std::vector<std::string> arguments) {
+  Result<Life> run(std::vector<std::string> arguments) {
     int go[2];
     int said[2];
     if (::pipe2(go, O_CLOEXEC) != 0 || ::pipe2(said, O_CLOEXEC) != 0) return failed("a pipe");
@@ -168,8 +169,8 @@ class Stepper {
   }
 
  private:
-  static std::unexpected<std::string> failed(const std::string& what) {
-    return std::unexpected(what + ": " + std::strerror(errno));
+  static std::unexpected<Error> failed(const std::string& what) {
+    return std::unexpected<Error>(what + ": " + std::strerror(errno));
   }
 
   [[noreturn]] static void execute(int go, int other_end, int said, char** argv) {
@@ -182,7 +183,7 @@ class Stepper {
     ::_exit(1);
   }
 
-  std::expected<void, std::string> watch() {
+  Result<> watch() {
     while (true) {
       int status = 0;
       const pid_t thread = ::waitpid(-1, &status, __WALL);
@@ -206,7 +207,7 @@ class Stepper {
     }
   }
 
-  std::expected<void, std::string> step(pid_t thread) {
+  Result<> step(pid_t thread) {
     __ptrace_syscall_info info{};
     if (::ptrace(PTRACE_GET_SYSCALL_INFO, thread, sizeof info, &info) <= 0) {
       if (errno == ESRCH) return {};  // the thread was killed meanwhile

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/connection/access.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
@@ -109,7 +110,7 @@ class FakeHost : public server::ClusterState,
   void require_password(std::string_view password) {
     access().set_passwords({.default_user_hashes = {server::acl::hash_password(password)}});
   }
-  std::expected<std::string, std::string> read_acl_file() const override {
+  Result<std::string> read_acl_file() const override {
     return acl_file_field.empty() ? Settings::read_acl_file() : acl_file_field;
   }
 
@@ -142,11 +143,9 @@ class FakeHost : public server::ClusterState,
     return something_to_save_field;
   }
 
-  std::expected<server::SnapshotFileInfo, std::string> snapshot_file() override {
-    return snapshot_file_field;
-  }
-  std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
-                                                        uint64_t offset, uint64_t count) override {
+  Result<server::SnapshotFileInfo> snapshot_file() override { return snapshot_file_field; }
+  Result<std::string> read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
+                                    uint64_t count) override {
     snapshot_reads_field.push_back({index, term, offset, count});
     return snapshot_bytes_field;
   }
@@ -175,8 +174,8 @@ class FakeHost : public server::ClusterState,
   std::optional<server::LoadStatus> load_field;
   int snapshot_requests_field = 0;
   bool something_to_save_field = true;
-  std::expected<server::SnapshotFileInfo, std::string> snapshot_file_field;
-  std::expected<std::string, std::string> snapshot_bytes_field;
+  Result<server::SnapshotFileInfo> snapshot_file_field;
+  Result<std::string> snapshot_bytes_field;
   std::vector<std::vector<uint64_t>> snapshot_reads_field;
   server::Stats stats_field;
   server::EventLog events_field;

@@ -10,7 +10,7 @@
 
 namespace raftkv::storage {
 
-std::expected<raft::RecoveredState, Error> MemoryLogStore::recover() {
+Result<raft::RecoveredState> MemoryLogStore::recover() {
   if (recovered_) die("recover() was called twice in one life of the process");
   if (metadata_damaged_) {
     return make_error(
@@ -43,7 +43,7 @@ std::optional<raft::Membership> MemoryLogStore::newest_intact_membership() const
   return std::nullopt;
 }
 
-std::expected<void, Error> MemoryLogStore::discard_log(Discard what) {
+Result<> MemoryLogStore::discard_log(Discard what) {
   if (!may_discard_) die("discard_log() belongs between recover() and the first write");
   std::vector<raft::SnapshotMeta> snapshots;
   if (what == Discard::kEntries) snapshots = synced_.snapshots();
@@ -59,7 +59,7 @@ std::expected<void, Error> MemoryLogStore::discard_log(Discard what) {
   return {};
 }
 
-std::expected<void, Error> MemoryLogStore::write(std::span<const raft::DiskWrite* const> batch) {
+Result<> MemoryLogStore::write(std::span<const raft::DiskWrite* const> batch) {
   if (full_) return make_error(ErrorCode::kDiskFull, "the disk is full");
   for (const raft::DiskWrite* persist : batch) stage(*persist);
   return sync();
@@ -76,11 +76,11 @@ void MemoryLogStore::stage(const raft::DiskWrite& persist) {
                      .send_after_sync = {}});
 }
 
-std::expected<void, Error> MemoryLogStore::sync() {
+Result<> MemoryLogStore::sync() {
   return sync_through(staged_.empty() ? 0 : staged_.back().token.sequence);
 }
 
-std::expected<void, Error> MemoryLogStore::sync_through(uint64_t sequence) {
+Result<> MemoryLogStore::sync_through(uint64_t sequence) {
   if (failed_) {
     return make_error(ErrorCode::kIo, "nothing is written after a sync that failed");
   }

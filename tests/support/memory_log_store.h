@@ -9,13 +9,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/log/log_state.h"
 #include "storage/log/log_store.h"
 
@@ -26,15 +26,14 @@ class MemoryLogStore : public LogStore {
   // --- LogStore ----------------------------------------------------------------------------------
 
   // May be called again after crash(): the content of the disk is still there.
-  std::expected<raft::RecoveredState, Error> recover() override;
+  Result<raft::RecoveredState> recover() override;
   const std::optional<LogDamage>& damage() const override { return damage_; }
   // Returns the snapshots recorded by synced writes. May be called at any time.
   std::vector<raft::SnapshotMeta> snapshots() const override { return synced_.snapshots(); }
-  std::expected<void, Error> discard_log(Discard what) override;
+  Result<> discard_log(Discard what) override;
 
   // Calls stage() for all, and then sync(). On a full disk nothing is staged.
-  [[nodiscard]] std::expected<void, Error> write(
-      std::span<const raft::DiskWrite* const> batch) override;
+  [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override { return full_; }
 
   // Only for synced entries. Aborts for others.
@@ -53,8 +52,8 @@ class MemoryLogStore : public LogStore {
   // Makes everything durable that was staged, or everything up to token.sequence `sequence`. After
   // an error (see fail_next_sync) the store is unusable, like a real one, until crash(). A full
   // disk is different: staged writes stay, and are synced once there is room.
-  [[nodiscard]] std::expected<void, Error> sync();
-  [[nodiscard]] std::expected<void, Error> sync_through(uint64_t sequence);
+  [[nodiscard]] Result<> sync();
+  [[nodiscard]] Result<> sync_through(uint64_t sequence);
 
   // How many DiskWrites are staged and not yet synced.
   size_t staged() const { return staged_.size(); }

@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/cluster/member_context.h"
 #include "server/replica/dataset/start_point.h"
 #include "server/replica/replica.h"
@@ -76,7 +77,7 @@ class OneNode final : public server::ReplicaPorts {
                                                  stats_, *this);
     return start;
   }
-  std::expected<server::LoadedState, std::string> read_snapshot(storage::SnapshotId id) {
+  Result<server::LoadedState> read_snapshot(storage::SnapshotId id) {
     auto loaded = storage::load_snapshot(**snapshots_.open(id), id, "");
     if (!loaded) return std::unexpected(loaded.error().text);
     return server::decode_loaded_state(std::move(*loaded));

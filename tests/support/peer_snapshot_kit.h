@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "server/net/on_pool.h"
 #include "server/peer/snapshot/snapshot_frames.h"
 #include "server/peer/snapshot_io.h"
@@ -35,7 +36,7 @@ class MemorySource final : public SnapshotSource {
   const SnapshotOffer& offer() const override { return offer_; }
   void read(uint64_t offset, size_t bytes, Read done) override {
     read_bytes += bytes;
-    std::expected<std::string, std::string> result = bytes_.substr(offset, bytes);
+    Result<std::string> result = bytes_.substr(offset, bytes);
     if (!error.empty()) result = std::unexpected(error);
     on_pool(loop_, [] {}, [result, done = std::move(done)] { done(result); });
   }
@@ -191,8 +192,9 @@ class PeerSnapshotTest : public PeerTransportTest {
  protected:
   PeerOptions receiving_options(uint64_t id, Store& store) {
     PeerOptions with = options(id);
-    with.snapshots.offered = [this, &store](uint64_t from, const SnapshotOffer& offer)
-        -> std::expected<std::unique_ptr<SnapshotSink>, std::string> {
+    with.snapshots.offered =
+        [this, &store](uint64_t from,
+                       const SnapshotOffer& offer) -> Result<std::unique_ptr<SnapshotSink>> {
       if (!refusal_.empty()) return std::unexpected(refusal_);
       store.from = from;
       return std::make_unique<MemorySink>(loop_.get(), store, offer);

@@ -125,7 +125,7 @@ class MemoryFile : public SnapshotFile {
  public:
   explicit MemoryFile(Bytes bytes) : bytes_(std::move(bytes)) {}
   uint64_t size() const override { return bytes_->size(); }
-  std::expected<size_t, Error> read_at(uint64_t offset, char* to, size_t size) const override {
+  Result<size_t> read_at(uint64_t offset, char* to, size_t size) const override {
     if (offset >= bytes_->size()) return 0;
     return bytes_->copy(to, size, offset);
   }
@@ -146,8 +146,7 @@ std::unique_ptr<SnapshotWriter> SnapshotMemory::write(SnapshotId id,
   return std::make_unique<SnapshotMemoryWriter>(disk_, id, std::move(options));
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotMemory::open(
-    SnapshotId id) const {
+Result<std::shared_ptr<const SnapshotFile>> SnapshotMemory::open(SnapshotId id) const {
   const auto found = disk_->files.find(id);
   if (found == disk_->files.end()) {
     return make_error(ErrorCode::kIo,
@@ -156,7 +155,7 @@ std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotMemory::open(
   return std::make_shared<const MemoryFile>(found->second);
 }
 
-std::expected<std::vector<SnapshotInfo>, Error> SnapshotMemory::list() const {
+Result<std::vector<SnapshotInfo>> SnapshotMemory::list() const {
   std::vector<SnapshotInfo> found;
   for (auto it = disk_->files.rbegin(); it != disk_->files.rend(); ++it) {
     found.push_back({it->first, it->second->size()});
@@ -164,7 +163,7 @@ std::expected<std::vector<SnapshotInfo>, Error> SnapshotMemory::list() const {
   return found;
 }
 
-std::expected<void, Error> SnapshotMemory::remove(SnapshotId id) {
+Result<> SnapshotMemory::remove(SnapshotId id) {
   disk_->files.erase(id);
   return {};
 }

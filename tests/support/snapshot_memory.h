@@ -22,9 +22,9 @@ class SnapshotMemory : public SnapshotStore {
   ~SnapshotMemory() override;
 
   std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) override;
-  std::expected<std::shared_ptr<const SnapshotFile>, Error> open(SnapshotId id) const override;
-  std::expected<std::vector<SnapshotInfo>, Error> list() const override;
-  std::expected<void, Error> remove(SnapshotId id) override;
+  Result<std::shared_ptr<const SnapshotFile>> open(SnapshotId id) const override;
+  Result<std::vector<SnapshotInfo>> list() const override;
+  Result<> remove(SnapshotId id) override;
 
   // Simulates the disk catching up: empties each writer's backlog, and completes the files of
   // writers whose finish() was called.

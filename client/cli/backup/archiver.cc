@@ -28,10 +28,8 @@ constexpr char kCantRecord[] = "the cluster can't record the state of the backup
 constexpr std::chrono::seconds kSnapshotRetryMin = 1s;
 constexpr std::chrono::seconds kSnapshotRetryMax = 600s;
 
-using Step = std::expected<void, SourceError>;
-
-std::unexpected<SourceError> fatal_source_error(std::string text) {
-  return std::unexpected(SourceError{std::move(text), true});
+std::unexpected<Error> fatal_source_error(std::string text) {
+  return std::unexpected(Error(ErrorCode::kRefused, std::move(text)));
 }
 
 // Distinguishes an entry from one of another cluster at the same index.
@@ -56,12 +54,12 @@ class Archiver {
   explicit Archiver(const BackupPlan& plan) : plan_(plan), probe_(plan.nodes) {}
 
   // With `follow`, it succeeds when another cluster has taken the place of this one.
-  std::expected<BackupOutcome, std::string> run() {
+  Result<BackupOutcome> run() {
     for (auto worked_at = Clock::now(); !done_;) {
       if (plan_.stop.stop_requested()) return stop();
-      const Step step = advance();
+      const Result<> step = advance();
       if (step) worked_at = Clock::now();
-      if (!step && (step.error().final ||
+      if (!step && (step.error().code == ErrorCode::kRefused ||
                     (!plan_.follow && Clock::now() >= worked_at + plan_.retry_timeout))) {
         return give_up(step.error().text);
       }
@@ -74,7 +72,7 @@ class Archiver {
         notify_once(source_problem_, step ? "" : step.error().text + "; trying again",
                     "going on with " + node_.to_string());
       }
-      if (const Step polled = poll_destination(); !polled) return give_up(polled.error().text);
+      if (const Result<> polled = poll_destination(); !polled) return give_up(polled.error().text);
     }
     return finish();
   }
@@ -85,27 +83,27 @@ class Archiver {
     uint64_t keys = 0;
   };
 
-  Step advance() {
+  Result<> advance() {
     if (!source_) {
-      if (Step connected = connect(); !connected || !source_) return connected;
+      if (Result<> connected = connect(); !connected || !source_) return connected;
     }
-    if (Step polled = poll_snapshot(); !polled || !source_) return polled;
+    if (Result<> polled = poll_snapshot(); !polled || !source_) return polled;
     const bool waits = destination_->is_full();
     if (waits) goal_ = 0;
-    if (Step fetched = waits ? Step() : fetch(); !fetched || !source_) return fetched;
-    if (Step polled = poll_goal(); !polled) return polled;
+    if (Result<> fetched = waits ? Result<>() : fetch(); !fetched || !source_) return fetched;
+    RAFTKV_TRY(poll_goal());
     // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
     if (!done_ && (waits || next_ > source_last_)) std::this_thread::sleep_for(kPollPause);
     return {};
   }
 
-  std::unexpected<std::string> give_up(const std::string& why) {
+  std::unexpected<Error> give_up(const std::string& why) {
     // Only an archiver that has had the archive speaks for it.
     if (destination_ && (was_open_ || plan_.location.is_remote())) {
       destination_->set_problem(why);
       destination_->finish();
     }
-    return std::unexpected(why);
+    return std::unexpected<Error>(why);
   }
 
   BackupOutcome stop() {
@@ -114,7 +112,7 @@ class Archiver {
     return outcome_;
   }
 
-  std::expected<BackupOutcome, std::string> finish() {
+  Result<BackupOutcome> finish() {
     const CheckOutcome last = destination_->finish();
     if (plan_.follow) return outcome_;
     if (last.chain) std::ranges::for_each(last.chain->damage, plan_.notify);
@@ -134,26 +132,27 @@ class Archiver {
   // --- the log ---
 
   // Leaves source_ empty if there is nothing to do yet.
-  Step connect() {
+  Result<> connect() {
     if (!destination_) {
-      if (Step begun = begin(); !begun) return begun;
+      if (Result<> begun = begin(); !begun) return begun;
     }
     if (!destination_->is_open()) {
-      if (Step opened = open_archive(); !opened || !destination_->is_open()) return opened;
+      if (Result<> opened = open_archive(); !opened || !destination_->is_open()) return opened;
     }
     const ClusterStatus status = probe_.ask(kNodeTimeout);
     if (status.leader() != nullptr && !status.mixed() && is_replaced(*status.leader())) {
-      return plan_.follow ? Step() : fatal_source_error("the nodes belong to another cluster now");
+      return plan_.follow ? Result<>()
+                          : fatal_source_error("the nodes belong to another cluster now");
     }
-    auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
-    if (!source) return std::unexpected(source.error());
-    node_ = source->address();
+    auto source =
+        RAFTKV_TRY(LogSource::choose(status, next_, std::exchange(source_stalled_, false)));
+    node_ = source.address();
     const auto node = std::ranges::find(status.nodes, node_, &NodeStatus::address);
-    if (archive_name(*node) != folder_ || !folder_.ends_with(source->extent().cluster_id)) {
+    if (archive_name(*node) != folder_ || !folder_.ends_with(source.extent().cluster_id)) {
       source_stalled_ = true;
       return source_error(node_, "it is behind, or of another cluster");
     }
-    source_.emplace(*std::move(source));
+    source_.emplace(std::move(source));
     const LogPart& extent = source_->extent();
     if (next_ >= extent.first) return check_continuation();
     // The archive is empty, or the node has compacted the next entry. Start at the end of the
@@ -170,7 +169,7 @@ class Archiver {
 
   // Tells the cluster to expect this backup, before anything else can fail. At its first backup the
   // cluster thereby gets the name of its archives.
-  Step begin() {
+  Result<> begin() {
     const auto leader = find_leader(probe_);
     const std::chrono::seconds max_age = leader ? max_age_to_record(plan_, *leader) : plan_.max_age;
     if (max_age > plan_.max_age) {
@@ -181,7 +180,8 @@ class Archiver {
     }
     const auto announced = leader ? expect_backup(*leader, plan_.location.canonical_text(), max_age)
                                   : std::unexpected(leader.error());
-    if (!announced && announced.error().final) return std::unexpected(announced.error());
+    if (!announced && announced.error().code == ErrorCode::kRefused)
+      return std::unexpected(announced.error());
     const ClusterStatus status = probe_.ask(kNodeTimeout);
     for (const NodeStatus& node : status.nodes) {
       if (!node.up() || (folder_ = archive_name(node)).empty()) continue;
@@ -192,7 +192,7 @@ class Archiver {
       if (plan_.follow) plan_.notify("writing to " + destination_->location().text());
       return {};
     }
-    return std::unexpected(announced ? SourceError{"no node answers"} : announced.error());
+    return std::unexpected(announced ? Error{"no node answers"} : announced.error());
   }
 
   bool is_replaced(const NodeStatus& leader) {
@@ -204,7 +204,7 @@ class Archiver {
     return done_ = true;
   }
 
-  Step open_archive() {
+  Result<> open_archive() {
     if (Clock::now() < open_at_) {
       // Backoff after an error, in short steps, so that the checks are still polled.
       std::this_thread::sleep_for(kPollPause);
@@ -221,7 +221,7 @@ class Archiver {
   }
 
   // A full disk or an outage of the store may end, so with `follow` the archive is opened again.
-  Step on_archive_error(const Error& error) {
+  Result<> on_archive_error(const Error& error) {
     const bool may_pass = was_open_ || plan_.location.is_remote();
     if (!plan_.follow || !may_pass || error.code == ErrorCode::kRefused) {
       return fatal_source_error(error.text);
@@ -239,11 +239,10 @@ class Archiver {
   }
 
   // Fails if the archive's last entry differs from the node's entry at that index.
-  Step check_continuation() {
+  Result<> check_continuation() {
     if (last_.index < source_->extent().first) return {};
-    const auto part = source_->read(last_.index, 1);
-    if (!part) return std::unexpected(part.error());
-    std::string_view records = part->records;
+    const auto part = RAFTKV_TRY(source_->read(last_.index, 1));
+    std::string_view records = part.records;
     const auto entry = storage::consume_archive_record(records, last_.index);
     if (!entry) return source_error(node_, entry.error().text);
     if (identity_of(*entry) == last_) return {};
@@ -255,23 +254,21 @@ class Archiver {
   }
 
   // Appends the node's next log entries to the archive.
-  Step fetch() {
-    const auto part = source_->read(next_, kLogPartBytes);
-    if (!part) return std::unexpected(part.error());
-    if (part->first > next_) {
-      return std::unexpected(
-          SourceError{fmt::format("{} has compacted its log", node_.to_string())});
+  Result<> fetch() {
+    const auto part = RAFTKV_TRY(source_->read(next_, kLogPartBytes));
+    if (part.first > next_) {
+      return std::unexpected(Error{fmt::format("{} has compacted its log", node_.to_string())});
     }
-    source_last_ = part->last;
-    if (part->records.empty()) return {};
+    source_last_ = part.last;
+    if (part.records.empty()) return {};
     raft::Entry last;
     raft::Index index = next_;
-    for (std::string_view rest = part->records; !rest.empty(); ++index) {
+    for (std::string_view rest = part.records; !rest.empty(); ++index) {
       const auto entry = storage::consume_archive_record(rest, index);
       if (!entry) return source_error(node_, entry.error().text);
       last = *entry;
     }
-    if (auto added = destination_->append(part->records, next_, last.index); !added) {
+    if (auto added = destination_->append(part.records, next_, last.index); !added) {
       return on_archive_error(added.error());
     }
     last_ = identity_of(last);
@@ -289,9 +286,9 @@ class Archiver {
     return wants_snapshot_ || (base_.index != 0 && last_.time_us >= base_.time_us + every);
   }
 
-  Step poll_snapshot() {
+  Result<> poll_snapshot() {
     if (export_.valid())
-      return export_.wait_for(0s) == std::future_status::ready ? finish_snapshot() : Step();
+      return export_.wait_for(0s) == std::future_status::ready ? finish_snapshot() : Result<>();
     if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
     // Read from the log before the snapshot starts: only then does the node hold back log
     // compaction for this client.
@@ -311,27 +308,25 @@ class Archiver {
   }
 
   // Runs in another thread.
-  std::expected<StoredSnapshot, std::string> take_snapshot(const ExportPlan& plan) const {
-    const auto exported = run_export(plan, plan_.progress);
-    if (!exported) return std::unexpected(exported.error());
-    const auto stored = destination_->store_snapshot();
-    if (!stored) return std::unexpected(stored.error().text);
-    return StoredSnapshot{*stored, exported->keys};
+  Result<StoredSnapshot> take_snapshot(const ExportPlan& plan) const {
+    const auto exported = RAFTKV_TRY(run_export(plan, plan_.progress));
+    const auto stored = RAFTKV_TRY(destination_->store_snapshot());
+    return StoredSnapshot{stored, exported.keys};
   }
 
-  Step finish_snapshot() {
+  Result<> finish_snapshot() {
     const auto stored = export_.get();
     snapshot_ended_at_ = Clock::now();
-    if (!stored && !plan_.follow) return fatal_source_error(stored.error());
+    if (!stored && !plan_.follow) return fatal_source_error(stored.error().text);
     // Also after a success: the snapshot may not mend the archive.
     const auto pause =
         std::exchange(snapshot_retry_, std::min(2 * snapshot_retry_, kSnapshotRetryMax));
     snapshot_at_ = snapshot_ended_at_ + pause;
     if (!stored) {
       wants_snapshot_ = true;
-      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s", stored.error(),
-                               pause.count()));
-      destination_->set_problem("the snapshot has failed: " + stored.error());
+      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s",
+                               stored.error().text, pause.count()));
+      destination_->set_problem("the snapshot has failed: " + stored.error().text);
       return {};
     }
     destination_->set_problem("");
@@ -348,7 +343,7 @@ class Archiver {
 
   // --- checks ---
 
-  Step poll_destination() {
+  Result<> poll_destination() {
     if (!destination_ || done_) return {};
     if (auto polled = destination_->poll(); !polled) return on_archive_error(polled.error());
     if (const auto outcome = destination_->take_outcome()) on_check(*outcome);
@@ -391,7 +386,7 @@ class Archiver {
     progressed_at_ = Clock::now();
   }
 
-  Step poll_goal() {
+  Result<> poll_goal() {
     if (goal_ == 0 && !plan_.follow && !needs_snapshot() && !export_.valid())
       return set_last_goal();
     if (goal_ == 0) return {};
@@ -402,11 +397,11 @@ class Archiver {
     if (Clock::now() < progressed_at_ + 2 * kNodeTimeout) return {};
     goal_ = 0;
     source_stalled_ = true;
-    return std::unexpected(SourceError{node_.to_string() + " does not get the newest entries"});
+    return std::unexpected(Error{node_.to_string() + " does not get the newest entries"});
   }
 
   // A single backup ends after a digest, with which a restore can be compared.
-  Step set_last_goal() {
+  Result<> set_last_goal() {
     const auto leader = find_leader(probe_, plan_.retry_timeout);
     if (!leader) {
       return fatal_source_error("the snapshot is in the archive, but it may be old: " +
@@ -441,7 +436,7 @@ class Archiver {
 
   storage::LogPosition base_;  // the newest intact snapshot
   bool wants_snapshot_ = false;
-  std::future<std::expected<StoredSnapshot, std::string>> export_;  // uses destination_
+  std::future<Result<StoredSnapshot>> export_;  // uses destination_
   Clock::time_point snapshot_at_;
   Clock::time_point snapshot_ended_at_;
   Clock::time_point digest_seen_at_;
@@ -458,7 +453,7 @@ class Archiver {
 
 }  // namespace
 
-std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan) {
+Result<BackupOutcome> run_backup(const BackupPlan& plan) {
   while (true) {
     auto outcome = Archiver(plan).run();
     if (!outcome || !plan.follow || plan.stop.stop_requested()) return outcome;

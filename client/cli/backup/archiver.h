@@ -3,9 +3,9 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/backup/backup_plan.h"
 
 namespace raftkv::client {
@@ -21,6 +21,6 @@ struct BackupOutcome {
 // Without `follow`, adds the entries since the last backup, if a node still has them, and a new
 // snapshot. With `follow`, returns only after a permanent error or `stop`; the process may be
 // killed at any time. The error is a human-readable sentence.
-std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan);
+Result<BackupOutcome> run_backup(const BackupPlan& plan);
 
 }  // namespace raftkv::client

@@ -27,38 +27,37 @@ std::map<std::string, std::chrono::seconds> recorded_max_ages(const NodeStatus& 
   }
 }
 
-std::expected<NodeStatus, SourceError> find_leader(ClusterProbe& probe,
-                                                   std::chrono::milliseconds timeout) {
+Result<NodeStatus> find_leader(ClusterProbe& probe, std::chrono::milliseconds timeout) {
   for (const Deadline deadline = Clock::now() + timeout;;) {
     const ClusterStatus status = probe.ask(kNodeTimeout);
-    if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
+    if (const auto mixed = status.mixed())
+      return std::unexpected(Error(ErrorCode::kRefused, mixed->what));
     if (const NodeStatus* leader = status.leader()) return *leader;
     const NodeStatus& first = status.nodes.front();
-    const SourceError error = std::ranges::any_of(status.nodes, &NodeStatus::up)
-                                  ? SourceError{"no leader is known"}
-                                  : source_error(first.address, first.error).error();
-    if (error.final || Clock::now() >= deadline) return std::unexpected(error);
+    const Error error = std::ranges::any_of(status.nodes, &NodeStatus::up)
+                            ? Error{"no leader is known"}
+                            : source_error(first.address, first.error).error();
+    if (error.code == ErrorCode::kRefused || Clock::now() >= deadline)
+      return std::unexpected(error);
     // Polls, because no node announces the end of an election.
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }
 }
 
-std::expected<Reply, SourceError> send_backup_command(const NodeStatus& leader,
-                                                      std::vector<std::string> arguments) {
+Result<Reply> send_backup_command(const NodeStatus& leader, std::vector<std::string> arguments) {
   const Deadline deadline = Clock::now() + 5 * kNodeTimeout;
   auto connection = Connection::connect(leader.address, deadline);
-  if (!connection) return source_error(leader.address, connection.error());
+  if (!connection) return source_error(leader.address, connection.error().text);
   arguments.insert(arguments.begin(), "RAFT.BACKUP");
   connection->append(arguments);
   auto reply = connection->receive(deadline);
-  if (!reply) return source_error(leader.address, reply.error());
+  if (!reply) return source_error(leader.address, reply.error().text);
   if (reply->is_error()) return source_error(leader.address, reply->text);
   return *std::move(reply);
 }
 
-std::expected<Reply, SourceError> expect_backup(const NodeStatus& leader,
-                                                const std::string& location,
-                                                std::chrono::seconds max_age) {
+Result<Reply> expect_backup(const NodeStatus& leader, const std::string& location,
+                            std::chrono::seconds max_age) {
   return send_backup_command(leader, {"EXPECT", location, std::to_string(max_age.count())});
 }
 
@@ -70,13 +69,12 @@ std::string as_recorded_problem(std::string text) {
   return text;
 }
 
-std::expected<void, SourceError> request_digest_after(const NodeStatus& leader, uint64_t index) {
+Result<> request_digest_after(const NodeStatus& leader, uint64_t index) {
   if (leader.info.number("raft_digest_last_index") > index ||
       leader.info.number("raft_digest_in_progress") == 1) {
     return {};
   }
-  const auto reply = send_backup_command(leader, {"DIGEST"});
-  if (!reply) return std::unexpected(reply.error());
+  RAFTKV_TRY(send_backup_command(leader, {"DIGEST"}));
   return {};
 }
 

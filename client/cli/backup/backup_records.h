@@ -2,11 +2,11 @@
 #pragma once
 
 #include <chrono>
-#include <expected>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/backup/log_source.h"
 #include "client/cli/status/node_status.h"
 
@@ -18,17 +18,14 @@ std::string archive_name(const NodeStatus& node);
 std::map<std::string, std::chrono::seconds> recorded_max_ages(const NodeStatus& node);
 
 // Asks the nodes until one of them leads, for at most `timeout`.
-std::expected<NodeStatus, SourceError> find_leader(ClusterProbe& probe,
-                                                   std::chrono::milliseconds timeout = {});
+Result<NodeStatus> find_leader(ClusterProbe& probe, std::chrono::milliseconds timeout = {});
 // Sends RAFT.BACKUP with these arguments. An error reply is an error.
-std::expected<Reply, SourceError> send_backup_command(const NodeStatus& leader,
-                                                      std::vector<std::string> arguments);
-std::expected<Reply, SourceError> expect_backup(const NodeStatus& leader,
-                                                const std::string& location,
-                                                std::chrono::seconds max_age);
+Result<Reply> send_backup_command(const NodeStatus& leader, std::vector<std::string> arguments);
+Result<Reply> expect_backup(const NodeStatus& leader, const std::string& location,
+                            std::chrono::seconds max_age);
 // Shortens a message to what the cluster records.
 std::string as_recorded_problem(std::string text);
 // Makes sure that the leader's log has a digest after `index`, or soon will have.
-std::expected<void, SourceError> request_digest_after(const NodeStatus& leader, uint64_t index);
+Result<> request_digest_after(const NodeStatus& leader, uint64_t index);
 
 }  // namespace raftkv::client

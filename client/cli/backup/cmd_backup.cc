@@ -120,22 +120,21 @@ class BackupCommand : public CliCommand {
     if (follow_)
       return report_error(console, common.json, "backup", follow_shards(plan, common.shard));
     const auto backups = execute(console, std::move(plan), common.shard);
-    if (!backups) return report_error(console, common.json, "backup", backups.error());
+    if (!backups) return report_error(console, common.json, "backup", backups.error().text);
     std::vector<ProbedShard> shards;
     for (const auto& [number, outcome] : *backups) shards.push_back({.number = number});
     return run_on_shards(console, common.json, shards,
                          [&](const Console& own, const ProbedShard& shard) -> int {
                            const auto& outcome = backups->at(shard.number);
                            if (!outcome)
-                             return report_error(own, common.json, "backup", outcome.error());
+                             return report_error(own, common.json, "backup", outcome.error().text);
                            print(own, common.json, *outcome);
                            return kExitOk;
                          });
   }
 
  private:
-  static std::expected<ShardBackups, std::string> execute(const Console& console, BackupPlan plan,
-                                                          int64_t shard) {
+  static Result<ShardBackups> execute(const Console& console, BackupPlan plan, int64_t shard) {
     ProgressLine line(console);
     plan.progress = {line.of("keys saved by the node"), line.of("bytes downloaded")};
     return back_up_shards(plan, shard);

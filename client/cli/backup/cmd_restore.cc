@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "base/error.h"
 #include "client/cli/backup/backup_records.h"
 #include "client/cli/backup/shard_backup.h"
 #include "client/cli/commands.h"
@@ -49,7 +50,7 @@ int exec_server(const Console& console, std::vector<std::string> arguments, bool
 
 // Restores the newest state into a temporary file. Returns the JSON object of raftkv-cli restore.
 // An error means that this machine can't try it, and says nothing about the archive.
-std::expected<nlohmann::json, std::string> try_restore(const storage::Location& archive) {
+Result<nlohmann::json> try_restore(const storage::Location& archive) {
   const auto failure = [](const std::string& why) {
     return std::unexpected(why + ". The archive was not checked");
   };
@@ -75,13 +76,11 @@ std::expected<nlohmann::json, std::string> try_restore(const storage::Location& 
 // Whether the cluster has had the entry with which a restore has ended. Its id and the digests in
 // the archive do not tell, if all nodes were set back to an earlier state. True if the entry has
 // been compacted: the archiver then follows with a new snapshot, or the archive gets too old.
-std::expected<bool, SourceError> continues(const NodeStatus& leader, raft::Index index,
-                                           uint64_t time_us) {
+Result<bool> continues(const NodeStatus& leader, raft::Index index, uint64_t time_us) {
   if (leader.last_index < index) return false;
-  const auto reply = send_backup_command(leader, {"LOG", std::to_string(index), "1"});
-  if (!reply) return std::unexpected(reply.error());
-  if (reply->elements.empty() || reply->elements.back().text.empty()) return true;
-  std::string_view records = reply->elements.back().text;
+  const auto reply = RAFTKV_TRY(send_backup_command(leader, {"LOG", std::to_string(index), "1"}));
+  if (reply.elements.empty() || reply.elements.back().text.empty()) return true;
+  std::string_view records = reply.elements.back().text;
   const auto entry = storage::consume_archive_record(records, index);
   if (!entry) return source_error(leader.address, entry.error().text);
   return entry->time_us == time_us;
@@ -115,7 +114,7 @@ class BackupVerifyCommand : public CliCommand {
         console, nodes, common, "backup verify", [&](const Console& own, const ProbedShard& shard) {
           const auto joined = check_stands_for_shard(shard);
           if (!joined && common.shard == 0)
-            return report_error(own, common.json, "backup verify", joined.error());
+            return report_error(own, common.json, "backup verify", joined.error().text);
           return verify_and_print(own, shard.nodes, common, *location);
         });
   }
@@ -127,7 +126,7 @@ class BackupVerifyCommand : public CliCommand {
         verify(console, nodes, std::chrono::milliseconds(common.timeout_ms), location);
     if (common.json) {
       console.out(
-          dump(result ? *result : nlohmann::json{{"ok", false}, {"error", result.error()}}));
+          dump(result ? *result : nlohmann::json{{"ok", false}, {"error", result.error().text}}));
     } else if (result) {
       console.out(fmt::format(
           "{}: restored keys={} index={} time={}; the digest at index {} is the "
@@ -135,15 +134,13 @@ class BackupVerifyCommand : public CliCommand {
           result->value("archive", ""), result->at("keys").dump(), result->at("index").dump(),
           result->at("time").dump(), result->at("compared_index").dump()));
     } else {
-      console.err(fmt::format("raftkv-cli backup verify: {}\n", result.error()));
+      console.err(fmt::format("raftkv-cli backup verify: {}\n", result.error().text));
     }
     return result ? kExitOk : kExitFailed;
   }
 
-  std::expected<nlohmann::json, std::string> verify(const Console& console,
-                                                    const std::vector<Address>& nodes,
-                                                    std::chrono::milliseconds timeout,
-                                                    storage::Location location) {
+  Result<nlohmann::json> verify(const Console& console, const std::vector<Address>& nodes,
+                                std::chrono::milliseconds timeout, storage::Location location) {
     ClusterProbe probe(nodes);
     auto leader = find_leader(probe, timeout);
     if (!leader) {
@@ -212,10 +209,9 @@ class BackupVerifyCommand : public CliCommand {
 
   // The archiver has a digest put into the log after each snapshot, which takes a while. It may
   // also be about to store a handoff.
-  std::expected<nlohmann::json, std::string> restore_when_complete(const Console& console,
-                                                                   const storage::Location& archive,
-                                                                   const NodeStatus& leader,
-                                                                   int64_t wait_s) {
+  Result<nlohmann::json> restore_when_complete(const Console& console,
+                                               const storage::Location& archive,
+                                               const NodeStatus& leader, int64_t wait_s) {
     const Deadline deadline = Clock::now() + std::chrono::seconds(wait_s);
     for (std::chrono::seconds pause{1};; pause *= 2) {
       began_ = Clock::now();

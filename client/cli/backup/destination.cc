@@ -35,16 +35,15 @@ uint64_t size_of_file(const std::string& path) {
 
 }  // namespace
 
-std::expected<std::unique_ptr<Destination>, Error> Destination::create(
-    const BackupPlan& plan, const std::string& folder, const std::string& cluster_id) {
+Result<std::unique_ptr<Destination>> Destination::create(const BackupPlan& plan,
+                                                         const std::string& folder,
+                                                         const std::string& cluster_id) {
   const storage::Location location = plan.location / folder;
-  const auto files = storage::ArchiveFiles::open(location);
-  if (!files) return std::unexpected(files.error());
-  std::unique_ptr<Destination> made(new Destination(plan, location, cluster_id, *files));
+  const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(location));
+  std::unique_ptr<Destination> made(new Destination(plan, location, cluster_id, files));
   if (!location.is_remote()) return made;
-  auto spool = storage::ScratchDirectory::create();
-  if (!spool) return std::unexpected(spool.error());
-  made->spool_ = *std::move(spool);
+  auto spool = RAFTKV_TRY(storage::ScratchDirectory::create());
+  made->spool_ = std::move(spool);
   return made;
 }
 
@@ -60,37 +59,33 @@ Destination::Destination(const BackupPlan& plan, storage::Location location, std
 
 // --- writing ---
 
-std::expected<raft::Entry, Error> Destination::open() {
+Result<raft::Entry> Destination::open() {
   if (upload_.valid()) finish_upload();
-  const auto outer = plan_.location.list();
-  if (!outer) return std::unexpected(outer.error());
-  if (storage::is_archive(plan_.location, *outer)) {
+  const auto outer = RAFTKV_TRY(plan_.location.list());
+  if (storage::is_archive(plan_.location, outer)) {
     return make_error(ErrorCode::kRefused, plan_.location.text() +
                                                " is an archive itself: name the folder that "
                                                "contains it, or a new one");
   }
-  auto writer = storage::ArchiveWriter::open(directory(), cluster_id_);
-  if (!writer) return std::unexpected(writer.error());
+  auto writer = RAFTKV_TRY(storage::ArchiveWriter::open(directory(), cluster_id_));
   auto last = last_entry(storage::Location::directory(directory()));
   if (last && last->index == 0 && spool_) last = last_entry(location_);
   if (!last) return last;
-  writer_.emplace(*std::move(writer));
+  writer_.emplace(std::move(writer));
   was_open_ = true;
   close_segment_at_ = Clock::now() + kSegmentCloseInterval;
   return last;
 }
 
-std::expected<raft::Entry, Error> Destination::last_entry(const storage::Location& location) const {
-  const auto files = storage::ArchiveFiles::open(location);
-  if (!files) return std::unexpected(files.error());
-  const auto listing = location.list();
-  if (!listing) return std::unexpected(listing.error());
-  storage::Archive archive = storage::archive_of(*files, cluster_id_, *listing);
+Result<raft::Entry> Destination::last_entry(const storage::Location& location) const {
+  const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(location));
+  const auto listing = RAFTKV_TRY(location.list());
+  storage::Archive archive = storage::archive_of(files, cluster_id_, listing);
   std::ranges::sort(archive.segments, {}, &storage::Segment::last);
   raft::Entry last;
   for (const storage::Segment& segment : std::views::reverse(archive.segments)) {
     if (last.index >= segment.last) break;
-    const auto fetched = (*files)->fetch({&segment.path, 1});
+    const auto fetched = files->fetch({&segment.path, 1});
     if (!fetched && fetched.error().code != ErrorCode::kCorruption) {
       return std::unexpected(fetched.error());
     }
@@ -100,7 +95,7 @@ std::expected<raft::Entry, Error> Destination::last_entry(const storage::Locatio
       if (entry.index > last.index) last = entry;
       return true;
     });
-    (*files)->release();
+    files->release();
   }
   return last;
 }
@@ -109,9 +104,8 @@ bool Destination::is_full() const {
   return spooled_bytes_ >= kSpoolBytesMax;
 }
 
-Destination::Done Destination::append(std::string_view records, raft::Index first,
-                                      raft::Index last) {
-  if (auto added = writer_->append(records, first, last); !added) return added;
+Result<> Destination::append(std::string_view records, raft::Index first, raft::Index last) {
+  RAFTKV_TRY(writer_->append(records, first, last));
   if (spool_) {
     spooled_bytes_ += records.size();
   } else {
@@ -120,17 +114,15 @@ Destination::Done Destination::append(std::string_view records, raft::Index firs
   return {};
 }
 
-std::expected<Destination::StoredPart, Error> Destination::store_snapshot() const {
-  const auto header = storage::read_snapshot_header(incoming_path());
-  if (!header) return std::unexpected(header.error());
-  const auto added = writer_->add_snapshot();
-  if (!added) return std::unexpected(added.error());
-  StoredPart part{.name = std::filesystem::path(added->path).filename(),
-                  .size = size_of_file(added->path),
-                  .end = {header->meta.index, header->meta.time_us}};
+Result<Destination::StoredPart> Destination::store_snapshot() const {
+  const auto header = RAFTKV_TRY(storage::read_snapshot_header(incoming_path()));
+  const auto added = RAFTKV_TRY(writer_->add_snapshot());
+  StoredPart part{.name = std::filesystem::path(added.path).filename(),
+                  .size = size_of_file(added.path),
+                  .end = {header.meta.index, header.meta.time_us}};
   if (!spool_) return part;
-  const auto uploaded = location_.upload(added->path);
-  ::unlink(added->path.c_str());
+  const auto uploaded = location_.upload(added.path);
+  ::unlink(added.path.c_str());
   if (!uploaded) return std::unexpected(uploaded.error());
   return part;
 }
@@ -140,7 +132,7 @@ void Destination::snapshot_stored(const StoredPart& snapshot) {
   round_at_ = {};
 }
 
-Destination::Done Destination::poll() {
+Result<> Destination::poll() {
   const auto now = Clock::now();
   if (has_ended(upload_)) finish_upload();
   if (now >= round_at_ && !upload_.valid()) {
@@ -156,7 +148,7 @@ Destination::Done Destination::poll() {
     sync_at_ = now + kSyncEvery;
     const bool closes = now >= close_segment_at_;
     if (closes) close_segment_at_ = now + kSegmentCloseInterval;
-    if (auto stored = closes ? writer_->close_segment() : writer_->sync(); !stored) return stored;
+    RAFTKV_TRY(closes ? writer_->close_segment() : writer_->sync());
   }
   if (checks) start_check();
   return {};
@@ -187,10 +179,10 @@ CheckOutcome Destination::finish() {
 
 // --- uploads ---
 
-Destination::Done Destination::start_upload() {
+Result<> Destination::start_upload() {
   // During an outage the segment grows, so that few files have to be sent afterwards.
   if (upload_error_.empty()) {
-    if (auto closed = writer_->close_segment(); !closed) return closed;
+    RAFTKV_TRY(writer_->close_segment());
   }
   upload_ = std::async(std::launch::async, [this] { return upload_segments(); });
   return {};
@@ -212,7 +204,7 @@ Destination::Uploads Destination::upload_segments() const {
       part.end = {entry.index, entry.time_us};
       return true;
     });
-    if (const auto sent = intact ? location_.upload(segment.path) : Done(); !sent) {
+    if (const auto sent = intact ? location_.upload(segment.path) : Result<>(); !sent) {
       uploads.error = sent.error().text;
       break;
     }
@@ -272,7 +264,7 @@ CheckOutcome Destination::check(CheckInput input) {
   return outcome;
 }
 
-std::expected<storage::Chain, Error> Destination::read_chain(CheckInput& input) {
+Result<storage::Chain> Destination::read_chain(CheckInput& input) {
   for (const StoredPart& part : input.uploaded) {
     keeper_.add_uploaded(part.name, part.size, part.end);
   }

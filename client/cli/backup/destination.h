@@ -5,13 +5,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <future>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/backup/backup_plan.h"
 #include "client/cli/status/node_status.h"
 #include "storage/archive/archive_keeper.h"
@@ -32,25 +32,23 @@ struct CheckOutcome {
 
 class Destination {
  public:
-  using Done = std::expected<void, Error>;
-
   // `folder` is the archive's name in the plan's location.
-  static std::expected<std::unique_ptr<Destination>, Error> create(const BackupPlan& plan,
-                                                                   const std::string& folder,
-                                                                   const std::string& cluster_id);
+  static Result<std::unique_ptr<Destination>> create(const BackupPlan& plan,
+                                                     const std::string& folder,
+                                                     const std::string& cluster_id);
 
   const storage::Location& location() const { return location_; }
   bool is_open() const { return writer_.has_value(); }
   // Starts to write, and returns the newest entry that can be read; index 0 if there is none.
-  [[nodiscard]] std::expected<raft::Entry, Error> open();
+  [[nodiscard]] Result<raft::Entry> open();
   // No call of store_snapshot() may be running. Call this after an error of append() or poll().
   void close() { writer_.reset(); }
 
   // True while too much waits for its upload.
   bool is_full() const;
-  [[nodiscard]] Done append(std::string_view records, raft::Index first, raft::Index last);
+  [[nodiscard]] Result<> append(std::string_view records, raft::Index first, raft::Index last);
   // Call this before a snapshot, so that it does not depend on a file with many older entries.
-  [[nodiscard]] Done close_segment() { return writer_->close_segment(); }
+  [[nodiscard]] Result<> close_segment() { return writer_->close_segment(); }
   // Where a snapshot is put for store_snapshot().
   std::string incoming_path() const { return writer_->incoming_path(); }
   struct StoredPart {
@@ -59,11 +57,11 @@ class Destination {
     storage::LogPosition end;
   };
   // Any thread. Give the result to snapshot_stored().
-  [[nodiscard]] std::expected<StoredPart, Error> store_snapshot() const;
+  [[nodiscard]] Result<StoredPart> store_snapshot() const;
   void snapshot_stored(const StoredPart& snapshot);
 
   // Syncs, and starts the uploads and checks that are due. Call it often, also while closed.
-  [[nodiscard]] Done poll();
+  [[nodiscard]] Result<> poll();
   // The outcome of a check that has ended since the last call.
   std::optional<CheckOutcome> take_outcome();
   // Stores all entries, checks and reports, and waits for that.
@@ -85,7 +83,7 @@ class Destination {
   struct CheckInput {
     Clock::time_point began{};
     bool open = false;
-    std::optional<std::expected<std::vector<storage::StoredFile>, Error>> listing{};
+    std::optional<Result<std::vector<storage::StoredFile>>> listing{};
     std::vector<StoredPart> uploaded{};
     raft::Index written = 0;
     std::string problem{};
@@ -97,14 +95,14 @@ class Destination {
               std::shared_ptr<const storage::ArchiveFiles> files);
 
   std::string directory() const { return spool_ ? spool_->path() : location_.argument(); }
-  std::expected<raft::Entry, Error> last_entry(const storage::Location& location) const;
-  Done start_upload();
+  Result<raft::Entry> last_entry(const storage::Location& location) const;
+  Result<> start_upload();
   Uploads upload_segments() const;
   void finish_upload();
   void start_check();
 
   CheckOutcome check(CheckInput input);
-  std::expected<storage::Chain, Error> read_chain(CheckInput& input);
+  Result<storage::Chain> read_chain(CheckInput& input);
   void remove_old_files(CheckOutcome& outcome);
   void report(CheckOutcome& outcome);
 

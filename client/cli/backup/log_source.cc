@@ -33,20 +33,20 @@ std::vector<const NodeStatus*> ranked_sources(const ClusterStatus& status, bool 
 
 }  // namespace
 
-std::unexpected<SourceError> source_error(const Address& node, std::string_view why) {
+std::unexpected<Error> source_error(const Address& node, std::string_view why) {
   const std::string_view advice = password_advice(why);
   const bool refused = !advice.empty() || why.starts_with("ERR unknown command");
-  return std::unexpected(SourceError{
-      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice),
-      refused});
+  return make_error(
+      refused ? ErrorCode::kRefused : ErrorCode::kIo,
+      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice));
 }
 
-std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& status,
-                                                        uint64_t wanted, bool leader_first) {
-  if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
+Result<LogSource> LogSource::choose(const ClusterStatus& status, uint64_t wanted,
+                                    bool leader_first) {
+  if (const auto mixed = status.mixed())
+    return std::unexpected(Error(ErrorCode::kRefused, mixed->what));
   std::optional<LogSource> after_gap;
-  SourceError error =
-      source_error(status.nodes.front().address, status.nodes.front().error).error();
+  Error error = source_error(status.nodes.front().address, status.nodes.front().error).error();
   for (const NodeStatus* node : ranked_sources(status, leader_first)) {
     auto source = connect(node->address);
     if (!source) {
@@ -71,23 +71,22 @@ std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& sta
   return std::unexpected(error);
 }
 
-std::expected<LogSource, SourceError> LogSource::connect(const Address& address) {
+Result<LogSource> LogSource::connect(const Address& address) {
   auto connection = Connection::connect(address, Clock::now() + kLogSilenceMax);
-  if (!connection) return source_error(address, connection.error());
+  if (!connection) return source_error(address, connection.error().text);
   LogSource source(address, *std::move(connection));
-  auto extent = source.read(0, 0);
-  if (!extent) return std::unexpected(extent.error());
-  source.extent_ = *std::move(extent);
+  auto extent = RAFTKV_TRY(source.read(0, 0));
+  source.extent_ = std::move(extent);
   return source;
 }
 
-std::expected<LogPart, SourceError> LogSource::read(uint64_t index, uint64_t bytes) {
+Result<LogPart> LogSource::read(uint64_t index, uint64_t bytes) {
   connection_.append(std::array<std::string, 4>{"RAFT.BACKUP", "LOG", std::to_string(index),
                                                 std::to_string(bytes)});
   IoLoop loop;
   auto reply = loop.run(
       connection_.receive(loop, Clock::now() + Connection::kNoIdleTimeout, kLogSilenceMax));
-  if (!reply) return source_error(address_, reply.error());
+  if (!reply) return source_error(address_, reply.error().text);
   if (reply->is_error()) return source_error(address_, reply->text);
   std::vector<Reply>& parts = reply->elements;
   if (parts.size() != 4) return source_error(address_, "its reply has an unknown form");

@@ -2,21 +2,16 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/status/node_status.h"
 #include "client/connection.h"
 
 namespace raftkv::client {
 
-struct SourceError {
-  std::string text;
-  bool final = false;  // permanent: no retry and no other node would help
-};
-
 // Names the node, and adds advice if it has refused the login.
-std::unexpected<SourceError> source_error(const Address& node, std::string_view why);
+std::unexpected<Error> source_error(const Address& node, std::string_view why);
 
 // A reply to RAFT.BACKUP LOG: the range of indexes that the node can send, and encoded entries.
 struct LogPart {
@@ -30,19 +25,18 @@ class LogSource {
  public:
   // Chooses a node that has the entry `wanted` (0: any), or else one whose log begins after it.
   // It prefers a follower that keeps up, to spare the leader, unless `leader_first`.
-  static std::expected<LogSource, SourceError> choose(const ClusterStatus& status, uint64_t wanted,
-                                                      bool leader_first);
+  static Result<LogSource> choose(const ClusterStatus& status, uint64_t wanted, bool leader_first);
 
   const Address& address() const { return address_; }
   // The node's log range when it was chosen; without records.
   const LogPart& extent() const { return extent_; }
-  std::expected<LogPart, SourceError> read(uint64_t index, uint64_t bytes);
+  Result<LogPart> read(uint64_t index, uint64_t bytes);
 
  private:
   LogSource(Address address, Connection connection)
       : address_(std::move(address)), connection_(std::move(connection)) {}
 
-  static std::expected<LogSource, SourceError> connect(const Address& address);
+  static Result<LogSource> connect(const Address& address);
 
   Address address_;
   Connection connection_;

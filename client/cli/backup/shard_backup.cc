@@ -45,13 +45,13 @@ class ShardArchiver {
     return outcome_.wait_until(deadline) == std::future_status::ready;
   }
   // Waits for the end.
-  const std::expected<BackupOutcome, std::string>& outcome() const { return outcome_.get(); }
+  const Result<BackupOutcome>& outcome() const { return outcome_.get(); }
 
  private:
   BackupPlan plan_;
   const bool named_;
   std::stop_source stop_;
-  std::shared_future<std::expected<BackupOutcome, std::string>> outcome_;  // last: it uses the rest
+  std::shared_future<Result<BackupOutcome>> outcome_;  // last: it uses the rest
 };
 
 std::vector<ProbedShard> ask_listed_shards(DeploymentProbe& probe) {
@@ -92,7 +92,7 @@ void keep_single_archiver(std::map<uint32_t, ShardArchiver>& archivers,
 
 }  // namespace
 
-std::expected<void, std::string> check_stands_for_shard(const ProbedShard& shard) {
+Result<> check_stands_for_shard(const ProbedShard& shard) {
   if (shard.slots.empty() || !shard.has_not_joined()) return {};
   return std::unexpected(
       fmt::format("the cluster at the addresses of shard {} has not joined the others, so the "
@@ -100,7 +100,7 @@ std::expected<void, std::string> check_stands_for_shard(const ProbedShard& shard
                   shard.number));
 }
 
-std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, int64_t only) {
+Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
   constexpr int kRoundsMax = 10;
   DeploymentProbe probe(plan.nodes, only);
   std::vector<ProbedShard> shards = ask_listed_shards(probe);
@@ -128,8 +128,7 @@ std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, 
     const bool was_single = shards.size() == 1;
     shards = ask_listed_shards(probe);
     for (const ProbedShard& shard : shards) {
-      if (auto joined = check_stands_for_shard(shard); !joined)
-        return std::unexpected(joined.error());
+      RAFTKV_TRY(check_stands_for_shard(shard));
     }
     if (was_single && shards.size() == 1) return backups;
     backups.erase(0);
@@ -165,10 +164,10 @@ std::string follow_shards(const BackupPlan& plan, int64_t only) {
       return !one.second.is_stopped() && one.second.ends_by({});
     };
     if (archivers.size() == shards.size() && std::ranges::all_of(archivers, has_failed))
-      return archivers.begin()->second.outcome().error();
+      return archivers.begin()->second.outcome().error().text;
     std::erase_if(archivers, [&](const auto& one) {
       if (!has_failed(one)) return false;
-      one.second.notify(one.second.outcome().error() + "; trying again");
+      one.second.notify(one.second.outcome().error().text + "; trying again");
       return true;
     });
     for (const ProbedShard& shard : shards)

@@ -2,21 +2,21 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/backup/archiver.h"
 #include "client/cli/status/deployment.h"
 
 namespace raftkv::client {
 
 // By the number of the shard.
-using ShardBackups = std::map<uint32_t, std::expected<BackupOutcome, std::string>>;
+using ShardBackups = std::map<uint32_t, Result<BackupOutcome>>;
 
 // `only`: the one shard to archive; 0: all. A shard is archived again if it has gained slots
 // meanwhile, so that the archives together have each slot.
-std::expected<ShardBackups, std::string> back_up_shards(const BackupPlan& plan, int64_t only);
+Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only);
 
 // For a plan with `follow`. Notices shards that are added, replaced or removed. A shard whose
 // archiver fails is tried again while the others go on. Returns the error when all have failed.
@@ -24,6 +24,6 @@ std::string follow_shards(const BackupPlan& plan, int64_t only);
 
 // Fails if a restore of all shards would not use the archive of the cluster at the shard's
 // addresses.
-std::expected<void, std::string> check_stands_for_shard(const ProbedShard& shard);
+Result<> check_stands_for_shard(const ProbedShard& shard);
 
 }  // namespace raftkv::client

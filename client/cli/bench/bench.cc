@@ -105,7 +105,7 @@ class Worker {
     std::vector<uint64_t> serials;
     size_t failed = 0;  // an index in not_acknowledged_, which is sorted
     const auto check = [&] {
-      const std::vector<Result> results = client_.pipeline(reads);
+      const std::vector<Result<Reply>> results = client_.pipeline(reads);
       for (size_t i = 0; i < results.size(); ++i) {
         if (!results[i] && outcome_.first_error.empty()) {
           outcome_.first_error = results[i].error().text;
@@ -146,7 +146,7 @@ class Worker {
     batch_.resize(static_cast<size_t>(size));
     for (Command& command : batch_) draw_command(command);
     const auto start = plan_.rate > 0 ? due : Clock::now();
-    const std::vector<Result> results = co_await client_.pipeline(loop, batch_);
+    const std::vector<Result<Reply>> results = co_await client_.pipeline(loop, batch_);
     const auto latency = Clock::now() - start;
     uint64_t succeeded = 0;
     uint64_t serial = first_serial;
@@ -228,8 +228,8 @@ class Worker {
     return std::string_view(text_).substr(index % 1024, size);
   }
 
-  void count_failure(const ClientError& error) {
-    const bool unknown = error.kind == ClientError::Kind::kOutcomeUnknown;
+  void count_failure(const Error& error) {
+    const bool unknown = error.code == ErrorCode::kOutcomeUnknown;
     ++(unknown ? outcome_.unknown : outcome_.errors);
     if (outcome_.first_error.empty()) outcome_.first_error = error.text;
   }

@@ -13,8 +13,8 @@
 namespace raftkv::client {
 namespace {
 
-using ChangeFailure = ClusterChange::Failure;
-using Kind = ClientError::Kind;
+using ChangeFailure = Error;
+using Kind = ErrorCode;
 
 // The polling interval: no message tells a client that a change is done.
 constexpr std::chrono::milliseconds kPause{100};
@@ -48,7 +48,7 @@ class NewNodeProbe {
 
   std::string ask() const {
     const auto address = parse_address(client_);
-    if (!address) return address.error();
+    if (!address) return address.error().text;
     const NodeStatus there = query_one(*address, kNodeTimeout);
     if (!there.up())
       return fmt::format("{} does not answer ({}): start it there", client_, there.error);
@@ -95,8 +95,9 @@ std::expected<MembersView, ChangeFailure> ClusterChange::view() {
     notify_(fmt::format("waiting for a leader ({})", errors));
   });
   if (!view) {
-    return failure(password_advice(view.error()).empty() ? Kind::kDeadline : Kind::kServer,
-                   view.error());
+    return failure(
+        password_advice(view.error().text).empty() ? ErrorCode::kTimedOut : ErrorCode::kErrorReply,
+        view.error().text);
   }
   // The node that answered now may be gone at the next request, so remember all members.
   for (const MemberView& member : view->members) {
@@ -121,16 +122,16 @@ ClusterChange::Outcome ClusterChange::execute(
       const bool late = Clock::now() >= deadline_ && !last_message.empty();
       if (unknown_error.empty())
         unknown_error = late ? unfinished_change_text(last_message) : now.error().text;
-      return failure(Kind::kOutcomeUnknown, unknown_error);
+      return failure(ErrorCode::kOutcomeUnknown, unknown_error);
     }
     if (now->stable() && (done ? done(*now) : asked && unknown_error.empty())) return *now;
     if (!asked || (!unknown_error.empty() && now->stable())) {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
       ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
                                         left, kPause, kLeaderWaitMax)});
-      const Result result = client.command(args, Retry::kUnsafe);
-      if (!result && result.error().kind != Kind::kOutcomeUnknown) {
-        return failure(result.error().kind, result.error().text);
+      const Result<Reply> result = client.command(args, Retry::kUnsafe);
+      if (!result && result.error().code != ErrorCode::kOutcomeUnknown) {
+        return failure(result.error().code, result.error().text);
       }
       asked = true;
       unknown_error = result ? "" : result.error().text;
@@ -146,7 +147,7 @@ ClusterChange::Outcome ClusterChange::execute(
     }
     // There is no time to ask again. The error reports the last progress, not a missing answer.
     if (Clock::now() + kPause >= deadline_) {
-      return failure(Kind::kOutcomeUnknown, unfinished_change_text(last_message));
+      return failure(ErrorCode::kOutcomeUnknown, unfinished_change_text(last_message));
     }
     std::this_thread::sleep_for(kPause);
   }
@@ -154,19 +155,18 @@ ClusterChange::Outcome ClusterChange::execute(
 
 ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client,
                                           const std::string& peer, bool promote) {
-  const auto now = view();
-  if (!now) return std::unexpected(now.error());
-  if (const MemberView* known = now->find(id)) {
+  const auto now = RAFTKV_TRY(view());
+  if (const MemberView* known = now.find(id)) {
     if (known->client != client || known->peer != peer) {
       return failure(
-          Kind::kServer,
+          ErrorCode::kErrorReply,
           fmt::format("node {} is a member already, at {} (peers {}); a new node needs an id of "
                       "its own, and a moved one: raftkv-cli members update",
                       id, known->client, known->peer));
     }
     if (!known->voter() && promote && !known->promote) return this->promote(id, false);
   }
-  if (now->find(id) == nullptr) {
+  if (now.find(id) == nullptr) {
     notify_(fmt::format("adding node {} as a learner", id));
     std::vector<std::string> args = {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer};
     if (!promote) args.emplace_back("NOPROMOTE");
@@ -193,14 +193,14 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
 }
 
 ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
-  const auto now = view();
-  if (!now) return std::unexpected(now.error());
-  if (now->find(id) == nullptr) {
-    return failure(Kind::kServer, fmt::format("node {} is not a member; the members are {}", id,
-                                              members_text(*now)));
+  const auto now = RAFTKV_TRY(view());
+  if (now.find(id) == nullptr) {
+    return failure(
+        ErrorCode::kErrorReply,
+        fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
   }
   notify_(
-      fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
+      fmt::format("removing node {}{}", id, now.leader == id ? ", which hands over first" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
   return execute(
@@ -209,11 +209,11 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
 }
 
 ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
-  const auto now = view();
-  if (!now) return std::unexpected(now.error());
-  if (now->find(id) == nullptr) {
-    return failure(Kind::kServer, fmt::format("node {} is not a member; the members are {}", id,
-                                              members_text(*now)));
+  const auto now = RAFTKV_TRY(view());
+  if (now.find(id) == nullptr) {
+    return failure(
+        ErrorCode::kErrorReply,
+        fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
   }
   std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
@@ -236,9 +236,8 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
 }
 
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
-  const auto now = view();
-  if (!now) return std::unexpected(now.error());
-  const uint64_t before = now->leader;
+  const auto now = RAFTKV_TRY(view());
+  const uint64_t before = now.leader;
   if (before != target) notify_(fmt::format("asking node {} to hand over", before));
   std::vector<std::string> args = {"RAFT.TRANSFER"};
   if (target != 0) args.push_back(std::to_string(target));

@@ -3,11 +3,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/status/members_view.h"
 #include "client/cluster_client.h"
 
@@ -19,12 +19,8 @@ class ClusterChange {
   ClusterChange(std::vector<Address> nodes, Deadline deadline,
                 std::function<void(const std::string&)> notify);
 
-  struct Failure {
-    ClientError::Kind kind = ClientError::Kind::kServer;
-    std::string text;
-  };
   // The members after the change.
-  using Outcome = std::expected<MembersView, Failure>;
+  using Outcome = Result<MembersView>;
 
   // Returns once the node votes; without `promote`, once it is a learner.
   Outcome add(uint64_t id, const std::string& client, const std::string& peer, bool promote);
@@ -36,7 +32,7 @@ class ClusterChange {
 
   // Returns the current membership. This and the changes fail after some seconds without a leader,
   // even if the deadline is later.
-  std::expected<MembersView, Failure> view();
+  Result<MembersView> view();
 
  private:
   // True if the member list shows the change. If the function is empty, the leader's OK is enough.

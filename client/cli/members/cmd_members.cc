@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/error.h"
 #include "client/cli/commands.h"
 #include "client/cli/failure.h"
 #include "client/cli/json_text.h"
@@ -68,7 +69,7 @@ class ChangeCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     const auto shard = find_one_shard(nodes, common);
-    if (!shard) return report_error(console, common.json, name(), shard.error());
+    if (!shard) return report_error(console, common.json, name(), shard.error().text);
     const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
@@ -76,8 +77,7 @@ class ChangeCommand : public CliCommand {
     const auto start = Clock::now();
     const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {
-      return report_failure(console, common.json, name(),
-                            {outcome.error().kind, outcome.error().text},
+      return report_failure(console, common.json, name(), outcome.error(),
                             "see: raftkv-cli members list; repeating the command is safe");
     }
     const auto took = std::chrono::duration<double>(Clock::now() - start).count();
@@ -108,8 +108,7 @@ class ChangeCommand : public CliCommand {
 };
 
 ClusterChange::Outcome bad_address_failure(std::string_view flag, const std::string& why) {
-  return std::unexpected(
-      ClusterChange::Failure{ClientError::Kind::kServer, fmt::format("--{}: {}", flag, why)});
+  return std::unexpected(Error{ErrorCode::kErrorReply, fmt::format("--{}: {}", flag, why)});
 }
 
 class AddressFlags {
@@ -123,9 +122,9 @@ class AddressFlags {
       const std::function<ClusterChange::Outcome(const std::string&, const std::string&)>& then)
       const {
     const auto client = parse_address(client_);
-    if (!client) return bad_address_failure("client", client.error());
+    if (!client) return bad_address_failure("client", client.error().text);
     const auto peer = parse_address(peer_);
-    if (!peer) return bad_address_failure("peer", peer.error());
+    if (!peer) return bad_address_failure("peer", peer.error().text);
     return then(client->to_string(), peer->to_string());
   }
 
@@ -219,9 +218,9 @@ class RemoveCommand : public ChangeCommand {
     id_ = member == now->members.end() ? 0 : static_cast<int64_t>(member->id);
     if (id_ != 0) return change.remove(member->id, force_);
     if (missing_ok_) return now;
-    return std::unexpected(ClusterChange::Failure{
-        ClientError::Kind::kServer,
-        fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
+    return std::unexpected(
+        Error{ErrorCode::kErrorReply,
+              fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
   }
   std::string success_message(const MembersView&, double seconds) const override {
     if (id_ == 0) return "there is no such member.\n";
@@ -309,20 +308,19 @@ class ReplaceCommand : public ChangeCommand {
                                  const std::string& peer) {
     const auto old_id = static_cast<uint64_t>(old_id_);
     const auto new_id = static_cast<uint64_t>(new_id_);
-    const auto before = change.view();
-    if (!before) return before;
-    const MemberView* old = before->find(old_id);
+    const auto before = RAFTKV_TRY(change.view());
+    const MemberView* old = before.find(old_id);
     // An earlier attempt that was interrupted may have done the first half already.
-    if (old == nullptr && before->find(new_id) == nullptr && !removed_here_) {
-      return std::unexpected(ClusterChange::Failure{
-          ClientError::Kind::kServer,
-          fmt::format("node {} is not a member; to add node {}: raftkv-cli members add", old_id,
-                      new_id)});
+    if (old == nullptr && before.find(new_id) == nullptr && !removed_here_) {
+      return std::unexpected(
+          Error{ErrorCode::kErrorReply,
+                fmt::format("node {} is not a member; to add node {}: raftkv-cli members add",
+                            old_id, new_id)});
     }
     const bool same_address = old != nullptr && (old->client == client || old->peer == peer);
     old_is_elsewhere_ = old != nullptr && !same_address;
     if (same_address) {
-      if (auto removed = change.remove(old_id, force_); !removed) return removed;
+      RAFTKV_TRY(change.remove(old_id, force_));
       removed_here_ = true;
       return change.add(new_id, client, peer, true);
     }

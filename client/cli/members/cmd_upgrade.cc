@@ -86,7 +86,7 @@ class UpgradeCommand : public CliCommand {
       if (const auto others = find_shards(nodes, all); !others || others->size() > 1)
         shards = std::unexpected("shard 1 must be the last; leave --shard out");
     }
-    if (!shards) return report_error(console, common.json, name(), shards.error());
+    if (!shards) return report_error(console, common.json, name(), shards.error().text);
     // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
     // another shard.
     if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
@@ -109,7 +109,7 @@ class UpgradeCommand : public CliCommand {
              const CommonFlags& common) const {
     const std::chrono::milliseconds timeout(common.timeout_ms);
     ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
-    Result result =
+    Result<Reply> result =
         is_finish_command_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
     if (result) result = client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead);
     if (!result) {

@@ -36,7 +36,7 @@ ImportOutcome fail_on_evictions(const ImportPlan& plan, const std::vector<Probed
   const auto evicted = [&clients]() -> std::optional<uint64_t> {
     uint64_t sum = 0;
     for (ClusterClient& client : clients) {
-      const Result info = client.command({"INFO", "stats"}, Retry::kRead);
+      const Result<Reply> info = client.command({"INFO", "stats"}, Retry::kRead);
       const auto keys = info ? InfoText(info->text).number("evicted_keys") : std::nullopt;
       if (!keys) return std::nullopt;
       sum += *keys;
@@ -78,7 +78,7 @@ class ImportCommand : public CliCommand {
   int from_files(const Console& console, const CommonFlags& common) const {
     const bool json = common.json;
     const auto check = check_import(files_);
-    if (!check) return refuse(console, json, check.error());
+    if (!check) return refuse(console, json, check.error().text);
     for (const ImportFile& file : check->files) {
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
@@ -96,7 +96,7 @@ class ImportCommand : public CliCommand {
                       check->missing_slots));
     }
     const auto shards = find_shards(plan_.nodes, common);
-    if (!shards) return refuse(console, json, shards.error());
+    if (!shards) return refuse(console, json, shards.error().text);
     const ImportOutcome outcome = fail_on_evictions(plan_, *shards, [&] {
       return import_files(check->files, plan_, progress_line(console, check->keys));
     });

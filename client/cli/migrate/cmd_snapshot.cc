@@ -68,10 +68,10 @@ class TakeSnapshotCommand : public SnapshotCommandBase {
     const auto shard = common.shard == 0 && plan_.node.contains(':')
                            ? plan_.nodes
                            : find_one_shard(plan_.nodes, common);
-    if (!shard) return report_error(console, json, "snapshot", shard.error());
+    if (!shard) return report_error(console, json, "snapshot", shard.error().text);
     plan_.nodes = *shard;
     const auto taken = take_snapshot_with_progress(console);
-    if (!taken) return report_error(console, json, "snapshot", taken.error());
+    if (!taken) return report_error(console, json, "snapshot", taken.error().text);
     if (json) {
       console.out(dump(json_of(*taken, seconds())));
     } else {
@@ -83,8 +83,7 @@ class TakeSnapshotCommand : public SnapshotCommandBase {
   }
 
  private:
-  std::expected<TakenSnapshot, std::string> take_snapshot_with_progress(
-      const Console& console) const {
+  Result<TakenSnapshot> take_snapshot_with_progress(const Console& console) const {
     ProgressLine progress(console);
     return take_snapshot(plan_, progress.of("keys saved"));
   }
@@ -122,11 +121,11 @@ class ExportCommand : public SnapshotCommandBase {
       return kExitUsage;
     }
     const auto shards = find_shards(plan_.nodes, common);
-    if (!shards) return report_error(console, common.json, "export", shards.error());
+    if (!shards) return report_error(console, common.json, "export", shards.error().text);
     if (shards->size() > 1) return export_all(console, common.json, *shards);
     plan_.nodes = shards->front().nodes;
     const auto outcome = write(console, run_export);
-    if (!outcome) return report_error(console, common.json, "export", outcome.error());
+    if (!outcome) return report_error(console, common.json, "export", outcome.error().text);
     if (common.shard == 0 && !outcome->shard.is_alone()) {
       return report_error(
           console, common.json, "export",
@@ -146,7 +145,7 @@ class ExportCommand : public SnapshotCommandBase {
         write(console, [&](const ExportPlan& plan, const ExportProgress& progress) {
           return export_shards(plan, shards, progress);
         });
-    if (!outcomes) return report_error(console, json, "export", outcomes.error());
+    if (!outcomes) return report_error(console, json, "export", outcomes.error().text);
     warn_of_older_files(console, *outcomes);
     std::vector<ProbedShard> exported;
     for (const auto& [number, outcome] : *outcomes) exported.push_back({.number = number});

@@ -33,7 +33,7 @@ constexpr std::chrono::milliseconds kConnectTimeout{3000};
 constexpr std::chrono::milliseconds kReconnectPause{200};
 constexpr std::string_view kSnapshotGoneCode = "NOSNAPSHOT";
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
 Failure disk_failure(const char* what, const std::string& path) {
   return Failure(fmt::format("cannot {} {}: {}", what, path, std::strerror(errno)));
@@ -52,18 +52,18 @@ class AtomicFile {
   AtomicFile(const AtomicFile&) = delete;
   AtomicFile& operator=(const AtomicFile&) = delete;
 
-  std::expected<void, std::string> open() {
+  Result<> open() {
     fd_ = ::open(temp_path_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd_ < 0) return disk_failure("create", temp_path_);
     return {};
   }
   // Replaces the file by an empty one.
-  std::expected<void, std::string> reset() {
+  Result<> reset() {
     if (::unlink(temp_path_.c_str()) != 0) return disk_failure("remove", temp_path_);
     ::close(fd_);
     return open();
   }
-  std::expected<void, std::string> append(std::string_view bytes) {
+  Result<> append(std::string_view bytes) {
     while (!bytes.empty()) {
       const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
       if (count < 0 && errno == EINTR) continue;
@@ -73,7 +73,7 @@ class AtomicFile {
     return {};
   }
   // Syncs the file and gives it its final name.
-  std::expected<void, std::string> commit(bool replace) {
+  Result<> commit(bool replace) {
     if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
     const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
                                  : storage::rename_new(temp_path_, path_);
@@ -104,7 +104,7 @@ void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
 }
 
 // Reads the whole file, which checks it, and records its statistics in `outcome`.
-std::expected<void, std::string> verify(const std::string& path, ExportOutcome& outcome) {
+Result<> verify(const std::string& path, ExportOutcome& outcome) {
   const auto damaged = [](const std::string& why) {
     return Failure("what came is damaged: " + why);
   };
@@ -123,7 +123,7 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
     if (reader.type() == data::Type::kBloom) outcome.bloom_filters.add(reader.key());
   }
   auto record = shard.record();
-  if (!record) return damaged(record.error());
+  if (!record) return damaged(record.error().text);
   outcome.shard = *std::move(record);
   outcome.keys = shard.keys_in(outcome.shard.owned());
   outcome.hidden_keys = shard.keys_in(SlotSet::all()) - outcome.keys;
@@ -134,7 +134,7 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
 
 // Rewrites the downloaded file in Valkey's RDB format. The original is unlinked first, and read
 // through a descriptor that stays open.
-std::expected<void, std::string> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
+Result<> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
   if (outcome.released_streams.count != 0) {
     return Failure(fmt::format(
         "Valkey can't load pending entries that XNACK has released, which are in {}. XPENDING "
@@ -143,9 +143,9 @@ std::expected<void, std::string> convert_for_valkey(AtomicFile& file, ExportOutc
   }
   auto snapshot = storage::RdbFile::open(file.temp_path());
   if (!snapshot) return Failure(snapshot.error().text);
-  if (auto emptied = file.reset(); !emptied) return emptied;
+  RAFTKV_TRY(file.reset());
   const auto append = [&file](std::string_view piece) { return file.append(piece); };
-  if (auto written = storage::rewrite_for_valkey(*snapshot, append); !written) return written;
+  RAFTKV_TRY(storage::rewrite_for_valkey(*snapshot, append));
   ExportOutcome converted;
   auto verified = verify(file.temp_path(), converted);
   outcome.bytes = converted.bytes;
@@ -194,7 +194,7 @@ class Download {
   // Downloads over one connection, to the end or until the connection breaks.
   Step resume() {
     auto connection = Connection::connect(snapshot_.node, Clock::now() + kConnectTimeout);
-    if (!connection) return on_connection_error(connection.error());
+    if (!connection) return on_connection_error(connection.error().text);
     uint64_t asked = received_bytes_;
     size_t ahead = 0;
     while (received_bytes_ < size()) {
@@ -207,7 +207,7 @@ class Download {
       }
       const auto part = connection->receive(
           std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
-      if (!part) return on_connection_error(part.error());
+      if (!part) return on_connection_error(part.error().text);
       --ahead;
       if (const Step step = store_part(*part); step != Step::kDone) return step;
     }
@@ -221,7 +221,7 @@ class Download {
       return refused(fmt::format("{} bytes came where others were due", part.text.size()));
     }
     if (const auto written = file_.append(part.text); !written) {
-      error_ = written.error();
+      error_ = written.error().text;
       return Step::kFinal;
     }
     received_bytes_ += part.text.size();
@@ -258,8 +258,7 @@ std::string KeyList::text() const {
   return fmt::format("{} ({}{})", plural(count, noun), names, count > kNamesMax ? ", ..." : "");
 }
 
-std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
-                                                     const ExportProgress& progress) {
+Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& progress) {
   std::error_code ignored;
   if (!plan.replace && fs::exists(plan.file, ignored)) {
     return Failure(plan.file + " is there already; --replace overwrites it");

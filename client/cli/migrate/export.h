@@ -3,11 +3,11 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/topology.h"
 #include "client/cli/migrate/snapshot.h"
 
@@ -54,7 +54,6 @@ struct ExportProgress {
 
 // The file has a temporary name until it is read back, checked and synced. So a file with the final
 // name is always complete. After an error the temporary file is removed.
-std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
-                                                     const ExportProgress& progress);
+Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& progress);
 
 }  // namespace raftkv::client

@@ -22,7 +22,7 @@ using Item = RdbReader::Item;
 // Calls visit(reader, item) for each item of the file, also for its end. Stops early if it returns
 // false.
 template <typename Visit>
-std::expected<void, std::string> read_keys(const std::string& file, Visit visit) {
+Result<> read_keys(const std::string& file, Visit visit) {
   auto source = storage::RdbFile::open(file);
   if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error().text));
   RdbReader reader(*source, {.report_unsupported = true});
@@ -34,9 +34,8 @@ std::expected<void, std::string> read_keys(const std::string& file, Visit visit)
 }
 
 // Decides what is taken from each of `files`, the indices of those of one deployment.
-std::expected<void, std::string> share_slots(const std::vector<size_t>& files,
-                                             const std::vector<ShardRecord>& all,
-                                             ImportCheck& check) {
+Result<> share_slots(const std::vector<size_t>& files, const std::vector<ShardRecord>& all,
+                     ImportCheck& check) {
   std::vector<ShardRecord> records;
   for (const size_t i : files) records.push_back(all[i]);
   const SlotMap winners = storage::slots_of_files(records);
@@ -60,7 +59,7 @@ std::expected<void, std::string> share_slots(const std::vector<size_t>& files,
 
 }  // namespace
 
-std::expected<ImportCheck, std::string> check_import(const std::vector<std::string>& paths) {
+Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
   ImportCheck check;
   std::vector<storage::ShardFileReader> shards(paths.size());
   std::vector<ShardRecord> records;
@@ -76,14 +75,13 @@ std::expected<ImportCheck, std::string> check_import(const std::vector<std::stri
     });
     if (!read) return std::unexpected(read.error());
     const auto record = shards[i].record();
-    if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error()));
+    if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error().text));
     if (record->number != 0) deployments[record->topology.deployment].push_back(i);
     records.push_back(*record);
     check.files.push_back({.path = paths[i], .unsupported = skipped.text()});
   }
   for (const auto& [id, files] : deployments) {
-    if (auto shared = share_slots(files, records, check); !shared)
-      return std::unexpected(shared.error());
+    RAFTKV_TRY(share_slots(files, records, check));
   }
   for (size_t i = 0; i < paths.size(); ++i) check.keys += shards[i].keys_in(check.files[i].slots);
   return check;
@@ -106,7 +104,7 @@ ImportOutcome import_files(const std::vector<ImportFile>& files, const ImportPla
       if (item != Item::kKey || !file.slots.contains(key_slot(reader.key()))) return true;
       return writer.import_one_key(current_rdb_key(reader));
     });
-    if (!read) whole = writer.fail(read.error(), false);
+    if (!read) whole = writer.fail(read.error().text, false);
   }
   for (const std::string& code : libraries) {
     if (!whole || !writer.import_library(code)) break;

@@ -3,11 +3,11 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/slots.h"
 #include "client/cluster_client.h"
 
@@ -55,7 +55,7 @@ struct ImportCheck {
 };
 
 // Reads the whole files and sends nothing. The error names what is wrong with a file.
-std::expected<ImportCheck, std::string> check_import(const std::vector<std::string>& paths);
+Result<ImportCheck> check_import(const std::vector<std::string>& paths);
 
 // Is called after each batch with the number of keys that are done. It may be empty.
 using ImportProgress = std::function<void(uint64_t)>;

@@ -60,9 +60,9 @@ class WriteSequence {
   }
 
   // Returns the first error, or else the last reply.
-  const Result& flush() {
+  const Result<Reply>& flush() {
     if (open_.empty()) return last_;
-    for (Result& result : client_.pipeline(std::exchange(open_, {}))) {
+    for (Result<Reply>& result : client_.pipeline(std::exchange(open_, {}))) {
       if (last_) last_ = std::move(result);
     }
     return last_;
@@ -71,15 +71,15 @@ class WriteSequence {
  private:
   ClusterClient& client_;
   std::vector<Command> open_;
-  Result last_ = Reply();
+  Result<Reply> last_ = Reply();
 };
 
-std::expected<bool, ClientError> have_equal_values(ClusterClient& client, const std::string& one,
-                                                   const std::string& other) {
+Result<bool> have_equal_values(ClusterClient& client, const std::string& one,
+                               const std::string& other) {
   std::vector<RedisSource::Dump> dumps;
   for (const std::string& key : {one, other}) {
-    Result value = client.command(read_of("DUMP", key));
-    const Result expiry = client.command(read_of("PEXPIRETIME", key));
+    Result<Reply> value = client.command(read_of("DUMP", key));
+    const Result<Reply> expiry = client.command(read_of("PEXPIRETIME", key));
     if (!value || !expiry) return std::unexpected(value ? expiry.error() : value.error());
     dumps.push_back({.payload = std::move(value->text), .expiry_ms = {}});
     if (expiry->integer >= 0) dumps.back().expiry_ms = expiry->integer;
@@ -108,9 +108,9 @@ ImportWriter::Database* ImportWriter::database(uint32_t number) {
   ClientOptions options = plan_.client;
   if (number != 0) {
     // Check the number first: a ClusterClient would repeat a SELECT that fails until its timeout.
-    const Result found = ClusterClient(plan_.nodes, options)
-                             .command({"SELECT", std::to_string(number)}, Retry::kRead);
-    if (!found && found.error().kind == ClientError::Kind::kServer) {
+    const Result<Reply> found = ClusterClient(plan_.nodes, options)
+                                    .command({"SELECT", std::to_string(number)}, Retry::kRead);
+    if (!found && found.error().code == ErrorCode::kErrorReply) {
       fail(fmt::format("there are keys in database {}: {} (raise --databases of the nodes)", number,
                        found.error().text),
            false);
@@ -170,8 +170,8 @@ bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
   // COPY shares the value, and unlike RENAME does not fail if the key has just expired.
   const std::string_view copy[] = {"COPY", temporary, name, "REPLACE"};
   writes.add(Words(copy).first(plan_.replace ? 4 : 3));
-  const Result& copied = writes.flush();
-  std::expected<bool, ClientError> equal = true;
+  const Result<Reply>& copied = writes.flush();
+  Result<bool> equal = true;
   if (!copied) equal = std::unexpected(copied.error());
   if (copied && copied->integer == 0) equal = have_equal_values(to.client, temporary, name);
   static_cast<void>(
@@ -187,9 +187,9 @@ bool ImportWriter::import_in_slices(Database& to, const ImportedKey& key) {
 
 // Counts a key that the cluster refuses, for its size for example. Other errors than ERR, such as
 // OOM and NOAUTH, are not about this key, and fail the import.
-bool ImportWriter::leave_out_key(std::string_view key, const ClientError& error) {
-  if (error.kind != ClientError::Kind::kServer || !error.text.starts_with("ERR ")) {
-    return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
+bool ImportWriter::leave_out_key(std::string_view key, const Error& error) {
+  if (error.code != ErrorCode::kErrorReply || !error.text.starts_with("ERR ")) {
+    return fail(error.text, error.code == ErrorCode::kOutcomeUnknown);
   }
   if (refused_keys_++ == 0) first_refusal_ = storage::printable_key(key) + ": " + error.text;
   return true;
@@ -201,22 +201,22 @@ bool ImportWriter::import_library(const std::string& code) {
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
   if (plan_.replace) load.insert(load.begin() + 2, "REPLACE");
   // Sending this twice is safe: the second attempt finds the library of the first one.
-  const Result result = client.command(load, Retry::kSafe);
+  const Result<Reply> result = client.command(load, Retry::kSafe);
   if (result) {
     ++outcome_.libraries;
     return true;
   }
-  const ClientError& error = result.error();
-  if (error.kind == ClientError::Kind::kServer)
+  const Error& error = result.error();
+  if (error.code == ErrorCode::kErrorReply)
     return compare_existing_library(client, code, error.text);
-  return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
+  return fail(error.text, error.code == ErrorCode::kOutcomeUnknown);
 }
 
 // Handles the refusal of a library. If a library with its name exists, it may have the same code.
 bool ImportWriter::compare_existing_library(ClusterClient& client, const std::string& code,
                                             const std::string& refusal) {
   const std::string name = library_name(code);
-  const Result there =
+  const Result<Reply> there =
       client.command({"FUNCTION", "LIST", "LIBRARYNAME", name, "WITHCODE"}, Retry::kRead);
   if (!there) return fail(there.error().text, false);
   if (plan_.replace || there->elements.empty()) return leave_out_library(code, refusal);
@@ -255,7 +255,7 @@ bool ImportWriter::send(Database& to) {
   bool outcome_unknown = false;
   std::vector<Command>& batch = to.batch;
   while (!batch.empty()) {
-    const std::vector<Result> results = to.client.pipeline(batch);
+    const std::vector<Result<Reply>> results = to.client.pipeline(batch);
     std::vector<Command> open;
     std::vector<Command> refused;  // because the key exists
     std::string last_error;
@@ -273,12 +273,11 @@ bool ImportWriter::send(Database& to) {
         refused.push_back(std::move(batch[i]));
         continue;
       }
-      if (results[i].error().kind == ClientError::Kind::kServer) {
+      if (results[i].error().code == ErrorCode::kErrorReply) {
         if (leave_out_key(batch[i].args[1], results[i].error())) continue;
         return fail(last_error, outcome_unknown);
       }
-      outcome_unknown =
-          outcome_unknown || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
+      outcome_unknown = outcome_unknown || results[i].error().code == ErrorCode::kOutcomeUnknown;
       open.push_back(std::move(batch[i]));
     }
     if (!compare_existing(to, refused)) return false;
@@ -305,12 +304,12 @@ bool ImportWriter::compare_existing(Database& in, const std::vector<Command>& re
     questions.push_back(read_of("PEXPIRETIME", command.args[1]));
   }
   if (questions.empty()) return true;
-  const std::vector<Result> answers = in.client.pipeline(questions);
+  const std::vector<Result<Reply>> answers = in.client.pipeline(questions);
   for (size_t i = 0; i < refused.size(); ++i) {
-    const Result& value = answers[2 * i];
-    const Result& expiry = answers[2 * i + 1];
+    const Result<Reply>& value = answers[2 * i];
+    const Result<Reply>& expiry = answers[2 * i + 1];
     // GET refuses a key of another type.
-    const bool other_type = !value && value.error().kind == ClientError::Kind::kServer;
+    const bool other_type = !value && value.error().code == ErrorCode::kErrorReply;
     if (!other_type && !value) return fail(value.error().text, false);
     if (!expiry) return fail(expiry.error().text, false);
     if (!other_type && !value->is_nil() && value->text == command_value_arg(refused[i]) &&

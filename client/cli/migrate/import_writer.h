@@ -45,7 +45,7 @@ class ImportWriter {
 
   Database* database(uint32_t number);
   bool import_in_slices(Database& to, const ImportedKey& key);
-  bool leave_out_key(std::string_view key, const ClientError& error);
+  bool leave_out_key(std::string_view key, const Error& error);
   bool compare_existing_library(ClusterClient& client, const std::string& code,
                                 const std::string& refusal);
   bool leave_out_library(const std::string& code, const std::string& refusal);

@@ -27,7 +27,7 @@ class ShardExport {
 
   using Nodes = std::map<uint32_t, std::vector<Address>>;
 
-  std::expected<std::map<uint32_t, ExportOutcome>, std::string> run(Nodes due) {
+  Result<std::map<uint32_t, ExportOutcome>> run(Nodes due) {
     constexpr int kRoundsMax = 20;
     // The target of a handoff hears of it by gossip, which tells this process nothing.
     constexpr std::chrono::milliseconds kRoundPause{200};
@@ -39,15 +39,15 @@ class ShardExport {
       }
       if (round > 1) std::this_thread::sleep_for(kRoundPause);
       for (const auto& [number, nodes] : due) {
-        if (auto may = check_name(number); !may) return std::unexpected(may.error());
+        RAFTKV_TRY(check_name(number));
       }
       for (const auto& [number, nodes] : due) {
         if (auto written = write(number, nodes); !written)
-          return std::unexpected(fmt::format("shard {}: {}", number, written.error()));
+          return std::unexpected(fmt::format("shard {}: {}", number, written.error().text));
       }
       due = outdated_shards();
     }
-    if (auto named = name_files(); !named) return std::unexpected(named.error());
+    RAFTKV_TRY(name_files());
     return outcomes_;
   }
 
@@ -57,24 +57,23 @@ class ShardExport {
     return fmt::format("{}.{}.part", name(number), ::getpid());
   }
 
-  std::expected<void, std::string> check_name(uint32_t number) const {
+  Result<> check_name(uint32_t number) const {
     std::error_code ignored;
     if (plan_.replace || !std::filesystem::exists(name(number), ignored)) return {};
     return std::unexpected(name(number) + " is there already; --replace overwrites it");
   }
 
-  std::expected<void, std::string> write(uint32_t number, const std::vector<Address>& nodes) {
+  Result<> write(uint32_t number, const std::vector<Address>& nodes) {
     ExportPlan plan = plan_;
     plan.snapshot.nodes = nodes;
     plan.file = part_name(number);
     plan.replace = true;
-    const auto exported = run_export(plan, progress_);
-    if (!exported) return std::unexpected(exported.error());
-    const ShardRecord& record = (outcomes_[number] = *exported).shard;
+    const auto exported = RAFTKV_TRY(run_export(plan, progress_));
+    const ShardRecord& record = (outcomes_[number] = exported).shard;
     if (topology_.deployment.empty()) topology_ = record.topology;
     if (record.number != number || record.detached ||
         record.topology.deployment != topology_.deployment ||
-        record.topology.find(number)->cluster_id != exported->snapshot.info.cluster_id) {
+        record.topology.find(number)->cluster_id != exported.snapshot.info.cluster_id) {
       return std::unexpected(
           "the cluster at its addresses has not joined the others; see raftkv-cli shards");
     }
@@ -97,7 +96,7 @@ class ShardExport {
     return due;
   }
 
-  std::expected<void, std::string> name_files() const {
+  Result<> name_files() const {
     for (const auto& [number, outcome] : outcomes_) {
       const std::string from = part_name(number);
       const std::string to = name(number);
@@ -105,7 +104,7 @@ class ShardExport {
         return std::unexpected(fmt::format("cannot name {}: {}", to, std::strerror(errno)));
     }
     const std::string folder = std::filesystem::path(plan_.file).parent_path();
-    return without_code(storage::sync_directory(folder.empty() ? "." : folder));
+    return storage::sync_directory(folder.empty() ? "." : folder);
   }
 
   const ExportPlan& plan_;
@@ -116,9 +115,9 @@ class ShardExport {
 
 }  // namespace
 
-std::expected<std::map<uint32_t, ExportOutcome>, std::string> export_shards(
-    const ExportPlan& plan, const std::vector<ProbedShard>& shards,
-    const ExportProgress& progress) {
+Result<std::map<uint32_t, ExportOutcome>> export_shards(const ExportPlan& plan,
+                                                        const std::vector<ProbedShard>& shards,
+                                                        const ExportProgress& progress) {
   ShardExport::Nodes nodes;
   for (const ProbedShard& shard : shards) nodes[shard.number] = shard.nodes;
   return ShardExport(plan, progress).run(std::move(nodes));

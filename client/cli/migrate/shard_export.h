@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/export.h"
 #include "client/cli/status/deployment.h"
 
@@ -15,7 +15,8 @@ namespace raftkv::client {
 // Each slot is in exactly one file: a shard is exported again if slots have moved since its
 // snapshot. The files get their names only then. `plan.file` is the pattern for these names. The
 // result is by the number of the shard.
-std::expected<std::map<uint32_t, ExportOutcome>, std::string> export_shards(
-    const ExportPlan& plan, const std::vector<ProbedShard>& shards, const ExportProgress& progress);
+Result<std::map<uint32_t, ExportOutcome>> export_shards(const ExportPlan& plan,
+                                                        const std::vector<ProbedShard>& shards,
+                                                        const ExportProgress& progress);
 
 }  // namespace raftkv::client

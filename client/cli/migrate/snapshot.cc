@@ -19,7 +19,7 @@
 namespace raftkv::client {
 namespace {
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
 // The pause before the nodes are asked again for a leader.
 constexpr std::chrono::milliseconds kLeaderPause{100};
@@ -51,12 +51,12 @@ class SaveProgressPoller {
   std::jthread thread_;
 };
 
-std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline until) {
+Result<Address> find_node(const SnapshotPlan& plan, Deadline until) {
   const std::string_view name = plan.node;
   const auto id = info_number(name.starts_with('n') ? name.substr(1) : name);
   if (!plan.node.empty() && !id) {
     auto address = parse_address(plan.node);
-    if (!address) return Failure("--node: " + address.error());
+    if (!address) return Failure("--node: " + address.error().text);
     return *std::move(address);
   }
   for (;;) {
@@ -91,10 +91,10 @@ class SnapshotRequest {
       : plan_(plan), node_(node), progress_(progress) {}
 
   // Nothing if the node was asked as the leader, but does not lead any more.
-  std::expected<std::optional<SnapshotInfo>, std::string> run() {
+  Result<std::optional<SnapshotInfo>> run() {
     auto connected =
         Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kNodeTimeout));
-    if (!connected) return failed("can't be reached", connected.error());
+    if (!connected) return failed("can't be reached", connected.error().text);
     connection_.emplace(*std::move(connected));
     // A read comes first: when it is answered, the node has applied all writes that were
     // acknowledged before. If the user has named the node, it saves what it has even if the read
@@ -124,18 +124,18 @@ class SnapshotRequest {
   }
 
  private:
-  std::unexpected<std::string> failed(std::string_view what, std::string_view why) const {
+  std::unexpected<Error> failed(std::string_view what, std::string_view why) const {
     return Failure(fmt::format("{}: {}: {}", node_.to_string(), what, why));
   }
 
-  std::expected<Reply, std::string> call(const std::vector<std::string>& args) {
+  Result<Reply> call(const std::vector<std::string>& args) {
     connection_->append(args);
     auto reply = connection_->receive(plan_.deadline);
-    if (!reply) return failed(args[0], reply.error());
+    if (!reply) return failed(args[0], reply.error().text);
     return reply;
   }
 
-  std::expected<void, std::string> save() {
+  Result<> save() {
     const SaveProgressPoller watcher(node_, progress_);
     const auto reply = call({"SAVE"});
     if (!reply) return Failure(reply.error());
@@ -143,7 +143,7 @@ class SnapshotRequest {
     return {};
   }
 
-  std::expected<std::optional<SnapshotInfo>, std::string> newest(uint64_t unconfirmed_log_end) {
+  Result<std::optional<SnapshotInfo>> newest(uint64_t unconfirmed_log_end) {
     const auto reply = call({"RAFT.SNAPSHOT", "INFO"});
     if (!reply) return Failure(reply.error());
     if (reply->is_error()) return failed("RAFT.SNAPSHOT INFO", reply->text);
@@ -169,8 +169,7 @@ class SnapshotRequest {
 
 }  // namespace
 
-std::expected<TakenSnapshot, std::string> take_snapshot(const SnapshotPlan& plan,
-                                                        const SaveProgress& progress) {
+Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress& progress) {
   const Deadline find_until = std::min(plan.deadline, Clock::now() + plan.find_timeout);
   for (;;) {
     const auto node = find_node(plan, find_until);

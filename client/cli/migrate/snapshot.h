@@ -2,13 +2,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -48,7 +48,6 @@ struct TakenSnapshot {
 // another node, unless the node is partitioned or serves stale reads.
 //
 // `progress` may be empty. It is called in another thread until this returns.
-std::expected<TakenSnapshot, std::string> take_snapshot(const SnapshotPlan& plan,
-                                                        const SaveProgress& progress);
+Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress& progress);
 
 }  // namespace raftkv::client

@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/error.h"
 #include "base/plural.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
@@ -28,16 +29,16 @@ class ReshardCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     Reporter reporter(console, name_);
-    const OrError<> valid = read_arguments();
+    const Result<> valid = read_arguments();
     auto deployment =
         valid ? DeploymentAdmin::open(nodes, std::chrono::milliseconds(common.timeout_ms))
               : std::unexpected(valid.error());
-    const OrError<std::string> done = deployment ? reshard(*deployment, reporter, common.json)
-                                                 : std::unexpected(deployment.error());
+    const Result<std::string> done = deployment ? reshard(*deployment, reporter, common.json)
+                                                : std::unexpected(deployment.error());
     const int failure = valid ? kExitFailed : kExitUsage;
-    if (!done && !common.json) return reporter.fail(done.error(), failure);
+    if (!done && !common.json) return reporter.fail(done.error().text, failure);
     const nlohmann::json object = {{"ok", done.has_value()},
-                                   {done ? "result" : "error", done ? *done : done.error()},
+                                   {done ? "result" : "error", done ? *done : done.error().text},
                                    {"dry_run", dry_run_},
                                    {"moves", moves_}};
     common.json ? console.out(dump(object)) : reporter.result(*done);
@@ -46,15 +47,15 @@ class ReshardCommand : public CliCommand {
 
  protected:
   virtual const char* force_help() const { return "although a target seems to lack room"; }
-  virtual OrError<> read_arguments() { return {}; }
-  virtual OrError<MovePlan> plan(DeploymentAdmin& deployment) = 0;
+  virtual Result<> read_arguments() { return {}; }
+  virtual Result<MovePlan> plan(DeploymentAdmin& deployment) = 0;
   // Returns the last line of the output.
-  virtual OrError<std::string> finish(Mover&, size_t slots) {
+  virtual Result<std::string> finish(Mover&, size_t slots) {
     return fmt::format("{} slots {}.", slots, dry_run_ ? "would move" : "have moved");
   }
 
   // A plan for all shards needs the slot maps of all.
-  static OrError<> check_all_serve(DeploymentAdmin& deployment, uint32_t besides = 0) {
+  static Result<> check_all_serve(DeploymentAdmin& deployment, uint32_t besides = 0) {
     for (const auto& [number, shard] : deployment.shards()) {
       if (auto serves = deployment.serving(number); !serves && number != besides)
         return without_value(serves);
@@ -66,31 +67,29 @@ class ReshardCommand : public CliCommand {
   bool dry_run_ = false;
 
  private:
-  OrError<std::string> reshard(DeploymentAdmin& deployment, Reporter& reporter, bool json) {
+  Result<std::string> reshard(DeploymentAdmin& deployment, Reporter& reporter, bool json) {
     Mover mover(deployment, options_, reporter);
     const auto moves = plan(deployment);
-    if (const auto may = moves ? mover.check(*moves) : without_value(moves); !may)
-      return std::unexpected(may.error());
+    RAFTKV_TRY(moves ? mover.check(*moves) : without_value(moves));
     size_t slots = 0;
     for (const SlotMove& move : *moves) {
-      const auto outcome = dry_run_ ? MoveOutcome() : mover.move(move);
-      if (!outcome) return std::unexpected(outcome.error());
+      const auto outcome = RAFTKV_TRY(dry_run_ ? MoveOutcome() : mover.move(move));
       slots += move.slots.size();
       moves_.push_back({{"from", move.from}, {"to", move.to}, {"slots", move.slots.text()}});
       std::string line = move_text(move);
       if (!dry_run_) {
-        moves_.back().update({{"keys", outcome->keys},
-                              {"took_ms", outcome->took.count()},
-                              {"pause_ms", outcome->longest_pause.count()}});
+        moves_.back().update({{"keys", outcome.keys},
+                              {"took_ms", outcome.took.count()},
+                              {"pause_ms", outcome.longest_pause.count()}});
         line += fmt::format("  {} in {:.1f} s; writes of shard {} waited {} ms",
-                            plural(outcome->keys, "key"),
-                            std::chrono::duration<double>(outcome->took).count(), move.from,
-                            outcome->longest_pause.count());
+                            plural(outcome.keys, "key"),
+                            std::chrono::duration<double>(outcome.took).count(), move.from,
+                            outcome.longest_pause.count());
       }
       if (!json) reporter.result(line);
     }
-    if (auto settled = dry_run_ ? OrError<>() : mover.settle(); !settled)
-      return std::unexpected("the slots have moved, but " + settled.error());
+    if (auto settled = dry_run_ ? Result<>() : mover.settle(); !settled)
+      return std::unexpected("the slots have moved, but " + settled.error().text);
     return finish(mover, slots);
   }
 
@@ -109,15 +108,15 @@ class ShardsMoveCommand : public ReshardCommand {
   }
 
  private:
-  OrError<> read_arguments() override {
+  Result<> read_arguments() override {
     const auto slots = SlotSet::parse(text_);
     slots_ = slots.value_or(SlotSet());
     return slots && slots->empty() ? std::unexpected("no slot is named") : without_value(slots);
   }
 
-  OrError<MovePlan> plan(DeploymentAdmin& deployment) override {
+  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
     const auto to = static_cast<uint32_t>(to_);
-    if (auto serves = deployment.serving(to); !serves) return std::unexpected(serves.error());
+    RAFTKV_TRY(deployment.serving(to));
     return plan_move(deployment.topology(), slots_, to);
   }
 
@@ -131,8 +130,8 @@ class ShardsRebalanceCommand : public ReshardCommand {
   ShardsRebalanceCommand() : ReshardCommand("shards rebalance") {}
 
  private:
-  OrError<MovePlan> plan(DeploymentAdmin& deployment) override {
-    if (auto all = check_all_serve(deployment); !all) return std::unexpected(all.error());
+  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
+    RAFTKV_TRY(check_all_serve(deployment));
     return plan_rebalance(deployment.topology());
   }
 };
@@ -151,7 +150,7 @@ class ShardsRemoveCommand : public ReshardCommand {
     return "although a target seems to lack room, or a shard without slots does not answer";
   }
 
-  OrError<> read_arguments() override {
+  Result<> read_arguments() override {
     const uint64_t number = info_number(text_).value_or(0);
     if (number == 1) return std::unexpected("shard 1 can't be removed; remove another one");
     if (number == 0 || number > kShardsMax) {
@@ -162,24 +161,24 @@ class ShardsRemoveCommand : public ReshardCommand {
     return {};
   }
 
-  OrError<MovePlan> plan(DeploymentAdmin& deployment) override {
+  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
     const Topology& topology = deployment.topology();
     if (topology.find(number_) == nullptr)
       return std::unexpected(fmt::format("there is no shard {}", number_));
-    if (auto all = check_all_serve(deployment, number_); !all) return std::unexpected(all.error());
+    RAFTKV_TRY(check_all_serve(deployment, number_));
     if (topology.find(number_)->left) return MovePlan();
-    const OrError<ShardAdmin>& shard = deployment.shards().at(number_);
+    const Result<ShardAdmin>& shard = deployment.shards().at(number_);
     const bool has_slots = !topology.slots.slots_of(number_).empty();
     if ((shard && shard->is_connected()) || (!has_slots && options_.force))
       return plan_removal(topology, number_);
     return std::unexpected(fmt::format(
-        "{}. If it is lost, {}", deployment.serving(number_).error(),
+        "{}. If it is lost, {}", deployment.serving(number_).error().text,
         has_slots ? "run raftkv-cli shards replace first" : "give --force: it has no slots"));
   }
 
-  OrError<std::string> finish(Mover& mover, size_t) override {
+  Result<std::string> finish(Mover& mover, size_t) override {
     if (dry_run_) return fmt::format("Shard {} would be removed.", number_);
-    if (auto retired = mover.retire(number_); !retired) return std::unexpected(retired.error());
+    RAFTKV_TRY(mover.retire(number_));
     return fmt::format("Shard {} is removed. Its nodes can be stopped now.", number_);
   }
 
@@ -197,17 +196,17 @@ class ShardsAbortCommand : public ReshardCommand {
   }
 
  private:
-  OrError<MovePlan> plan(DeploymentAdmin& deployment) override {
+  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
     for (const auto& [number, shard] : deployment.shards()) {
       if (shard) importing_ = importing_ | shard->record().importing;
-      if (!shard) unasked_ = std::unexpected(shard.error() + ". It may still import slots");
+      if (!shard) unasked_ = std::unexpected(shard.error().text + ". It may still import slots");
     }
     return MovePlan();
   }
 
-  OrError<std::string> finish(Mover& mover, size_t) override {
+  Result<std::string> finish(Mover& mover, size_t) override {
     const auto slots = dry_run_ ? importing_ : mover.abort_all();
-    OrError<> done = without_value(slots);
+    Result<> done = without_value(slots);
     if (done && !dry_run_) done = mover.settle();
     if (done) done = unasked_;
     if (!done) return std::unexpected(done.error());
@@ -217,7 +216,7 @@ class ShardsAbortCommand : public ReshardCommand {
   }
 
   SlotSet importing_;
-  OrError<> unasked_;
+  Result<> unasked_;
 };
 
 }  // namespace

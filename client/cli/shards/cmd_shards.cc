@@ -14,14 +14,14 @@ namespace raftkv::client {
 namespace {
 
 int print_shards_outcome(const Console& console, bool json, std::string_view command,
-                         const OrError<std::string>& outcome, int failure = kExitFailed) {
+                         const Result<std::string>& outcome, int failure = kExitFailed) {
   if (json) {
     console.out(dump({{"ok", outcome.has_value()},
-                      {outcome ? "result" : "error", outcome ? *outcome : outcome.error()}}));
+                      {outcome ? "result" : "error", outcome ? *outcome : outcome.error().text}}));
   } else if (outcome) {
     console.out(*outcome + "\n");
   } else {
-    console.err(fmt::format("raftkv-cli {}: {}\n", command, outcome.error()));
+    console.err(fmt::format("raftkv-cli {}: {}\n", command, outcome.error().text));
   }
   return outcome ? kExitOk : failure;
 }
@@ -51,7 +51,7 @@ class ShardsListCommand : public CliCommand {
     for (const auto& [number, shard] : deployment->shards()) {
       add_shard_row(number, shard, topology);
       if (const auto serves = deployment->serving(number); !serves)
-        errors += fmt::format("raftkv-cli shards: {}\n", serves.error());
+        errors += fmt::format("raftkv-cli shards: {}\n", serves.error().text);
     }
     if (common.json) {
       console.out(dump(
@@ -64,7 +64,7 @@ class ShardsListCommand : public CliCommand {
   }
 
  private:
-  void add_shard_row(uint32_t number, const OrError<ShardAdmin>& shard, const Topology& topology) {
+  void add_shard_row(uint32_t number, const Result<ShardAdmin>& shard, const Topology& topology) {
     const ShardReport unknown;
     const ShardReport& report = shard ? shard->report() : unknown;
     const ShardInfo& info = shard ? report.self : *topology.find(number);
@@ -92,7 +92,7 @@ class ShardsListCommand : public CliCommand {
                      {"importing", report.record.importing.text()},
                      {"trimming", report.record.trimming}});
     } else {
-      object["error"] = shard.error();
+      object["error"] = shard.error().text;
     }
     objects_.push_back(std::move(object));
   }
@@ -103,7 +103,7 @@ class ShardsListCommand : public CliCommand {
 };
 
 // A list with commas names nodes of one cluster, unlike that of --nodes. Nodes that are down pass.
-OrError<> check_one_cluster(const std::vector<Address>& addresses, const ShardAdmin& cluster) {
+Result<> check_one_cluster(const std::vector<Address>& addresses, const ShardAdmin& cluster) {
   for (const Address& address : addresses) {
     if (addresses.size() == 1 || std::ranges::count(cluster.nodes(), address) != 0) continue;
     ClusterClient node({address}, {.command_timeout = cluster.timeout()});
@@ -141,7 +141,7 @@ class ShardsJoinCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     constexpr std::string_view kNames[] = {"shards create", "shards add", "shards replace"};
-    const auto finish = [&](const OrError<std::string>& outcome, int failure) {
+    const auto finish = [&](const Result<std::string>& outcome, int failure) {
       return print_shards_outcome(console, common.json, kNames[std::to_underlying(kind_)], outcome,
                                   failure);
     };

@@ -6,6 +6,7 @@
 #include <functional>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/shards/shard_admin.h"
 #include "client/cli/shards/slot_copier.h"
 
@@ -25,7 +26,7 @@ struct MoveOutcome {
 
 // Fails if the cluster times of the two differ so much that a key would expire early. Refreshes
 // both.
-OrError<> check_clocks_agree(ShardAdmin& source, ShardAdmin& target);
+Result<> check_clocks_agree(ShardAdmin& source, ShardAdmin& target);
 
 class MigrationAttempt {
  public:
@@ -39,7 +40,7 @@ class MigrationAttempt {
         show_(std::move(show)) {}
 
   // After an error the slots may have been handed off all the same.
-  OrError<> run(MoveOutcome& outcome);
+  Result<> run(MoveOutcome& outcome);
 
   // That it has given the slots; 0 if it has not come so far.
   uint64_t epoch() const { return epoch_; }
@@ -47,11 +48,11 @@ class MigrationAttempt {
   bool is_hopeless() const { return hopeless_; }
 
  private:
-  OrError<> begin_import(const std::string& token);
-  OrError<> copy_and_hand_off(BatchWriter& writer, MoveOutcome& outcome);
-  OrError<> follow(SlotLink& link, SlotCopier& copier, MoveOutcome& outcome);
-  OrError<bool> try_handoff(Connection& leader, const SlotLink& link, SlotCopier& copier,
-                            std::chrono::milliseconds pause);
+  Result<> begin_import(const std::string& token);
+  Result<> copy_and_hand_off(BatchWriter& writer, MoveOutcome& outcome);
+  Result<> follow(SlotLink& link, SlotCopier& copier, MoveOutcome& outcome);
+  Result<bool> try_handoff(Connection& leader, const SlotLink& link, SlotCopier& copier,
+                           std::chrono::milliseconds pause);
 
   ShardAdmin& source_;
   ShardAdmin& target_;

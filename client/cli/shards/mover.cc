@@ -27,9 +27,9 @@ std::string move_text(const SlotMove& move) {
 
 // --- checks --------------------------------------------------------------------------------------
 
-OrError<> Mover::check(const MovePlan& plan) {
+Result<> Mover::check(const MovePlan& plan) {
   if (plan.empty()) return {};
-  if (auto usable = Spool().open(options_.spool_dir); !usable) return usable;
+  RAFTKV_TRY(Spool().open(options_.spool_dir));
   std::map<uint32_t, int64_t> incoming_bytes;
   for (const SlotMove& move : plan) {
     const auto from = deployment_.serving(move.from);
@@ -37,7 +37,7 @@ OrError<> Mover::check(const MovePlan& plan) {
     if (!from || !to) return without_value(from ? to : from);
     ShardAdmin& source = **from;
     ShardAdmin& target = **to;
-    OrError<> may = check_clocks_agree(source, target);
+    Result<> may = check_clocks_agree(source, target);
     if (may) may = check_compatible(target, source);
     incoming_bytes[move.to] += source.report().used_memory /
                                std::max<int64_t>(source.record().owned().size(), 1) *
@@ -49,7 +49,7 @@ OrError<> Mover::check(const MovePlan& plan) {
 }
 
 // This only saves time: the target itself refuses the batch that passes its limit.
-OrError<> Mover::check_room(ShardAdmin& target, int64_t bytes) const {
+Result<> Mover::check_room(ShardAdmin& target, int64_t bytes) const {
   const ShardReport& report = target.report();
   // The keys of an interrupted migration go before the new ones come.
   const bool has_hidden_keys = report.record.trimming || !report.record.importing.empty();
@@ -65,7 +65,7 @@ OrError<> Mover::check_room(ShardAdmin& target, int64_t bytes) const {
 }
 
 // `own`: the slots of this process's last attempt.
-OrError<> Mover::check_no_other_mover(const SlotSet& own) {
+Result<> Mover::check_no_other_mover(const SlotSet& own) {
   for (auto& [number, shard] : deployment_.shards()) {
     const auto has_no_mover = [&own](const ShardReport& report) {
       return report.record.importing.empty() || report.record.importing == own ||
@@ -73,50 +73,48 @@ OrError<> Mover::check_no_other_mover(const SlotSet& own) {
     };
     if (!shard || has_no_mover(shard->report())) continue;
     // Only the time since its last heartbeat shows whether the other process lives.
-    auto free = shard->wait_until(
+    RAFTKV_TRY(shard->wait_until(
         has_no_mover, 2 * kMoverSilence,
         "is importing slots from another raftkv-cli shards. Wait until that is done, or stop it; "
-        "raftkv-cli shards abort ends its migration");
-    if (!free) return free;
+        "raftkv-cli shards abort ends its migration"));
   }
   return {};
 }
 
 // --- one move ------------------------------------------------------------------------------------
 
-OrError<MoveOutcome> Mover::move(const SlotMove& move) {
+Result<MoveOutcome> Mover::move(const SlotMove& move) {
   const Clock::time_point begun = Clock::now();
   const auto source = deployment_.serving(move.from);
   const auto target = deployment_.serving(move.to);
   if (!source || !target) return std::unexpected((source ? target : source).error());
   MoveOutcome outcome;
   if (auto done = hand_over(move, **source, **target, outcome); !done)
-    return std::unexpected(move_text(move) + ": " + done.error());
+    return std::unexpected(move_text(move) + ": " + done.error().text);
   // Gossip does the same. But this way the run ends only when the slots are served.
-  OrError<> done = refresh_patiently(**source);
+  Result<> done = refresh_patiently(**source);
   if (done) done = refresh_patiently(**target);
   if (done) done = (*target)->learn((*source)->record().topology);
   if (!done) {
     return std::unexpected(move_text(move) + ": they are handed off, and will be served, but " +
-                           done.error());
+                           done.error().text);
   }
   outcome.took = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun);
   return outcome;
 }
 
-OrError<> Mover::hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
-                           MoveOutcome& outcome) {
+Result<> Mover::hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
+                          MoveOutcome& outcome) {
   const auto show = [&](const std::string& text) {
     reporter_.progress(move_text(move) + "  " + text);
   };
   for (int attempts = 1;; ++attempts) {
-    if (auto ready = prepare(source, target, attempts == 1 ? SlotSet() : move.slots); !ready)
-      return ready;
+    RAFTKV_TRY(prepare(source, target, attempts == 1 ? SlotSet() : move.slots));
     MigrationAttempt attempt(source, target, move.slots, options_, show);
-    const OrError<> done = attempt.run(outcome);
+    const Result<> done = attempt.run(outcome);
     if (done) return done;
     if (auto known = refresh_patiently(source); !known)
-      return std::unexpected(done.error() + "; and " + known.error());
+      return std::unexpected(done.error().text + "; and " + known.error().text);
     if ((move.slots - source.record().topology.slots.slots_of(move.to)).empty()) return {};
     if (attempt.epoch() != 0 && !has_epoch(source, move.slots, attempt.epoch()))
       return std::unexpected("raftkv-cli shards abort, or another mover, has ended the migration");
@@ -129,13 +127,13 @@ OrError<> Mover::hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin&
       std::this_thread::sleep_for(std::chrono::milliseconds(std::random_device()() % 500));
     }
     reporter_.warn(
-        fmt::format("{}: {}; attempt {} begins", move_text(move), done.error(), attempts + 1));
+        fmt::format("{}: {}; attempt {} begins", move_text(move), done.error().text, attempts + 1));
   }
 }
 
 // Ends the imports that dead movers have left at the two shards.
-OrError<> Mover::prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own) {
-  OrError<> done = refresh_patiently(source);
+Result<> Mover::prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own) {
+  Result<> done = refresh_patiently(source);
   if (done) done = refresh_patiently(target);
   // A third shard that is down does not matter.
   if (done) static_cast<void>(deployment_.refresh());
@@ -145,10 +143,10 @@ OrError<> Mover::prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& 
   return done;
 }
 
-OrError<> Mover::refresh_patiently(ShardAdmin& shard) const {
+Result<> Mover::refresh_patiently(ShardAdmin& shard) const {
   const Deadline deadline = Clock::now() + std::chrono::seconds(options_.patience_s);
   for (;;) {
-    OrError<> refreshed = shard.refresh();
+    Result<> refreshed = shard.refresh();
     if (refreshed || Clock::now() >= deadline) return refreshed;
     // Backoff: a node that refuses the login does so at once.
     std::this_thread::sleep_for(kHeartbeatInterval);
@@ -158,14 +156,13 @@ OrError<> Mover::refresh_patiently(ShardAdmin& shard) const {
 // --- ends ----------------------------------------------------------------------------------------
 
 // The source's map ends the import in any case: by a higher epoch, or by a handoff that has won.
-OrError<> Mover::abort_import(ShardAdmin& target) {
+Result<> Mover::abort_import(ShardAdmin& target) {
   const ShardRecord record = target.record();
   if (record.importing.empty()) return {};
-  const auto found =
-      deployment_.serving(record.topology.slots.at(record.importing.ranges()[0].first).shard);
-  if (!found) return without_value(found);
-  ShardAdmin& source = **found;
-  OrError<> done = source.refresh();
+  const auto found = RAFTKV_TRY(
+      deployment_.serving(record.topology.slots.at(record.importing.ranges()[0].first).shard));
+  ShardAdmin& source = *found;
+  Result<> done = source.refresh();
   if (done && has_epoch(source, record.importing, record.import_epoch)) {
     const auto raised = source.call({"RAFT.SHARD", "MIGRATE", record.importing.text()});
     done = source.refresh();
@@ -176,45 +173,43 @@ OrError<> Mover::abort_import(ShardAdmin& target) {
   return done ? target.refresh() : done;
 }
 
-OrError<SlotSet> Mover::abort_all() {
+Result<SlotSet> Mover::abort_all() {
   SlotSet aborted;
   for (auto& [number, shard] : deployment_.shards()) {
     if (!shard) continue;
     const SlotSet importing = shard->record().importing;
-    if (auto done = abort_import(*shard); !done) return std::unexpected(done.error());
+    RAFTKV_TRY(abort_import(*shard));
     aborted = aborted | (importing - shard->record().owned());
   }
   return aborted;
 }
 
-OrError<> Mover::settle() {
-  if (auto read = deployment_.refresh(); !read) return read;
+Result<> Mover::settle() {
+  RAFTKV_TRY(deployment_.refresh());
   if (deployment_.topology().deployment.empty()) return {};
-  if (auto taught = deployment_.teach(deployment_.topology()); !taught) return taught;
+  RAFTKV_TRY(deployment_.teach(deployment_.topology()));
   for (auto& [number, shard] : deployment_.shards()) {
     if (!shard || !shard->is_connected()) continue;
-    auto trimmed = shard->wait_for_trim([this, &admin = *shard] {
+    RAFTKV_TRY(shard->wait_for_trim([this, &admin = *shard] {
       reporter_.progress(fmt::format("shard {} deletes foreign keys, and has {} keys left",
                                      admin.number(), admin.report().keys));
-    });
-    if (!trimmed) return trimmed;
+    }));
   }
   return {};
 }
 
-OrError<> Mover::retire(uint32_t number) {
+Result<> Mover::retire(uint32_t number) {
   Topology topology = deployment_.topology();
   const auto found = deployment_.shards().find(number);
   if (found != deployment_.shards().end() && found->second && found->second->is_connected()) {
     ShardAdmin& shard = *found->second;
-    OrError<> done = check_no_other_mover({});
-    if (done) done = abort_import(shard);
-    if (done) done = without_value(shard.call({"RAFT.SHARD", "LEAVE"}));
-    if (done) done = shard.refresh();
-    if (!done) return done;
+    RAFTKV_TRY(check_no_other_mover({}));
+    RAFTKV_TRY(abort_import(shard));
+    RAFTKV_TRY(shard.call({"RAFT.SHARD", "LEAVE"}));
+    RAFTKV_TRY(shard.refresh());
     topology.merge(shard.record().topology);
   } else if (ShardInfo& lost = topology.shards.at(number); !lost.left) {
-    if (auto ended = deployment_.end_all_migrations(); !ended) return ended;
+    RAFTKV_TRY(deployment_.end_all_migrations());
     if (!deployment_.topology().slots.slots_of(number).empty())
       return std::unexpected("the shard has got slots meanwhile; run the command again");
     ++lost.generation;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/reporter.h"
 #include "client/cli/shards/migration_attempt.h"
 #include "client/cli/shards/move_plan.h"
@@ -20,25 +21,25 @@ class Mover {
       : deployment_(deployment), options_(options), reporter_(reporter) {}
 
   // Fails if a move of the plan would. Changes nothing.
-  OrError<> check(const MovePlan& plan);
+  Result<> check(const MovePlan& plan);
   // Begins again after a failover. Returns when the target serves the slots. After an error, the
   // target keeps none of their keys, unless a shard can't be reached.
-  OrError<MoveOutcome> move(const SlotMove& move);
+  Result<MoveOutcome> move(const SlotMove& move);
   // Returns when all shards that answer have the same slot map, and no hidden keys.
-  OrError<> settle();
+  Result<> settle();
   // Ends all migrations that have not handed their slots off. Returns their slots.
-  OrError<SlotSet> abort_all();
+  Result<SlotSet> abort_all();
   // Takes a shard without slots out of the deployment, and tells all others.
-  OrError<> retire(uint32_t number);
+  Result<> retire(uint32_t number);
 
  private:
-  OrError<> check_room(ShardAdmin& target, int64_t bytes) const;
-  OrError<> check_no_other_mover(const SlotSet& own);
-  OrError<> abort_import(ShardAdmin& target);
-  OrError<> prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own);
-  OrError<> refresh_patiently(ShardAdmin& shard) const;
-  OrError<> hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
-                      MoveOutcome& outcome);
+  Result<> check_room(ShardAdmin& target, int64_t bytes) const;
+  Result<> check_no_other_mover(const SlotSet& own);
+  Result<> abort_import(ShardAdmin& target);
+  Result<> prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own);
+  Result<> refresh_patiently(ShardAdmin& shard) const;
+  Result<> hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
+                     MoveOutcome& outcome);
 
   DeploymentAdmin& deployment_;
   const MoverOptions& options_;

@@ -13,7 +13,7 @@
 namespace raftkv::client {
 namespace {
 
-std::string with_login_advice(const ClientError& error) {
+std::string with_login_advice(const Error& error) {
   const std::string_view advice = password_advice(error.text);
   return advice.empty() ? error.text : fmt::format("{}; {}", error.text, advice);
 }
@@ -22,8 +22,7 @@ std::string with_login_advice(const ClientError& error) {
 
 // --- one shard -----------------------------------------------------------------------------------
 
-OrError<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes,
-                                     std::chrono::milliseconds timeout) {
+Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
   const ClientOptions options{.command_timeout = timeout};
   ClusterClient seed(fastest_first(nodes, timeout), options);
   auto report = read_shard_report(seed);
@@ -45,7 +44,7 @@ bool ShardAdmin::is_connected() const {
          report_.phase != ShardPhase::kWaiting;
 }
 
-OrError<> ShardAdmin::refresh() {
+Result<> ShardAdmin::refresh() {
   auto report = read_shard_report(*client_);
   if (!report) return error("can't be asked: " + with_login_advice(report.error()));
   if (report->self.cluster_id != report_.self.cluster_id)
@@ -54,10 +53,10 @@ OrError<> ShardAdmin::refresh() {
   return {};
 }
 
-OrError<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& done,
-                                 std::chrono::milliseconds limit, std::string_view missing) {
+Result<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& done,
+                                std::chrono::milliseconds limit, std::string_view missing) {
   for (const Deadline deadline = Clock::now() + limit;;) {
-    if (auto refreshed = refresh(); !refreshed) return refreshed;
+    RAFTKV_TRY(refresh());
     if (done(report_)) return {};
     if (Clock::now() >= deadline) return error(missing);
     // Polls: a shard has no command that waits for its gossip or its trim.
@@ -65,7 +64,7 @@ OrError<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& 
   }
 }
 
-OrError<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
+Result<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
   const auto is_done = [&show](const ShardReport& report) {
     if (report.record.trimming) show();
     return !report.record.trimming;
@@ -73,30 +72,29 @@ OrError<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
   return wait_until(is_done, std::chrono::hours(1), "is still deleting the keys of foreign slots");
 }
 
-OrError<Reply> ShardAdmin::call(std::vector<std::string> args) {
+Result<Reply> ShardAdmin::call(std::vector<std::string> args) {
   const std::string name = args.size() > 1 ? args[0] + " " + args[1] : args[0];
-  Result result = client_->command(std::move(args), Retry::kSafe);
+  Result<Reply> result = client_->command(std::move(args), Retry::kSafe);
   if (!result) return error(fmt::format("fails at {}: {}", name, result.error().text));
   return *std::move(result);
 }
 
-OrError<> ShardAdmin::learn(const Topology& topology) {
+Result<> ShardAdmin::learn(const Topology& topology) {
   return without_value(call({"RAFT.SHARD", "LEARN", topology.encode()}));
 }
 
-OrError<std::string> ShardAdmin::setting(const std::string& name) {
-  const auto reply = call({"CONFIG", "GET", name});
-  if (!reply) return std::unexpected(reply.error());
-  if (reply->elements.size() != 2) return error("has no setting " + name);
-  return reply->elements[1].text;
+Result<std::string> ShardAdmin::setting(const std::string& name) {
+  const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
+  if (reply.elements.size() != 2) return error("has no setting " + name);
+  return reply.elements[1].text;
 }
 
-std::unexpected<std::string> ShardAdmin::error(std::string_view predicate) const {
-  return std::unexpected(
+std::unexpected<Error> ShardAdmin::error(std::string_view predicate) const {
+  return std::unexpected<Error>(
       fmt::format("shard {} ({}) {}", number(), nodes().front().to_string(), predicate));
 }
 
-OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
+Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
   if (cluster.report().cluster_version < model.report().cluster_version) {
     return cluster.error(fmt::format(
         "has cluster version {}, and shard {} has {}; upgrade it, and run raftkv-cli upgrade "
@@ -118,8 +116,8 @@ OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
 
 // --- all shards ----------------------------------------------------------------------------------
 
-OrError<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
-                                               std::chrono::milliseconds timeout) {
+Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
+                                              std::chrono::milliseconds timeout) {
   auto first = ShardAdmin::open(std::move(nodes), timeout);
   if (!first) return std::unexpected(first.error());
   DeploymentAdmin all(timeout);
@@ -139,10 +137,10 @@ OrError<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
   return all;
 }
 
-OrError<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
+Result<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
   const ShardInfo& listed = *topology_.find(number);
   auto shard = ShardAdmin::open(client_addresses(listed), timeout_);
-  if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error()));
+  if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error().text));
   if (shard->number() == number &&
       (shard->report().self.cluster_id == listed.cluster_id || !shard->is_connected() ||
        shard->record().topology.deployment == topology_.deployment)) {
@@ -169,23 +167,23 @@ void DeploymentAdmin::discover() {
   }
 }
 
-OrError<> DeploymentAdmin::refresh() {
-  OrError<> all;
+Result<> DeploymentAdmin::refresh() {
+  Result<> all;
   for (auto& [number, shard] : shards_) {
-    const OrError<> refreshed = shard ? shard->refresh() : OrError<>();
+    const Result<> refreshed = shard ? shard->refresh() : Result<>();
     if (all) all = refreshed;
   }
   discover();
   return all;
 }
 
-OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
+Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
   const auto found = shards_.find(number);
   if (found == shards_.end()) {
     return std::unexpected(fmt::format(
         "there is no shard {}; raftkv-cli shards lists them, and shards add adds one", number));
   }
-  OrError<ShardAdmin>& shard = found->second;
+  Result<ShardAdmin>& shard = found->second;
   if (!shard) return std::unexpected(shard.error());
   const ShardPhase phase = shard->report().phase;
   // The only shard may have been recovered: it then has a new id, and nobody to tell of it.
@@ -196,20 +194,19 @@ OrError<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
       fmt::format("does not serve: it is {}", listed ? name_of(phase) : "another cluster by now"));
 }
 
-OrError<> DeploymentAdmin::teach(const Topology& topology) {
+Result<> DeploymentAdmin::teach(const Topology& topology) {
   for (auto& [number, shard] : shards_) {
     if (!shard || !shard->is_connected()) continue;
-    if (auto learned = shard->learn(topology); !learned) return learned;
+    RAFTKV_TRY(shard->learn(topology));
   }
   return {};
 }
 
-OrError<> DeploymentAdmin::end_all_migrations() {
-  if (auto read = refresh(); !read) return read;
+Result<> DeploymentAdmin::end_all_migrations() {
+  RAFTKV_TRY(refresh());
   for (auto& [number, shard] : shards_) {
     if (!serving(number) || !shard->is_connected() || shard->record().owned().empty()) continue;
-    const auto raised = shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()});
-    if (!raised) return without_value(raised);
+    RAFTKV_TRY(shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()}));
   }
   return refresh();
 }

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/info_text.h"
 #include "client/cli/migrate/source/redis_source.h"
 #include "client/cli/shards/shard_report.h"
@@ -20,7 +21,7 @@ namespace raftkv::client {
 class ShardAdmin {
  public:
   // Reads the report. Each call is retried for up to `timeout`, so it survives a failover.
-  static OrError<ShardAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout);
+  static Result<ShardAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout);
 
   // As of the last refresh().
   const ShardReport& report() const { return report_; }
@@ -31,20 +32,20 @@ class ShardAdmin {
   std::vector<Address> nodes() const { return client_addresses(report_.self); }
   std::chrono::milliseconds timeout() const { return timeout_; }
 
-  OrError<> refresh();
+  Result<> refresh();
   // Refreshes until `done` holds. `missing` completes "shard 2 ..." if it does not in time.
-  OrError<> wait_until(const std::function<bool(const ShardReport&)>& done,
-                       std::chrono::milliseconds limit, std::string_view missing);
+  Result<> wait_until(const std::function<bool(const ShardReport&)>& done,
+                      std::chrono::milliseconds limit, std::string_view missing);
   // Waits for as long as the shard deletes hidden keys, and calls `show` meanwhile.
-  OrError<> wait_for_trim(const std::function<void()>& show);
+  Result<> wait_for_trim(const std::function<void()>& show);
   // The command must be idempotent: it is retried after an unknown outcome.
-  OrError<Reply> call(std::vector<std::string> args);
-  OrError<> learn(const Topology& topology);
-  OrError<std::string> setting(const std::string& name);
+  Result<Reply> call(std::vector<std::string> args);
+  Result<> learn(const Topology& topology);
+  Result<std::string> setting(const std::string& name);
 
   ClusterClient& client() { return *client_; }
   // "shard 2 (10.0.0.4:7001) " and `predicate`.
-  std::unexpected<std::string> error(std::string_view predicate) const;
+  std::unexpected<Error> error(std::string_view predicate) const;
 
  private:
   ShardAdmin() = default;
@@ -55,40 +56,40 @@ class ShardAdmin {
 };
 
 // Fails unless `cluster` can hold all that `model` can.
-OrError<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
+Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
 
 class DeploymentAdmin {
  public:
   // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
   // the first can't be asked.
-  static OrError<DeploymentAdmin> open(std::vector<Address> nodes,
-                                       std::chrono::milliseconds timeout);
+  static Result<DeploymentAdmin> open(std::vector<Address> nodes,
+                                      std::chrono::milliseconds timeout);
 
   // What the connected shards know together. Empty for a cluster that has never joined.
   const Topology& topology() const { return topology_; }
   // By number, without those that have left. An error if the shard can't be asked, or if another
   // cluster answers at its addresses.
-  std::map<uint32_t, OrError<ShardAdmin>>& shards() { return shards_; }
+  std::map<uint32_t, Result<ShardAdmin>>& shards() { return shards_; }
   // Fails unless the shard is listed, and serves.
-  OrError<ShardAdmin*> serving(uint32_t number);
+  Result<ShardAdmin*> serving(uint32_t number);
 
   // Reads the reports of the shards that could be asked again. Returns the first error.
-  OrError<> refresh();
+  Result<> refresh();
   // Sends `topology` to all shards that could be asked and are connected, shard 1 first.
-  OrError<> teach(const Topology& topology);
+  Result<> teach(const Topology& topology);
   // Raises the epochs of all shards that serve, and refreshes. The log of a lost shard can't tell
   // what it imports, so only this keeps a mover from handing slots off to its number.
-  OrError<> end_all_migrations();
+  Result<> end_all_migrations();
 
  private:
   explicit DeploymentAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}
 
-  OrError<ShardAdmin> connect(uint32_t number) const;
+  Result<ShardAdmin> connect(uint32_t number) const;
   void discover();
 
   std::chrono::milliseconds timeout_;
   Topology topology_;
-  std::map<uint32_t, OrError<ShardAdmin>> shards_;
+  std::map<uint32_t, Result<ShardAdmin>> shards_;
 };
 
 // The slots as messages show them: a long list is cut.

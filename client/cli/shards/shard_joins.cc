@@ -48,7 +48,7 @@ void list_cluster(Topology& topology, const ShardAdmin& cluster) {
   topology.shards[cluster.number()] = std::move(info);
 }
 
-OrError<> sort_by_number(Clusters& clusters) {
+Result<> sort_by_number(Clusters& clusters) {
   std::ranges::sort(clusters, {}, &ShardAdmin::number);
   const auto twin = std::ranges::adjacent_find(clusters, {}, &ShardAdmin::number);
   if (twin == clusters.end()) return {};
@@ -63,7 +63,7 @@ OrError<> sort_by_number(Clusters& clusters) {
 // --- checks --------------------------------------------------------------------------------------
 
 // Fails if the cluster has a user or a library that the shared state of `model` would overwrite.
-OrError<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
+Result<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
   for (const bool users : {true, false}) {
     const auto list = users ? std::vector<std::string>{"ACL", "LIST"}
                             : std::vector<std::string>{"FUNCTION", "LIST", "WITHCODE"};
@@ -84,7 +84,7 @@ OrError<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
   return {};
 }
 
-OrError<> check_empty(const ShardAdmin& cluster) {
+Result<> check_empty(const ShardAdmin& cluster) {
   if (cluster.report().keys == 0) return {};
   return cluster.error(
       fmt::format("has {}, and a new shard must be empty. A cluster with data grows as shard 1: by "
@@ -93,7 +93,7 @@ OrError<> check_empty(const ShardAdmin& cluster) {
 }
 
 // Each node counts for itself. One that is down has no clients.
-OrError<> check_clients_ready(const ShardAdmin& single) {
+Result<> check_clients_ready(const ShardAdmin& single) {
   int64_t calls = 0;
   int64_t clients = 0;
   for (const Address& address : single.nodes()) {
@@ -113,19 +113,18 @@ OrError<> check_clients_ready(const ShardAdmin& single) {
 
 // --- joining -------------------------------------------------------------------------------------
 
-OrError<> join_as(uint32_t number, ShardAdmin& cluster, const Topology& topology,
-                  uint64_t shared_version) {
+Result<> join_as(uint32_t number, ShardAdmin& cluster, const Topology& topology,
+                 uint64_t shared_version) {
   const auto joined = cluster.call({"RAFT.SHARD", "JOIN", std::to_string(number), topology.encode(),
                                     std::to_string(shared_version)});
   return joined ? cluster.refresh() : without_value(joined);
 }
 
 // Returns when all serve, and know the others' leaders.
-OrError<> join_all(Clusters& clusters, const Topology& topology, uint64_t shared_version) {
+Result<> join_all(Clusters& clusters, const Topology& topology, uint64_t shared_version) {
   for (ShardAdmin& cluster : clusters) {
     if (has_joined(cluster)) continue;
-    if (auto joined = join_as(cluster.number(), cluster, topology, shared_version); !joined)
-      return joined;
+    RAFTKV_TRY(join_as(cluster.number(), cluster, topology, shared_version));
   }
   for (ShardAdmin& cluster : clusters) {
     auto serves = cluster.wait_until(
@@ -154,10 +153,10 @@ std::string note_on_other_users(Clusters& clusters, ShardAdmin& model) {
 
 // --- create --------------------------------------------------------------------------------------
 
-OrError<SlotMap> equal_shares(Clusters& clusters, bool force) {
+Result<SlotMap> equal_shares(Clusters& clusters, bool force) {
   SlotMap slots;
   for (size_t i = 0; i < clusters.size(); ++i) {
-    OrError<> may = check_empty(clusters[i]);
+    Result<> may = check_empty(clusters[i]);
     if (may && i != 0 && !force) may = check_nothing_overwritten(clusters[i], clusters[0]);
     if (!may) return std::unexpected(may.error());
     const auto begin = [&](size_t n) { return kSlotCount * n / clusters.size(); };
@@ -168,12 +167,12 @@ OrError<SlotMap> equal_shares(Clusters& clusters, bool force) {
 }
 
 // A shard has the keys of a slot only if its own map names it, so no other claim counts.
-OrError<SlotMap> restored_slots(const Clusters& clusters) {
+Result<SlotMap> restored_slots(const Clusters& clusters) {
   const ShardAdmin& first = *std::ranges::find_if(clusters, is_restored);
   SlotMap slots;
   for (const ShardAdmin& cluster : clusters) {
     if (!is_restored(cluster)) {
-      if (auto empty = check_empty(cluster); !empty) return std::unexpected(empty.error());
+      RAFTKV_TRY(check_empty(cluster));
       continue;
     }
     const Topology& topology = cluster.record().topology;
@@ -200,7 +199,7 @@ OrError<SlotMap> restored_slots(const Clusters& clusters) {
   return slots;
 }
 
-OrError<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
+Result<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
   if (cluster.report().phase == ShardPhase::kSingle) return "The cluster serves all slots.";
   if (!is_restored(cluster)) return cluster.error("needs other shards: give an address of each");
   if (!cluster.record().importing.empty()) {
@@ -218,8 +217,7 @@ OrError<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
   Topology topology{.deployment = random_id(kDeploymentIdDigits)};
   topology.shards[1] = cluster.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
-  if (auto joined = join_as(1, cluster, topology, 0); !joined)
-    return std::unexpected(joined.error());
+  RAFTKV_TRY(join_as(1, cluster, topology, 0));
   return fmt::format(
       "The restored shard is an ordinary cluster now. Slots whose keys it lacks: {}.",
       slots_text(lacking));
@@ -227,7 +225,7 @@ OrError<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
 
 // Joins the shard whose users, libraries and settings the others get. A new deployment id keeps
 // restored shards apart from their originals, which may still run.
-OrError<ShardAdmin*> found_deployment(Clusters& clusters, bool force) {
+Result<ShardAdmin*> found_deployment(Clusters& clusters, bool force) {
   if (clusters[0].number() != 1) {
     return std::unexpected("shard 1 is missing: one of the clusters needs the setting shard = 1");
   }
@@ -235,15 +233,14 @@ OrError<ShardAdmin*> found_deployment(Clusters& clusters, bool force) {
   ShardAdmin& source = *std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
     return is_restored(cluster) ? cluster.record().shared_version + 1 : 0;
   });
-  const auto slots = restores ? restored_slots(clusters) : equal_shares(clusters, force);
-  if (!slots) return std::unexpected(slots.error());
-  Topology topology{.deployment = random_id(kDeploymentIdDigits), .slots = *slots};
+  const auto slots =
+      RAFTKV_TRY(restores ? restored_slots(clusters) : equal_shares(clusters, force));
+  Topology topology{.deployment = random_id(kDeploymentIdDigits), .slots = slots};
   for (ShardAdmin& cluster : clusters) {
-    if (auto may = check_compatible(cluster, source); !may) return std::unexpected(may.error());
+    RAFTKV_TRY(check_compatible(cluster, source));
     list_cluster(topology, cluster);
   }
-  if (auto joined = join_as(source.number(), source, topology, 0); !joined)
-    return std::unexpected(joined.error());
+  RAFTKV_TRY(join_as(source.number(), source, topology, 0));
   return &source;
 }
 
@@ -251,7 +248,7 @@ OrError<ShardAdmin*> found_deployment(Clusters& clusters, bool force) {
 
 // Only the other shards know which slots a lost one had, so all of them must answer. Returns the
 // one with the newest shared state.
-OrError<ShardAdmin*> newest_survivor(DeploymentAdmin& deployment, const std::set<uint32_t>& lost) {
+Result<ShardAdmin*> newest_survivor(DeploymentAdmin& deployment, const std::set<uint32_t>& lost) {
   ShardAdmin* newest = nullptr;
   for (auto& [number, shard] : deployment.shards()) {
     const bool runs = shard && has_joined(*shard) && lists(deployment.topology(), *shard);
@@ -259,7 +256,7 @@ OrError<ShardAdmin*> newest_survivor(DeploymentAdmin& deployment, const std::set
       if (runs) return shard->error("still serves. To replace it anyway, stop its nodes first");
     } else if (!runs) {
       return std::unexpected(
-          (shard ? shard->error("does not serve").error() : shard.error()) +
+          (shard ? shard->error("does not serve").error() : shard.error()).text +
           ". All other shards must answer; if that one is lost, too, replace both at once");
     } else if (newest == nullptr ||
                shard->record().shared_version > newest->record().shared_version) {
@@ -272,7 +269,7 @@ OrError<ShardAdmin*> newest_survivor(DeploymentAdmin& deployment, const std::set
       "run raftkv-cli shards create");
 }
 
-OrError<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardAdmin& survivor) {
+Result<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardAdmin& survivor) {
   const ShardInfo* listed = topology.find(cluster.number());
   if (listed == nullptr || listed->left)
     return cluster.error("has a number that the deployment lacks; raftkv-cli shards add adds it");
@@ -291,15 +288,15 @@ OrError<> check_replacement(ShardAdmin& cluster, const Topology& topology, Shard
 
 }  // namespace
 
-OrError<std::string> create_deployment(Clusters clusters, bool force) {
-  if (auto sorted = sort_by_number(clusters); !sorted) return std::unexpected(sorted.error());
+Result<std::string> create_deployment(Clusters clusters, bool force) {
+  RAFTKV_TRY(sort_by_number(clusters));
   const auto joined = std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
     return has_joined(cluster) ? cluster.record().shared_version + 1 : 0;
   });
   if (clusters.size() == 1 && !has_joined(*joined)) return make_ordinary(clusters[0], force);
-  const auto source = has_joined(*joined) ? &*joined : found_deployment(clusters, force);
-  if (!source) return std::unexpected(source.error());
-  const ShardRecord record = (*source)->record();
+  const auto source =
+      RAFTKV_TRY(has_joined(*joined) ? &*joined : found_deployment(clusters, force));
+  const ShardRecord record = source->record();
   for (const ShardAdmin& cluster : clusters) {
     if (has_joined(cluster) ? cluster.record().topology.deployment == record.topology.deployment
                             : awaits(record.topology, cluster)) {
@@ -311,15 +308,15 @@ OrError<std::string> create_deployment(Clusters clusters, bool force) {
         record.number));
   }
   const uint64_t version = std::max(record.shared_version, record.required_version);
-  if (auto all = join_all(clusters, record.topology, version); !all)
-    return std::unexpected(all.error());
+  RAFTKV_TRY(join_all(clusters, record.topology, version));
   return fmt::format("The deployment has {} shards.{}", record.topology.live_shards().size(),
-                     note_on_other_users(clusters, **source));
+                     note_on_other_users(clusters, *source));
 }
 
-OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force) {
+Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force) {
   const auto found = deployment.serving(1);
-  if (!found) return std::unexpected(found.error() + ". Give --nodes an address of the deployment");
+  if (!found)
+    return std::unexpected(found.error().text + ". Give --nodes an address of the deployment");
   ShardAdmin& first = **found;
   const uint32_t number = cluster.number();
   Topology topology = deployment.topology();
@@ -333,7 +330,7 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
           "has a number that is taken. Change its setting `shard`; or, if that shard is lost, run "
           "raftkv-cli shards replace");
     }
-    OrError<> may = check_empty(cluster);
+    Result<> may = check_empty(cluster);
     if (may) may = check_compatible(cluster, first);
     const bool has_left = cluster.report().phase == ShardPhase::kLeft;
     if (may && !force && !has_left) may = check_nothing_overwritten(cluster, first);
@@ -356,7 +353,7 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
     return std::unexpected(fmt::format(
         "{}. The shard is listed, so changes of users wait for it: repeat this command, or run "
         "raftkv-cli shards remove {} --force",
-        all.error(), number));
+        all.error().text, number));
   }
   const size_t slots = topology.slots.slots_of(number).size();
   return fmt::format("Shard {} serves, and has {} slots.{}{}", number, slots,
@@ -364,26 +361,23 @@ OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, 
                      note_on_other_users(joining, first));
 }
 
-OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters) {
-  if (auto sorted = sort_by_number(clusters); !sorted) return std::unexpected(sorted.error());
+Result<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters) {
+  RAFTKV_TRY(sort_by_number(clusters));
   std::set<uint32_t> lost;
   for (const ShardAdmin& cluster : clusters) {
     if (!has_joined(cluster) || !lists(deployment.topology(), cluster))
       lost.insert(cluster.number());
   }
-  const auto survivor = newest_survivor(deployment, lost);
-  if (!survivor) return std::unexpected(survivor.error());
+  const auto survivor = RAFTKV_TRY(newest_survivor(deployment, lost));
   Topology topology = deployment.topology();
   for (ShardAdmin& cluster : clusters) {
     if (!lost.contains(cluster.number())) continue;
-    if (auto may = check_replacement(cluster, topology, **survivor); !may)
-      return std::unexpected(may.error());
+    RAFTKV_TRY(check_replacement(cluster, topology, *survivor));
     if (!awaits(topology, cluster)) list_cluster(topology, cluster);
   }
   // From now on the others ignore the old groups. So the maps that are read next are final.
-  if (auto taught = deployment.teach(topology); !taught) return std::unexpected(taught.error());
-  if (auto ended = lost.empty() ? OrError<>() : deployment.end_all_migrations(); !ended)
-    return std::unexpected(ended.error());
+  RAFTKV_TRY(deployment.teach(topology));
+  RAFTKV_TRY(lost.empty() ? Result<>() : deployment.end_all_migrations());
   topology.merge(deployment.topology());
   // A salvaged log may end with a handoff that was undone, so the others win a tie.
   for (const ShardAdmin& cluster : clusters) {
@@ -409,9 +403,8 @@ OrError<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluste
         "outdated, and a large value may lack its end and its TTL.\n",
         slots_text(partial));
   }
-  OrError<> done = deployment.teach(topology);
-  if (done) done = join_all(clusters, topology, (*survivor)->record().shared_version);
-  if (!done) return std::unexpected(done.error());
+  RAFTKV_TRY(deployment.teach(topology));
+  RAFTKV_TRY(join_all(clusters, topology, survivor->record().shared_version));
   return report + "All shards serve.";
 }
 

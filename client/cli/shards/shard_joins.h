@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/shards/shard_admin.h"
 
 namespace raftkv::client {
@@ -12,10 +13,10 @@ namespace raftkv::client {
 // The value is a sentence for the user. `force` overrides the checks that say so.
 
 // Joins empty clusters with equal shares of the slots, or restored shards with their own slots.
-OrError<std::string> create_deployment(std::vector<ShardAdmin> clusters, bool force);
+Result<std::string> create_deployment(std::vector<ShardAdmin> clusters, bool force);
 // The new shard gets no slot.
-OrError<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force);
+Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force);
 // Gives the numbers and slots of lost shards to restored or empty clusters.
-OrError<std::string> replace_shards(DeploymentAdmin& deployment, std::vector<ShardAdmin> clusters);
+Result<std::string> replace_shards(DeploymentAdmin& deployment, std::vector<ShardAdmin> clusters);
 
 }  // namespace raftkv::client

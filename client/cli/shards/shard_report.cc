@@ -6,18 +6,17 @@
 
 namespace raftkv::client {
 
-std::expected<ShardReport, ClientError> read_shard_report(ClusterClient& shard) {
-  const Result reply = shard.command({"RAFT.SHARD", "STATE"}, Retry::kRead);
-  if (!reply) return std::unexpected(reply.error());
+Result<ShardReport> read_shard_report(ClusterClient& shard) {
+  const auto reply = RAFTKV_TRY(shard.command({"RAFT.SHARD", "STATE"}, Retry::kRead));
   std::map<std::string_view, Reply> fields;
-  for (size_t i = 0; i + 1 < reply->elements.size(); i += 2)
-    fields.emplace(reply->elements[i].text, reply->elements[i + 1]);
+  for (size_t i = 0; i + 1 < reply.elements.size(); i += 2)
+    fields.emplace(reply.elements[i].text, reply.elements[i + 1]);
   const auto phase = parse_shard_phase(fields["phase"].text);
   auto record = ShardRecord::decode(fields["record"].text);
   const auto self = Topology::decode(fields["self"].text);
   if (!phase || !record || !self || self->shards.size() != 1) {
-    return std::unexpected(ClientError{
-        ClientError::Kind::kServer,
+    return std::unexpected(Error{
+        ErrorCode::kErrorReply,
         "the reply to RAFT.SHARD STATE can't be read; use the raftkv-cli of the nodes' release"});
   }
   return ShardReport{.number = self->shards.begin()->first,

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <vector>
 
+#include "base/error.h"
 #include "base/topology.h"
 #include "client/cluster_client.h"
 
@@ -29,7 +29,7 @@ struct ShardReport {
 };
 
 // A linearizable read, which any member answers. Needs the permission for RAFT.SHARD.
-std::expected<ShardReport, ClientError> read_shard_report(ClusterClient& shard);
+Result<ShardReport> read_shard_report(ClusterClient& shard);
 
 // The client addresses of a shard's nodes, the last known leader first.
 std::vector<Address> client_addresses(const ShardInfo& shard);

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "base/mover_frames.h"
 #include "base/parse_number.h"
+#include "base/shard/mover_frames.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::client {
@@ -27,7 +27,7 @@ SlotCopier::SlotCopier(SlotLink& link, BatchWriter& writer) : link_(link), write
 }
 
 // Expired keys are sent, too: only the source decides when a key is gone.
-OrError<uint64_t> SlotCopier::copy_snapshot(const std::function<void(uint64_t)>& on_batch) {
+Result<uint64_t> SlotCopier::copy_snapshot(const std::function<void(uint64_t)>& on_batch) {
   constexpr uint64_t kKeysPerReport = 1024;
   storage::RdbReader reader(link_.snapshot(), {.own = true});
   for (uint64_t keys = 0;;) {
@@ -36,35 +36,34 @@ OrError<uint64_t> SlotCopier::copy_snapshot(const std::function<void(uint64_t)>&
     if (*item == storage::RdbReader::Item::kEnd) return keys;
     if (*item != storage::RdbReader::Item::kKey) continue;
     write_key(current_rdb_key(reader));
-    if (auto status = writer_.status(); !status) return std::unexpected(status.error());
+    RAFTKV_TRY(writer_.status());
     if (++keys % kKeysPerReport == 0) on_batch(keys);
   }
 }
 
-OrError<bool> SlotCopier::catch_up() {
+Result<bool> SlotCopier::catch_up() {
   // The writes in the spool are of no use if no handoff can follow.
   if (std::string end = link_.end(); !end.empty()) return std::unexpected(std::move(end));
   const uint64_t arrived = link_.writes().unread();
   for (uint64_t read = 0; read < std::min(arrived, kCatchUpBytesMax);) {
-    const auto bytes = apply_some();
-    if (!bytes) return std::unexpected(bytes.error());
-    read += *bytes;
+    const auto bytes = RAFTKV_TRY(apply_some());
+    read += bytes;
   }
   writer_.send(kCopyingProgress);
-  if (auto committed = writer_.drain(); !committed) return std::unexpected(committed.error());
+  RAFTKV_TRY(writer_.drain());
   return arrived <= kCatchUpBytesMax;
 }
 
-OrError<> SlotCopier::finish_at(uint64_t offset) {
+Result<> SlotCopier::finish_at(uint64_t offset) {
   while (offset_ < offset) {
-    if (auto applied = apply_some(); !applied) return without_value(applied);
+    RAFTKV_TRY(apply_some());
   }
   writer_.send(kFinalProgress);
   return writer_.drain();
 }
 
 // Waits for bytes, and returns how many it has read.
-OrError<size_t> SlotCopier::apply_some() {
+Result<size_t> SlotCopier::apply_some() {
   const size_t kept = input_.size();
   input_.resize(kept + kWritesReadBytes);
   const auto read = link_.writes().read(input_.data() + kept, kWritesReadBytes);
@@ -74,19 +73,19 @@ OrError<size_t> SlotCopier::apply_some() {
   for (resp::ParseStatus status; (status = parser_.parse(rest)) != resp::ParseStatus::kNeedMore;) {
     if (status != resp::ParseStatus::kRequest)
       return std::unexpected("the source's writes can't be read: " + parser_.error());
-    if (auto applied = apply(parser_.args()); !applied) return std::unexpected(applied.error());
+    RAFTKV_TRY(apply(parser_.args()));
     rest.remove_prefix(parser_.consumed());
   }
   input_.erase(0, input_.size() - rest.size());
   return *read;
 }
 
-OrError<> SlotCopier::apply(Words command) {
+Result<> SlotCopier::apply(Words command) {
   const std::string_view name = command[0];
   if (name == mover_frame::kOffset || name == "SELECT") {
     const bool read = command.size() == 2 && (name == "SELECT" ? parse_number(command[1], database_)
                                                                : parse_number(command[1], offset_));
-    return read ? OrError<>() : std::unexpected("the source's writes can't be read");
+    return read ? Result<>() : std::unexpected("the source's writes can't be read");
   }
   // A short command, such as SUNIONSTORE, may have made a value that is too large for one batch.
   if (name == "SET" && command.size() >= 3 && command[2].size() > kSliceBytes) {

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/batch_writer.h"
 #include "client/cli/shards/slot_link.h"
 #include "resp/request_parser.h"
@@ -18,18 +19,18 @@ class SlotCopier {
   SlotCopier(SlotLink& link, BatchWriter& writer);
 
   // `on_batch` gets the number of keys so far. Returns the number of all.
-  OrError<uint64_t> copy_snapshot(const std::function<void(uint64_t)>& on_batch);
+  Result<uint64_t> copy_snapshot(const std::function<void(uint64_t)>& on_batch);
   // Applies and commits the writes that have arrived, but no more than some megabytes. True if that
   // were all.
-  OrError<bool> catch_up();
+  Result<bool> catch_up();
   // Waits for the writes up to `offset`, and commits them as the last ones before a handoff.
-  OrError<> finish_at(uint64_t offset);
+  Result<> finish_at(uint64_t offset);
   // The source's replication offset, up to which all writes are sent.
   uint64_t offset() const { return offset_; }
 
  private:
-  OrError<size_t> apply_some();
-  OrError<> apply(Words command);
+  Result<size_t> apply_some();
+  Result<> apply(Words command);
   void write_key(const ImportedKey& key);
   void add(uint32_t database, Words command);
 

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "base/mover_frames.h"
+#include "base/shard/mover_frames.h"
 
 namespace raftkv::client {
 namespace {
@@ -16,19 +16,19 @@ constexpr std::chrono::milliseconds kSlotLinkTick{50};
 
 }  // namespace
 
-OrError<> SlotLink::start(const Address& leader, const SlotSet& slots,
-                          const std::string& spool_dir) {
+Result<> SlotLink::start(const Address& leader, const SlotSet& slots,
+                         const std::string& spool_dir) {
   for (Spool* spool : {&snapshot_, &writes_}) {
-    if (auto opened = spool->open(spool_dir); !opened) return opened;
+    RAFTKV_TRY(spool->open(spool_dir));
   }
   auto connection = Connection::connect(leader, Clock::now() + kSlotLinkSilenceMax);
-  if (!connection) return std::unexpected(leader.to_string() + ": " + connection.error());
+  if (!connection) return std::unexpected(leader.to_string() + ": " + connection.error().text);
   connection->append(std::vector<std::string>{"PSYNC", "?", "-1", "SLOTS", slots.text()});
   thread_ = std::jthread(
       [this, leader, connection = *std::move(connection)](const std::stop_token& stop) mutable {
-        const OrError<> ended = receive_frames(connection, stop);
+        const Result<> ended = receive_frames(connection, stop);
         const std::lock_guard lock(mutex_);
-        end_ = fmt::format("the link to {} has ended: {}", leader.to_string(), ended.error());
+        end_ = fmt::format("the link to {} has ended: {}", leader.to_string(), ended.error().text);
         snapshot_.close();
         writes_.close();
       });
@@ -46,12 +46,12 @@ std::string SlotLink::end() const {
 }
 
 // Returns only with an error.
-OrError<> SlotLink::receive_frames(Connection& connection, const std::stop_token& stop) {
+Result<> SlotLink::receive_frames(Connection& connection, const std::stop_token& stop) {
   for (Clock::time_point heard_at = Clock::now(); !stop.stop_requested();) {
-    const OrError<> waited = connection.wait(Clock::now() + kSlotLinkTick);
+    const Result<> waited = connection.wait(Clock::now() + kSlotLinkTick);
     while (const auto frame = connection.received()) {
       heard_at = Clock::now();
-      if (auto taken = *frame ? on_frame(**frame) : without_value(*frame); !taken) return taken;
+      RAFTKV_TRY(*frame ? on_frame(**frame) : without_value(*frame));
     }
     if (!waited) return waited;
     if (Clock::now() - heard_at > kSlotLinkSilenceMax) return std::unexpected("it is silent");
@@ -59,7 +59,7 @@ OrError<> SlotLink::receive_frames(Connection& connection, const std::stop_token
   return std::unexpected("it was closed");
 }
 
-OrError<> SlotLink::on_frame(const Reply& frame) {
+Result<> SlotLink::on_frame(const Reply& frame) {
   if (frame.elements.size() != 2) return std::unexpected(frame.text);
   const std::string& kind = frame.elements[0].text;
   const std::string& bytes = frame.elements[1].text;

@@ -1,5 +1,5 @@
 // Receives the keys and the writes of some slots from the leader of their shard
-// (base/mover_frames.h). A thread reads the socket at full speed into spools, so the shard's
+// (base/shard/mover_frames.h). A thread reads the socket at full speed into spools, so the shard's
 // backlog need not hold the writes during the copy.
 #pragma once
 
@@ -7,6 +7,7 @@
 #include <string>
 #include <thread>
 
+#include "base/error.h"
 #include "base/slots.h"
 #include "client/cli/migrate/source/spool.h"
 
@@ -14,7 +15,7 @@ namespace raftkv::client {
 
 class SlotLink {
  public:
-  OrError<> start(const Address& leader, const SlotSet& slots, const std::string& spool_dir);
+  Result<> start(const Address& leader, const SlotSet& slots, const std::string& spool_dir);
 
   // Both are closed when the link ends.
   Spool& snapshot() { return snapshot_; }
@@ -25,8 +26,8 @@ class SlotLink {
   std::string end() const;
 
  private:
-  OrError<> receive_frames(Connection& connection, const std::stop_token& stop);
-  OrError<> on_frame(const Reply& frame);
+  Result<> receive_frames(Connection& connection, const std::stop_token& stop);
+  Result<> on_frame(const Reply& frame);
 
   Spool snapshot_;
   Spool writes_;

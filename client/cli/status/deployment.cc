@@ -205,8 +205,8 @@ std::string no_such_shard(int64_t number) {
   return fmt::format("these nodes know no shard {}; see raftkv-cli shards", number);
 }
 
-std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vector<Address>& nodes,
-                                                                 const CommonFlags& common) {
+Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes,
+                                             const CommonFlags& common) {
   const std::chrono::milliseconds timeout(common.timeout_ms);
   if (common.shard == 0 && !may_have_shards(nodes, timeout))
     return std::vector<ProbedShard>{{.number = 1, .nodes = nodes, .slots = SlotSet::all()}};
@@ -226,19 +226,18 @@ std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vect
   return shards;
 }
 
-std::expected<std::vector<Address>, std::string> find_one_shard(const std::vector<Address>& nodes,
-                                                                const CommonFlags& common) {
-  const auto shards = find_shards(nodes, common);
-  if (!shards) return std::unexpected(shards.error());
-  if (shards->size() == 1) return shards->front().nodes;
+Result<std::vector<Address>> find_one_shard(const std::vector<Address>& nodes,
+                                            const CommonFlags& common) {
+  const auto shards = RAFTKV_TRY(find_shards(nodes, common));
+  if (shards.size() == 1) return shards.front().nodes;
   const auto has = [](const ProbedShard& shard) {
     return [&shard](const Address& node) { return std::ranges::count(shard.nodes, node) != 0; };
   };
-  for (const ProbedShard& shard : *shards) {
+  for (const ProbedShard& shard : shards) {
     if (common.names_nodes && std::ranges::all_of(nodes, has(shard))) return nodes;
   }
   return std::unexpected(fmt::format(
-      "there are {} shards, each with its own nodes; name one with --shard", shards->size()));
+      "there are {} shards, each with its own nodes; name one with --shard", shards.size()));
 }
 
 int report_error(const Console& console, bool json, std::string_view command,
@@ -279,7 +278,7 @@ int run_on_shards(const Console& console, bool json, const std::vector<ProbedSha
 int run_on_each_shard(const Console& console, const std::vector<Address>& nodes,
                       const CommonFlags& common, std::string_view command, const ShardRun& run) {
   const auto shards = find_shards(nodes, common);
-  if (!shards) return report_error(console, common.json, command, shards.error());
+  if (!shards) return report_error(console, common.json, command, shards.error().text);
   return run_on_shards(console, common.json, *shards, run);
 }
 

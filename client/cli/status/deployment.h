@@ -3,13 +3,13 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "base/slots.h"
 #include "client/cli/cli.h"
 #include "client/cli/status/node_status.h"
@@ -68,12 +68,12 @@ std::string no_such_shard(int64_t number);
 // The shards of `nodes`, or the one of --shard, for a command that acts on each. Never empty. If no
 // node answers, the result has the given nodes, and the command itself reports that. Without
 // shards, `status` may be empty.
-std::expected<std::vector<ProbedShard>, std::string> find_shards(const std::vector<Address>& nodes,
-                                                                 const CommonFlags& common);
+Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes,
+                                             const CommonFlags& common);
 // The nodes for a command that acts on one shard. Node ids repeat in each shard, so it fails unless
 // --shard or the addresses leave no doubt.
-std::expected<std::vector<Address>, std::string> find_one_shard(const std::vector<Address>& nodes,
-                                                                const CommonFlags& common);
+Result<std::vector<Address>> find_one_shard(const std::vector<Address>& nodes,
+                                            const CommonFlags& common);
 
 // Prints `why` as text or JSON, and returns kExitFailed.
 int report_error(const Console& console, bool json, std::string_view command,

@@ -51,13 +51,11 @@ bool read_member(const Reply& reply, MemberView& member) {
   });
 }
 
-std::expected<MembersView, std::string> query_node_members(const Address& node, Deadline deadline) {
-  auto connection = Connection::connect(node, deadline);
-  if (!connection) return std::unexpected(connection.error());
-  connection->append(std::vector<std::string>{"RAFT.MEMBERS", "LIST"});
-  const auto reply = connection->receive(deadline);
-  if (!reply) return std::unexpected(reply.error());
-  return parse_members(*reply);
+Result<MembersView> query_node_members(const Address& node, Deadline deadline) {
+  auto connection = RAFTKV_TRY(Connection::connect(node, deadline));
+  connection.append(std::vector<std::string>{"RAFT.MEMBERS", "LIST"});
+  const auto reply = RAFTKV_TRY(connection.receive(deadline));
+  return parse_members(reply);
 }
 
 }  // namespace
@@ -67,7 +65,7 @@ const MemberView* MembersView::find(uint64_t id) const {
   return found == members.end() ? nullptr : &*found;
 }
 
-std::expected<MembersView, std::string> parse_members(const Reply& reply) {
+Result<MembersView> parse_members(const Reply& reply) {
   if (reply.is_error()) return std::unexpected(reply.text);
   MembersView view;
   bool readable = true;
@@ -89,9 +87,8 @@ std::expected<MembersView, std::string> parse_members(const Reply& reply) {
   return view;
 }
 
-std::expected<MembersView, std::string> query_members(
-    const std::vector<Address>& nodes, Deadline deadline,
-    const std::function<void(const std::string&)>& notify) {
+Result<MembersView> query_members(const std::vector<Address>& nodes, Deadline deadline,
+                                  const std::function<void(const std::string&)>& notify) {
   std::map<std::string, std::string> errors;
   const auto errors_text = [&errors] {
     std::string text;
@@ -119,8 +116,9 @@ std::expected<MembersView, std::string> query_members(
         // A query that the deadline has cut short must not hide what the node has said before.
         std::string& error = errors[node.to_string()];
         const bool keeps_both = Clock::now() >= deadline && !error.empty() && error != view.error();
-        error = keeps_both ? fmt::format("{}, then {}", error, view.error()) : view.error();
-        if (!password_advice(view.error()).empty()) password_refusal = view.error();
+        error =
+            keeps_both ? fmt::format("{}, then {}", error, view.error().text) : view.error().text;
+        if (!password_advice(view.error().text).empty()) password_refusal = view.error().text;
         continue;
       }
       answered = true;

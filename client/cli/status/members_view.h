@@ -2,12 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/address.h"
 #include "client/connection.h"
 #include "client/reply.h"
@@ -45,14 +45,13 @@ struct MembersView {
 };
 
 // The error says what is wrong with the reply.
-std::expected<MembersView, std::string> parse_members(const Reply& reply);
+Result<MembersView> parse_members(const Reply& reply);
 
 // Asks `nodes`, and the leaders that they name, until a leader itself answers or the deadline
 // passes. The error has a reason for each node. `notify`, unless empty, is called once with that
 // text after a second without a leader. If all nodes that reply refuse the password, that reply is
 // returned at once as the error.
-std::expected<MembersView, std::string> query_members(
-    const std::vector<Address>& nodes, Deadline deadline,
-    const std::function<void(const std::string&)>& notify = {});
+Result<MembersView> query_members(const std::vector<Address>& nodes, Deadline deadline,
+                                  const std::function<void(const std::string&)>& notify = {});
 
 }  // namespace raftkv::client

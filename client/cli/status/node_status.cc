@@ -8,6 +8,7 @@
 #include <set>
 #include <thread>
 
+#include "base/error.h"
 #include "client/connection.h"
 
 namespace raftkv::client {
@@ -21,8 +22,7 @@ const std::vector<Question> kStatusQueries = {
     {"RAFT.FINDINGS"}};
 
 // Stores the reply to `question` in `node`. The error says why the node refuses to answer.
-std::expected<void, std::string> parse_status_reply(NodeStatus& node, const Question& question,
-                                                    const Reply& reply) {
+Result<> parse_status_reply(NodeStatus& node, const Question& question, const Reply& reply) {
   // An error to INFO, or NOPERM to any command, counts as a refusal. Other errors are ignored: an
   // older or a loading node may answer nothing but INFO.
   if (reply.is_error() && (question[0] == "INFO" || reply.text.starts_with("NOPERM "))) {
@@ -43,8 +43,8 @@ std::expected<void, std::string> parse_status_reply(NodeStatus& node, const Ques
   return {};
 }
 
-std::expected<void, std::string> ask_all(NodeStatus& node, const std::vector<Question>& questions,
-                                         Connection& connection, Deadline deadline) {
+Result<> ask_all(NodeStatus& node, const std::vector<Question>& questions, Connection& connection,
+                 Deadline deadline) {
   for (const Question& question : questions) connection.append(question);
   for (const Question& question : questions) {
     const auto reply = connection.receive(deadline);
@@ -53,7 +53,7 @@ std::expected<void, std::string> ask_all(NodeStatus& node, const std::vector<Que
       const bool silent = connection.failure() == Connection::Failure::kNoAnswer;
       return std::unexpected(silent ? "no answer in time" : reply.error());
     }
-    if (auto taken = parse_status_reply(node, question, *reply); !taken) return taken;
+    RAFTKV_TRY(parse_status_reply(node, question, *reply));
   }
   return {};
 }
@@ -63,7 +63,7 @@ std::optional<Connection> connect_to_node(NodeStatus& node, Deadline deadline) {
   Connection::Failure failure{};
   auto made = Connection::connect(node.address, deadline, &failure);
   if (made) return *std::move(made);
-  node.error = made.error();
+  node.error = made.error().text;
   node.known_error = known_error_of(failure);
   return std::nullopt;
 }
@@ -222,7 +222,7 @@ void ClusterProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline dead
     questions.push_back({"RAFT.EVENTS", "SINCE", std::to_string(contact.seen_us)});
   }
   if (const auto asked = ask_all(node, questions, *contact.connection, deadline); !asked) {
-    node.error = asked.error();
+    node.error = asked.error().text;
     contact.connection.reset();
     return;
   }
@@ -288,7 +288,7 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) 
   auto connection = connect_to_node(node, deadline);
   if (!connection) return node;
   if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
-    node.error = asked.error();
+    node.error = asked.error().text;
   }
   return node;
 }

@@ -10,7 +10,7 @@ namespace raftkv::server::acl {
 namespace {
 
 // Parses one line of an aclfile. `words`: "user", a name, and rules.
-std::expected<User, std::string> parse_user_line(Args words, uint64_t id) {
+Result<User> parse_user_line(Args words, uint64_t id) {
   if (has_blanks(words[1])) return std::unexpected("the username contains invalid characters");
   User user(std::string(words[1]), id);
   const auto applied = user.apply(words.subspan(2));
@@ -42,8 +42,8 @@ bool survives_acl_file(const User& user) {
   return same != nullptr && same->encode() == user.encode();
 }
 
-std::expected<UserSet, std::string> parse_acl_file(
-    std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of) {
+Result<UserSet> parse_acl_file(std::string_view text,
+                               const std::function<uint64_t(std::string_view name)>& id_of) {
   UserSet users;
   std::set<std::string_view> named;
   for (size_t number = 1; !text.empty(); ++number) {
@@ -61,7 +61,7 @@ std::expected<UserSet, std::string> parse_acl_file(
       return wrong(fmt::format("Duplicate user '{}' found", words[1]));
     }
     auto user = parse_user_line(words, id_of(words[1]));
-    if (!user) return wrong(user.error());
+    if (!user) return wrong(user.error().text);
     users.put(words[1], std::make_shared<User>(std::move(*user)));
     const std::string excess = validate_user_limits(users.all().size(), users.bytes());
     if (!excess.empty()) return wrong(excess);

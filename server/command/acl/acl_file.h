@@ -1,11 +1,11 @@
 // Users as lines of text: Redis's aclfile, and ACL LIST.
 #pragma once
 
-#include <expected>
 #include <functional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/acl/user_set.h"
 
 namespace raftkv::server::acl {
@@ -23,8 +23,8 @@ std::string acl_file_line(const User& user, Args flags);
 
 // Parses an aclfile. Each user gets the id that `id_of` returns for its name. The error names the
 // first wrong line, and shows no password.
-std::expected<UserSet, std::string> parse_acl_file(
-    std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of);
+Result<UserSet> parse_acl_file(std::string_view text,
+                               const std::function<uint64_t(std::string_view name)>& id_of);
 
 // False if the user's line would be refused or read as another user: the name is empty, or a rule
 // comes from a later release.

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <expected>
 
 #include "base/check.h"
 #include "server/command/acl/acl_file.h"
@@ -14,7 +13,7 @@ namespace raftkv::server::acl {
 namespace {
 
 // The users that an ACL command sets or deletes (null), by name; or the error for the client.
-using Changed = std::expected<UserSet::ByName, std::string>;
+using Changed = Result<UserSet::ByName>;
 
 // Returns the users that the next ACL change starts from: the replicated ones or, if the log has
 // had no such change yet, those of the leader's aclfile.
@@ -58,14 +57,14 @@ Changed delete_users(const UserSet& base, Args names) {
 
 Changed load_users(const UserSet& base, const Settings& settings) {
   const auto text = settings.read_acl_file();
-  if (!text) return std::unexpected("ERR " + text.error());
+  if (!text) return std::unexpected("ERR " + text.error().text);
   const auto loaded = parse_acl_file(
       *text, [&](std::string_view name) { return existing_or_new_user_id(base, name); });
   if (!loaded) {
     return std::unexpected(fmt::format(
         "ERR aclfile, {}. WARNING: ACL errors detected, no change to the previously active ACL "
         "rules was performed",
-        loaded.error()));
+        loaded.error().text));
   }
   UserSet::ByName changed = loaded->all();
   for (const auto& [name, user] : base.all()) changed.emplace(name, nullptr);
@@ -90,7 +89,7 @@ std::vector<std::string> plan_change(const Users& users, const Settings& setting
                     : args.size() == 2 ? load_users(base, settings)
                                        : set_user(base, args[2], args.subspan(3));
   if (!changed) {
-    reply.error(changed.error());
+    reply.error(changed.error().text);
     return {};
   }
   deletes ? reply.integer(static_cast<int64_t>(changed->size())) : reply.ok();

@@ -15,9 +15,9 @@ namespace {
 constexpr char kBadRule[] = "Syntax error";
 constexpr char kUnknownName[] = "Unknown command or category name in ACL";
 
-std::unexpected<std::string> pattern_after_wildcard_error(std::string_view things,
-                                                          std::string_view list) {
-  return std::unexpected(fmt::format(
+std::unexpected<Error> pattern_after_wildcard_error(std::string_view things,
+                                                    std::string_view list) {
+  return std::unexpected<Error>(fmt::format(
       "Adding a pattern after the * pattern (or the 'all{0}' flag) is not valid and does not have "
       "any effect. Try 'reset{0}' to start with an empty list of {1}",
       things, list));
@@ -46,7 +46,7 @@ bool has_blanks(std::string_view text) {
   return text.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != std::string_view::npos;
 }
 
-RuleResult Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
+Result<> Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
   const auto is = [rule](std::string_view word) { return same_word(rule, word); };
   if (const bool all = is("allkeys") || is("~*"); all || is("resetkeys")) {
     all_keys_ = all;
@@ -72,40 +72,38 @@ RuleResult Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
   return {};
 }
 
-std::expected<Selector::Pattern*, std::string> Selector::find_or_add(std::vector<Pattern>& patterns,
-                                                                     std::string_view text) {
+Result<Selector::Pattern*> Selector::find_or_add(std::vector<Pattern>& patterns,
+                                                 std::string_view text) {
   if (has_blanks(text)) return std::unexpected(kBadRule);
   const auto found = std::ranges::find(patterns, text, &Pattern::text);
   if (found != patterns.end()) return &*found;
   auto glob = Glob::compile(text);
-  if (!glob) return std::unexpected(glob.error().substr(glob.error().find(' ') + 1));
+  if (!glob) return std::unexpected(glob.error().text.substr(glob.error().text.find(' ') + 1));
   return &patterns.emplace_back(Pattern{std::string(text), std::move(*glob)});
 }
 
-RuleResult Selector::add_key_pattern(std::string_view rule) {
+Result<> Selector::add_key_pattern(std::string_view rule) {
   if (all_keys_) return pattern_after_wildcard_error("keys", "patterns");
   const uint8_t rights = consume_key_rights(rule);
   if (rights == 0) return std::unexpected(kBadRule);
-  const auto pattern = find_or_add(keys_, rule);
-  if (!pattern) return std::unexpected(pattern.error());
-  (*pattern)->rights |= rights;
+  const auto pattern = RAFTKV_TRY(find_or_add(keys_, rule));
+  pattern->rights |= rights;
   // Treat "%RW~*" as allkeys: it is printed as "~*", and parsing rejects any pattern after that.
-  if (rule == "*" && (*pattern)->rights == kMayReadAndWrite) {
+  if (rule == "*" && pattern->rights == kMayReadAndWrite) {
     all_keys_ = true;
     keys_.clear();
   }
   return {};
 }
 
-RuleResult Selector::add_channel_pattern(std::string_view text) {
+Result<> Selector::add_channel_pattern(std::string_view text) {
   if (all_channels_) return pattern_after_wildcard_error("channels", "channels");
-  const auto pattern = find_or_add(channels_, text);
-  if (!pattern) return std::unexpected(pattern.error());
+  RAFTKV_TRY(find_or_add(channels_, text));
   return {};
 }
 
 // Looks up rule.name, and sets the rule's category, or its command and first argument.
-RuleResult Selector::resolve(CommandRule& rule) {
+Result<> Selector::resolve(CommandRule& rule) {
   const std::string_view name = rule.name;
   if (name.starts_with('@')) {
     rule.category = category_bit(name.substr(1));
@@ -129,7 +127,7 @@ RuleResult Selector::resolve(CommandRule& rule) {
   return {};
 }
 
-RuleResult Selector::add_command_rule(std::string_view text, UnknownNamePolicy unknown) {
+Result<> Selector::add_command_rule(std::string_view text, UnknownNamePolicy unknown) {
   CommandRule rule{.allows = text.front() == '+', .name = lower_word(text.substr(1))};
   if (auto resolved = resolve(rule); !resolved && unknown == UnknownNamePolicy::kRefused) {
     return resolved;

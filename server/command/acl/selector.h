@@ -3,18 +3,17 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/acl/categories.h"
 #include "server/command/args/glob.h"
 
 namespace raftkv::server::acl {
 
 // The result of applying an ACL rule. The error is Redis's reason, without "ERR" or the rule.
-using RuleResult = std::expected<void, std::string>;
 
 // What to do with an ACL rule that names an unknown command or category. A client's rule is
 // refused. A logged one may come from another release, so it is kept, and matches nothing.
@@ -28,7 +27,7 @@ bool has_blanks(std::string_view text);
 class Selector {
  public:
   // Applies one rule of ACL SETUSER, such as "~cache:*" or "+@read".
-  RuleResult apply(std::string_view rule, UnknownNamePolicy unknown);
+  Result<> apply(std::string_view rule, UnknownNamePolicy unknown);
 
   bool permits_all() const { return all_keys_ && all_channels_ && all_commands_ && rules_.empty(); }
   bool permits_command(const CommandSpec& command, Args args) const;
@@ -63,12 +62,11 @@ class Selector {
     std::string first_argument{};  // the "0" of "select|0"; empty: any argument
   };
 
-  static std::expected<Pattern*, std::string> find_or_add(std::vector<Pattern>& patterns,
-                                                          std::string_view text);
-  static RuleResult resolve(CommandRule& rule);
-  RuleResult add_key_pattern(std::string_view rule);
-  RuleResult add_channel_pattern(std::string_view text);
-  RuleResult add_command_rule(std::string_view text, UnknownNamePolicy unknown);
+  static Result<Pattern*> find_or_add(std::vector<Pattern>& patterns, std::string_view text);
+  static Result<> resolve(CommandRule& rule);
+  Result<> add_key_pattern(std::string_view rule);
+  Result<> add_channel_pattern(std::string_view text);
+  Result<> add_command_rule(std::string_view text, UnknownNamePolicy unknown);
 
   bool all_keys_ = false;
   bool all_channels_ = false;

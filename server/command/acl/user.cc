@@ -77,17 +77,16 @@ std::expected<void, RuleError> User::apply(Args words) {
   size_t bytes = 0;
   for (const std::string_view word : words) bytes += word.size() + 1;
   if (bytes > kBytesMax) return too_many_rules();
-  const auto rules = join_selectors(words);
-  if (!rules) return std::unexpected(rules.error());
-  for (const std::string& rule : *rules) {
-    const RuleResult applied = apply(rule, UnknownNamePolicy::kRefused);
-    if (!applied) return std::unexpected(RuleError{rule, applied.error()});
+  const auto rules = RAFTKV_TRY(join_selectors(words));
+  for (const std::string& rule : rules) {
+    const Result<> applied = apply(rule, UnknownNamePolicy::kRefused);
+    if (!applied) return std::unexpected(RuleError{rule, applied.error().text});
   }
   if (name_.size() + encode().size() > kBytesMax) return too_many_rules();
   return {};
 }
 
-RuleResult User::apply(std::string_view rule, UnknownNamePolicy unknown) {
+Result<> User::apply(std::string_view rule, UnknownNamePolicy unknown) {
   const auto is = [rule](std::string_view word) { return same_word(rule, word); };
   if (rule.empty()) return {};
   if (is("on") || is("off")) {
@@ -111,7 +110,7 @@ RuleResult User::apply(std::string_view rule, UnknownNamePolicy unknown) {
   return {};
 }
 
-RuleResult User::change_password(std::string_view rule) {
+Result<> User::change_password(std::string_view rule) {
   const bool hashed = rule.front() == '#' || rule.front() == '!';
   const std::string hash = hashed ? std::string(rule.substr(1)) : hash_password(rule.substr(1));
   if (hash.size() != kHashDigits || hash.find_first_not_of("0123456789abcdef") != hash.npos) {
@@ -128,14 +127,14 @@ RuleResult User::change_password(std::string_view rule) {
   return {};
 }
 
-RuleResult User::add_selector(std::string_view rules, UnknownNamePolicy unknown) {
+Result<> User::add_selector(std::string_view rules, UnknownNamePolicy unknown) {
   Selector selector;
   for (const std::string_view rule : split_words(rules, " ")) {
     // In an ACL file and in ACL LIST, such a word would end the selector.
     if (rule.ends_with(')') && unknown == UnknownNamePolicy::kRefused) {
       return std::unexpected("A rule in a selector can't end with ')'; in a pattern, write [)]");
     }
-    if (RuleResult applied = selector.apply(rule, unknown); !applied) return applied;
+    RAFTKV_TRY(selector.apply(rule, unknown));
   }
   selectors_.push_back(std::move(selector));
   return {};
@@ -163,14 +162,14 @@ std::string User::encode() const {
   return bytes;
 }
 
-std::expected<User, std::string> User::decode(std::string_view name, std::string_view bytes) {
+Result<User> User::decode(std::string_view name, std::string_view bytes) {
   const std::vector<std::string_view> lines = split_words(bytes, "\n");
   uint64_t id = 0;
   if (lines.empty() || !parse_number(lines.front(), id)) return std::unexpected("a user has no id");
   User user(std::string(name), id);
   for (const std::string_view rule : std::span(lines).subspan(1)) {
-    if (const RuleResult applied = user.apply(rule, UnknownNamePolicy::kKept); !applied) {
-      return std::unexpected(fmt::format("a rule of the user {}: {}", name, applied.error()));
+    if (const Result<> applied = user.apply(rule, UnknownNamePolicy::kKept); !applied) {
+      return std::unexpected(fmt::format("a rule of the user {}: {}", name, applied.error().text));
     }
   }
   return user;

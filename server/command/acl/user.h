@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/acl/selector.h"
 
 namespace raftkv::server::acl {
@@ -55,12 +56,12 @@ class User {
   // For the log and for snapshots: the id and the rules, one in each line. decode() reads what
   // any release has encoded, even if it does not know a command in it.
   std::string encode() const;
-  static std::expected<User, std::string> decode(std::string_view name, std::string_view bytes);
+  static Result<User> decode(std::string_view name, std::string_view bytes);
 
  private:
-  RuleResult apply(std::string_view rule, UnknownNamePolicy unknown);
-  RuleResult change_password(std::string_view rule);
-  RuleResult add_selector(std::string_view rules, UnknownNamePolicy unknown);
+  Result<> apply(std::string_view rule, UnknownNamePolicy unknown);
+  Result<> change_password(std::string_view rule);
+  Result<> add_selector(std::string_view rules, UnknownNamePolicy unknown);
 
   std::string name_;
   uint64_t id_;

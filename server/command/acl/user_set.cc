@@ -46,7 +46,7 @@ std::string UserSet::encode() const {
   return bytes;
 }
 
-std::expected<UserSet, std::string> UserSet::decode(std::string_view bytes) {
+Result<UserSet> UserSet::decode(std::string_view bytes) {
   UserSet set;
   if (bytes.empty()) return set;
   const auto changes = consume_encoded_field(bytes);
@@ -57,9 +57,8 @@ std::expected<UserSet, std::string> UserSet::decode(std::string_view bytes) {
     const auto name = consume_encoded_field(bytes);
     const auto rules = consume_encoded_field(bytes);
     if (!rules) return std::unexpected("they are cut off");
-    auto user = User::decode(*name, *rules);
-    if (!user) return std::unexpected(user.error());
-    set.put(*name, std::make_shared<User>(std::move(*user)));
+    auto user = RAFTKV_TRY(User::decode(*name, *rules));
+    set.put(*name, std::make_shared<User>(std::move(user)));
   }
   return set;
 }

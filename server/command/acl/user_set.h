@@ -3,11 +3,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/acl/user.h"
 
 namespace raftkv::server::acl {
@@ -33,7 +33,7 @@ class UserSet {
   // users can read the snapshot.
   std::string encode() const;
   // The error says what is wrong with the bytes.
-  static std::expected<UserSet, std::string> decode(std::string_view bytes);
+  static Result<UserSet> decode(std::string_view bytes);
 
  private:
   ByName users_;

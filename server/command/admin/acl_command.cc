@@ -63,7 +63,7 @@ void save(LocalContext& context) {
     text += acl_file_line(*user, user->flags()) + "\n";
   }
   const auto written = context.host.settings.write_acl_file(text);
-  written ? context.reply.ok() : context.reply.error("ERR " + written.error());
+  written ? context.reply.ok() : context.reply.error("ERR " + written.error().text);
 }
 
 // Writes the map entries "commands", "keys" and "channels" of ACL GETUSER, without a map header.

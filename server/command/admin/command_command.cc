@@ -160,7 +160,7 @@ void command_list(LocalContext& context) {
   }
   if (args.size() > 2 && filter == ListFilter::kNone) return context.reply.error(kSyntaxError);
   const auto pattern = Glob::compile(filter == ListFilter::kPattern ? value : "", Case::kIgnored);
-  if (!pattern) return context.reply.error(pattern.error());
+  if (!pattern) return context.reply.error(pattern.error().text);
   std::vector<std::string> names;
   const auto consider = [&](const NamedCommand& command) {
     if (passes_list_filter(command, filter, value, *pattern)) names.push_back(command.full_name());

@@ -43,7 +43,7 @@ void role_of_leader(const ClusterView& view, resp::ReplyWriter& reply) {
 
 void role(LocalContext& context) {
   resp::ReplyWriter& reply = context.reply;
-  const std::optional<Endpoint> master = shown_master(context.host, context.client);
+  const std::optional<Address> master = shown_master(context.host, context.client);
   if (!master) return role_of_leader(view_cluster(context.host, context.client), reply);
   reply.array(5);
   reply.bulk("slave");

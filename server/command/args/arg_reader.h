@@ -3,12 +3,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "base/error.h"
 #include "server/command/core/key_spec.h"
 #include "server/command/core/local_text.h"
 
@@ -105,10 +105,10 @@ class ArgReader {
     fail(error);
     return {};
   }
-  template <typename T, typename Text>
-  T require(std::expected<T, Text> parsed) {
+  template <typename T>
+  T require(Result<T> parsed) {
     if (parsed) return *std::move(parsed);
-    fail(parsed.error());
+    fail(parsed.error().text);
     return {};
   }
   int64_t integer_of(std::string_view text) { return require(parse_integer(text), kNotAnInteger); }
@@ -121,7 +121,7 @@ class ArgReader {
   const std::string& error() const { return error_; }
   // `value`, or the error: for a parser whose callers have no reader.
   template <typename T>
-  std::expected<T, std::string> result(T value) const {
+  Result<T> result(T value) const {
     if (failed()) return std::unexpected(error_);
     return value;
   }

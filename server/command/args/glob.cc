@@ -86,7 +86,7 @@ class ByteSetReader {
 
 // --- compiling ---------------------------------------------------------------------------------
 
-std::expected<Glob, std::string> Glob::compile(std::string_view pattern, Case letters) {
+Result<Glob> Glob::compile(std::string_view pattern, Case letters) {
   if (pattern.size() > kPatternBytesMax) {
     return std::unexpected(fmt::format("ERR the pattern has {} bytes; use one of at most {}",
                                        pattern.size(), kPatternBytesMax));
@@ -118,8 +118,8 @@ std::expected<Glob, std::string> Glob::compile(std::string_view pattern, Case le
   return glob;
 }
 
-std::expected<std::vector<Glob>, std::string> Glob::compile_all(
-    std::span<const std::string_view> patterns, Case letters) {
+Result<std::vector<Glob>> Glob::compile_all(std::span<const std::string_view> patterns,
+                                            Case letters) {
   size_t bytes = 0;
   for (const std::string_view pattern : patterns) bytes += pattern.size();
   if (bytes > kCommandBytesMax) {
@@ -130,9 +130,8 @@ std::expected<std::vector<Glob>, std::string> Glob::compile_all(
   std::vector<Glob> globs;
   globs.reserve(patterns.size());
   for (const std::string_view pattern : patterns) {
-    auto glob = compile(pattern, letters);
-    if (!glob) return std::unexpected(std::move(glob).error());
-    globs.push_back(*std::move(glob));
+    auto glob = RAFTKV_TRY(compile(pattern, letters));
+    globs.push_back(std::move(glob));
   }
   return globs;
 }

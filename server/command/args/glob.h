@@ -4,11 +4,12 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::server {
 
@@ -29,10 +30,9 @@ class Glob {
   static constexpr size_t kSearchedSetsMax = 256;
 
   // Fails only beyond these limits. The error is a reply for the client.
-  static std::expected<Glob, std::string> compile(std::string_view pattern,
-                                                  Case letters = Case::kSensitive);
-  static std::expected<std::vector<Glob>, std::string> compile_all(
-      std::span<const std::string_view> patterns, Case letters = Case::kSensitive);
+  static Result<Glob> compile(std::string_view pattern, Case letters = Case::kSensitive);
+  static Result<std::vector<Glob>> compile_all(std::span<const std::string_view> patterns,
+                                               Case letters = Case::kSensitive);
 
   // Takes time linear in the length of the text, whatever the pattern is.
   bool matches(std::string_view text) const;

@@ -17,7 +17,7 @@ int64_t read_signed_count(ArgReader& in) {
   return 0;
 }
 
-std::expected<uint64_t, const char*> parse_timeout(std::string_view text) {
+Result<uint64_t> parse_timeout(std::string_view text) {
   constexpr long double kLongestSeconds = 1e10;  // some 300 years
   const std::optional<long double> seconds = parse_long_double(text);
   if (!seconds) return std::unexpected("ERR timeout is not a float or out of range");
@@ -28,7 +28,7 @@ std::expected<uint64_t, const char*> parse_timeout(std::string_view text) {
 
 bool timeout_or_reply(DataContext& context, std::string_view text) {
   const auto timeout = parse_timeout(text);
-  if (!timeout) context.reply.error(timeout.error());
+  if (!timeout) context.reply.error(timeout.error().text);
   return timeout.has_value();
 }
 

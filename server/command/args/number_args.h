@@ -3,10 +3,11 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <expected>
+
 #include <optional>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/args/args.h"
 
 namespace raftkv::server {
@@ -35,7 +36,7 @@ inline IndexRange index_range(int64_t start, int64_t stop, uint64_t size) {
 }
 
 // The timeout of a blocking command, which is in seconds, as microseconds; 0: none. Or the error.
-std::expected<uint64_t, const char*> parse_timeout(std::string_view text);
+Result<uint64_t> parse_timeout(std::string_view text);
 // Validates the timeout of a blocking command. If it is invalid, replies with the error and returns
 // false.
 bool timeout_or_reply(DataContext& context, std::string_view text);

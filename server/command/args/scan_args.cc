@@ -31,7 +31,7 @@ std::optional<Glob> read_pattern(ArgReader& in) {
   if (in.option("*")) return std::nullopt;
   auto glob = Glob::compile(in.word());
   if (glob) return *std::move(glob);
-  in.fail(glob.error());
+  in.fail(glob.error().text);
   return std::nullopt;
 }
 

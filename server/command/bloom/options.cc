@@ -87,7 +87,7 @@ Options read_insert(ArgReader& in) {
 }
 
 // The error rates of a chain that scales are 1/2, 1/4, ... of the given one, which is their sum.
-std::expected<Bloom::Header, std::string> first_header(const Options& options) {
+Result<Bloom::Header> first_header(const Options& options) {
   Bloom::Chain chain{.filters = 1, .expansion = static_cast<uint32_t>(options.expansion)};
   if (!options.scales || options.expansion == 0) chain.options |= Bloom::Chain::kNonScaling;
   const double error = chain.scales() ? options.error / 2 : options.error;

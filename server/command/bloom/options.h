@@ -3,10 +3,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/command/args/arg_reader.h"
 #include "storage/data/type/bloom.h"
 
@@ -30,7 +30,7 @@ Options read_reserve(ArgReader& in);
 Options read_insert(ArgReader& in);
 
 // A chain with one empty filter.
-std::expected<data::Bloom::Header, std::string> first_header(const Options& options);
+Result<data::Bloom::Header> first_header(const Options& options);
 // The filter that follows when the last one is full; nothing if the chain can't grow any more.
 std::optional<data::Bloom::Filter> next_filter(const data::Bloom::Header& header);
 

@@ -26,7 +26,7 @@ void create(DataContext& context, const Bloom::Header& header) {
 bool create_or_reply(DataContext& context, const Options& options) {
   const auto header = first_header(options);
   if (!header) {
-    context.reply.error(header.error());
+    context.reply.error(header.error().text);
     return false;
   }
   create(context, *header);

@@ -109,12 +109,12 @@ std::string node_flags(const ClusterViewNode& node) {
 
 }  // namespace
 
-std::optional<Endpoint> shown_master(const Host& host, const ClientState& client) {
+std::optional<Address> shown_master(const Host& host, const ClientState& client) {
   if (!client.shown_master_host.empty())
-    return Endpoint{client.shown_master_host, client.shown_master_port};
+    return Address{client.shown_master_host, client.shown_master_port};
   if (host.cluster.raft_status().role == raft::Role::kLeader) return std::nullopt;
   const ClusterView view = view_cluster(host, client);
-  return view.has_leader ? Endpoint{view.leader()->host, view.leader()->port} : Endpoint{};
+  return view.has_leader ? Address{view.leader()->host, view.leader()->port} : Address{};
 }
 
 bool is_wildcard_host(std::string_view host) {

@@ -52,7 +52,7 @@ std::vector<ClusterView> view_shards(const Host& host, const ClientState& client
 
 // The master of which ROLE and INFO call this node a replica, with an empty host if no
 // leader is known. Nothing if they call it a master.
-std::optional<Endpoint> shown_master(const Host& host, const ClientState& client);
+std::optional<Address> shown_master(const Host& host, const ClientState& client);
 
 // True for a wildcard address, such as "0.0.0.0".
 bool is_wildcard_host(std::string_view host);

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include "base/parse_number.h"
 
 namespace raftkv::server {
 namespace {
@@ -12,14 +11,6 @@ constexpr std::string_view kPromotePart = "promote";
 constexpr std::string_view kMarkPrefix = "mark=";
 constexpr std::string_view kNamePartPrefix = ";name=";
 constexpr std::string_view kIncarnationPartPrefix = ";incarnation=";
-constexpr size_t kHostBytesMax = 255;
-
-// Only characters that names and addresses need. Characters that separate fields (in contexts,
-// --cluster, INFO and MOVED) must not be part of a host.
-bool is_host_character(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
-         c == '-' || c == '_' || c == ':' || c == '%';
-}
 
 bool is_any_address(std::string_view host) {
   return host == "0.0.0.0" || host == "::";
@@ -55,35 +46,11 @@ bool contains(const std::vector<raft::NodeId>& ids, raft::NodeId id) {
 
 }  // namespace
 
-std::string Endpoint::to_string() const {
-  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port)
-                                             : fmt::format("[{}]:{}", host, port);
-}
-
-std::expected<Endpoint, std::string> parse_endpoint(std::string_view text) {
-  const size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) {
-    return std::unexpected(fmt::format("'{}' is not host:port", text));
-  }
-  std::string_view host = text.substr(0, colon);
-  if (host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
-  const std::string_view digits = text.substr(colon + 1);
-  uint16_t port = 0;
-  if (host.empty() || !parse_number(digits, port) || port == 0) {
-    return std::unexpected(fmt::format("'{}' is not host:port with a port from 1 to 65535", text));
-  }
-  if (host.size() > kHostBytesMax || !std::all_of(host.begin(), host.end(), is_host_character)) {
-    return std::unexpected(fmt::format(
-        "'{}' is not host:port with a name or an address (letters, digits, . - _) as host", text));
-  }
-  return Endpoint{std::string(host), port};
-}
-
-Endpoint client_endpoint(const Member& member) {
+Address client_endpoint(const Member& member) {
   return {member.client_host, member.client_port};
 }
 
-Endpoint peer_endpoint(const Member& member) {
+Address peer_endpoint(const Member& member) {
   return {member.peer_host, member.peer_port};
 }
 
@@ -95,7 +62,7 @@ std::string encode_member_context(const Member& member) {
   return context + member.other_parts;
 }
 
-std::expected<Member, std::string> decode_member_context(uint64_t id, std::string_view context) {
+Result<Member> decode_member_context(uint64_t id, std::string_view context) {
   Member member;
   member.id = id;
   const size_t parts_begin = std::min(context.find(';'), context.size());
@@ -105,14 +72,12 @@ std::expected<Member, std::string> decode_member_context(uint64_t id, std::strin
   if (at == std::string_view::npos) {
     return std::unexpected(fmt::format("'{}' is not client_host:port@peer_host:port", context));
   }
-  const auto client = parse_endpoint(context.substr(0, at));
-  if (!client) return std::unexpected(client.error());
-  const auto peer = parse_endpoint(context.substr(at + 1));
-  if (!peer) return std::unexpected(peer.error());
-  member.client_host = client->host;
-  member.client_port = client->port;
-  member.peer_host = peer->host;
-  member.peer_port = peer->port;
+  const auto client = RAFTKV_TRY(parse_address(context.substr(0, at)));
+  const auto peer = RAFTKV_TRY(parse_address(context.substr(at + 1)));
+  member.client_host = client.host;
+  member.client_port = client.port;
+  member.peer_host = peer.host;
+  member.peer_port = peer.port;
   return member;
 }
 
@@ -137,8 +102,7 @@ Member with_name(Member member, std::string_view name, uint64_t incarnation) {
 }
 
 bool is_node_name(std::string_view name) {
-  return !name.empty() && name.size() <= kNodeNameBytesMax &&
-         std::ranges::all_of(name, is_host_character) && name.find_first_of(":%") == name.npos;
+  return is_host(name) && name.size() <= kNodeNameBytesMax && name.find_first_of(":%") == name.npos;
 }
 
 std::vector<Member> members_of(const raft::Membership& membership) {
@@ -173,11 +137,11 @@ raft::Membership bootstrap_membership(const std::vector<Member>& members) {
 }
 
 std::string address_conflict(const std::vector<Member>& others, const Member& member) {
-  const Endpoint wanted[] = {client_endpoint(member), peer_endpoint(member)};
+  const Address wanted[] = {client_endpoint(member), peer_endpoint(member)};
   if (wanted[0] == wanted[1]) {
     return fmt::format("{} can't serve both clients and peers", wanted[0].to_string());
   }
-  for (const Endpoint& endpoint : wanted) {
+  for (const Address& endpoint : wanted) {
     if (is_any_address(endpoint.host)) {
       return fmt::format("{} is not an address that other nodes can connect to",
                          endpoint.to_string());

@@ -12,35 +12,24 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/address.h"
+#include "base/error.h"
 #include "raft/types.h"
 #include "server/stats/member.h"
 
 namespace raftkv::server {
 
-struct Endpoint {
-  std::string host;  // a name or an IP address, an IPv6 one without brackets
-  uint16_t port = 0;
-
-  // "127.0.0.1:7001", "[::1]:7001"
-  std::string to_string() const;
-  friend bool operator==(const Endpoint&, const Endpoint&) = default;
-};
-
-// "host:port", with an IPv6 address in brackets. The error says what is wrong with it.
-std::expected<Endpoint, std::string> parse_endpoint(std::string_view text);
-
-Endpoint client_endpoint(const Member& member);
-Endpoint peer_endpoint(const Member& member);
+Address client_endpoint(const Member& member);
+Address peer_endpoint(const Member& member);
 
 std::string encode_member_context(const Member& member);
 // Parses the result of encode_member_context(). Fails, with the reason, only for a context that
 // another release has written.
-std::expected<Member, std::string> decode_member_context(uint64_t id, std::string_view context);
+Result<Member> decode_member_context(uint64_t id, std::string_view context);
 
 // Returns the Member::mark ("term.index") for a node that the leader adds now. It is unique,
 // because a term has one leader, whose log only grows.

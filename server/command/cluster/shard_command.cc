@@ -40,15 +40,15 @@ class ShardArgs {
   }
   SlotSet slots() {
     const auto slots = SlotSet::parse(word());
-    if (!slots || slots->empty()) fail(slots ? "no slot is named" : slots.error());
+    if (!slots || slots->empty()) fail(slots ? "no slot is named" : slots.error().text);
     return slots.value_or(SlotSet());
   }
   Topology topology() {
     const auto topology = Topology::decode(word());
-    std::string error = topology ? topology->validate() : topology.error();
-    if (error.empty() && topology->slots.newest(SlotSet::all()).epoch > kSlotEpochMax)
-      error = "an epoch is too high";
-    if (!error.empty()) fail("invalid topology: " + error);
+    auto valid = topology ? topology->validate() : without_value(topology);
+    if (valid && topology->slots.newest(SlotSet::all()).epoch > kSlotEpochMax)
+      valid = std::unexpected("an epoch is too high");
+    if (!valid) fail("invalid topology: " + valid.error().text);
     return topology.value_or(Topology());
   }
   const std::string& error() const { return error_; }

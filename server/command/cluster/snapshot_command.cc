@@ -14,7 +14,7 @@ namespace {
 void snapshot_info(LocalContext& context) {
   const auto file = context.host.persistence.snapshot_file();
   resp::ReplyWriter& reply = context.reply;
-  if (!file) return reply.error("ERR " + file.error());
+  if (!file) return reply.error("ERR " + file.error().text);
   reply.map(5);
   number_field(reply, "node", context.host.cluster.self_id());
   number_field(reply, "index", file->index);
@@ -40,7 +40,7 @@ void snapshot_read(LocalContext& context) {
                                      "snapshot");
   }
   const auto bytes = context.host.persistence.read_snapshot(index, term, offset, count);
-  if (!bytes) return context.reply.error(bytes.error());
+  if (!bytes) return context.reply.error(bytes.error().text);
   if (std::exchange(context.client.login.audited_snapshot_index, index) != index) {
     context.host.services.access().audit().record_read(context.client, context.args,
                                                        context.host.node.monotonic_us());

@@ -100,7 +100,7 @@ std::optional<std::string_view> check_ignored_setting(std::string_view name,
 }
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
-std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
+Result<std::vector<SettingChange>> plan_changes(const Host& host, Args pairs) {
   std::vector<SettingChange> changes;
   std::set<std::string> named;
   for (size_t i = 0; i + 1 < pairs.size(); i += 2) {
@@ -137,7 +137,7 @@ void config_get(LocalContext& context) {
         fmt::format("ERR CONFIG GET takes {} patterns at most in one call", kPatternsMax));
   }
   const auto globs = Glob::compile_all(patterns, Case::kIgnored);
-  if (!globs) return context.reply.error(globs.error());
+  if (!globs) return context.reply.error(globs.error().text);
   // Most calls have one name, and a comparison takes a fraction of the time of a match.
   const bool is_name =
       patterns.size() == 1 && patterns[0].find_first_of("*?[\\") == std::string::npos;
@@ -176,7 +176,7 @@ void config_resetstat(LocalContext& context) {
 void config_rewrite(LocalContext& context) {
   if (refuse_at_standalone_port(context, "CONFIG REWRITE")) return;
   const auto written = context.host.settings.rewrite();
-  if (!written) return context.reply.error("ERR " + written.error());
+  if (!written) return context.reply.error("ERR " + written.error().text);
   context.reply.ok();
 }
 
@@ -198,7 +198,7 @@ std::string config_set_failure(std::string_view name, std::string_view reason) {
 
 std::string change_node_settings(Host& host, Args pairs) {
   const auto changes = plan_changes(host, pairs);
-  if (!changes) return changes.error();
+  if (!changes) return changes.error().text;
   const auto changed = host.settings.change(*changes);
   return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);
 }

@@ -12,10 +12,8 @@
 namespace raftkv::server {
 namespace {
 
-using Result = std::expected<void, std::string>;
-
 // Reads a number of at least `min`. The error is in Redis's words.
-Result set_number(uint32_t& number, std::string_view text, int64_t min) {
+Result<> set_number(uint32_t& number, std::string_view text, int64_t min) {
   constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
   const std::optional<int64_t> value = parse_integer(text);
   if (!value) return std::unexpected("argument couldn't be parsed into an integer");
@@ -26,14 +24,14 @@ Result set_number(uint32_t& number, std::string_view text, int64_t min) {
   return {};
 }
 
-Result set_events(SharedSettingValues& values, std::string_view text) {
+Result<> set_events(SharedSettingValues& values, std::string_view text) {
   const auto events = EventClasses::parse(text);
   if (!events) return std::unexpected("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
   values.events = *events;
   return {};
 }
 
-Result set_policy(SharedSettingValues& values, std::string_view text) {
+Result<> set_policy(SharedSettingValues& values, std::string_view text) {
   const auto policy = find_eviction_policy(text);
   if (!policy) {
     return std::unexpected("argument(s) must be one of the following: " + eviction_policy_names());
@@ -46,7 +44,7 @@ Result set_policy(SharedSettingValues& values, std::string_view text) {
 struct SharedSetting {
   std::string_view name;
   std::string (*text)(const SharedSettingValues&);
-  Result (*set)(SharedSettingValues&, std::string_view text);
+  Result<> (*set)(SharedSettingValues&, std::string_view text);
   std::string_view meaning;
 };
 constexpr SharedSetting kSettings[] = {
@@ -110,9 +108,9 @@ std::optional<SettingError> validate_setting_pairs(Args pairs) {
   for (size_t i = 0; i < pairs.size(); i += 2) {
     const SharedSetting* setting = setting_named(pairs[i]);
     SharedSettingValues unused;
-    const Result result = named.insert(setting).second ? setting->set(unused, pairs[i + 1])
-                                                       : std::unexpected("duplicate parameter");
-    if (!result) return SettingError{std::string(setting->name), result.error()};
+    const Result<> result = named.insert(setting).second ? setting->set(unused, pairs[i + 1])
+                                                         : std::unexpected("duplicate parameter");
+    if (!result) return SettingError{std::string(setting->name), result.error().text};
   }
   return std::nullopt;
 }
@@ -136,7 +134,7 @@ std::string SharedSettingValues::text(std::string_view name) const {
   return setting_named(name)->text(*this);
 }
 
-Result SharedSettingValues::set(std::string_view name, std::string_view value) {
+Result<> SharedSettingValues::set(std::string_view name, std::string_view value) {
   return setting_named(name)->set(*this, value);
 }
 

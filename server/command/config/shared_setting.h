@@ -2,13 +2,13 @@
 // All nodes change it at the same log index, and nodes that start or join later get it, too.
 #pragma once
 
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/config/eviction.h"
 #include "server/command/core/command.h"
 
@@ -26,7 +26,7 @@ struct SharedSettingValues {
   // The value as CONFIG GET shows it. `name` must be one of names(), in any case.
   std::string text(std::string_view name) const;
   // Parses and sets one of names(). The error is Redis's reason, without "ERR CONFIG SET failed".
-  std::expected<void, std::string> set(std::string_view name, std::string_view value);
+  Result<> set(std::string_view name, std::string_view value);
 };
 
 // Validates the cluster-wide settings in a CONFIG SET. Returns the error, or "".

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/args/arg_reader.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/client_filter.h"
@@ -12,11 +13,11 @@ namespace raftkv::server {
 namespace {
 
 // Closes the connections that pass the filters, and returns their number.
-std::expected<int64_t, std::string> kill_clients(LocalContext& context, Args filters) {
-  const auto filter = ClientFilter::parse(context, filters, ClientFilter::Purpose::kKill);
-  if (!filter) return std::unexpected(filter.error());
+Result<int64_t> kill_clients(LocalContext& context, Args filters) {
+  const auto filter =
+      RAFTKV_TRY(ClientFilter::parse(context, filters, ClientFilter::Purpose::kKill));
   int64_t killed = 0;
-  for (const ClientState* client : filter->select(context.host.clients)) {
+  for (const ClientState* client : filter.select(context.host.clients)) {
     if (client->id == context.client.id) {
       context.client.close_after_reply = true;  // it still gets the reply
       ++killed;
@@ -32,7 +33,7 @@ std::expected<int64_t, std::string> kill_clients(LocalContext& context, Args fil
 void client_list(LocalContext& context) {
   const auto filter =
       ClientFilter::parse(context, context.args.subspan(2), ClientFilter::Purpose::kList);
-  if (!filter) return context.reply.error(filter.error());
+  if (!filter) return context.reply.error(filter.error().text);
   const uint64_t now_us = context.host.node.monotonic_us();
   std::string lines;
   for (const ClientState* client : filter->select(context.host.clients)) {
@@ -48,7 +49,7 @@ void client_kill(LocalContext& context) {
     return context.reply.ok();
   }
   const auto killed = kill_clients(context, context.args.subspan(2));
-  if (!killed) return context.reply.error(killed.error());
+  if (!killed) return context.reply.error(killed.error().text);
   context.reply.integer(*killed);
 }
 

@@ -15,7 +15,7 @@
 namespace raftkv::server {
 namespace {
 
-using ParsedPredicate = std::expected<ClientFilter::Test, std::string>;
+using ParsedPredicate = Result<ClientFilter::Test>;
 
 struct FilterArg {
   const LocalContext& context;
@@ -159,8 +159,7 @@ ParsedPredicate parse_filter_predicate(const FilterArg& call) {
 
 }  // namespace
 
-std::expected<ClientFilter, std::string> ClientFilter::parse(const LocalContext& context,
-                                                             Args words, Purpose purpose) {
+Result<ClientFilter> ClientFilter::parse(const LocalContext& context, Args words, Purpose purpose) {
   const bool kills = purpose == Purpose::kKill;
   ClientFilter filter;
   if (kills) filter.predicates_["skipme"] = *by_skipme({context, "skipme", "yes"});

@@ -2,13 +2,13 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <map>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/core/host.h"
 
 namespace raftkv::server {
@@ -21,8 +21,7 @@ class ClientFilter {
 
   // `words` are names of filters with their values, and must outlive the result. If a filter is
   // given again the last value counts, but IDs add up. The error is Redis's or Valkey's.
-  static std::expected<ClientFilter, std::string> parse(const LocalContext& context, Args words,
-                                                        Purpose purpose);
+  static Result<ClientFilter> parse(const LocalContext& context, Args words, Purpose purpose);
 
   // Returns the clients that pass all filters: in the order of the ID filter, or else by id. The
   // time is linear in the number of clients, however many arguments the command had.

@@ -139,7 +139,7 @@ std::optional<acl::Credentials> credentials_of_hello(Args args) {
 
 void select(LocalContext& context) {
   const auto number = parse_database(context.args[1], context.host.dataset.database_count());
-  if (!number) return context.reply.error(number.error());
+  if (!number) return context.reply.error(number.error().text);
   context.client.database = *number;
   context.reply.ok();
 }

@@ -13,13 +13,6 @@
 namespace raftkv::server {
 namespace {
 
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-char upper(char c) {
-  return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-}
-
 void append_arguments(std::string& out, std::span<const ArgDoc> arguments) {
   for (const ArgDoc& argument : arguments) {
     const std::string_view type = argument.type;
@@ -43,10 +36,6 @@ void append_arguments(std::string& out, std::span<const ArgDoc> arguments) {
 
 }  // namespace
 
-bool same_word(std::string_view a, std::string_view b) {
-  return std::ranges::equal(a, b, {}, lower, lower);
-}
-
 bool has_any_word(std::span<const std::string_view> args,
                   std::initializer_list<std::string_view> words) {
   return std::ranges::find_first_of(args, words, same_word) != args.end();
@@ -54,13 +43,13 @@ bool has_any_word(std::span<const std::string_view> args,
 
 std::string lower_word(std::string_view word) {
   std::string result(word);
-  std::ranges::transform(result, result.begin(), lower);
+  std::ranges::transform(result, result.begin(), ascii_lower);
   return result;
 }
 
 std::string upper_word(std::string_view word) {
   std::string result(word);
-  std::ranges::transform(result, result.begin(), upper);
+  std::ranges::transform(result, result.begin(), ascii_upper);
   return result;
 }
 
@@ -74,7 +63,7 @@ std::optional<int64_t> parse_integer(std::string_view text) {
   return value;
 }
 
-std::expected<uint32_t, std::string> parse_database(std::string_view text, uint32_t count) {
+Result<uint32_t> parse_database(std::string_view text, uint32_t count) {
   constexpr int64_t kMin = std::numeric_limits<int32_t>::min();
   constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
   const std::optional<int64_t> number = parse_integer(text);

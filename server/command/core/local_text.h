@@ -2,12 +2,14 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <initializer_list>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+
+#include "base/ascii.h"
+#include "base/error.h"
 
 namespace raftkv::resp {
 class ReplyWriter;
@@ -22,8 +24,6 @@ inline constexpr char kSyntaxError[] = "ERR syntax error";
 inline constexpr char kNoSuchDatabase[] = "ERR DB index is out of range";
 inline constexpr char kNotAnInteger[] = "ERR value is not an integer or out of range";
 
-// True if equal, ignoring ASCII case, as Redis compares options.
-bool same_word(std::string_view a, std::string_view b);
 // True if one of `args` is one of `words`, in any case.
 bool has_any_word(std::span<const std::string_view> args,
                   std::initializer_list<std::string_view> words);
@@ -34,7 +34,7 @@ std::string upper_word(std::string_view word);
 std::optional<int64_t> parse_integer(std::string_view text);
 
 // The number of one of `count` databases. The error is Redis's.
-std::expected<uint32_t, std::string> parse_database(std::string_view text, uint32_t count);
+Result<uint32_t> parse_database(std::string_view text, uint32_t count);
 
 // A number of bytes as CONFIG SET takes it: "1024", "64kb" (1024 each), "64k" (1000), up to gb,
 // or with units that leave no doubt: "64KiB".

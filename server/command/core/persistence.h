@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/core/client_state.h"
 #include "server/stats/backup_status.h"
 #include "storage/data/keyspace.h"
@@ -97,11 +97,11 @@ class Persistence {
   virtual bool request_snapshot() { return false; }
 
   // The file of the newest snapshot, or why it can't be read: a text without an error code.
-  virtual std::expected<SnapshotFileInfo, std::string> snapshot_file() { return {}; }
+  virtual Result<SnapshotFileInfo> snapshot_file() { return {}; }
   // Up to `count` bytes of a snapshot's file from `offset` on; fewer only at its end. The error
   // begins with a code ("ERR").
-  virtual std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
-                                                                uint64_t offset, uint64_t count) {
+  virtual Result<std::string> read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
+                                            uint64_t count) {
     (void)index, (void)term, (void)offset, (void)count;
     return std::unexpected(std::string("ERR this node keeps no snapshots"));
   }

@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
+
 namespace raftkv::server {
 
 inline constexpr char kNoAclFile[] =
@@ -60,17 +62,13 @@ class Settings {
   // Makes all changes or none. Only the result of all changes must be free of conflicts.
   virtual std::expected<void, SettingError> change(std::span<const SettingChange> changes) = 0;
   // Writes the settings that were changed by change() into the configuration file.
-  virtual std::expected<void, std::string> rewrite() {
+  virtual Result<> rewrite() {
     return std::unexpected("The server is running without a config file");
   }
 
   // The file of the setting `aclfile`.
-  virtual std::expected<std::string, std::string> read_acl_file() const {
-    return std::unexpected(kNoAclFile);
-  }
-  virtual std::expected<void, std::string> write_acl_file(std::string_view) {
-    return std::unexpected(kNoAclFile);
-  }
+  virtual Result<std::string> read_acl_file() const { return std::unexpected(kNoAclFile); }
+  virtual Result<> write_acl_file(std::string_view) { return std::unexpected(kNoAclFile); }
 };
 
 }  // namespace raftkv::server

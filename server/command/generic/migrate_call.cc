@@ -17,7 +17,7 @@ size_t credential_arg_count(std::string_view option) {
 
 }  // namespace
 
-std::expected<MigrateCall, std::string> read_migrate(Args args) {
+Result<MigrateCall> read_migrate(Args args) {
   MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyIndex, 1)};
   ArgReader in(args, kMigrateOptionsIndex);
   while (in.more()) {

@@ -3,10 +3,10 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/core/key_spec.h"
 
 namespace raftkv::server::generic {
@@ -24,7 +24,7 @@ struct MigrateCall {
 };
 
 // Parses MIGRATE's arguments. On failure returns the error message, without RESP's '-' and CRLF.
-std::expected<MigrateCall, std::string> read_migrate(Args args);
+Result<MigrateCall> read_migrate(Args args);
 
 // For KeySpec::find: return the index of MIGRATE's single key argument, and of the first key after
 // KEYS. A call uses only one of the two forms; the function for the other returns 0.

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <span>
 
-#include "base/murmur_hash.h"
+#include "base/math/murmur_hash.h"
 
 namespace raftkv::server::hyperloglog {
 namespace {

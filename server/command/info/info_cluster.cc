@@ -56,7 +56,7 @@ void write_external_replicas(const CommandServices& services, InfoText& text) {
   }
 }
 
-void write_master(const Endpoint& master, const Host& host, InfoText& text) {
+void write_master(const Address& master, const Host& host, InfoText& text) {
   if (!master.host.empty()) {
     text.field("master_host", master.host);
     text.field("master_port", master.port);
@@ -225,7 +225,7 @@ std::string digest_text(const data::Keyspace::Digest& digest) {
 void write_info_replication(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
   const raft::Status status = host.cluster.raft_status();
-  if (const std::optional<Endpoint> master = shown_master(host, source.client)) {
+  if (const std::optional<Address> master = shown_master(host, source.client)) {
     text.field("role", "slave");
     write_master(*master, host, text);
   } else {

@@ -39,7 +39,7 @@ bool refuse(DataContext& context, std::string_view error) {
 std::optional<Path> path_or_reply(DataContext& context, size_t argument) {
   auto path = parse_path(argument < context.args.size() ? context.args[argument] : ".");
   if (path) return *std::move(path);
-  context.reply.error(path.error());
+  context.reply.error(path.error().text);
   return std::nullopt;
 }
 

@@ -299,7 +299,7 @@ bool is_singular(const std::vector<Segment>& segments) {
   });
 }
 
-std::expected<Path, std::string> parse_path(std::string_view text) {
+Result<Path> parse_path(std::string_view text) {
   if (text.size() > kPathBytesMax)
     return std::unexpected(fmt::format("ERR the path is longer than {} bytes", kPathBytesMax));
   PathParser parser(text);

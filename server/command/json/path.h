@@ -2,11 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::server::json {
 
@@ -77,6 +78,6 @@ struct Path {
 bool is_singular(const std::vector<Segment>& segments);
 
 // The error is a reply.
-std::expected<Path, std::string> parse_path(std::string_view text);
+Result<Path> parse_path(std::string_view text);
 
 }  // namespace raftkv::server::json

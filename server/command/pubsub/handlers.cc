@@ -32,7 +32,7 @@ void reply_subscription_change(LocalContext& context, const char* word, ChannelK
 void reply_names(LocalContext& context, ChannelKind kind) {
   const bool all = context.args.size() == 2;
   const auto pattern = Glob::compile(all ? "" : context.args[2]);
-  if (!pattern) return context.reply.error(pattern.error());
+  if (!pattern) return context.reply.error(pattern.error().text);
   std::vector<std::string_view> names;
   context.host.services.subscriptions().for_each_name(kind, [&](std::string_view name) {
     if (all || pattern->matches(name)) names.push_back(name);
@@ -56,7 +56,7 @@ void reply_subscriber_counts(LocalContext& context, ChannelKind kind) {
 void subscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, ChannelKind kind) {
   const Args names = context.args.subspan(1);
   auto globs = Glob::compile_all(kind == ChannelKind::kPattern ? names : Args());
-  if (!globs) return context.reply.error(globs.error());
+  if (!globs) return context.reply.error(globs.error().text);
   for (size_t i = 0; i < names.size(); ++i) {
     std::optional<Glob> pattern;
     if (!globs->empty()) pattern = std::move((*globs)[i]);

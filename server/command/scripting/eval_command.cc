@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-std::expected<EvalCall, std::string> parse_eval_call(const CommandSpec& spec, Args args) {
+Result<EvalCall> parse_eval_call(const CommandSpec& spec, Args args) {
   const std::optional<int64_t> count = parse_integer(args[2]);
   if (!count) {
     return std::unexpected(

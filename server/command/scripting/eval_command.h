@@ -2,10 +2,10 @@
 #pragma once
 
 #include <array>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server {
@@ -23,7 +23,7 @@ struct EvalCall {
   Args arguments;
 };
 // Parses the arguments of EVAL, EVALSHA or FCALL. The error is the reply for the client.
-std::expected<EvalCall, std::string> parse_eval_call(const CommandSpec& spec, Args args);
+Result<EvalCall> parse_eval_call(const CommandSpec& spec, Args args);
 
 // If a script is called through RAFT.ONCE, the log holds its outcome instead of the script: the
 // word EVAL and the reply in RESP3. It lacks EVAL's number of keys, so it has no keys.

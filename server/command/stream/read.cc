@@ -69,7 +69,7 @@ void xrevrange(DataContext& context) {
 
 void xread(DataContext& context) {
   const auto call = parse_read_call(context.args);
-  if (!call) return context.reply.error(call.error());
+  if (!call) return context.reply.error(call.error().text);
   struct Found {
     std::string_view key;
     Stream stream;

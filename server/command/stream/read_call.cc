@@ -49,7 +49,7 @@ bool has_claim(Args args) {
   return false;
 }
 
-std::expected<ReadCall, std::string> parse_read_call(Args args) {
+Result<ReadCall> parse_read_call(Args args) {
   ReadCall call;
   call.in_group = CommandTable::instance().resolve(args)->is_write();
   bool has_group = false;

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server::stream {
@@ -26,6 +26,6 @@ struct ReadCall {
 // True if the call has the option CLAIM, even if its arguments are wrong.
 bool has_claim(Args args);
 // Parses an XREAD or XREADGROUP call, or returns the error message.
-std::expected<ReadCall, std::string> parse_read_call(Args args);
+Result<ReadCall> parse_read_call(Args args);
 
 }  // namespace raftkv::server::stream

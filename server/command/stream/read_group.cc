@@ -214,7 +214,7 @@ void read_pending(DataContext& context, const ReadCall& call, const StreamReadPl
 
 void xreadgroup(DataContext& context) {
   const auto call = parse_read_call(context.args);
-  if (!call) return context.reply.error(call.error());
+  if (!call) return context.reply.error(call.error().text);
   const auto parts = read_plans_or_reply(context, *call);
   if (!parts) return;
   // Update the consumer's seen-time even if it gets no entries: one that polls is alive.

@@ -141,8 +141,8 @@ std::vector<SnapshotProgress> SnapshotChannel::progress() const {
 
 // --- receiving --------------------------------------------------------------------------------
 
-std::expected<std::unique_ptr<SnapshotReceiver>, std::string> SnapshotChannel::accept(
-    FrameStream& stream, uint64_t from) {
+Result<std::unique_ptr<SnapshotReceiver>> SnapshotChannel::accept(FrameStream& stream,
+                                                                  uint64_t from) {
   if (stopping_) return std::unexpected(std::string("this node stops"));
   if (receivers_ >= kReceiversMax) {
     return std::unexpected(std::string("too many connections for snapshots"));
@@ -182,7 +182,7 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
 void SnapshotChannel::begin() {
   receiver_waits_for_sinks_ = false;
   auto sink = options_.snapshots.offered(current_->from(), current_->offer());
-  if (!sink) return current_->refuse(sink.error());
+  if (!sink) return current_->refuse(sink.error().text);
   RAFTKV_CHECK(*sink != nullptr, "an accepted offer needs a sink");
   LOG(INFO) << "receiving a snapshot of " << current_->offer().size << " bytes from peer "
             << current_->from();

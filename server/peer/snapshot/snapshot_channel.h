@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/peer_registry.h"
 #include "server/peer/snapshot/snapshot_receiver.h"
@@ -35,8 +36,7 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
 
   void send(uint64_t to, std::shared_ptr<SnapshotSource> source, Done done);
   // The receiver for an accepted connection, or the reason for refusing it.
-  std::expected<std::unique_ptr<SnapshotReceiver>, std::string> accept(FrameStream& stream,
-                                                                       uint64_t from);
+  Result<std::unique_ptr<SnapshotReceiver>> accept(FrameStream& stream, uint64_t from);
   // Ends the transfers to nodes that were removed or have another address now.
   void members_changed();
   // Call this several times a second. It starts transfers again whose pause after a failure is

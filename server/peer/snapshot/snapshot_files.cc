@@ -71,7 +71,7 @@ std::expected<void, int> digest_file(int fd, uint64_t size, FileDigest& digest) 
   std::string buffer(static_cast<size_t>(std::min<uint64_t>(size, kHashBytes)), '\0');
   for (uint64_t offset = 0; offset < size;) {
     const auto bytes = static_cast<size_t>(std::min<uint64_t>(buffer.size(), size - offset));
-    if (const auto read = read_at(fd, buffer.data(), bytes, offset); !read) return read;
+    RAFTKV_TRY(read_at(fd, buffer.data(), bytes, offset));
     digest.add({buffer.data(), bytes});
     offset += bytes;
   }
@@ -92,7 +92,7 @@ void remove_other_partials(const std::string& path) {
   }
 }
 
-std::expected<uint64_t, std::string> size_of(int fd, const std::string& path) {
+Result<uint64_t> size_of(int fd, const std::string& path) {
   struct stat info = {};
   if (::fstat(fd, &info) != 0) return fault(fmt::format("{}: {}", path, reason(errno)));
   return static_cast<uint64_t>(info.st_size);
@@ -115,16 +115,16 @@ void FileSnapshotSource::open(uv_loop_t* loop, const std::string& path, std::str
                               Opened done) {
   struct Opening {
     std::shared_ptr<File> file = std::make_shared<File>();
-    std::expected<SnapshotOffer, std::string> offer;
+    Result<SnapshotOffer> offer;
   };
   auto opening = std::make_shared<Opening>();
   opening->file->path = path;
   opening->offer->meta = std::move(meta);
-  const auto look = [](File& file, SnapshotOffer& offer) -> std::expected<void, std::string> {
+  const auto look = [](File& file, SnapshotOffer& offer) -> Result<> {
     file.fd = Descriptor(::open(file.path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!file.fd.valid()) return fault(fmt::format("{}: {}", file.path, reason(errno)));
     const auto size = size_of(file.fd.get(), file.path);
-    if (!size) return fault(size.error());
+    if (!size) return fault(size.error().text);
     if (*size == 0) return fault(file.path + ": the file is empty");
     FileDigest digest;
     const auto read = digest_file(file.fd.get(), *size, digest);
@@ -137,17 +137,17 @@ void FileSnapshotSource::open(uv_loop_t* loop, const std::string& path, std::str
       loop,
       [opening, look] {
         if (auto looked = look(*opening->file, *opening->offer); !looked) {
-          opening->offer = fault(looked.error());
+          opening->offer = fault(looked.error().text);
         }
       },
       [loop, opening, done = std::move(done)] {
-        if (!opening->offer) return done(fault(opening->offer.error()));
+        if (!opening->offer) return done(fault(opening->offer.error().text));
         done(std::make_shared<FileSnapshotSource>(loop, opening->file, *opening->offer));
       });
 }
 
 void FileSnapshotSource::read(uint64_t offset, size_t bytes, Read done) {
-  auto chunk = std::make_shared<std::expected<std::string, std::string>>();
+  auto chunk = std::make_shared<Result<std::string>>();
   on_pool(
       loop_,
       [file = file_, chunk, offset, bytes] {
@@ -194,7 +194,7 @@ void FileSnapshotSink::State::open() {
   if (!fd.valid()) return fail(errno);
   const auto there = size_of(fd.get(), path);
   if (!there) {
-    error = there.error();
+    error = there.error().text;
     return;
   }
   length = *there;

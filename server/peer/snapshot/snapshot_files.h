@@ -4,11 +4,11 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
@@ -17,7 +17,7 @@ namespace raftkv::server {
 class FileSnapshotSource final : public SnapshotSource {
  public:
   struct File;
-  using Opened = std::function<void(std::expected<std::shared_ptr<SnapshotSource>, std::string>)>;
+  using Opened = std::function<void(Result<std::shared_ptr<SnapshotSource>>)>;
 
   // Opens the file and reads it once, for its checksum. `done` is called once, later, from the
   // loop. The open file stays readable when its name is deleted or replaced, and must not be

@@ -15,7 +15,7 @@ void encode_offer(const SnapshotOffer& offer, std::string& out) {
   out.append(offer.meta);
 }
 
-std::expected<SnapshotOffer, std::string> decode_offer(std::string_view payload) {
+Result<SnapshotOffer> decode_offer(std::string_view payload) {
   WireReader in(payload);
   const uint64_t checksum = in.fixed64("the checksum");
   const uint64_t size = in.fixed64("the size");
@@ -31,7 +31,7 @@ void encode_accept(const SnapshotAccept& accept, std::string& out) {
   put_fixed<uint64_t>(out, accept.chunk_bytes_max);
 }
 
-std::expected<SnapshotAccept, std::string> decode_accept(std::string_view payload) {
+Result<SnapshotAccept> decode_accept(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
   const uint64_t window = in.fixed64("the window");
@@ -48,7 +48,7 @@ void encode_chunk(uint64_t offset, std::string_view bytes, std::string& out) {
   out.append(bytes);
 }
 
-std::expected<SnapshotChunk, std::string> decode_chunk(std::string_view payload) {
+Result<SnapshotChunk> decode_chunk(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
   if (in.failed() || in.rest().empty()) return fault("a chunk of a snapshot without bytes");
@@ -59,7 +59,7 @@ void encode_ack(uint64_t offset, std::string& out) {
   put_fixed<uint64_t>(out, offset);
 }
 
-std::expected<uint64_t, std::string> decode_ack(std::string_view payload) {
+Result<uint64_t> decode_ack(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
   if (in.failed() || !in.rest().empty()) return fault("an acknowledgement has a wrong length");
@@ -69,10 +69,10 @@ std::expected<uint64_t, std::string> decode_ack(std::string_view payload) {
 void encode_result(const SnapshotResult& result, std::string& out) {
   RAFTKV_CHECK(!result || *result != 0, "no snapshot stands for index 0");
   put_fixed<uint64_t>(out, result ? *result : 0);
-  if (!result) out.append(printable(result.error()));
+  if (!result) out.append(printable(result.error().text));
 }
 
-std::expected<SnapshotResult, std::string> decode_result(std::string_view payload) {
+Result<SnapshotResult> decode_result(std::string_view payload) {
   WireReader in(payload);
   const uint64_t index = in.fixed64("the index");
   if (in.failed()) return fault("the result of a snapshot is cut off");

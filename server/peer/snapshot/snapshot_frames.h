@@ -18,10 +18,10 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
@@ -39,16 +39,16 @@ struct SnapshotChunk {
 };
 
 void encode_offer(const SnapshotOffer& offer, std::string& out);
-std::expected<SnapshotOffer, std::string> decode_offer(std::string_view payload);
+Result<SnapshotOffer> decode_offer(std::string_view payload);
 void encode_accept(const SnapshotAccept& accept, std::string& out);
-std::expected<SnapshotAccept, std::string> decode_accept(std::string_view payload);
+Result<SnapshotAccept> decode_accept(std::string_view payload);
 void encode_chunk(uint64_t offset, std::string_view bytes, std::string& out);
-std::expected<SnapshotChunk, std::string> decode_chunk(std::string_view payload);
+Result<SnapshotChunk> decode_chunk(std::string_view payload);
 void encode_ack(uint64_t offset, std::string& out);
-std::expected<uint64_t, std::string> decode_ack(std::string_view payload);
+Result<uint64_t> decode_ack(std::string_view payload);
 // The text of a failure is made printable, and limited in length.
 void encode_result(const SnapshotResult& result, std::string& out);
 // Fails if the payload is malformed. A failed installation is an error inside the SnapshotResult.
-std::expected<SnapshotResult, std::string> decode_result(std::string_view payload);
+Result<SnapshotResult> decode_result(std::string_view payload);
 
 }  // namespace raftkv::server

@@ -24,7 +24,7 @@ SnapshotReceiver::~SnapshotReceiver() {
   owner_.closed();
 }
 
-std::expected<void, std::string> SnapshotReceiver::on_frame(const Frame& frame) {
+Result<> SnapshotReceiver::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kPing && frame.payload.size() == kPingBytes) {
     stream_.send(FrameType::kPong, frame.payload);
     stream_.flush();
@@ -40,9 +40,9 @@ std::expected<void, std::string> SnapshotReceiver::on_frame(const Frame& frame) 
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
-std::expected<void, std::string> SnapshotReceiver::on_offer(std::string_view payload) {
+Result<> SnapshotReceiver::on_offer(std::string_view payload) {
   auto offer = decode_offer(payload);
-  if (!offer) return fault(offer.error());
+  if (!offer) return fault(offer.error().text);
   offer_ = std::move(*offer);
   state_ = State::kOffered;
   if (offer_.size > options_.snapshots.size_max) {
@@ -63,8 +63,8 @@ void SnapshotReceiver::refuse(const std::string& reason) {
 void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
   sink_ = std::move(sink);
   state_ = State::kOpening;
-  sink_->open([this](std::expected<uint64_t, std::string> offset) {
-    if (!offset) return fail("the snapshot can't be written: " + offset.error());
+  sink_->open([this](Result<uint64_t> offset) {
+    if (!offset) return fail("the snapshot can't be written: " + offset.error().text);
     on_sink_opened(*offset);
   });
 }
@@ -88,9 +88,9 @@ void SnapshotReceiver::accept(uint64_t offset) {
   stream_.flush();
 }
 
-std::expected<void, std::string> SnapshotReceiver::on_chunk(std::string_view payload) {
+Result<> SnapshotReceiver::on_chunk(std::string_view payload) {
   const auto chunk = decode_chunk(payload);
-  if (!chunk) return fault(chunk.error());
+  if (!chunk) return fault(chunk.error().text);
   if (chunk->offset != received_ || chunk->bytes.size() > offer_.size - received_) {
     return fault(fmt::format("a chunk of {} bytes at {}, where byte {} of {} was due",
                              chunk->bytes.size(), chunk->offset, received_, offer_.size));
@@ -106,8 +106,8 @@ std::expected<void, std::string> SnapshotReceiver::on_chunk(std::string_view pay
 }
 
 void SnapshotReceiver::write_next() {
-  sink_->append(chunks_.front(), [this](std::expected<void, std::string> done) {
-    if (!done) return fail("the snapshot can't be written: " + done.error());
+  sink_->append(chunks_.front(), [this](Result<> done) {
+    if (!done) return fail("the snapshot can't be written: " + done.error().text);
     written();
   });
 }
@@ -126,8 +126,8 @@ void SnapshotReceiver::written() {
 
 void SnapshotReceiver::finish() {
   state_ = State::kFinishing;
-  sink_->finish([this](std::expected<void, std::string> done) {
-    if (!done) return fail(done.error());
+  sink_->finish([this](Result<> done) {
+    if (!done) return fail(done.error().text);
     state_ = State::kInstalling;
     owner_.complete(*this, std::move(sink_));
   });
@@ -143,7 +143,7 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
   std::string payload;
   encode_result(result, payload);
   stream_.send(FrameType::kResult, payload);
-  stream_.close_after_sending(result ? "the snapshot is installed" : result.error());
+  stream_.close_after_sending(result ? "the snapshot is installed" : result.error().text);
   release_sink(false);
 }
 

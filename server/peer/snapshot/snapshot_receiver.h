@@ -4,11 +4,11 @@
 
 #include <cstdint>
 #include <deque>
-#include <expected>
 #include <memory>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/snapshot_io.h"
@@ -44,7 +44,7 @@ class SnapshotReceiver {
   SnapshotReceiver(const SnapshotReceiver&) = delete;
   SnapshotReceiver& operator=(const SnapshotReceiver&) = delete;
 
-  std::expected<void, std::string> on_frame(const Frame& frame);
+  Result<> on_frame(const Frame& frame);
   // Closes the connection if the sender does not do its part in time.
   void check();
 
@@ -74,8 +74,8 @@ class SnapshotReceiver {
     kOver,
   };
 
-  std::expected<void, std::string> on_offer(std::string_view payload);
-  std::expected<void, std::string> on_chunk(std::string_view payload);
+  Result<> on_offer(std::string_view payload);
+  Result<> on_chunk(std::string_view payload);
   void on_sink_opened(uint64_t offset);
   void write_next();
   void written();

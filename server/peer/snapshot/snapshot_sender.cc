@@ -75,10 +75,10 @@ void SnapshotSender::dial() {
                                .host = peer_.peer_host,
                                .port = peer_.peer_port,
                                .attempt = ++attempts_},
-                              [this](const Dialer::Result& result) { dialled(result); });
+                              [this](const Dialer::Outcome& result) { dialled(result); });
 }
 
-void SnapshotSender::dialled(const Dialer::Result& result) {
+void SnapshotSender::dialled(const Dialer::Outcome& result) {
   if (!result) {
     const std::string why = result.error().message();
     return result.error().is_refusal() ? conclude(fault(why)) : on_connection_lost(why);
@@ -97,7 +97,7 @@ void SnapshotSender::dialled(const Dialer::Result& result) {
 
 // --- the conversation -------------------------------------------------------------------------
 
-std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
+Result<> SnapshotSender::on_frame(const Frame& frame) {
   last_activity_ms_ = uv_now(shared_.loop);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
     // Does not retry, because the same offer would be refused again.
@@ -114,7 +114,7 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
   }
   if (talking && frame.type == FrameType::kResult) {
     auto result = decode_result(frame.payload);
-    if (!result) return fault(result.error());
+    if (!result) return fault(result.error().text);
     conclude(std::move(*result));
     return {};
   }
@@ -122,9 +122,9 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
 }
 
-std::expected<void, std::string> SnapshotSender::on_accept_frame(std::string_view payload) {
+Result<> SnapshotSender::on_accept_frame(std::string_view payload) {
   const auto accept = decode_accept(payload);
-  if (!accept) return fault(accept.error());
+  if (!accept) return fault(accept.error().text);
   if (accept->offset > size()) {
     return fault(fmt::format("it wants byte {} of {}", accept->offset, size()));
   }
@@ -146,9 +146,9 @@ std::expected<void, std::string> SnapshotSender::on_accept_frame(std::string_vie
   return {};
 }
 
-std::expected<void, std::string> SnapshotSender::acknowledged(std::string_view payload) {
+Result<> SnapshotSender::acknowledged(std::string_view payload) {
   const auto offset = decode_ack(payload);
-  if (!offset) return fault(offset.error());
+  if (!offset) return fault(offset.error().text);
   if (*offset < acknowledged_ || *offset > next_offset_) {
     return fault(fmt::format("it acknowledged byte {}, which was not sent", *offset));
   }
@@ -173,20 +173,19 @@ void SnapshotSender::pump() {
   shared_.pacer.take(bytes, now_ns);
   reading_ = true;
   connection_number_of_read_ = connection_number_;
-  source_->read(next_offset_, bytes,
-                [self = self_, bytes](std::expected<std::string, std::string> chunk) {
-                  if (*self == nullptr) return;
-                  if (chunk && chunk->size() != bytes) {
-                    chunk = fault(fmt::format("{} bytes came for {}", chunk->size(), bytes));
-                  }
-                  (*self)->send_chunk(std::move(chunk));
-                });
+  source_->read(next_offset_, bytes, [self = self_, bytes](Result<std::string> chunk) {
+    if (*self == nullptr) return;
+    if (chunk && chunk->size() != bytes) {
+      chunk = fault(fmt::format("{} bytes came for {}", chunk->size(), bytes));
+    }
+    (*self)->send_chunk(std::move(chunk));
+  });
 }
 
-void SnapshotSender::send_chunk(std::expected<std::string, std::string> bytes) {
+void SnapshotSender::send_chunk(Result<std::string> bytes) {
   reading_ = false;
   if (state_ == State::kEnding) return;
-  if (!bytes) return conclude(fault("the snapshot can't be read: " + bytes.error()));
+  if (!bytes) return conclude(fault("the snapshot can't be read: " + bytes.error().text));
   if (state_ == State::kSending && connection_number_of_read_ == connection_number_) {
     stream_->send_encoded(FrameType::kChunk, kChunkHeadBytes + bytes->size(),
                           [&](std::string& out) { encode_chunk(next_offset_, *bytes, out); });

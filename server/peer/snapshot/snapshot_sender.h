@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "base/rate_limiter.h"
 #include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
@@ -56,15 +57,15 @@ class SnapshotSender final : public FrameStream::Owner {
     kEnding,         // until no handle is left
   };
 
-  std::expected<void, std::string> on_frame(const Frame& frame) override;
+  Result<> on_frame(const Frame& frame) override;
   void on_closed(const std::string& reason) override;
 
   void dial();
-  void dialled(const Dialer::Result& result);
-  std::expected<void, std::string> on_accept_frame(std::string_view payload);
-  std::expected<void, std::string> acknowledged(std::string_view payload);
+  void dialled(const Dialer::Outcome& result);
+  Result<> on_accept_frame(std::string_view payload);
+  Result<> acknowledged(std::string_view payload);
   void pump();
-  void send_chunk(std::expected<std::string, std::string> bytes);
+  void send_chunk(Result<std::string> bytes);
   void timer_fired();
   void tick();
   void set_timer(uint64_t delay_ms);

@@ -26,7 +26,7 @@ void Inbound::accept(ListeningSocket& listener) {
   source_ = source_of(remote);
 }
 
-std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
+Result<> Inbound::on_frame(const Frame& frame) {
   if (!is_established()) return on_handshake_frame(frame);
   if (snapshot_ != nullptr) return snapshot_->on_frame(frame);
   if (frame.type == FrameType::kRaft) return deliver(frame.payload);
@@ -40,24 +40,24 @@ std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
-std::expected<void, std::string> Inbound::on_handshake_frame(const Frame& frame) {
+Result<> Inbound::on_handshake_frame(const Frame& frame) {
   if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
   if (frame.type != FrameType::kProof || !handshake_)
     return fault("it did not begin with a hello and its proof");
   const auto hello = handshake_->check(frame.payload);
   if (hello) return admit(*hello);
-  refuse_without_reason(hello.error());
+  refuse_without_reason(hello.error().text);
   return {};
 }
 
-std::expected<void, std::string> Inbound::challenge(std::string_view hello) {
+Result<> Inbound::challenge(std::string_view hello) {
   handshake_.emplace(options_.current_secrets(), stream_.channel());
   stream_.send(FrameType::kChallenge, handshake_->challenge(hello));
   stream_.flush();
   return {};
 }
 
-std::expected<void, std::string> Inbound::admit(const Hello& hello) {
+Result<> Inbound::admit(const Hello& hello) {
   if (options_.tls == PeerTls::kRequire && !stream_.has_tls()) {
     refuse(peer_refusal(fmt::format("node {} requires TLS, and node {} dials without",
                                     registry_.self_id(), hello.node_id),
@@ -83,7 +83,7 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
   if (hello.purpose == Purpose::kSnapshot) {
     auto begun = owner_.begin_snapshot(*this, stream_, hello);
     if (!begun) {
-      refuse(peer_refusal(begun.error()));
+      refuse(peer_refusal(begun.error().text));
       return {};
     }
     snapshot_ = std::move(*begun);
@@ -103,9 +103,9 @@ void Inbound::welcome(const Hello& hello) {
   handshake_.reset();
 }
 
-std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
+Result<> Inbound::hand_over(const Hello& hello) {
   if (const auto verdict = owner_.validate_proxy(); !verdict) {
-    refuse(peer_refusal(verdict.error()));
+    refuse(peer_refusal(verdict.error().text));
     return {};
   }
   welcome(hello);
@@ -116,7 +116,7 @@ std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
   return {};
 }
 
-std::expected<void, std::string> Inbound::hand_over_to_shard() {
+Result<> Inbound::hand_over_to_shard() {
   stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kShard}));
   stream_.flush();
   if (stream_.is_closing()) return {};
@@ -128,7 +128,7 @@ std::expected<void, std::string> Inbound::hand_over_to_shard() {
 
 void Inbound::answer(std::string_view join_request) {
   auto answer = options_.on_join_request(join_request);
-  if (!answer) return refuse(peer_refusal(answer.error()));
+  if (!answer) return refuse(peer_refusal(answer.error().text));
   served_ = true;
   stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kJoinRequest,
                                                          .join_request = *std::move(answer)}));
@@ -146,9 +146,9 @@ void Inbound::refuse_without_reason(const std::string& reason) {
   stream_.close_after_sending(reason, kHandshakeBytesMax);
 }
 
-std::expected<void, std::string> Inbound::deliver(std::string_view payload) {
+Result<> Inbound::deliver(std::string_view payload) {
   auto message = raft::decode_message(payload);
-  if (!message) return fault("a message that can't be read: " + message.error());
+  if (!message) return fault("a message that can't be read: " + message.error().text);
   if (message->from != peer_id() || message->to != registry_.self_id()) {
     return fault(
         fmt::format("a message from node {} to node {} on a connection from node {} to node {}",

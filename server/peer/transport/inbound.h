@@ -6,12 +6,12 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/handshake.h"
@@ -32,11 +32,12 @@ class InboundOwner {
   // The handshake is over: `connection` now belongs to the member that sent `hello`.
   virtual void established(Inbound& connection, const Hello& hello) = 0;
   // The handshake of a snapshot's connection is over. Returns its receiver, or the refusal.
-  virtual std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
-      Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
+  virtual Result<std::unique_ptr<SnapshotReceiver>> begin_snapshot(Inbound& connection,
+                                                                   FrameStream& stream,
+                                                                   const Hello& hello) = 0;
   // Decides whether this node serves the clients that a member proxies. After the welcome their
   // connection is no longer ours.
-  virtual std::expected<void, std::string> validate_proxy() = 0;
+  virtual Result<> validate_proxy() = 0;
   virtual void proxy(OpenSocket socket, PeerProcess from) = 0;
   virtual void message(raft::Message message) = 0;
   // A part of a message of the member `peer_id` came in.
@@ -69,19 +70,19 @@ class Inbound final : public FrameStream::Owner {
   uint64_t source() const { return source_; }  // see source_of()
 
  private:
-  std::expected<void, std::string> on_frame(const Frame& frame) override;
+  Result<> on_frame(const Frame& frame) override;
   void on_part_of_frame() override;
   void on_closed(const std::string& reason) override;
-  std::expected<void, std::string> on_handshake_frame(const Frame& frame);
-  std::expected<void, std::string> challenge(std::string_view hello);
-  std::expected<void, std::string> admit(const Hello& hello);
+  Result<> on_handshake_frame(const Frame& frame);
+  Result<> challenge(std::string_view hello);
+  Result<> admit(const Hello& hello);
   void welcome(const Hello& hello);
-  std::expected<void, std::string> hand_over(const Hello& hello);
-  std::expected<void, std::string> hand_over_to_shard();
+  Result<> hand_over(const Hello& hello);
+  Result<> hand_over_to_shard();
   void answer(std::string_view join_request);
   void refuse(const PeerError& reason);
   void refuse_without_reason(const std::string& reason);
-  std::expected<void, std::string> deliver(std::string_view payload);
+  Result<> deliver(std::string_view payload);
 
   uv_loop_t* loop_;
   const PeerOptions& options_;

@@ -98,10 +98,10 @@ void Link::dial() {
                         .host = peer_.peer_host,
                         .port = peer_.peer_port,
                         .attempt = ++attempts_},
-                       [this](const Dialer::Result& result) { dialled(result); });
+                       [this](const Dialer::Outcome& result) { dialled(result); });
 }
 
-void Link::dialled(const Dialer::Result& result) {
+void Link::dialled(const Dialer::Outcome& result) {
   if (!result) {
     on_connection_lost(result.error());
     if (result.error().is_port_closed()) on_port_closed_();
@@ -121,7 +121,7 @@ void Link::dialled(const Dialer::Result& result) {
 
 // --- the conversation -------------------------------------------------------------------------
 
-std::expected<void, std::string> Link::on_frame(const Frame& frame) {
+Result<> Link::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kPong) return pong(frame.payload);
   return fault(
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
@@ -154,7 +154,7 @@ void Link::ping() {
   ping_since_ms_ = now_ms;
 }
 
-std::expected<void, std::string> Link::pong(std::string_view payload) {
+Result<> Link::pong(std::string_view payload) {
   if (payload.size() != kPingBytes) return fault("it sent a pong of a wrong length");
   const auto number = load_fixed<uint64_t>(payload.data());
   if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "base/log_throttle.h"
 #include "raft/types.h"
 #include "server/peer/dialer.h"
@@ -74,12 +75,12 @@ class Link final : public FrameStream::Owner {
     kDraining,  // drain(): until on_closed() or the timer
     kStopped,
   };
-  std::expected<void, std::string> on_frame(const Frame& frame) override;
+  Result<> on_frame(const Frame& frame) override;
   void on_closed(const std::string& reason) override;
 
   void dial();
-  void dialled(const Dialer::Result& result);
-  std::expected<void, std::string> pong(std::string_view payload);
+  void dialled(const Dialer::Outcome& result);
+  Result<> pong(std::string_view payload);
   void on_connection_lost(PeerError error);
   void wait_before_dialling();
   void set_timer(uint64_t delay_ms);

@@ -64,7 +64,7 @@ PeerTransport::Impl::~Impl() {
                "the peer transport was destroyed before stop() was done");
 }
 
-std::expected<void, std::string> PeerTransport::Impl::start() {
+Result<> PeerTransport::Impl::start() {
   ignore_sigpipe();
   for (const std::string* host : {&options_.self.client_host, &options_.self.peer_host}) {
     if (host->size() > kHostBytesMax) {
@@ -77,8 +77,7 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
                               .purpose = "peers",
                               .flag = "--peer_listen",
                               .tls = &tls_};
-  auto opened = listener_.open(loop_, request, [this](int status) { accept(status); });
-  if (!opened) return opened;
+  RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(status); }));
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   const uint64_t interval_ms = std::max<uint64_t>(
@@ -220,7 +219,7 @@ PeerTransport::PeerTransport(uv_loop_t* loop, PeerOptions options,
     : impl_(std::make_unique<Impl>(loop, std::move(options), std::move(on_message))) {}
 PeerTransport::~PeerTransport() = default;
 
-std::expected<void, std::string> PeerTransport::start() {
+Result<> PeerTransport::start() {
   return impl_->start();
 }
 void PeerTransport::stop(std::function<void()> done) {
@@ -256,10 +255,9 @@ std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
   return impl_->make_dialer(loop);
 }
 
-void PeerTransport::request_join(
-    Dialer::Request request,
-    std::function<void(const std::expected<std::string, std::string>&)> done) {
-  impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Result& result) {
+void PeerTransport::request_join(Dialer::Request request,
+                                 std::function<void(const Result<std::string>&)> done) {
+  impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Outcome& result) {
     if (!result) return done(std::unexpected(result.error().message()));
     done(result->welcome.join_request);
   });

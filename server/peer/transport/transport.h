@@ -23,6 +23,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "server/peer/dialer.h"
 #include "server/peer/hello.h"
@@ -56,7 +57,7 @@ class PeerTransport {
 
   // Binds and starts to dial. Ignores SIGPIPE. The error is one line for the operator ("can't
   // listen on ...: address already in use; ...").
-  std::expected<void, std::string> start();
+  Result<> start();
   // Sets the identity from the data directory, if that was not known before start(); see
   // PeerRegistry::restore(). Only before the loop runs: handshakes send it. While the identity has
   // no cluster, all messages are dropped.
@@ -86,8 +87,7 @@ class PeerTransport {
 
   // Sends a join request (server/cluster/join_request.h) on a new connection. `done` gets the
   // answer or an error, once, from the loop, and not at all after stop().
-  void request_join(Dialer::Request request,
-                    std::function<void(const std::expected<std::string, std::string>&)> done);
+  void request_join(Dialer::Request request, std::function<void(const Result<std::string>&)> done);
 
   // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
   // when members change. Nothing is written to a socket before flush().

@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/net/shed_queue.h"
@@ -35,7 +36,7 @@ class PeerTransport::Impl final : public InboundOwner {
   Impl& operator=(const Impl&) = delete;
 
   // transport.cc
-  std::expected<void, std::string> start();
+  Result<> start();
   void stop(std::function<void()> done);
   void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
   Member reached(const Member& logged) const { return registry_.reached(logged); }
@@ -81,9 +82,9 @@ class PeerTransport::Impl final : public InboundOwner {
   // InboundOwner: transport_members.cc
   PeerVerdict validate(const Hello& hello) override;
   void established(Inbound& connection, const Hello& hello) override;
-  std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
-      Inbound& connection, FrameStream& stream, const Hello& hello) override;
-  std::expected<void, std::string> validate_proxy() override;
+  Result<std::unique_ptr<SnapshotReceiver>> begin_snapshot(Inbound& connection, FrameStream& stream,
+                                                           const Hello& hello) override;
+  Result<> validate_proxy() override;
   void proxy(OpenSocket socket, PeerProcess from) override {
     options_.on_proxy(std::move(socket), from);
   }

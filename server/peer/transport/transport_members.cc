@@ -212,12 +212,13 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   contact.link->redial_soon();
 }
 
-std::expected<std::unique_ptr<SnapshotReceiver>, std::string> PeerTransport::Impl::begin_snapshot(
-    Inbound&, FrameStream& stream, const Hello& hello) {
+Result<std::unique_ptr<SnapshotReceiver>> PeerTransport::Impl::begin_snapshot(Inbound&,
+                                                                              FrameStream& stream,
+                                                                              const Hello& hello) {
   return snapshots_.accept(stream, hello.node_id);
 }
 
-std::expected<void, std::string> PeerTransport::Impl::validate_proxy() {
+Result<> PeerTransport::Impl::validate_proxy() {
   if (stopping_) return std::unexpected(std::string("this node stops"));
   if (!options_.on_proxy) return std::unexpected(std::string("this node serves no clients"));
   return options_.serves_clients();

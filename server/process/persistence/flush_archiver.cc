@@ -42,37 +42,35 @@ std::vector<std::string> list_directory_paths(const std::string& directory) {
 }  // namespace
 
 struct FlushArchiver::ArchiveJob {
-  Done open(const std::string& data_dir, std::string cluster_id) {
+  Result<> open(const std::string& data_dir, std::string cluster_id) {
     const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     if (base.index != 0) {
       // The archive takes the snapshot's cluster id, because all its files must have the same one.
       // After --force_new_cluster that is the old id.
-      const auto header = storage::read_snapshot_header(snapshot);
-      if (!header) return std::unexpected(header.error());
-      cluster_id = header->cluster_id;
+      const auto header = RAFTKV_TRY(storage::read_snapshot_header(snapshot));
+      cluster_id = header.cluster_id;
     }
     std::error_code error;
     fs::create_directories(fs::path(path).parent_path(), error);
-    if (auto synced = storage::sync_directory(data_dir); !synced) return synced;
-    auto opened = storage::ArchiveWriter::open(path, cluster_id);
-    if (!opened) return std::unexpected(opened.error());
-    writer.emplace(*std::move(opened));
+    RAFTKV_TRY(storage::sync_directory(data_dir));
+    auto opened = RAFTKV_TRY(storage::ArchiveWriter::open(path, cluster_id));
+    writer.emplace(std::move(opened));
     if (base.index == 0) return {};
     fs::create_hard_link(snapshot, writer->incoming_path(), error);
     if (error) return storage::file_operation_error("link", snapshot, error.value());
     const auto added = writer->add_snapshot();
-    return added ? Done() : std::unexpected(added.error());
+    return added ? Result<>() : std::unexpected(added.error());
   }
 
   // Appends `entries` to the archive and syncs them at once, so that dirty pages do not pile up and
   // delay an fsync of the Raft log.
-  Done append(const std::vector<raft::Entry>& entries) {
+  Result<> append(const std::vector<raft::Entry>& entries) {
     std::string records;
     for (const raft::Entry& entry : entries) storage::append_archive_record(entry, records);
-    if (auto done = writer->append(records, next, entries.back().index); !done) return done;
+    RAFTKV_TRY(writer->append(records, next, entries.back().index));
     next = entries.back().index + 1;
     if (!is_complete()) return writer->sync();
-    if (auto closed = writer->close_segment(); !closed) return closed;
+    RAFTKV_TRY(writer->close_segment());
     return storage::replace_file(
         path + kFlushFile, fmt::format("{} {} {} {} {}\n", flushes.index, flushes.keys,
                                        flushes.time_us, flushes.last_index, flushes.last_time_us));
@@ -204,12 +202,12 @@ void FlushArchiver::continue_copy() {
   run_step([entries = std::move(entries)](ArchiveJob& same) { return same.append(entries); });
 }
 
-void FlushArchiver::run_step(std::function<Done(ArchiveJob&)> step) {
+void FlushArchiver::run_step(std::function<Result<>(ArchiveJob&)> step) {
   step_in_flight_ = true;
   on_pool(
       loop_,
       [copy = copy_, step = std::move(step)] {
-        if (const Done done = step(*copy); !done) copy->failure = done.error().text;
+        if (const Result<> done = step(*copy); !done) copy->failure = done.error().text;
       },
       [this] {
         step_in_flight_ = false;

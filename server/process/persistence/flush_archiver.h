@@ -73,7 +73,6 @@ class FlushArchiver {
 
  private:
   struct ArchiveJob;
-  using Done = std::expected<void, Error>;
 
   // How often archiving has delayed the next snapshot after the one at index `base`, and the most
   // keys that one of those flushes has deleted.
@@ -91,7 +90,7 @@ class FlushArchiver {
   void begin_copy(const std::string& cluster_id);
   void continue_copy();
   void end_copy();
-  void run_step(std::function<Done(ArchiveJob&)> step);
+  void run_step(std::function<Result<>(ArchiveJob&)> step);
   void remove(const std::string& path);
 
   uv_loop_t* const loop_;

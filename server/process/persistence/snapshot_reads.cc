@@ -7,10 +7,10 @@
 
 namespace raftkv::server {
 
-using Failure = std::unexpected<std::string>;
+using Failure = std::unexpected<Error>;
 
-std::expected<std::string, std::string> SnapshotReads::read(storage::SnapshotId id, uint64_t offset,
-                                                            uint64_t count, uint64_t now_us) {
+Result<std::string> SnapshotReads::read(storage::SnapshotId id, uint64_t offset, uint64_t count,
+                                        uint64_t now_us) {
   close_idle(now_us);
   const auto open = find(id);
   if (!open) return Failure(open.error());
@@ -31,7 +31,7 @@ std::expected<std::string, std::string> SnapshotReads::read(storage::SnapshotId 
   return bytes;
 }
 
-std::expected<SnapshotReads::OpenFile*, std::string> SnapshotReads::find(storage::SnapshotId id) {
+Result<SnapshotReads::OpenFile*> SnapshotReads::find(storage::SnapshotId id) {
   const auto known = std::ranges::find(files_, id, &OpenFile::id);
   if (known != files_.end()) return &*known;
   if (files_.size() >= kFilesMax) {

@@ -9,11 +9,11 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::server {
@@ -30,8 +30,8 @@ class SnapshotReads {
   // Reads `count` bytes from `offset` on. It reads at most kReadBytesMax, and fewer at the end of
   // the file. The error is an error reply: NOSNAPSHOT if there is no such file (any more), TRYAGAIN
   // if too many others are being read, or ERR. `now_us` is monotonic.
-  std::expected<std::string, std::string> read(storage::SnapshotId id, uint64_t offset,
-                                               uint64_t count, uint64_t now_us);
+  Result<std::string> read(storage::SnapshotId id, uint64_t offset, uint64_t count,
+                           uint64_t now_us);
   // Call this periodically. Closes the files that nobody has read for kIdleUs.
   void close_idle(uint64_t now_us);
 
@@ -45,7 +45,7 @@ class SnapshotReads {
     bool read_to_end = false;  // the last read reached the end, so the file may be closed early
   };
 
-  std::expected<OpenFile*, std::string> find(storage::SnapshotId id);
+  Result<OpenFile*> find(storage::SnapshotId id);
 
   const storage::SnapshotStore& store_;
   std::vector<OpenFile> files_;

@@ -24,8 +24,8 @@ storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
 }
 
-std::expected<void, Error> rename_if_undamaged(const storage::SnapshotFile& file,
-                                               const std::string& from, const std::string& to) {
+Result<> rename_if_undamaged(const storage::SnapshotFile& file, const std::string& from,
+                             const std::string& to) {
   if (!storage::is_undamaged(file)) {
     return make_error(ErrorCode::kCorruption, "its checksum is wrong");
   }
@@ -45,18 +45,17 @@ class SnapshotService::Load {
   Load(std::shared_ptr<const storage::SnapshotFile> file, storage::SnapshotId id,
        std::function<void()> on_done)
       : loader_(std::move(file), id, "", std::move(on_done),
-                [this](storage::LoadedSnapshot& snapshot) -> std::expected<void, std::string> {
-                  auto state = decode_loaded_state(std::move(snapshot));
-                  if (!state) return std::unexpected(state.error());
-                  state_ = std::move(*state);
+                [this](storage::LoadedSnapshot& snapshot) -> Result<> {
+                  auto state = RAFTKV_TRY(decode_loaded_state(std::move(snapshot)));
+                  state_ = std::move(state);
                   return {};
                 }) {}
 
   const storage::LoadProgress& progress() const { return loader_.progress(); }
   bool done() const { return loader_.done(); }
   // Call this once, when done().
-  std::expected<LoadedState, std::string> take() {
-    if (auto loaded = loader_.take(); !loaded) return std::unexpected(loaded.error().text);
+  Result<LoadedState> take() {
+    RAFTKV_TRY(loader_.take());
     return std::move(*state_);
   }
 
@@ -88,17 +87,14 @@ SnapshotService::~SnapshotService() = default;
 
 // --- the start ---------------------------------------------------------------------------------
 
-std::expected<std::string, std::string> SnapshotService::open(const std::string& data_dir,
-                                                              storage::LogStore& log,
-                                                              const raft::Options& options,
-                                                              raft::RecoveredState& recovered) {
-  auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return std::unexpected(directory.error().text);
-  directory_ = std::move(*directory);
-  auto start = find_start_point(log, *directory_, options, recovered);
-  if (!start) return std::unexpected(start.error());
-  awaited_ = start->snapshot;
-  return std::move(start->notice);
+Result<std::string> SnapshotService::open(const std::string& data_dir, storage::LogStore& log,
+                                          const raft::Options& options,
+                                          raft::RecoveredState& recovered) {
+  auto directory = RAFTKV_TRY(storage::SnapshotDirectory::open(data_dir + "/snapshots"));
+  directory_ = std::move(directory);
+  auto start = RAFTKV_TRY(find_start_point(log, *directory_, options, recovered));
+  awaited_ = start.snapshot;
+  return std::move(start.notice);
 }
 
 void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
@@ -146,7 +142,7 @@ void SnapshotService::finish_load() {
   uv_timer_stop(&progress_timer_);
   auto loaded = load_->take();
   load_.reset();
-  if (!loaded) return fail_load(loaded.error());
+  if (!loaded) return fail_load(loaded.error().text);
   LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
             << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
   replica_->loaded(std::move(*loaded));
@@ -191,8 +187,7 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
   const std::lock_guard lock(peer_loop_->lock());
   FileSnapshotSource::open(
       peer_loop_->get(), path_of(snapshot_id_from_meta(meta)), std::move(bytes),
-      [this, to,
-       index = meta.index](std::expected<std::shared_ptr<SnapshotSource>, std::string> source) {
+      [this, to, index = meta.index](Result<std::shared_ptr<SnapshotSource>> source) {
         if (stopped_) return;
         if (!source) {
           LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
@@ -223,11 +218,11 @@ void SnapshotService::sent(raft::NodeId to, raft::Index index) {
 
 // --- from other nodes --------------------------------------------------------------------------
 
-std::expected<std::unique_ptr<SnapshotSink>, std::string> SnapshotService::offered(
-    uint64_t from, const SnapshotOffer& offer) {
+Result<std::unique_ptr<SnapshotSink>> SnapshotService::offered(uint64_t from,
+                                                               const SnapshotOffer& offer) {
   if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
   const auto meta = raft::decode_snapshot_meta(offer.meta);
-  if (!meta) return std::unexpected("its description is damaged: " + meta.error());
+  if (!meta) return std::unexpected("its description is damaged: " + meta.error().text);
   const raft::Node& core = replica_->consensus().shared().node();
   if (core.is_leader() || !core.wants_snapshot(*meta)) {
     return std::unexpected(fmt::format("this node has index {} already", meta->index));
@@ -259,7 +254,7 @@ void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
 // taken a snapshot at the same index, and a damaged file must not replace that.
 void SnapshotService::begin_install(std::unique_ptr<Install> install) {
   install_ = std::move(install);
-  auto named = std::make_shared<std::expected<void, Error>>();
+  auto named = std::make_shared<Result<>>();
   on_pool(
       loop_,
       [named, file = directory_->open_by_path(install_->partial_name),

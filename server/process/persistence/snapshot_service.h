@@ -7,7 +7,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -37,9 +36,8 @@ class SnapshotService {
   // changed to say so. If there is no such snapshot, the log is useless and is discarded, and the
   // others repair this node. Returns a problem that the operator should know of, or an empty text.
   // The error is one line for the operator.
-  std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
-                                               const raft::Options& options,
-                                               raft::RecoveredState& recovered);
+  Result<std::string> open(const std::string& data_dir, storage::LogStore& log,
+                           const raft::Options& options, raft::RecoveredState& recovered);
   storage::SnapshotStore& store() { return *directory_; }
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&wake_handle_); }
@@ -61,8 +59,7 @@ class SnapshotService {
 
   void send(raft::NodeId to, const raft::SnapshotMeta& meta);
   // These two are callbacks of the peer loop.
-  std::expected<std::unique_ptr<SnapshotSink>, std::string> offered(uint64_t from,
-                                                                    const SnapshotOffer& offer);
+  Result<std::unique_ptr<SnapshotSink>> offered(uint64_t from, const SnapshotOffer& offer);
   void received(uint64_t from, const SnapshotOffer& offer, std::unique_ptr<SnapshotSink> sink,
                 std::function<void(SnapshotResult)> respond);
 

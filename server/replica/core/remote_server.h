@@ -8,15 +8,15 @@
 #include <string>
 #include <vector>
 
+#include "base/address.h"
 #include "resp/reply_buffer.h"
 
 namespace raftkv::server {
 
 class RemoteServer {
  public:
-  struct Address {
-    std::string host;
-    uint16_t port = 0;
+  struct Target {
+    Address address;
     uint64_t timeout_ms = 0;  // the idle timeout
   };
   struct Replies {

@@ -54,7 +54,7 @@ class ReplicaPorts {
   // late, but must not arrive twice.
   virtual void send_to_shard(const ShardNode& /*to*/, std::string /*envelope*/) {}
   // For MIGRATE. Null if the host can't have another such connection.
-  virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address&) { return nullptr; }
+  virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Target&) { return nullptr; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;
   virtual uint64_t now_wall_us() = 0;
   // For the event log: this node became leader, or lost leadership.

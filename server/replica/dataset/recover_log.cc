@@ -25,25 +25,21 @@ bool has_other_voters(const raft::Membership& membership, raft::NodeId self) {
          std::ranges::any_of(membership.outgoing_voters, is_other);
 }
 
-std::expected<raft::RecoveredState, std::string> discard_and_recover(
-    storage::LogStore& log, storage::Discard what, const raft::Membership& membership,
-    raft::NodeId self, const std::string& lost) {
+Result<raft::RecoveredState> discard_and_recover(storage::LogStore& log, storage::Discard what,
+                                                 const raft::Membership& membership,
+                                                 raft::NodeId self, const std::string& lost) {
   if (!has_other_voters(membership, self)) {
     const bool log_is_damaged = what == storage::Discard::kEntries;
     return std::unexpected(lost + kOnlyVoterHint + (log_is_damaged ? kLostVotersHint : ""));
   }
-  if (auto discarded = log.discard_log(what); !discarded) {
-    return std::unexpected(discarded.error().text);
-  }
-  auto state = log.recover();
-  if (!state) return std::unexpected(state.error().text);
-  return *std::move(state);
+  RAFTKV_TRY(log.discard_log(what));
+  auto state = RAFTKV_TRY(log.recover());
+  return state;
 }
 
 }  // namespace
 
-std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
-                                                     const raft::Options& options) {
+Result<RecoveredLog> recover_log(storage::LogStore& log, const raft::Options& options) {
   auto state = log.recover();
   if (state) return RecoveredLog{.state = *std::move(state), .notice = ""};
   if (!log.damage()) return std::unexpected(state.error().text);
@@ -51,23 +47,19 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
   const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
   const raft::Membership& older =
       snapshots.empty() ? options.bootstrap : snapshots.front().membership;
-  auto emptied = discard_and_recover(log, storage::Discard::kEntries,
-                                     damage.membership.value_or(older), options.id, damage.text);
-  if (!emptied) return std::unexpected(emptied.error());
+  auto emptied = RAFTKV_TRY(discard_and_recover(
+      log, storage::Discard::kEntries, damage.membership.value_or(older), options.id, damage.text));
   return RecoveredLog{
-      .state = *std::move(emptied),
+      .state = std::move(emptied),
       .notice = damage.text + "; this node can't lead until the others have repaired it"};
 }
 
-std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
-                                                        const raft::Options& options,
-                                                        const std::string& lost,
-                                                        raft::RecoveredState& recovered) {
+Result<> discard_log_for_repair(storage::LogStore& log, const raft::Options& options,
+                                const std::string& lost, raft::RecoveredState& recovered) {
   const auto history = raft::MembershipHistory::recovered(recovered, options.bootstrap);
-  auto state = discard_and_recover(log, storage::Discard::kAll, history.current().membership,
-                                   options.id, lost);
-  if (!state) return std::unexpected(state.error());
-  recovered = *std::move(state);
+  auto state = RAFTKV_TRY(discard_and_recover(log, storage::Discard::kAll,
+                                              history.current().membership, options.id, lost));
+  recovered = std::move(state);
   return {};
 }
 

@@ -14,10 +14,8 @@ bool snapshot_file_exists(const storage::SnapshotStore& snapshots, storage::Snap
 
 }  // namespace
 
-std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
-                                                        const storage::SnapshotStore& snapshots,
-                                                        const raft::Options& options,
-                                                        raft::RecoveredState& recovered) {
+Result<StartPoint> find_start_point(storage::LogStore& log, const storage::SnapshotStore& snapshots,
+                                    const raft::Options& options, raft::RecoveredState& recovered) {
   StartPoint start;
   if (recovered.snapshot.index == 0) return start;
   for (const raft::SnapshotMeta& meta : log.snapshots()) {
@@ -45,9 +43,7 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
   }
   const std::string lost =
       "the log begins after a snapshot, but no recorded snapshot has a whole file";
-  if (auto left = discard_log_for_repair(log, options, lost, recovered); !left) {
-    return std::unexpected(left.error());
-  }
+  RAFTKV_TRY(discard_log_for_repair(log, options, lost, recovered));
   start.notice = lost + "; this node can't lead until the others have repaired it";
   return start;
 }

@@ -1,9 +1,9 @@
 // Finds the snapshot from which a node starts.
 #pragma once
 
-#include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "storage/log/log_store.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -20,9 +20,7 @@ struct StartPoint {
 // snapshot, and to name a newer one that is lost. If there is no such snapshot, the log is useless
 // and is discarded, and `recovered` says that the others have to repair this node. The error is one
 // line for the operator.
-std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
-                                                        const storage::SnapshotStore& snapshots,
-                                                        const raft::Options& options,
-                                                        raft::RecoveredState& recovered);
+Result<StartPoint> find_start_point(storage::LogStore& log, const storage::SnapshotStore& snapshots,
+                                    const raft::Options& options, raft::RecoveredState& recovered);
 
 }  // namespace raftkv::server

@@ -54,7 +54,7 @@ std::string Item::run_imported(Args args, uint32_t& database) {
   }
   if (spec->flags & kSelectsDatabase) {
     const auto number = parse_database(args[1], state_.database_count());
-    if (!number) stop(number.error() + " (raise --databases of the nodes)");
+    if (!number) stop(number.error().text + " (raise --databases of the nodes)");
     database = number.value_or(0);
     return "";
   }

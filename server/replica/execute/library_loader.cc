@@ -14,7 +14,7 @@ namespace raftkv::server {
 
 namespace {
 
-using LoadError = std::unexpected<std::string>;
+using LoadError = std::unexpected<Error>;
 
 LoadError function_exists_error(const lua::Function& function) {
   return LoadError(fmt::format("ERR Function {} already exists", function.name));
@@ -37,8 +37,7 @@ std::optional<Policy> read_policy(Args args) {
 }  // namespace
 
 // Here and below, the checks have the same order as in Redis.
-std::expected<LibraryRef, std::string> LibraryLoader::run(const LibrarySet& now,
-                                                          std::string_view code, bool replace) {
+Result<LibraryRef> LibraryLoader::run(const LibrarySet& now, std::string_view code, bool replace) {
   auto head = lua::read_library_head(code);
   if (!head) return LoadError(head.error());
   if (!replace && now.find(head->name) != nullptr) {
@@ -53,8 +52,7 @@ std::expected<LibraryRef, std::string> LibraryLoader::run(const LibrarySet& now,
   return library;
 }
 
-std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::load(
-    const LibrarySet& now, Args args) {
+Result<std::vector<LibraryLoader::Command>> LibraryLoader::load(const LibrarySet& now, Args args) {
   const Args options = args.subspan(2, args.size() - 3);
   for (const std::string_view option : options) {
     if (!same_word(option, "replace")) {
@@ -66,8 +64,7 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::l
   return std::vector<Command>{load_command_for(**library)};
 }
 
-std::expected<LibrarySet, std::string> LibraryLoader::run_all(
-    const std::vector<std::string>& codes) {
+Result<LibrarySet> LibraryLoader::run_all(const std::vector<std::string>& codes) {
   LibrarySet libraries;
   constexpr uint64_t kLoadsMax = 4;  // times the limit of one library
   const uint64_t run_us_max = kLoadsMax * interpreter_.limits().load_us;
@@ -87,8 +84,8 @@ std::expected<LibrarySet, std::string> LibraryLoader::run_all(
   return libraries;
 }
 
-std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::restore(
-    const LibrarySet& now, Args args) {
+Result<std::vector<LibraryLoader::Command>> LibraryLoader::restore(const LibrarySet& now,
+                                                                   Args args) {
   if (args.size() > 4) return LoadError(unknown_arguments(args));
   const std::optional<Policy> policy = read_policy(args);
   if (!policy) {

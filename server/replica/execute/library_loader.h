@@ -2,11 +2,11 @@
 // functions into the log. So no code runs when the entry is applied.
 #pragma once
 
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/core/command.h"
 #include "server/lua/interpreter.h"
 #include "server/replica/state/library_set.h"
@@ -20,13 +20,12 @@ class LibraryLoader {
 
   // Return the commands to log that apply `args` to the libraries `now`, or the client's error.
   using Command = std::vector<std::string>;
-  std::expected<std::vector<Command>, std::string> load(const LibrarySet& now, Args args);
-  std::expected<std::vector<Command>, std::string> restore(const LibrarySet& now, Args args);
+  Result<std::vector<Command>> load(const LibrarySet& now, Args args);
+  Result<std::vector<Command>> restore(const LibrarySet& now, Args args);
 
  private:
-  std::expected<LibraryRef, std::string> run(const LibrarySet& now, std::string_view code,
-                                             bool replace);
-  std::expected<LibrarySet, std::string> run_all(const std::vector<std::string>& codes);
+  Result<LibraryRef> run(const LibrarySet& now, std::string_view code, bool replace);
+  Result<LibrarySet> run_all(const std::vector<std::string>& codes);
 
   lua::Interpreter& interpreter_;
   lua::ScriptHost& caller_;

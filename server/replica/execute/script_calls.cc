@@ -132,7 +132,7 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
   }
   if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
     const auto number = parse_database(args[1], state_.database_count());
-    if (!number) return reply.error(number.error());
+    if (!number) return reply.error(number.error().text);
     script_.database = *number;
     return reply.ok();
   }

@@ -152,7 +152,7 @@ void ScriptRunner::run_write_without_reply(Args args) {
 
 void ScriptRunner::load_script(std::string_view source, resp::ReplyWriter& reply) {
   const auto shebang = lua::read_shebang(source);
-  if (!shebang) return reply.error(shebang.error());
+  if (!shebang) return reply.error(shebang.error().text);
   const std::string sha = lua::sha1_hex(source);
   const std::string error = interpreter_.compile(sha, source.substr(shebang->bytes), *this);
   if (!error.empty()) return reply.error(error);
@@ -173,7 +173,7 @@ const std::string& ScriptRunner::sha_of(std::string_view source) {
 
 void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   const auto call = parse_eval_call(*script_.spec, script_.args);
-  if (!call) return reply.error(call.error());
+  if (!call) return reply.error(call.error().text);
   const std::string sha = call->by_sha ? lower_word(call->script) : sha_of(call->script);
   const ScriptTable::Source known = state_.scripts().find(sha);
   if (known == nullptr && call->by_sha) {
@@ -181,7 +181,7 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   }
   const std::string_view source = known != nullptr ? std::string_view(*known) : call->script;
   const auto shebang = lua::read_shebang(source);
-  if (!shebang) return reply.error(shebang.error());
+  if (!shebang) return reply.error(shebang.error().text);
   const std::string_view body = source.substr(shebang->bytes);
   const std::string error = interpreter_.compile(sha, body, *this);
   if (!error.empty()) return reply.error(error);
@@ -248,7 +248,7 @@ void ScriptRunner::load_libraries(resp::ReplyWriter& reply) {
   const bool restores = script_.spec->scripting == Scripting::kRestoreLibraries;
   const auto commands = restores ? loader.restore(state_.libraries(), script_.args)
                                  : loader.load(state_.libraries(), script_.args);
-  if (!commands) return reply.error(commands.error());
+  if (!commands) return reply.error(commands.error().text);
   for (const LibraryLoader::Command& command : *commands) {
     run_write_without_reply(std::vector<std::string_view>(command.begin(), command.end()));
   }
@@ -259,7 +259,7 @@ void ScriptRunner::call_function(resp::ReplyWriter& reply) {
   const LibrarySet::Callee callee = state_.libraries().find_function(script_.args[1]);
   if (callee.library == nullptr) return reply.error("ERR Function not found");
   const auto call = parse_eval_call(*script_.spec, script_.args);
-  if (!call) return reply.error(call.error());
+  if (!call) return reply.error(call.error().text);
   const uint32_t flags = callee.function->flags;
   if (!apply_cluster_flags((flags & lua::kNoCluster) != 0, (flags & lua::kAllowCrossSlotKeys) != 0,
                            reply) ||

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/mover_frames.h"
 #include "base/parse_number.h"
+#include "base/shard/mover_frames.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {
@@ -66,8 +66,7 @@ size_t ChangeFeed::bytes_max() const {
 
 // --- links come and go ---------------------------------------------------------------------------
 
-std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connection connection,
-                                                            Args args) {
+Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args args) {
   if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
   if (args.size() == 5 && same_word(args[3], "SLOTS"))
     return attach_mover(std::move(connection), args[4]);
@@ -108,10 +107,10 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
 }
 
 // There is one mover at a time. The newer one wins, because the older one may hang.
-std::expected<ReplicaLink*, std::string> ChangeFeed::attach_mover(
-    ReplicaLink::Connection connection, std::string_view slots) {
+Result<ReplicaLink*> ChangeFeed::attach_mover(ReplicaLink::Connection connection,
+                                              std::string_view slots) {
   const auto moving = SlotSet::parse(slots);
-  if (!moving) return std::unexpected("ERR " + moving.error());
+  if (!moving) return std::unexpected("ERR " + moving.error().text);
   if (!state_.shard().checks_slots()) return std::unexpected("ERR this cluster has only one shard");
   for (ReplicaLink& link : links_) {
     if (is_open_mover(link)) link.end("ERR another mover has connected");
@@ -363,10 +362,10 @@ void ChangeFeed::advance(bool current) {
 
 std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& link) {
   if (link.phase() <= LinkPhase::kSaving) {
-    if (auto found = find_snapshot(link); !found) return found;
+    RAFTKV_TRY(find_snapshot(link));
   }
   const Backlog& backlog = backlog_of(link);
-  if (auto advanced = link.advance(backlog, consensus_.monotonic_us()); !advanced) return advanced;
+  RAFTKV_TRY(link.advance(backlog, consensus_.monotonic_us()));
   if (!link.needs_backlog() || backlog.end() - link.offset() <= bytes_max()) return {};
   return std::unexpected(ReplicationObstacle::for_all(
       fmt::format("it is more than {} bytes behind; client-output-buffer-limit for replicas and "

@@ -19,6 +19,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/effects/write_recorder.h"
 #include "server/replica/feed/backlog.h"
@@ -38,7 +39,7 @@ class ChangeFeed {
   // Adds an external replica that has sent SYNC or PSYNC with `args`. Requires
   // Executor::is_ready_leader(). The link exists until detach(). The error has neither '-' nor
   // CRLF.
-  std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
+  Result<ReplicaLink*> attach(ReplicaLink::Connection connection, Args args);
   void detach(const ReplicaLink& link);
   std::vector<ExternalReplicaStatus> replicas() const;
   // Says which replica is dropped or lacks data, and why; empty if none does. Of several it names
@@ -106,8 +107,7 @@ class ChangeFeed {
   std::string validate_full_sync(const ReplicaLink& link);
   std::optional<uint64_t> resumable_offset(Args args, const ReplicaHandshake& replica) const;
   void start(const NodeControl& node);
-  std::expected<ReplicaLink*, std::string> attach_mover(ReplicaLink::Connection connection,
-                                                        std::string_view slots);
+  Result<ReplicaLink*> attach_mover(ReplicaLink::Connection connection, std::string_view slots);
   void forget_mover();
   void mark_offset_for_mover();
   const Backlog& backlog_of(const ReplicaLink& link) const {

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/error.h"
 #include "base/wire.h"
 #include "server/command/info/process_memory.h"
 #include "storage/snapshot/format/crc64.h"
@@ -61,17 +62,15 @@ class RdbTransfer::Pass final : private storage::ByteSource {
       if (!item) return unreadable_snapshot_error(item.error().text);
       if (begin == kRdbHeaderBytes) write_header();
       if (*item == Item::kEnd) break;
-      const auto replacement = replacement_for(*item);
-      if (!replacement) return std::unexpected(replacement.error());
+      const auto replacement = RAFTKV_TRY(replacement_for(*item));
       release_value();  // the following steps may wait for the replica
-      if (!*replacement && begin - copied_ < kTransferPieceBytes) continue;
-      if (auto copied = copy_until(begin); !copied) return copied;
-      if (!*replacement) continue;
-      write(**replacement);
+      if (!replacement && begin - copied_ < kTransferPieceBytes) continue;
+      RAFTKV_TRY(copy_until(begin));
+      if (!replacement) continue;
+      write(*replacement);
       copied_ = last_change_ = reader_.offset();
     }
-    if (auto copied = copy_until(transfer_.file_->size() - sizeof checksum_); !copied)
-      return copied;
+    RAFTKV_TRY(copy_until(transfer_.file_->size() - sizeof checksum_));
     std::string checksum;
     put_fixed(checksum, checksum_);
     write(checksum);
@@ -90,7 +89,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   // The bytes to send instead of an RDB record; nullopt if the record is copied unchanged.
   using Replacement = std::expected<std::optional<std::string>, ReplicationObstacle>;
 
-  std::expected<size_t, Error> read(char* to, size_t size) override {
+  Result<size_t> read(char* to, size_t size) override {
     while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
            !large_record_.owns_lock() && !large_record_.try_lock()) {
       // Polls the lock, because the loop thread may be waiting for this thread to stop.

@@ -5,8 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/mover_frames.h"
+#include "base/error.h"
 #include "base/parse_number.h"
+#include "base/shard/mover_frames.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {
@@ -97,7 +98,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& bac
   }
   // A mover spools the writes, so the backlog need not hold them until the file is sent.
   if (is_mover() && phase_ != Phase::kWaiting && phase_ != Phase::kOnline) {
-    if (auto sent = send_backlog(backlog); !sent) return sent;
+    RAFTKV_TRY(send_backlog(backlog));
   }
   if (transfer_ != nullptr) return send_snapshot();
   if (phase_ == Phase::kOnline) return send_backlog(backlog);
@@ -106,9 +107,8 @@ std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& bac
 
 std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
   while (output_room() != 0) {
-    const auto piece = transfer_->take();
-    if (!piece) return std::unexpected(piece.error());
-    if (piece->empty()) break;
+    const auto piece = RAFTKV_TRY(transfer_->take());
+    if (piece.empty()) break;
     if (phase_ == Phase::kChecking) tests_version_ = needs_redis_88(transfer_->met(), handshake());
     // Sends +FULLRESYNC only with the file's first bytes, because the replica forgets its old
     // offset at this reply.
@@ -116,7 +116,7 @@ std::expected<void, ReplicationObstacle> ReplicaLink::send_snapshot() {
         !is_mover()) {
       send(fmt::format("+FULLRESYNC {} {}\r\n", replication_id_, offset_));
     }
-    send_frame(mover_frame::kSnapshot, *piece);
+    send_frame(mover_frame::kSnapshot, piece);
   }
   if (!transfer_->done()) return {};
   met_ = transfer_->met();

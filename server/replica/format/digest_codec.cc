@@ -99,7 +99,7 @@ std::string encode_digest_report(const DigestReport& report) {
   return out;
 }
 
-std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes) {
+Result<DigestReport> decode_digest_report(std::string_view bytes) {
   WireReader in(bytes);
   DigestReport report;
   if (in.byte("the message's type") != static_cast<uint8_t>(SideMessageType::kDigestReport)) {

@@ -12,12 +12,12 @@
 // would miss a decision that the others follow. The receiver of such a message may ignore it.
 #pragma once
 
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <variant>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "server/replica/format/command_position.h"
 #include "storage/data/keyspace.h"
@@ -88,6 +88,6 @@ std::string encode_internal_entry(const InternalEntry& entry);
 InternalEntry decode_internal_entry(std::string_view bytes);
 
 std::string encode_digest_report(const DigestReport& report);
-std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes);
+Result<DigestReport> decode_digest_report(std::string_view bytes);
 
 }  // namespace raftkv::server

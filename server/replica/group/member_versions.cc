@@ -75,7 +75,7 @@ VersionStatus MemberVersions::status() const {
   return status;
 }
 
-std::expected<uint32_t, std::string> MemberVersions::common() const {
+Result<uint32_t> MemberVersions::common() const {
   const VersionStatus all = status();
   const auto [oldest, newest] =
       std::ranges::minmax_element(all.supported, {}, [](const auto& one) { return one.second; });

@@ -7,12 +7,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/group/members.h"
 #include "server/replica/state/state_machine.h"
@@ -43,7 +43,7 @@ class MemberVersions {
   bool is_up_to_date(raft::NodeId id) const { return supported_by(id) >= state_.cluster_version(); }
   // The newest version that all members support. The error, for a client, names a member that is
   // silent, or that keeps the others from a newer version than the cluster's.
-  std::expected<uint32_t, std::string> common() const;
+  Result<uint32_t> common() const;
 
  private:
   struct Report {

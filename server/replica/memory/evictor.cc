@@ -35,13 +35,6 @@ bool Evictor::has_candidates() const {
 }
 
 // Xorshift.
-uint64_t Evictor::random() {
-  random_ ^= random_ << 13;
-  random_ ^= random_ >> 7;
-  random_ ^= random_ << 17;
-  return random_;
-}
-
 bool Evictor::is_evictable(const data::Entry& entry) const {
   if (state_.shard().imports(data::key_of(entry))) return false;
   return state_.settings().eviction.policy.keys == Keys::kAll ||
@@ -71,7 +64,7 @@ std::optional<uint32_t> Evictor::pick_random_database() {
   state_.databases().for_each(
       [&](uint32_t, const Keyspace& keyspace) { total += evictable_key_count(keyspace, policy); });
   if (total == 0) return std::nullopt;
-  size_t rank = random() % total;
+  size_t rank = random_.below(total);
   std::optional<uint32_t> drawn;
   state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
     const size_t weight = evictable_key_count(keyspace, policy);
@@ -90,7 +83,7 @@ bool Evictor::sample_keys(data::TimeMs now) {
   const size_t looked_at_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
   size_t found = 0;
   size_t looked_at = 0;
-  uint64_t cursor = random();
+  uint64_t cursor = random_.next();
   // Neighbours in the hash table are as good as random keys.
   while (found < wanted && looked_at < looked_at_max) {
     cursor = keyspace.scan(cursor, wanted - found, [&](const data::Entry& entry) {

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/split_mix.h"
 #include "server/replica/state/database_key.h"
 #include "server/replica/state/state_machine.h"
 
@@ -43,10 +44,9 @@ class Evictor {
   void add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now);
   void add_earliest_expiry_to_pool(uint32_t database, data::TimeMs now);
   std::optional<DatabaseKey> take_best(data::TimeMs now, std::span<const DatabaseKey> spared);
-  uint64_t random();
 
   const StateMachine& state_;
-  uint64_t random_;
+  SplitMix random_;
   EvictionPolicy pool_policy_;   // by which the pool was scored
   std::vector<Candidate> pool_;  // the best of all draws; the highest score comes last
 };

@@ -44,8 +44,7 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   const uint64_t shared_version = in.varint("shared version");
   const uint64_t abandoned_epoch = in.varint("abandoned epoch");
   const auto abandoned_slots = SlotSet::parse(in.text("abandoned slots"));
-  if (in.failed() || !theirs || !theirs->validate().empty() || !abandoned_slots || !is_active())
-    return;
+  if (in.failed() || !theirs || !theirs->validate() || !abandoned_slots || !is_active()) return;
   const auto [number, id] = received.from;
   const ShardInfo* sender = theirs->find(number);
   if (sender == nullptr || sender->find(id) == nullptr) return;

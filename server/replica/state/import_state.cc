@@ -101,7 +101,7 @@ std::string ImportState::encode() const {
                      values_.changed_ms, values_.progress);
 }
 
-std::expected<ImportState, std::string> ImportState::decode(std::string_view bytes) {
+Result<ImportState> ImportState::decode(std::string_view bytes) {
   ImportState state;
   if (bytes.empty()) return state;
   std::array<std::string_view, 4> lines;

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/admin/import_command.h"
 #include "storage/data/keyspace.h"
 #include "storage/snapshot/snapshot_part.h"
@@ -40,7 +40,7 @@ class ImportState final : public storage::SnapshotPart {
   void end_for_slots(DataContext& context) { change(context, {}); }
 
   // The error says what is wrong with the bytes.
-  static std::expected<ImportState, std::string> decode(std::string_view bytes);
+  static Result<ImportState> decode(std::string_view bytes);
   // Equal on two replicas if their states are equal. Zero unless active().
   data::Keyspace::Digest digest() const;
 

@@ -91,7 +91,7 @@ void list(const LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
   const auto options = read_list_options(args, reply);
   if (!options) return;
   const auto pattern = Glob::compile(options->pattern.value_or("*"), Case::kIgnored);
-  if (!pattern) return reply.error(pattern.error());
+  if (!pattern) return reply.error(pattern.error().text);
   std::vector<LibraryRef> matching;
   for (const auto& [name, library] : libraries.all()) {
     if (pattern->matches(name)) matching.push_back(library);

@@ -67,8 +67,8 @@ std::vector<storage::SnapshotPart::Code> LibraryTable::library_codes() const {
   return codes;
 }
 
-std::expected<LibraryTable, std::string> LibraryTable::decode(
-    std::string_view bytes, const std::vector<std::string>& codes) {
+Result<LibraryTable> LibraryTable::decode(std::string_view bytes,
+                                          const std::vector<std::string>& codes) {
   if (bytes.empty() || bytes.front() != kLibrariesVersion) {
     return std::unexpected(std::string("their version is not known here; upgrade this node"));
   }

@@ -5,11 +5,11 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/replica/state/library_set.h"
 #include "storage/data/keyspace.h"
 #include "storage/data/undo_log.h"
@@ -39,8 +39,7 @@ class LibraryTable final : public storage::SnapshotPart {
   std::vector<Code> library_codes() const override;
 
   // `codes`: in any order. The error says what is wrong with the bytes.
-  static std::expected<LibraryTable, std::string> decode(std::string_view bytes,
-                                                         const std::vector<std::string>& codes);
+  static Result<LibraryTable> decode(std::string_view bytes, const std::vector<std::string>& codes);
   // Equal on two replicas if their libraries are.
   data::Keyspace::Digest digest() const;
 

@@ -23,8 +23,8 @@ namespace {
 constexpr char kVersion = 1;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
-std::unexpected<std::string> damaged_sessions_error(std::string_view what) {
-  return std::unexpected(fmt::format("the table of sessions is damaged: {}", what));
+std::unexpected<Error> damaged_sessions_error(std::string_view what) {
+  return std::unexpected<Error>(fmt::format("the table of sessions is damaged: {}", what));
 }
 
 }  // namespace
@@ -139,7 +139,7 @@ bool OnceTable::advance_scan(size_t steps) {
 
 // --- reading --------------------------------------------------------------------------------
 
-std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decode(Reader& reader) {
+Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
   OnceSession session;
   session.ttl_us = reader.number();
   session.used_us = reader.number();
@@ -184,7 +184,7 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decod
   return session;
 }
 
-std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) {
+Result<OnceTable> OnceTable::decode(std::string_view bytes) {
   if (bytes.empty()) return damaged_sessions_error("there is none");
   if (bytes.front() != kVersion) {
     return std::unexpected(fmt::format(

@@ -14,7 +14,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <list>
 #include <map>
@@ -25,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "resp/reply_writer.h"
 #include "server/command/transaction/once_command.h"
 #include "storage/data/keyspace.h"
@@ -133,7 +133,7 @@ class OnceTable final : public storage::SnapshotPart {
   // The whole table at once. Equal tables give equal bytes.
   std::string encode() const;
   // The error says what is wrong with the bytes.
-  static std::expected<OnceTable, std::string> decode(std::string_view bytes);
+  static Result<OnceTable> decode(std::string_view bytes);
   // Equal on two replicas if their tables are equal, and practically never otherwise.
   data::Keyspace::Digest digest() const;
 
@@ -167,7 +167,7 @@ class OnceTable final : public storage::SnapshotPart {
     size_t memory() const;
     // once_encoding.cc. decode() reads what follows the id.
     void encode(uint64_t id, std::string& out) const;
-    static std::expected<OnceSession, std::string> decode(Reader& reader);
+    static Result<OnceSession> decode(Reader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
   using SessionEntry = Sessions::value_type;        // a session with its number

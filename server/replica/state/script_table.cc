@@ -106,7 +106,7 @@ void ScriptTable::abandon_scan() {
   unscanned_.clear();
 }
 
-std::expected<ScriptTable, std::string> ScriptTable::decode(std::string_view bytes) {
+Result<ScriptTable> ScriptTable::decode(std::string_view bytes) {
   if (bytes.empty() || bytes.front() != kScriptsVersion) {
     return std::unexpected(std::string("its version is not known here; upgrade this node"));
   }

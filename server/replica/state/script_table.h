@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <map>
 #include <memory>
@@ -14,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/data/keyspace.h"
 #include "storage/data/undo_log.h"
 #include "storage/snapshot/snapshot_part.h"
@@ -52,7 +52,7 @@ class ScriptTable final : public storage::SnapshotPart {
   void abandon_scan() override;
 
   // The error says what is wrong with the bytes.
-  static std::expected<ScriptTable, std::string> decode(std::string_view bytes);
+  static Result<ScriptTable> decode(std::string_view bytes);
   // Equal on two replicas if their tables are.
   data::Keyspace::Digest digest() const;
 

@@ -34,7 +34,7 @@ std::string SharedSettings::encode() const {
   return lines;
 }
 
-std::expected<SharedSettings, std::string> SharedSettings::decode(std::string_view bytes) {
+Result<SharedSettings> SharedSettings::decode(std::string_view bytes) {
   SharedSettings settings;
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');

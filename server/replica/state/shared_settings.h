@@ -3,10 +3,10 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "server/command/config/shared_setting.h"
 #include "storage/data/access_meter.h"
 #include "storage/data/keyspace.h"
@@ -30,7 +30,7 @@ class SharedSettings final : public storage::SnapshotPart, public SharedSettingV
   std::string exact_text(std::string_view name) const;
 
   // The error says what is wrong with the bytes.
-  static std::expected<SharedSettings, std::string> decode(std::string_view bytes);
+  static Result<SharedSettings> decode(std::string_view bytes);
   // Equal on two replicas if their settings are equal. Zero if all settings have their defaults.
   data::Keyspace::Digest digest() const;
 

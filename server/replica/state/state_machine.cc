@@ -33,7 +33,7 @@ void StateMachine::connect_undo_log() {
   libraries_.set_undo_log(&databases_.undo());
 }
 
-std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnapshot snapshot) {
+Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot) {
   LoadedState state{.databases = std::move(snapshot.databases),
                     .meta = snapshot.header.meta,
                     .once = {},
@@ -44,27 +44,27 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
     if (name == ScriptTable::kName) {
       auto scripts = ScriptTable::decode(bytes);
       if (!scripts)
-        return std::unexpected("the snapshot's scripts are damaged: " + scripts.error());
+        return std::unexpected("the snapshot's scripts are damaged: " + scripts.error().text);
       state.scripts = *std::move(scripts);
       continue;
     }
     if (name == LibraryTable::kName) {
       auto libraries = LibraryTable::decode(bytes, snapshot.libraries);
       if (!libraries) {
-        return std::unexpected("the snapshot's libraries are damaged: " + libraries.error());
+        return std::unexpected("the snapshot's libraries are damaged: " + libraries.error().text);
       }
       state.libraries = *std::move(libraries);
       continue;
     }
     if (name == SharedSettings::kName) {
       auto settings = SharedSettings::decode(bytes);
-      if (!settings) return std::unexpected("the snapshot's settings: " + settings.error());
+      if (!settings) return std::unexpected("the snapshot's settings: " + settings.error().text);
       state.settings = *std::move(settings);
       continue;
     }
     if (name == UserTable::kName) {
       auto users = acl::UserSet::decode(bytes);
-      if (!users) return std::unexpected("the snapshot's users: " + users.error());
+      if (!users) return std::unexpected("the snapshot's users: " + users.error().text);
       state.users = *std::move(users);
       continue;
     }
@@ -76,13 +76,13 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
     }
     if (name == ImportState::kName) {
       auto import = ImportState::decode(bytes);
-      if (!import) return std::unexpected("the snapshot's import mode: " + import.error());
+      if (!import) return std::unexpected("the snapshot's import mode: " + import.error().text);
       state.import = *std::move(import);
       continue;
     }
     if (name == ShardState::kName) {
       auto shard = ShardRecord::decode(bytes);
-      if (!shard) return std::unexpected("the snapshot's shard: " + shard.error());
+      if (!shard) return std::unexpected("the snapshot's shard: " + shard.error().text);
       state.shard = *std::move(shard);
       continue;
     }
@@ -91,7 +91,8 @@ std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnaps
                              "' that this version does not know; upgrade this node");
     }
     auto once = OnceTable::decode(bytes);
-    if (!once) return std::unexpected("the snapshot's " + name + " are damaged: " + once.error());
+    if (!once)
+      return std::unexpected("the snapshot's " + name + " are damaged: " + once.error().text);
     state.once = *std::move(once);
   }
   return state;

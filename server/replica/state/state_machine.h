@@ -5,12 +5,12 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "base/memory_ceiling.h"
 #include "raft/types.h"
 #include "resp/reply_writer.h"
@@ -48,7 +48,7 @@ struct LoadedState {
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
-std::expected<LoadedState, std::string> decode_loaded_state(storage::LoadedSnapshot snapshot);
+Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot);
 
 class WriteRecorder;
 

@@ -5,7 +5,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "base/murmur_hash.h"
+#include "base/math/murmur_hash.h"
 #include "storage/data/edit_watcher.h"
 
 namespace raftkv::data {

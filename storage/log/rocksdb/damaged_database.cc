@@ -30,7 +30,7 @@ DamagedDatabase::~DamagedDatabase() {
   fs::remove_all(directory_, ignored);
 }
 
-std::expected<void, Error> DamagedDatabase::open(const std::string& path, FileDiscovery by) {
+Result<> DamagedDatabase::open(const std::string& path, FileDiscovery by) {
   database_.reset();
   auto done = link_files(path);
   if (done) done = open_links(by);
@@ -49,7 +49,7 @@ std::expected<void, Error> DamagedDatabase::open(const std::string& path, FileDi
   return make_error(done.error().code, fmt::format("{}: {}", path, done.error().text));
 }
 
-std::expected<void, Error> DamagedDatabase::link_files(const std::string& path) {
+Result<> DamagedDatabase::link_files(const std::string& path) {
   logs_.clear();
   std::error_code error;
   fs::remove_all(directory_, error);
@@ -69,7 +69,7 @@ std::expected<void, Error> DamagedDatabase::link_files(const std::string& path) 
   return {};
 }
 
-std::expected<void, Error> DamagedDatabase::open_links(FileDiscovery by) {
+Result<> DamagedDatabase::open_links(FileDiscovery by) {
   if (by == FileDiscovery::kAllFiles) {
     const rocksdb::Status repaired = rocksdb::RepairDB(
         directory_, log_db_options(make_table_checking_env(*rocksdb::Env::Default()).get()),
@@ -88,19 +88,17 @@ std::expected<void, Error> DamagedDatabase::open_links(FileDiscovery by) {
 
 // Applies every intact write of the WAL file `log` that is not in table files yet. RocksDB's own
 // replay would skip the rest of a block after damage.
-std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
-  auto reader = WalReader::open(rocksdb::Env::Default(), log);
-  if (!reader) return std::unexpected(reader.error());
+Result<> DamagedDatabase::replay(const fs::path& log) {
+  auto reader = RAFTKV_TRY(WalReader::open(rocksdb::Env::Default(), log));
   rocksdb::WriteOptions options;
   options.disableWAL = true;
   std::string record;
   while (true) {
-    const auto more = reader->next(record);
-    if (!more) return std::unexpected(more.error());
-    if (!*more) return {};
+    const auto more = RAFTKV_TRY(reader.next(record));
+    if (!more) return {};
     const auto position = position_in(record, database_->meta()->GetID());
     if (!position || position->write_number <= last_write()) continue;
-    if (reader->searched() && !may_be_from_same_store(*position, last_)) continue;
+    if (reader.searched() && !may_be_from_same_store(*position, last_)) continue;
     last_ = *position;
     rocksdb::WriteBatch batch(record);
     const rocksdb::Status written = database_->db().Write(options, &batch);
@@ -108,9 +106,8 @@ std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
   }
 }
 
-std::expected<LogDamage, Error> assess_damaged_database(const std::string& path,
-                                                        const LogExtent& extent,
-                                                        const std::string& what) {
+Result<LogDamage> assess_damaged_database(const std::string& path, const LogExtent& extent,
+                                          const std::string& what) {
   DamagedDatabase wreck(path + ".wreck");
   auto opened = wreck.open(path, DamagedDatabase::FileDiscovery::kManifest);
   if (!opened) opened = wreck.open(path, DamagedDatabase::FileDiscovery::kAllFiles);

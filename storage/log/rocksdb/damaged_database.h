@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -32,13 +31,13 @@ class DamagedDatabase {
 
   // Opens hard links to the database at `path`, replays its WAL and flushes, so that all readable
   // entries are in table files. May be called once more after an error. The error is one line.
-  std::expected<void, Error> open(const std::string& path, FileDiscovery by);
+  Result<> open(const std::string& path, FileDiscovery by);
   const RocksDatabase& database() const { return *database_; }
 
  private:
-  std::expected<void, Error> link_files(const std::string& path);
-  std::expected<void, Error> open_links(FileDiscovery by);
-  std::expected<void, Error> replay(const std::filesystem::path& log);
+  Result<> link_files(const std::string& path);
+  Result<> open_links(FileDiscovery by);
+  Result<> replay(const std::filesystem::path& log);
 
   uint64_t last_write() const { return last_ ? last_->write_number : 0; }
 
@@ -50,8 +49,7 @@ class DamagedDatabase {
 
 // assess_damage() (log_survey.h) for the database at `path`, which can't be opened as it is. The
 // error is one line.
-std::expected<LogDamage, Error> assess_damaged_database(const std::string& path,
-                                                        const LogExtent& extent,
-                                                        const std::string& what);
+Result<LogDamage> assess_damaged_database(const std::string& path, const LogExtent& extent,
+                                          const std::string& what);
 
 }  // namespace raftkv::storage

@@ -7,9 +7,9 @@
 
 namespace raftkv::storage {
 
-std::expected<std::unique_ptr<RocksLogStore>, Error> open_log(const std::string& data_dir,
-                                                              const RocksLogOptions& options) {
-  if (auto there = check_log_is_not_lost(data_dir); !there) return std::unexpected(there.error());
+Result<std::unique_ptr<RocksLogStore>> open_log(const std::string& data_dir,
+                                                const RocksLogOptions& options) {
+  RAFTKV_TRY(check_log_is_not_lost(data_dir));
   std::error_code ignored;
   const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);
   auto store = RocksLogStore::open(data_dir + "/log", options);

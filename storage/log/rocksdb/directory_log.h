@@ -1,7 +1,6 @@
 // The log of a data directory (identity.h).
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <string>
 
@@ -13,7 +12,7 @@ namespace raftkv::storage {
 // Opens the log of a directory whose lock the caller holds, or creates it if there never was one.
 // Fails if there was a log and it is missing now, because this node's vote was in it. The error is
 // one line: what is wrong and what to do.
-std::expected<std::unique_ptr<RocksLogStore>, Error> open_log(const std::string& data_dir,
-                                                              const RocksLogOptions& options = {});
+Result<std::unique_ptr<RocksLogStore>> open_log(const std::string& data_dir,
+                                                const RocksLogOptions& options = {});
 
 }  // namespace raftkv::storage

@@ -66,7 +66,7 @@ std::unexpected<Error> unknown_format(std::string_view problem) {
 
 }  // namespace
 
-std::expected<void, Error> check_file_formats(rocksdb::Options options) {
+Result<> check_file_formats(rocksdb::Options options) {
   const std::unique_ptr<rocksdb::Env> memory(rocksdb::NewMemEnv(rocksdb::Env::Default()));
   // RocksDB opens each table file that it has flushed, and so passes it to the guard.
   const std::unique_ptr<rocksdb::Env> guarded = make_table_checking_env(*memory);
@@ -91,7 +91,7 @@ std::expected<void, Error> check_file_formats(rocksdb::Options options) {
   return {};
 }
 
-std::expected<void, Error> check_file_formats() {
+Result<> check_file_formats() {
   static const auto checked =
       check_file_formats({log_db_options(nullptr), log_family_options(kSampleMemtableBytes)});
   return checked;

@@ -5,16 +5,14 @@
 
 #include <rocksdb/options.h>
 
-#include <expected>
-
 #include "base/error.h"
 
 namespace raftkv::storage {
 
 // Writes a small database with these options in memory, and parses its files. Takes a few
 // milliseconds. Fails with kUnsupportedFormat, and the text says what to do.
-std::expected<void, Error> check_file_formats(rocksdb::Options options);
+Result<> check_file_formats(rocksdb::Options options);
 // The same with the options of the log, once for each process. Any thread.
-std::expected<void, Error> check_file_formats();
+Result<> check_file_formats();
 
 }  // namespace raftkv::storage

@@ -23,7 +23,7 @@ std::string manifest_version(const std::string& path) {
 // Opens the database read-only, and retries if its manifest changed meanwhile. A running node
 // recycles a WAL file after a flush, and a reader that overlaps with that would silently miss
 // writes.
-std::expected<std::unique_ptr<RocksDatabase>, Error> open_unchanged(const std::string& path) {
+Result<std::unique_ptr<RocksDatabase>> open_unchanged(const std::string& path) {
   for (int attempt = 0; attempt < kViewAttemptsMax; ++attempt) {
     const std::string before = manifest_version(path);
     auto opened = RocksDatabase::open(path, RocksDatabase::Mode::kReadOnly, {});
@@ -38,7 +38,7 @@ std::expected<std::unique_ptr<RocksDatabase>, Error> open_unchanged(const std::s
 
 LogView::~LogView() = default;
 
-std::expected<std::unique_ptr<LogView>, Error> LogView::open(const std::string& path) {
+Result<std::unique_ptr<LogView>> LogView::open(const std::string& path) {
   const auto fail = [&path](const Error& error) {
     return make_error(error.code, fmt::format("the log in {} can't be read: {}", path, error.text));
   };
@@ -57,8 +57,8 @@ std::expected<std::unique_ptr<LogView>, Error> LogView::open(const std::string& 
   return view;
 }
 
-std::expected<void, Error> LogView::read(
-    raft::Index from, const std::function<bool(const raft::Entry&)>& visit) const {
+Result<> LogView::read(raft::Index from,
+                       const std::function<bool(const raft::Entry&)>& visit) const {
   rocksdb::ReadOptions options;
   options.fill_cache = false;
   const std::unique_ptr<rocksdb::Iterator> it(

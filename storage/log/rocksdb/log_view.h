@@ -2,7 +2,6 @@
 // runs. It shows the log as it was when it was opened.
 #pragma once
 
-#include <expected>
 #include <functional>
 #include <memory>
 #include <string>
@@ -17,7 +16,7 @@ class RocksDatabase;
 class LogView {
  public:
   // `path`: as for RocksLogStore. Errors are one line.
-  static std::expected<std::unique_ptr<LogView>, Error> open(const std::string& path);
+  static Result<std::unique_ptr<LogView>> open(const std::string& path);
   ~LogView();
 
   raft::Index first() const { return first_; }
@@ -26,8 +25,8 @@ class LogView {
   raft::Index committed() const { return committed_; }
 
   // Visits the entries from `from` to last(), until `visit` returns false.
-  [[nodiscard]] std::expected<void, Error> read(
-      raft::Index from, const std::function<bool(const raft::Entry&)>& visit) const;
+  [[nodiscard]] Result<> read(raft::Index from,
+                              const std::function<bool(const raft::Entry&)>& visit) const;
 
  private:
   LogView() = default;

@@ -59,8 +59,7 @@ RocksDatabase::~RocksDatabase() {
   for (rocksdb::ColumnFamilyHandle* handle : handles_) db_->DestroyColumnFamilyHandle(handle);
 }
 
-std::expected<std::optional<std::string>, Error> RocksDatabase::read_meta_record(
-    const char* key) const {
+Result<std::optional<std::string>> RocksDatabase::read_meta_record(const char* key) const {
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), meta_, key, &value);
   if (status.IsNotFound()) return std::nullopt;
@@ -71,39 +70,36 @@ std::expected<std::optional<std::string>, Error> RocksDatabase::read_meta_record
   return value;
 }
 
-std::expected<LogMetadata, Error> RocksDatabase::read_metadata() const {
+Result<LogMetadata> RocksDatabase::read_metadata() const {
   LogMetadata metadata;
-  const auto position = read_meta_record(kPositionKey);
-  if (!position) return std::unexpected(position.error());
-  if (*position) {
-    const auto decoded = decode_position(**position);
+  const auto position = RAFTKV_TRY(read_meta_record(kPositionKey));
+  if (position) {
+    const auto decoded = decode_position(*position);
     if (!decoded)
-      return make_error(ErrorCode::kCorruption, "the position is damaged: " + decoded.error());
+      return make_error(ErrorCode::kCorruption, "the position is damaged: " + decoded.error().text);
     metadata.position = *decoded;
   }
-  const auto state = read_meta_record(kHardStateKey);
-  if (!state) return std::unexpected(state.error());
-  if (*state) {
-    const auto decoded = decode_hard_state(**state);
+  const auto state = RAFTKV_TRY(read_meta_record(kHardStateKey));
+  if (state) {
+    const auto decoded = decode_hard_state(*state);
     if (!decoded) {
       return make_error(ErrorCode::kCorruption,
-                        "the hard state (term and vote) is damaged: " + decoded.error());
+                        "the hard state (term and vote) is damaged: " + decoded.error().text);
     }
     metadata.hard_state = *decoded;
   }
-  const auto snapshots = read_meta_record(kSnapshotsKey);
-  if (!snapshots) return std::unexpected(snapshots.error());
-  if (*snapshots) {
-    auto decoded = decode_snapshots(**snapshots);
+  const auto snapshots = RAFTKV_TRY(read_meta_record(kSnapshotsKey));
+  if (snapshots) {
+    auto decoded = decode_snapshots(*snapshots);
     if (!decoded) {
       return make_error(ErrorCode::kCorruption,
-                        "the record of snapshots is damaged: " + decoded.error());
+                        "the record of snapshots is damaged: " + decoded.error().text);
     }
     metadata.snapshots = *std::move(decoded);
   }
 
   const raft::Index newest = metadata.snapshots.empty() ? 0 : metadata.snapshots.front().index;
-  if (!metadata.position && (*state || *snapshots)) {
+  if (!metadata.position && (state || snapshots)) {
     return make_error(ErrorCode::kCorruption,
                       "the position is missing, though other metadata is there");
   }

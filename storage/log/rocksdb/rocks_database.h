@@ -57,13 +57,13 @@ class RocksDatabase {
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return handles_; }
 
   // The error is one line: which record is damaged, and how.
-  std::expected<LogMetadata, Error> read_metadata() const;
+  Result<LogMetadata> read_metadata() const;
   // Writes the hard state, snapshots and position in one synced batch.
   rocksdb::Status write_metadata(const LogMetadata& metadata);
 
  private:
   RocksDatabase() = default;
-  std::expected<std::optional<std::string>, Error> read_meta_record(const char* key) const;
+  Result<std::optional<std::string>> read_meta_record(const char* key) const;
 
   rocksdb::Env* plain_env_ = nullptr;
   std::unique_ptr<rocksdb::Env> guarded_env_;  // must outlive db_

@@ -79,10 +79,10 @@ class RocksLogStore::Impl {
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  std::expected<void, Error> open();
-  std::expected<raft::RecoveredState, Error> recover();
-  std::expected<void, Error> discard_log(Discard what);
-  std::expected<void, Error> write(std::span<const raft::DiskWrite* const> batch);
+  Result<> open();
+  Result<raft::RecoveredState> recover();
+  Result<> discard_log(Discard what);
+  Result<> write(std::span<const raft::DiskWrite* const> batch);
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const;
   LogStoreStats recent_stats() const;
@@ -105,14 +105,14 @@ class RocksLogStore::Impl {
   };
 
   // Opening and closing.
-  std::expected<void, Error> make_wal_preallocator();
+  Result<> make_wal_preallocator();
   rocksdb::Status open_database(RocksDatabase::Mode mode);
   bool only_the_log_is_damaged() const;
   void close();
-  std::expected<void, Error> reopen();
+  Result<> reopen();
 
   // Recovery.
-  std::expected<LogMetadata, Error> recover_metadata() const;
+  Result<LogMetadata> recover_metadata() const;
 
   // Writing.
   PendingWriteBatch begin_write_batch() const;
@@ -120,7 +120,7 @@ class RocksLogStore::Impl {
   void stage_entries(const std::vector<raft::Entry>& entries, PendingWriteBatch& draft) const;
   void stage_deletions(raft::Index first, raft::Index last, PendingWriteBatch& draft) const;
   void stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const;
-  std::expected<void, Error> commit(PendingWriteBatch& draft, bool sync);
+  Result<> commit(PendingWriteBatch& draft, bool sync);
   void adopt_batch_state(PendingWriteBatch& draft);
 
   void start_first_flush_if_due(size_t bytes);
@@ -183,7 +183,7 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
       listener_(std::make_shared<LogListener>(sweeper_)),
       bytes_until_first_flush_(options_.first_flush_bytes) {}
 
-std::expected<void, Error> RocksLogStore::Impl::open() {
+Result<> RocksLogStore::Impl::open() {
   const auto fail = [this](const Error& error, std::string_view advice = "") {
     return make_error(error.code, fmt::format("the log store in {} can't be opened: {}{}", path_,
                                               error.text, advice));
@@ -218,7 +218,7 @@ std::expected<void, Error> RocksLogStore::Impl::open() {
   return {};
 }
 
-std::expected<void, Error> RocksLogStore::Impl::make_wal_preallocator() {
+Result<> RocksLogStore::Impl::make_wal_preallocator() {
   const size_t file_bytes = options_.memtable_bytes + options_.memtable_bytes / 4;
   wal_preallocator_ =
       std::make_shared<WalPreallocator>(std::make_shared<SlowUnlink>(base_env_->GetFileSystem()),
@@ -264,7 +264,7 @@ void RocksLogStore::Impl::close() {
 
 // Reopens RocksDB, which refuses all writes after ENOSPC. Whether the failed write reached the disk
 // does not matter: it will be repeated in full, with the same result.
-std::expected<void, Error> RocksLogStore::Impl::reopen() {
+Result<> RocksLogStore::Impl::reopen() {
   const auto fail = [this](const std::string& why) {
     failure_ =
         fmt::format("the log in {} can't be opened again after the disk was full: {}", path_, why);
@@ -314,7 +314,7 @@ void RocksLogStore::Impl::sweep() {
 
 // --- recovery ---------------------------------------------------------------------------------
 
-std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
+Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
   if (recovered_) die("recover() was called twice");
   damage_.reset();
   auto metadata = recover_metadata();
@@ -355,7 +355,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   return std::move(log).finish(hard_state_, state_);
 }
 
-std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_metadata() const {
+Result<LogMetadata> RocksLogStore::Impl::recover_metadata() const {
   std::unique_ptr<RocksDatabase> metadata_only;
   if (!database_) {
     auto opened = RocksDatabase::open(
@@ -377,7 +377,7 @@ std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_metadata() const 
   return metadata;
 }
 
-std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
+Result<> RocksLogStore::Impl::discard_log(Discard what) {
   if (!recovered_metadata_) die("discard_log() belongs between recover() and the first write");
   LogMetadata metadata = *std::exchange(recovered_metadata_, std::nullopt);
   if (what == Discard::kAll) metadata.snapshots.clear();
@@ -396,9 +396,8 @@ std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
   env_.reset();
   // An earlier repair was complete, so the old log that it kept aside is not needed any more.
   if (lost.repair_until == 0) remove_kept(path_, base_env_).PermitUncheckedError();
-  auto done = replace_database(path_, metadata, options_.memtable_bytes, base_env_);
-  if (done) done = make_wal_preallocator();
-  if (!done) return done;
+  RAFTKV_TRY(replace_database(path_, metadata, options_.memtable_bytes, base_env_));
+  RAFTKV_TRY(make_wal_preallocator());
   audit_ = {.flushed = std::nullopt, .last = metadata.position};
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
@@ -408,8 +407,7 @@ std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
 
 // --- writing ----------------------------------------------------------------------------------
 
-std::expected<void, Error> RocksLogStore::Impl::write(
-    std::span<const raft::DiskWrite* const> batch) {
+Result<> RocksLogStore::Impl::write(std::span<const raft::DiskWrite* const> batch) {
   if (!recovered_) die("write() was called before recover()");
   if (!failure_.empty()) {
     return fatal("nothing is written after a write that failed: " + failure_);
@@ -490,7 +488,7 @@ void RocksLogStore::Impl::stage_metadata(uint64_t write_number, PendingWriteBatc
   check_put(draft.updates.Put(meta, kPositionKey, encode_position(position)), "the position");
 }
 
-std::expected<void, Error> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
+Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
   // Reopening flushes the memtables, so it needs the reserve.
   const bool must_reopen = hit_disk_full_ || listener_->background_full();
   const bool has_room = draft.only_compacts && !must_reopen
@@ -501,7 +499,7 @@ std::expected<void, Error> RocksLogStore::Impl::commit(PendingWriteBatch& draft,
   }
   if (must_reopen) {
     hit_disk_full_ = true;
-    if (auto reopened = reopen(); !reopened) return reopened;
+    RAFTKV_TRY(reopen());
   }
   const uint64_t write_number = write_number_ + 1;
   stage_metadata(write_number, draft);
@@ -622,16 +620,15 @@ uint64_t RocksLogStore::Impl::measure_files() const {
 RocksLogStore::RocksLogStore(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 RocksLogStore::~RocksLogStore() = default;
 
-std::expected<std::unique_ptr<RocksLogStore>, Error> RocksLogStore::open(
-    const std::string& path, const RocksLogOptions& options) {
-  if (auto known = check_file_formats(); !known) return std::unexpected(known.error());
+Result<std::unique_ptr<RocksLogStore>> RocksLogStore::open(const std::string& path,
+                                                           const RocksLogOptions& options) {
+  RAFTKV_TRY(check_file_formats());
   auto impl = std::make_unique<Impl>(path, options);
-  const auto opened = impl->open();
-  if (!opened) return std::unexpected(opened.error());
+  RAFTKV_TRY(impl->open());
   return std::unique_ptr<RocksLogStore>(new RocksLogStore(std::move(impl)));
 }
 
-std::expected<raft::RecoveredState, Error> RocksLogStore::recover() {
+Result<raft::RecoveredState> RocksLogStore::recover() {
   return impl_->recover();
 }
 const std::optional<LogDamage>& RocksLogStore::damage() const {
@@ -640,10 +637,10 @@ const std::optional<LogDamage>& RocksLogStore::damage() const {
 std::vector<raft::SnapshotMeta> RocksLogStore::snapshots() const {
   return impl_->snapshots();
 }
-std::expected<void, Error> RocksLogStore::discard_log(Discard what) {
+Result<> RocksLogStore::discard_log(Discard what) {
   return impl_->discard_log(what);
 }
-std::expected<void, Error> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
+Result<> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
   return impl_->write(batch);
 }
 bool RocksLogStore::disk_full() const {

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -52,22 +51,21 @@ class RocksLogStore : public LogStore {
  public:
   // Opens or creates the store in the directory `path`, whose parent exists. If the write-ahead log
   // is damaged, nothing on the disk is changed. The error is one line.
-  static std::expected<std::unique_ptr<RocksLogStore>, Error> open(
-      const std::string& path, const RocksLogOptions& options = {});
+  static Result<std::unique_ptr<RocksLogStore>> open(const std::string& path,
+                                                     const RocksLogOptions& options = {});
 
   ~RocksLogStore() override;
   RocksLogStore(const RocksLogStore&) = delete;
   RocksLogStore& operator=(const RocksLogStore&) = delete;
 
-  std::expected<raft::RecoveredState, Error> recover() override;
+  Result<raft::RecoveredState> recover() override;
   const std::optional<LogDamage>& damage() const override;
   std::vector<raft::SnapshotMeta> snapshots() const override;
-  std::expected<void, Error> discard_log(Discard what) override;
+  Result<> discard_log(Discard what) override;
 
   // A group whose DiskWrites only move the commit index needs no sync: that index is a hint, and is
   // written with the next group. A group without any change is not written.
-  [[nodiscard]] std::expected<void, Error> write(
-      std::span<const raft::DiskWrite* const> batch) override;
+  [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
 
   // Aborts if an entry is missing or damaged. The next recover() reports the damage.

@@ -62,7 +62,7 @@ rocksdb::Status create_fresh_database(const std::string& path, const LogMetadata
   return (*database)->write_metadata(metadata);
 }
 
-std::expected<void, Error> to_result(const std::string& path, const rocksdb::Status& status) {
+Result<> to_result(const std::string& path, const rocksdb::Status& status) {
   if (status.ok()) return {};
   return make_error(
       code_of_status(status),
@@ -82,19 +82,19 @@ rocksdb::Status remove_kept(const std::string& path, rocksdb::Env* env) {
   return exists(env, kept_path(path)) ? remove_directory(kept_path(path), env) : rocksdb::Status();
 }
 
-std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
-                                            size_t memtable_bytes, rocksdb::Env* env) {
+Result<> replace_database(const std::string& path, const LogMetadata& metadata,
+                          size_t memtable_bytes, rocksdb::Env* env) {
   const rocksdb::Status status = create_fresh_database(path, metadata, memtable_bytes, env);
   return status.ok() ? install_fresh_database(path, env) : to_result(path, status);
 }
 
-std::expected<void, Error> install_fresh_database(const std::string& path, rocksdb::Env* env) {
+Result<> install_fresh_database(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status = sync_parent(path, env);
   if (status.ok()) status = move_into_place(path, env);
   return to_result(path, status);
 }
 
-std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env) {
+Result<> finish_replacement(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status;
   if (!exists(env, path) && exists(env, replaced_path(path))) {
     // The old one is moved away only when the new one is complete.

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 
 #include "base/error.h"
@@ -22,16 +21,16 @@ namespace raftkv::storage {
 // open. The old one is kept as kept_path(). If one is kept there already, the old one is deleted:
 // it was damaged during a repair, and has only entries that other nodes have sent again. After a
 // crash in between, finish_replacement() finishes or reverts this.
-std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
-                                            size_t memtable_bytes, rocksdb::Env* env);
+Result<> replace_database(const std::string& path, const LogMetadata& metadata,
+                          size_t memtable_bytes, rocksdb::Env* env);
 
 // Moves the finished database at fresh_path() to `path`, and keeps the old one as
 // replace_database() does.
-std::expected<void, Error> install_fresh_database(const std::string& path, rocksdb::Env* env);
+Result<> install_fresh_database(const std::string& path, rocksdb::Env* env);
 
 // Completes or reverts a replace_database() that a crash interrupted. Call this before anything
 // reads the database at `path`.
-std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env);
+Result<> finish_replacement(const std::string& path, rocksdb::Env* env);
 
 std::string fresh_path(const std::string& path);
 std::string kept_path(const std::string& path);

@@ -16,10 +16,9 @@ std::unexpected<Error> damage(std::string text) {
   return make_error(ErrorCode::kCorruption, std::move(text));
 }
 
-std::expected<void, Error> add_record(std::string_view key, std::string_view record,
-                                      LogRecovery& log) {
+Result<> add_record(std::string_view key, std::string_view record, LogRecovery& log) {
   const auto index = parse_entry_key(key);
-  if (!index) return damage(fmt::format("the log holds {}", index.error()));
+  if (!index) return damage(fmt::format("the log holds {}", index.error().text));
   const auto entry = decode_entry_record(*index, record);
   if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
     return make_error(
@@ -37,9 +36,8 @@ std::expected<void, Error> add_record(std::string_view key, std::string_view rec
 
 }  // namespace
 
-std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
-                                    const std::function<void(raft::Index)>& progress,
-                                    LogRecovery& log) {
+Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
+                  const std::function<void(raft::Index)>& progress, LogRecovery& log) {
   rocksdb::ReadOptions options;
   options.verify_checksums = true;
   options.fill_cache = false;
@@ -48,9 +46,8 @@ std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExte
   // The entries before were dropped by log compaction, whether they are deleted already or not.
   const EntryKey first = entry_key(extent.first_index);
   for (it->Seek(rocksdb::Slice(first.data(), first.size())); it->Valid(); it->Next()) {
-    auto added = add_record({it->key().data(), it->key().size()},
-                            {it->value().data(), it->value().size()}, log);
-    if (!added) return added;
+    RAFTKV_TRY(add_record({it->key().data(), it->key().size()},
+                          {it->value().data(), it->value().size()}, log));
     if (progress && log.last_index() % kProgressStep == 0) progress(log.last_index());
   }
   if (!it->status().ok()) {

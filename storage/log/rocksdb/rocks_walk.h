@@ -1,7 +1,6 @@
 // Reads the whole log of a database once, and tells damage from errors that lose no entries.
 #pragma once
 
-#include <expected>
 #include <functional>
 
 #include "base/error.h"
@@ -14,8 +13,7 @@ namespace raftkv::storage {
 // Verifies the checksum of every entry of `extent` and adds the entry to `log`. `progress`, which
 // may be empty, is called periodically with the index that was reached. Only kCorruption means
 // that entries are lost. After other errors they may still be there.
-std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
-                                    const std::function<void(raft::Index)>& progress,
-                                    LogRecovery& log);
+Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
+                  const std::function<void(raft::Index)>& progress, LogRecovery& log);
 
 }  // namespace raftkv::storage

@@ -55,7 +55,7 @@ class NewLog {
   }
 
   // `known_end`: the last entry that there was, according to the sources; 0: not known.
-  std::expected<SalvageResult, Error> finish(raft::Index known_end, raft::Term term) {
+  Result<SalvageResult> finish(raft::Index known_end, raft::Term term) {
     write();
     if (status_.ok()) {
       status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
@@ -124,7 +124,7 @@ class PartReader {
   PartReader(const LogPart& part, const std::string& directory, NewLog& log)
       : part_(part), log_(log), source_(directory), all_files_(directory + ".all") {}
 
-  std::expected<void, Error> read() {
+  Result<> read() {
     if (auto opened = source_.open(part_.path, DamagedDatabase::FileDiscovery::kManifest);
         !opened) {
       tried_all_files_ = true;
@@ -202,10 +202,9 @@ class PartReader {
 
 }  // namespace
 
-std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
-                                                const raft::SnapshotMeta& base,
-                                                const std::string& into) {
-  if (auto known = check_file_formats(); !known) return std::unexpected(known.error());
+Result<SalvageResult> salvage_log(const std::vector<LogPart>& parts, const raft::SnapshotMeta& base,
+                                  const std::string& into) {
+  RAFTKV_TRY(check_file_formats());
   const auto made = RocksDatabase::open(into, RocksDatabase::Mode::kReadWrite,
                                         {.memtable_bytes = kSalvageMemtableBytes});
   if (!made) {
@@ -218,7 +217,7 @@ std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& part
   for (const LogPart& part : parts) {
     if (part.last <= log.last_index()) continue;
     PartReader reader(part, into + ".source", log);
-    if (auto read = reader.read(); !read) return std::unexpected(read.error());
+    RAFTKV_TRY(reader.read());
     known_end = std::max(known_end, reader.known_end());
     term = std::max(term, reader.term());
   }
@@ -229,12 +228,12 @@ std::string salvaged_path(const std::string& path) {
   return fresh_path(path);
 }
 
-std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path) {
+Result<> adopt_salvaged(const std::string& path, const std::string& old_path) {
   std::error_code error;
   // Moves away the damaged log that an earlier repair kept, if any, to free kept_path() for the log
   // that is replaced now.
   fs::rename(kept_path(path), old_path + ".damaged", error);
-  if (auto placed = install_fresh_database(path, rocksdb::Env::Default()); !placed) return placed;
+  RAFTKV_TRY(install_fresh_database(path, rocksdb::Env::Default()));
   fs::rename(kept_path(path), old_path, error);
   if (!error) return {};
   return make_error(ErrorCode::kIo,

@@ -1,7 +1,6 @@
 // For a damaged log that no other node can repair: makes a new log of all that can still be read.
 #pragma once
 
-#include <expected>
 #include <limits>
 #include <string>
 #include <vector>
@@ -30,14 +29,13 @@ struct SalvageResult {
 // snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. Fails
 // with kCorruption if a part was compacted beyond `base` and the parts before it. The error is one
 // line.
-std::expected<SalvageResult, Error> salvage_log(const std::vector<LogPart>& parts,
-                                                const raft::SnapshotMeta& base,
-                                                const std::string& into);
+Result<SalvageResult> salvage_log(const std::vector<LogPart>& parts, const raft::SnapshotMeta& base,
+                                  const std::string& into);
 
 // Where to make a log that will replace the one at `path`.
 std::string salvaged_path(const std::string& path);
 // Moves the log at salvaged_path() to `path`. The old log, which no process may have open, is
 // renamed to `old_path`.
-std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path);
+Result<> adopt_salvaged(const std::string& path, const std::string& old_path);
 
 }  // namespace raftkv::storage

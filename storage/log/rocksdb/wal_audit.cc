@@ -67,8 +67,8 @@ class TableFilesOnly : public rocksdb::WalFilter {
 };
 
 // The position in the table files, without the write-ahead log.
-std::expected<std::optional<Position>, Error> read_flushed_position(
-    rocksdb::DB& db, rocksdb::ColumnFamilyHandle* meta) {
+Result<std::optional<Position>> read_flushed_position(rocksdb::DB& db,
+                                                      rocksdb::ColumnFamilyHandle* meta) {
   std::string value;
   const rocksdb::Status status = db.Get(rocksdb::ReadOptions(), meta, kPositionKey, &value);
   if (status.IsNotFound()) return std::optional<Position>();
@@ -76,7 +76,7 @@ std::expected<std::optional<Position>, Error> read_flushed_position(
   const auto position = decode_position(value);
   if (!position) {
     return make_error(ErrorCode::kCorruption,
-                      "the stored position is damaged: " + position.error());
+                      "the stored position is damaged: " + position.error().text);
   }
   return *position;
 }
@@ -88,7 +88,7 @@ struct TableFiles {
   std::optional<Position> flushed;
 };
 
-std::expected<TableFiles, Error> inspect_table_files(const std::string& path, rocksdb::Env* env) {
+Result<TableFiles> inspect_table_files(const std::string& path, rocksdb::Env* env) {
   TableFilesOnly filter;
   rocksdb::DBOptions options = log_db_options(env);
   options.create_if_missing = false;
@@ -123,9 +123,8 @@ std::expected<TableFiles, Error> inspect_table_files(const std::string& path, ro
 }
 
 // Paths of the files with this suffix, oldest first.
-std::expected<std::vector<std::string>, Error> find_files(const std::string& path,
-                                                          std::string_view suffix,
-                                                          rocksdb::Env* env) {
+Result<std::vector<std::string>> find_files(const std::string& path, std::string_view suffix,
+                                            rocksdb::Env* env) {
   std::vector<std::string> names;
   const rocksdb::Status status = env->GetChildren(path, &names);
   if (!status.ok()) return status_error(status);
@@ -138,22 +137,19 @@ std::expected<std::vector<std::string>, Error> find_files(const std::string& pat
 
 // Follows the write numbers through one file. `last` is the last write so far, and is moved on to
 // the last one in the file. Files that were flushed but not yet deleted repeat older numbers.
-std::expected<void, Error> check_write_sequence(const std::string& file, rocksdb::Env* env,
-                                                uint32_t meta_family_id,
-                                                std::optional<Position>& last) {
-  auto reader = WalReader::open(env, file);
-  if (!reader) return std::unexpected(reader.error());
+Result<> check_write_sequence(const std::string& file, rocksdb::Env* env, uint32_t meta_family_id,
+                              std::optional<Position>& last) {
+  auto reader = RAFTKV_TRY(WalReader::open(env, file));
   std::string record;
   while (true) {
-    const auto more = reader->next(record);
-    if (!more) return std::unexpected(more.error());
-    if (!*more) return {};
+    const auto more = RAFTKV_TRY(reader.next(record));
+    if (!more) return {};
     const auto position = position_in(record, meta_family_id);
-    if (reader->searched() && !(position && may_be_from_same_store(*position, last))) continue;
+    if (reader.searched() && !(position && may_be_from_same_store(*position, last))) continue;
     if (!position) {
       return make_error(
           ErrorCode::kCorruption,
-          fmt::format("the position in a write in {} is damaged: {}", file, position.error()));
+          fmt::format("the position in a write in {} is damaged: {}", file, position.error().text));
     }
     const uint64_t last_number = last ? last->write_number : 0;
     if (position->write_number > last_number + 1) {
@@ -185,8 +181,7 @@ std::optional<Position> position_in_table_file(const std::string& file, rocksdb:
 
 }  // namespace
 
-std::expected<Position, std::string> position_in(const std::string& record,
-                                                 uint32_t meta_family_id) {
+Result<Position> position_in(const std::string& record, uint32_t meta_family_id) {
   const rocksdb::WriteBatch batch(record);
   PositionFinder finder(meta_family_id);
   const rocksdb::Status status = batch.Iterate(&finder);
@@ -198,11 +193,10 @@ bool may_be_from_same_store(const Position& position, const std::optional<Positi
   return !last || position.origin == last->origin;
 }
 
-std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
-                                                        uint64_t last_number, rocksdb::Env* env) {
-  const auto files = find_files(path, ".sst", env);
-  if (!files) return std::unexpected(files.error());
-  for (const std::string& file : *files) {
+Result<> check_no_table_file_is_later(const std::string& path, uint64_t last_number,
+                                      rocksdb::Env* env) {
+  const auto files = RAFTKV_TRY(find_files(path, ".sst", env));
+  for (const std::string& file : files) {
     const auto position = position_in_table_file(file, make_table_checking_env(*env).get());
     if (position && position->write_number > last_number) {
       return make_error(ErrorCode::kCorruption,
@@ -214,26 +208,21 @@ std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
   return {};
 }
 
-std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env) {
-  const auto tables = inspect_table_files(path, make_table_checking_env(*env).get());
-  if (!tables) return std::unexpected(tables.error());
-  if (!tables->complete) return WalAudit{};
+Result<WalAudit> audit_wal(const std::string& path, rocksdb::Env* env) {
+  const auto tables = RAFTKV_TRY(inspect_table_files(path, make_table_checking_env(*env).get()));
+  if (!tables.complete) return WalAudit{};
 
-  WalAudit audit{.flushed = tables->flushed, .last = tables->flushed};
-  const auto files = find_files(path, ".log", env);
-  if (!files) return std::unexpected(files.error());
-  for (const std::string& file : *files) {
-    const auto followed = check_write_sequence(file, env, tables->meta_family_id, audit.last);
-    if (!followed) return std::unexpected(followed.error());
+  WalAudit audit{.flushed = tables.flushed, .last = tables.flushed};
+  const auto files = RAFTKV_TRY(find_files(path, ".log", env));
+  for (const std::string& file : files) {
+    RAFTKV_TRY(check_write_sequence(file, env, tables.meta_family_id, audit.last));
   }
   const uint64_t last_number = audit.last ? audit.last->write_number : 0;
-  if (auto none = check_no_table_file_is_later(path, last_number, env); !none) {
-    return std::unexpected(none.error());
-  }
+  RAFTKV_TRY(check_no_table_file_is_later(path, last_number, env));
   return audit;
 }
 
-std::expected<void, Error> check_holds_no_write(const std::string& path, rocksdb::Env* env) {
+Result<> check_holds_no_write(const std::string& path, rocksdb::Env* env) {
   std::vector<std::string> names;
   const rocksdb::Status status = env->GetChildren(path, &names);
   if (status.IsNotFound() || status.IsPathNotFound()) return {};  // not made yet

@@ -14,7 +14,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
@@ -34,11 +33,10 @@ struct WalAudit {
 
 // Reads the database at `path` (which must exist) without changing it. The error is one line: what
 // is missing, or what RocksDB says.
-std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env);
+Result<WalAudit> audit_wal(const std::string& path, rocksdb::Env* env);
 
 // The position in a record of the write-ahead log: each write has one.
-std::expected<Position, std::string> position_in(const std::string& record,
-                                                 uint32_t meta_family_id);
+Result<Position> position_in(const std::string& record, uint32_t meta_family_id);
 
 // True if `position`, found by searching the WAL after damage, may be of the same store as the last
 // write `last` (Position::origin). If not, it is client data that looks like a write.
@@ -46,13 +44,13 @@ bool may_be_from_same_store(const Position& position, const std::optional<Positi
 
 // Fails if a table file has a later write than `last_number`, the last one that was found: then the
 // manifest does not name all table files. The error is one line.
-std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
-                                                        uint64_t last_number, rocksdb::Env* env);
+Result<> check_no_table_file_is_later(const std::string& path, uint64_t last_number,
+                                      rocksdb::Env* env);
 
 // For a directory without CURRENT, the file that names all others. RocksDB would make an empty
 // database there, and delete what it does not know. Fails, with one line, if a file is there that
 // may have a write, because then CURRENT was lost. A crash while a database is made leaves no such
 // file.
-std::expected<void, Error> check_holds_no_write(const std::string& path, rocksdb::Env* env);
+Result<> check_holds_no_write(const std::string& path, rocksdb::Env* env);
 
 }  // namespace raftkv::storage

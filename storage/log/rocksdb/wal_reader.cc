@@ -38,22 +38,21 @@ WalReader::WalReader(std::unique_ptr<rocksdb::SequentialFile> file)
 WalReader::~WalReader() = default;
 WalReader::WalReader(WalReader&&) noexcept = default;
 
-std::expected<WalReader, Error> WalReader::open(rocksdb::Env* env, const std::string& file) {
+Result<WalReader> WalReader::open(rocksdb::Env* env, const std::string& file) {
   std::unique_ptr<rocksdb::SequentialFile> opened;
   const rocksdb::Status status = env->NewSequentialFile(file, &opened, rocksdb::EnvOptions());
   if (!status.ok()) return status_error(status);
   return WalReader(std::move(opened));
 }
 
-std::expected<bool, Error> WalReader::next(std::string& record) {
+Result<bool> WalReader::next(std::string& record) {
   record.clear();
   bool in_record = false;
   while (true) {
     Fragment fragment;
     if (!read_fragment(fragment)) {
-      const auto more = read_block();
-      if (!more) return std::unexpected(more.error());
-      if (!*more) return false;
+      const auto more = RAFTKV_TRY(read_block());
+      if (!more) return false;
       continue;
     }
     const bool begins = fragment.type == kFull || fragment.type == kFirst;
@@ -70,7 +69,7 @@ std::expected<bool, Error> WalReader::next(std::string& record) {
   }
 }
 
-std::expected<bool, Error> WalReader::read_block() {
+Result<bool> WalReader::read_block() {
   rocksdb::Slice read;
   const rocksdb::Status status = file_->Read(kBlockBytes, &read, buffer_.data());
   if (!status.ok()) return status_error(status);

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -28,14 +27,14 @@ uint32_t masked_crc32c(std::string_view bytes);
 
 class WalReader {
  public:
-  static std::expected<WalReader, Error> open(rocksdb::Env* env, const std::string& file);
+  static Result<WalReader> open(rocksdb::Env* env, const std::string& file);
   ~WalReader();
   WalReader(WalReader&&) noexcept;
   WalReader& operator=(WalReader&&) = delete;
 
   // Stores the next intact record in `record`. False at the end of the file. An error means that
   // the file can't be read, and not that its content is damaged.
-  std::expected<bool, Error> next(std::string& record);
+  Result<bool> next(std::string& record);
   // True if the last record was found by searching, after damage or a gap. It may be a part of a
   // client's data that only looks like a record.
   bool searched() const { return searched_; }
@@ -44,7 +43,7 @@ class WalReader {
   struct Fragment;
 
   explicit WalReader(std::unique_ptr<rocksdb::SequentialFile> file);
-  std::expected<bool, Error> read_block();
+  Result<bool> read_block();
   bool read_fragment(Fragment& fragment);
 
   std::unique_ptr<rocksdb::SequentialFile> file_;

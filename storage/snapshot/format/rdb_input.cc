@@ -32,7 +32,7 @@ RdbInput::RdbInput(ByteSource& source, uint64_t string_bytes_max)
 // --- the buffer --------------------------------------------------------------------------------
 
 bool RdbInput::fail(uint64_t at, std::string_view problem, ErrorCode code) {
-  if (!failed()) error_ = {.code = code, .text = fmt::format("at byte {}: {}", at, problem)};
+  if (!failed()) error_ = Error(code, fmt::format("at byte {}: {}", at, problem));
   return false;
 }
 

@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <expected>
 #include <optional>
 #include <string_view>
 
@@ -17,7 +16,7 @@ class ByteSource {
  public:
   virtual ~ByteSource() = default;
   // Reads up to `size` bytes, `size` > 0, and returns how many; 0 only at the end.
-  [[nodiscard]] virtual std::expected<size_t, Error> read(char* to, size_t size) = 0;
+  [[nodiscard]] virtual Result<size_t> read(char* to, size_t size) = 0;
   // How many bytes are left, if that is known. Lengths beyond it are refused at once.
   virtual std::optional<uint64_t> remaining() const = 0;
 };
@@ -26,7 +25,7 @@ class ByteSource {
 class ViewSource : public ByteSource {
  public:
   explicit ViewSource(std::string_view bytes) : bytes_(bytes) {}
-  std::expected<size_t, Error> read(char* to, size_t size) override {
+  Result<size_t> read(char* to, size_t size) override {
     const size_t count = std::min(size, bytes_.size());
     if (count != 0) std::memcpy(to, bytes_.data(), count);
     bytes_.remove_prefix(count);

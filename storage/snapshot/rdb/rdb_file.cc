@@ -11,7 +11,7 @@
 
 namespace raftkv::storage {
 
-std::expected<RdbFile, Error> RdbFile::open(const std::string& path) {
+Result<RdbFile> RdbFile::open(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return make_error(ErrorCode::kIo, std::strerror(errno));
   struct stat file_stat = {};
@@ -31,7 +31,7 @@ RdbFile::~RdbFile() {
   if (fd_ >= 0) ::close(fd_);
 }
 
-std::expected<size_t, Error> RdbFile::read(char* to, size_t size) {
+Result<size_t> RdbFile::read(char* to, size_t size) {
   ssize_t count = 0;
   do {
     count = ::read(fd_, to, size);

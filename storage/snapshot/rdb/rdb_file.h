@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 
@@ -15,12 +14,12 @@ class RdbFile : public ByteSource {
  public:
   // Opens only regular files: the file may have to be read twice, and its size must be known. The
   // error gives the reason, without the path.
-  [[nodiscard]] static std::expected<RdbFile, Error> open(const std::string& path);
+  [[nodiscard]] static Result<RdbFile> open(const std::string& path);
   RdbFile(RdbFile&& other) noexcept;
   RdbFile& operator=(RdbFile&&) = delete;
   ~RdbFile() override;
 
-  std::expected<size_t, Error> read(char* to, size_t size) override;
+  Result<size_t> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return left_; }
 
  private:

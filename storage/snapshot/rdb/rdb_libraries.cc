@@ -13,11 +13,10 @@ void append_library(std::string& payload, std::string_view code) {
   payload += block.bytes;
 }
 
-std::expected<std::vector<std::string>, std::string> restore_libraries(std::string_view payload,
-                                                                       size_t count_max,
-                                                                       size_t bytes_max) {
+Result<std::vector<std::string>> restore_libraries(std::string_view payload, size_t count_max,
+                                                   size_t bytes_max) {
   const auto wrong = [](const char* text) { return std::unexpected(std::string(text)); };
-  if (!validate_footer(payload).empty()) {
+  if (!validate_footer(payload)) {
     return wrong("ERR DUMP payload version or checksum are wrong");
   }
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));

@@ -3,10 +3,11 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/error.h"
 
 namespace raftkv::storage {
 
@@ -16,7 +17,8 @@ void append_library(std::string& payload, std::string_view code);
 // Returns the source code of each library in the payload, in order. Refuses more than `count_max`
 // libraries, or more than `bytes_max` in total after decompression. The error is the client's
 // reply.
-[[nodiscard]] std::expected<std::vector<std::string>, std::string> restore_libraries(
-    std::string_view payload, size_t count_max, size_t bytes_max);
+[[nodiscard]] Result<std::vector<std::string>> restore_libraries(std::string_view payload,
+                                                                 size_t count_max,
+                                                                 size_t bytes_max);
 
 }  // namespace raftkv::storage

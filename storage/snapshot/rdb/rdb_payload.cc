@@ -55,13 +55,14 @@ bool ends_after_value(RdbInput& input) {
 
 }  // namespace
 
-std::string validate_footer(std::string_view payload) {
-  if (payload.size() < kFooterBytes) return "it is shorter than its version and checksum";
+Result<> validate_footer(std::string_view payload) {
+  if (payload.size() < kFooterBytes)
+    return std::unexpected("it is shorter than its version and checksum");
   const size_t summed = payload.size() - kChecksumBytes;
   if (crc64(0, payload.substr(0, summed)) != load_little_endian(payload.substr(summed))) {
-    return "its checksum is wrong";
+    return std::unexpected("its checksum is wrong");
   }
-  return "";
+  return {};
 }
 
 void append_footer(std::string& payload) {
@@ -94,8 +95,8 @@ ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch) {
 
 std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                           int64_t unix_epoch) {
-  if (std::string problem = validate_footer(payload); !problem.empty()) {
-    return std::unexpected(PayloadError{PayloadError::Kind::kFooter, std::move(problem)});
+  if (const auto valid = validate_footer(payload); !valid) {
+    return std::unexpected(PayloadError{PayloadError::Kind::kFooter, valid.error().text});
   }
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));
   RdbInput input(source);

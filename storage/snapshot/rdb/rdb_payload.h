@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "storage/data/value_ref.h"
 
 namespace raftkv::storage {
@@ -25,9 +26,8 @@ struct ValueDump {
 // below, converts between the log's clock and the payload's Unix times (see data::Databases).
 ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
 
-// The footer of such a payload: version and checksum. validate_footer() says what is wrong with it,
-// and returns an empty text if nothing is.
-std::string validate_footer(std::string_view payload);
+// The footer of such a payload: version and checksum.
+Result<> validate_footer(std::string_view payload);
 void append_footer(std::string& payload);
 inline constexpr size_t kFooterBytes = 10;
 

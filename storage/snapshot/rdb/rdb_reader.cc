@@ -31,7 +31,7 @@ std::string printable_key(std::string_view key) {
 RdbReader::RdbReader(ByteSource& source, RdbReaderOptions options)
     : input_(source), options_(options) {}
 
-std::expected<RdbReader::Item, Error> RdbReader::next() {
+Result<RdbReader::Item> RdbReader::next() {
   if (ended_) return Item::kEnd;
   Item found = Item::kEnd;
   if ((version_ == 0 && !header()) || !item(found)) return std::unexpected(input_.error());

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -51,7 +50,7 @@ class RdbReader {
 
   // Reads the next item. After kEnd or an error, each further call returns the same. An error names
   // the offset in the file. What the accessors return is valid until the next call.
-  [[nodiscard]] std::expected<Item, Error> next();
+  [[nodiscard]] Result<Item> next();
 
   // Frees value() and container() now, and not only with the next key.
   void release_value();

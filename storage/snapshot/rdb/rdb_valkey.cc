@@ -29,7 +29,7 @@ void encode_key_for_valkey(const RdbReader& reader, RdbEncoder& out) {
 
 }  // namespace
 
-std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write) {
+Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write) {
   using Item = RdbReader::Item;
   constexpr size_t kBlockBytes = size_t{1} << 20;
   RdbReader reader(snapshot, {.own = true});
@@ -40,19 +40,18 @@ std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot, const 
   uint32_t database = 0;
   out.header(rdb::kVersionOfValkey);
   for (;;) {
-    const auto item = reader.next();
-    if (!item) return std::unexpected(item.error().text);
-    if (*item == Item::kAux) out.aux(reader.name(), reader.value());
-    if (*item == Item::kLibrary) out.library(reader.value());
-    if (*item == Item::kResize) {
+    const auto item = RAFTKV_TRY(reader.next());
+    if (item == Item::kAux) out.aux(reader.name(), reader.value());
+    if (item == Item::kLibrary) out.library(reader.value());
+    if (item == Item::kResize) {
       database = reader.database();
       out.database(database, reader.keys_announced(), reader.keys_with_expiry_announced());
     }
-    if (*item == Item::kKey) {
+    if (item == Item::kKey) {
       if (database != reader.database()) out.database(database = reader.database());
       encode_key_for_valkey(reader, out);
     }
-    const bool ends = *item == Item::kEnd;
+    const bool ends = item == Item::kEnd;
     if (ends) out.end_mark();
     if (!ends && block.size() < kBlockBytes) continue;
     std::string piece;

@@ -2,11 +2,11 @@
 // other's. Our snapshots have Redis's form. Valkey also lacks some state of streams.
 #pragma once
 
-#include <expected>
 #include <functional>
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "storage/data/value_ref.h"
 #include "storage/snapshot/format/rdb_source.h"
 
@@ -22,8 +22,7 @@ bool has_unportable_text(const data::ValueRef& stream);
 // Reads a snapshot, and passes the same content to `write` as a file of Valkey 9, piece by piece.
 // The IDs that XADD IDMP remembers are left out, and no stream may have released entries.
 // Needs the memory of the largest value. The error is that of the reader, or of `write`.
-using WritePiece = std::function<std::expected<void, std::string>(std::string_view)>;
-[[nodiscard]] std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot,
-                                                                  const WritePiece& write);
+using WritePiece = std::function<Result<>(std::string_view)>;
+[[nodiscard]] Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write);
 
 }  // namespace raftkv::storage

@@ -97,7 +97,7 @@ server::Member at_port(uint16_t port) {
   return {0, "client", port, "peer", port};
 }
 
-Joiner empty_node(uint16_t port, uint64_t incarnation, std::vector<server::Endpoint> peers) {
+Joiner empty_node(uint16_t port, uint64_t incarnation, std::vector<Address> peers) {
   Joiner node({.name = std::to_string(port), .addresses = at_port(port), .peers = peers},
               {.node_id = 1, .incarnation = incarnation});
   node.begin_round("");
@@ -113,7 +113,7 @@ Joiner::Decision round_of(Joiner& node, const std::vector<NodeDescription>& desc
 }
 
 TEST(Joiners, AFoundingNeedsTwoEqualRounds) {
-  const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
+  const std::vector<Address> peers = {{"peer", 1}, {"peer", 2}};
   Joiner node = empty_node(1, 10, peers);
   const NodeDescription other = empty_node(2, 20, peers).description();
   const NodeDescription wiped = empty_node(2, 21, peers).description();
@@ -141,7 +141,7 @@ TEST(Joiners, AnAddressOfSeveralNodesFoundsNothing) {
 }
 
 TEST(Joiners, FoundersNeedTheSameFileAndDifferentNames) {
-  const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
+  const std::vector<Address> peers = {{"peer", 1}, {"peer", 2}};
   Joiner node = empty_node(1, 10, peers);
   NodeDescription other = empty_node(2, 20, peers).description();
   other.import_digest = "A";

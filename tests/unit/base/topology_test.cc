@@ -44,7 +44,7 @@ TEST(SlotSets, AdjacentRangesEqualTheirUnion) {
 TEST(SlotSets, BadAndOverlappingRangesAreRefused) {
   for (const char* bad : {"16384", "5-4", "-1", "1-", "1,", ",", "1-2-3", "x", " 1", "0-65536"})
     EXPECT_FALSE(SlotSet::parse(bad).has_value()) << bad;
-  EXPECT_EQ(SlotSet::parse("0-10,10-20").error(), "the slot 10 is named twice");
+  EXPECT_EQ(SlotSet::parse("0-10,10-20").error().text, "the slot 10 is named twice");
 }
 
 TEST(SlotMaps, EachSlotGetsItsHighestEpochInAnyOrderOfMerges) {
@@ -107,11 +107,11 @@ TEST(Topologies, RevisionsCountOnlyWithinOneRaftGroup) {
 
 TEST(Topologies, EachSlotNeedsAnOwnerThatHasNotLeft) {
   Topology topology = two_shards();
-  EXPECT_EQ(topology.validate(), "");
+  EXPECT_TRUE(topology.validate());
   topology.shards[2].left = true;
-  EXPECT_EQ(topology.validate(), "no shard owns the slots 0-99");
+  EXPECT_EQ(topology.validate().error().text, "no shard owns the slots 0-99");
   topology.shards.erase(1);
-  EXPECT_EQ(topology.validate(), "it lacks shard 1");
+  EXPECT_EQ(topology.validate().error().text, "it lacks shard 1");
 }
 
 TEST(Topologies, MalformedTextIsRefused) {

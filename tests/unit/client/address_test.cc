@@ -27,23 +27,23 @@ TEST(Address, RefusesInvalidInput) {
        {"", ":", "a", "a:", ":1", "a:0", "a:65536", "a:-1", "a:1x", "a: 1"}) {
     EXPECT_FALSE(parse_address(text)) << text;
   }
-  EXPECT_THAT(parse_address("a:0").error(), HasSubstr("1 to 65535"));
-  EXPECT_THAT(parse_address("localhost").error(), HasSubstr("host:port"));
+  EXPECT_THAT(parse_address("a:0").error().text, HasSubstr("1 to 65535"));
+  EXPECT_THAT(parse_address("localhost").error().text, HasSubstr("host:port"));
 }
 
 TEST(Address, AUrlIsRefusedAndNotShown) {
   for (const char* url : {"redis://:sesame@a:1", "redis://:sesame@a:1/0", "me:sesame@a:1"}) {
     const auto address = parse_address(url);
     ASSERT_FALSE(address) << url;
-    EXPECT_THAT(address.error(), ::testing::Not(HasSubstr("sesame")));
+    EXPECT_THAT(address.error().text, ::testing::Not(HasSubstr("sesame")));
   }
 }
 
 TEST(Address, AListIsSeparatedByCommas) {
   EXPECT_THAT(*parse_addresses("a:1,b:2,"), ElementsAre(Address{"a", 1}, Address{"b", 2}));
-  EXPECT_THAT(parse_addresses("").error(), HasSubstr("no address"));
-  EXPECT_THAT(parse_addresses("a:1,b").error(), HasSubstr("'b'"));
-  EXPECT_THAT(parse_addresses("a:1,b:2,a:1").error(), HasSubstr("a:1 is named twice"));
+  EXPECT_THAT(parse_addresses("").error().text, HasSubstr("no address"));
+  EXPECT_THAT(parse_addresses("a:1,b").error().text, HasSubstr("'b'"));
+  EXPECT_THAT(parse_addresses("a:1,b:2,a:1").error().text, HasSubstr("a:1 is named twice"));
 }
 
 TEST(Answer, SaysWhatAnErrorMeans) {
@@ -79,7 +79,7 @@ TEST(Urls, GiveTlsUserAndPasswordToAllAddresses) {
         "redis://a:sesame@a:1,redis://b:sesame@b:1"}) {
     const auto refused = split_urls(wrong);
     ASSERT_FALSE(refused) << wrong;
-    EXPECT_FALSE(refused.error().contains("sesame"));
+    EXPECT_FALSE(refused.error().text.contains("sesame"));
   }
 }
 

@@ -9,7 +9,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using ::testing::HasSubstr;
-using Kind = ClientError::Kind;
+using Kind = ErrorCode;
 
 ClientOptions pipeline_options() {
   return {.command_timeout = 3000ms, .connect_timeout = 100ms, .attempt_timeout = 300ms};
@@ -37,7 +37,7 @@ FakeNode::Handler echo_then(size_t count, const Answer& rest) {
   };
 }
 
-void expect_echoed(const std::vector<Result>& results, size_t first, size_t last) {
+void expect_echoed(const std::vector<Result<Reply>>& results, size_t first, size_t last) {
   for (size_t i = first; i < last; ++i) {
     ASSERT_TRUE(results[i]) << i << ": " << results[i].error().text;
     EXPECT_EQ(results[i]->text, std::to_string(i));
@@ -66,7 +66,7 @@ TEST(ClientPipeline, AnErrorBelongsToItsOwnCommand) {
   const auto results = client.pipeline(numbered(5, Retry::kUnsafe));
   expect_echoed(results, 0, 3);
   ASSERT_FALSE(results[3]);
-  EXPECT_EQ(results[3].error().kind, Kind::kServer);
+  EXPECT_EQ(results[3].error().code, ErrorCode::kErrorReply);
   expect_echoed(results, 4, 5);
 }
 
@@ -89,7 +89,7 @@ TEST(ClientPipeline, ALostConnectionLeavesTheRestUnknownAndSendsNoneOfItAgain) {
   expect_echoed(results, 0, 40);
   for (size_t i = 40; i < 100; ++i) {
     ASSERT_FALSE(results[i]);
-    EXPECT_EQ(results[i].error().kind, Kind::kOutcomeUnknown);
+    EXPECT_EQ(results[i].error().code, ErrorCode::kOutcomeUnknown);
   }
   EXPECT_TRUE(next.requests().empty());
 }
@@ -115,7 +115,7 @@ TEST(ClientPipeline, EachCommandGetsItsTrueOutcomeWhenTheLeaderStepsDown) {
   expect_echoed(results, 0, 10);
   for (size_t i = 10; i < 20; ++i) {
     ASSERT_FALSE(results[i]);
-    EXPECT_EQ(results[i].error().kind, Kind::kOutcomeUnknown);
+    EXPECT_EQ(results[i].error().code, ErrorCode::kOutcomeUnknown);
     EXPECT_THAT(results[i].error().text, HasSubstr("UNKNOWN leadership was lost"));
   }
   expect_echoed(results, 20, 30);
@@ -133,7 +133,7 @@ TEST(ClientPipeline, EachCommandIsRepeatedByItsOwnRule) {
   const auto results = client.pipeline(commands);
   expect_echoed(results, 0, 1);
   ASSERT_FALSE(results[1]);
-  EXPECT_EQ(results[1].error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(results[1].error().code, ErrorCode::kOutcomeUnknown);
   expect_echoed(results, 2, 3);
 }
 
@@ -144,7 +144,7 @@ TEST(ClientPipeline, FarLargerThanTheSocketsBuffersDoesNotDeadlock) {
   ClusterClient client({node.address()}, {.command_timeout = 30s});
   const std::string large(64 * 1024, 'x');
   const std::vector<Command> commands(500, {.args = {"ECHO", large}, .retry = Retry::kUnsafe});
-  for (const Result& result : client.pipeline(commands)) {
+  for (const Result<Reply>& result : client.pipeline(commands)) {
     ASSERT_TRUE(result) << result.error().text;
     ASSERT_EQ(result->text.size(), large.size());
   }
@@ -159,11 +159,11 @@ TEST(ClientPipeline, ACommandThatWasNotFullySentIsNotUnknown) {
       1000, {.args = {"SET", "k", std::string(64 * 1024, 'x')}, .retry = Retry::kUnsafe});
   size_t done = 0;
   size_t unknown = 0;
-  for (const Result& result : client.pipeline(commands)) {
+  for (const Result<Reply>& result : client.pipeline(commands)) {
     if (result) {
       ++done;
     } else {
-      EXPECT_EQ(result.error().kind, Kind::kOutcomeUnknown);
+      EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
       EXPECT_EQ(done, 0U) << "what was sent first is what is unknown";
       ++unknown;
     }

@@ -15,7 +15,7 @@ namespace {
 using namespace std::chrono_literals;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-using Kind = ClientError::Kind;
+using Kind = ErrorCode;
 
 Answer always_ok(const Args&) {
   return ok();
@@ -31,17 +31,18 @@ FakeNode::Handler in_turn(std::deque<Answer> answers) {
   };
 }
 
-void expect_error(const Result& result, Kind kind, const std::string& part) {
+void expect_error(const Result<Reply>& result, Kind kind, const std::string& part) {
   ASSERT_FALSE(result.has_value());
-  EXPECT_EQ(result.error().kind, kind) << result.error().text;
+  EXPECT_EQ(result.error().code, kind) << result.error().text;
   EXPECT_THAT(result.error().text, HasSubstr(part));
 }
 
 // Runs `command`. The test fails if that takes longer than the deadline, with one second more for a
 // busy machine.
-Result timed(std::chrono::milliseconds limit, const std::function<Result()>& command) {
+Result<Reply> timed(std::chrono::milliseconds limit,
+                    const std::function<Result<Reply>()>& command) {
   const auto start = Clock::now();
-  Result result = command();
+  Result<Reply> result = command();
   EXPECT_LT(Clock::now() - start, limit + 1000ms) << "the deadline was not kept";
   return result;
 }
@@ -54,7 +55,7 @@ TEST(ClusterClient, GivesTheReplyAsAValue) {
   EXPECT_EQ(client.command({"GET", "k"}, Retry::kRead)->text, "a\r\nb");
   EXPECT_TRUE(client.command({"GET", "k"}, Retry::kRead)->is_nil());
   EXPECT_TRUE(client.command({"EXEC"}, Retry::kRead)->is_nil());
-  const Result array = client.command({"EXEC"}, Retry::kUnsafe);
+  const Result<Reply> array = client.command({"EXEC"}, Retry::kUnsafe);
   ASSERT_EQ(array->elements.size(), 3U);
   EXPECT_EQ(array->elements[1].text, "x");
   EXPECT_EQ(array->elements[2].type, Reply::Type::kError);
@@ -99,8 +100,9 @@ TEST(ClusterClientRedirect, NodesThatPointAtEachOtherAreAskedWithPausesUntilTheD
   FakeNode two([&](const Args&) { return moved_to(one.address()); });
   one.answer_with([&](const Args&) { return moved_to(two.address()); });
   ClusterClient client({one.address(), two.address()}, quick(600ms));
-  const Result result = timed(600ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kDeadline, "MOVED 16287 " + two.address().to_string());
+  const Result<Reply> result =
+      timed(600ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kTimedOut, "MOVED 16287 " + two.address().to_string());
   EXPECT_LT(one.requests().size() + two.requests().size(), 120U) << "it hammers the nodes";
 }
 
@@ -108,8 +110,9 @@ TEST(ClusterClientRedirect, ANodeThatPointsAtItselfIsAskedWithPausesUntilTheDead
   FakeNode node(always_ok);
   node.answer_with([&](const Args&) { return moved_to(node.address()); });
   ClusterClient client({node.address()}, quick(400ms));
-  const Result result = timed(400ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kDeadline, "MOVED");
+  const Result<Reply> result =
+      timed(400ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kTimedOut, "MOVED");
   EXPECT_LT(node.requests().size(), 100U);
 }
 
@@ -154,16 +157,18 @@ TEST(ClusterClientDeadNodes, WhenAllAreDeadTheErrorNamesEachAndWhy) {
   const ClosedPort one;
   const ClosedPort two;
   ClusterClient client({one.address(), two.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kNoNodes, one.address().to_string() + ": Connection refused");
-  expect_error(result, Kind::kNoNodes, two.address().to_string() + ": Connection refused");
+  const Result<Reply> result =
+      timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kUnreachable, one.address().to_string() + ": Connection refused");
+  expect_error(result, ErrorCode::kUnreachable, two.address().to_string() + ": Connection refused");
 }
 
 TEST(ClusterClientDeadNodes, ANodeThatDropsConnectionAttemptsCostsOnlyItsTimeout) {
   const BlackHole hole;
   ClusterClient client({hole.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
-  expect_error(result, Kind::kNoNodes, "timed out");
+  const Result<Reply> result =
+      timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
+  expect_error(result, ErrorCode::kUnreachable, "timed out");
 }
 
 class RefusedForNow : public ::testing::TestWithParam<std::string> {};
@@ -171,7 +176,7 @@ class RefusedForNow : public ::testing::TestWithParam<std::string> {};
 TEST_P(RefusedForNow, IsSentAgainEvenIfItMayNotBeDoneTwice) {
   FakeNode node(in_turn({text(GetParam()), text(GetParam()), text(":1")}));
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command({"INCR", "k"}, Retry::kUnsafe);
+  const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
   EXPECT_EQ(node.requests().size(), 3U);
@@ -185,30 +190,31 @@ INSTANTIATE_TEST_SUITE_P(Errors, RefusedForNow,
 TEST(ClusterClient, NoLeaderUntilTheDeadlineIsSaidToHaveChangedNothing) {
   FakeNode node(in_turn({text("-CLUSTERDOWN no leader")}));
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kDeadline, "CLUSTERDOWN no leader");
+  const Result<Reply> result =
+      timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kTimedOut, "CLUSTERDOWN no leader");
 }
 
 TEST(ClusterClient, AnAttemptThatTheDeadlineCutsShortDoesNotHideTheNodesError) {
   FakeNode node(in_turn({text("-CLUSTERDOWN no leader"), silence()}));
   ClusterClient client({node.address()}, {.command_timeout = 500ms, .attempt_timeout = 10s});
-  expect_error(client.command({"GET", "k"}, Retry::kRead), Kind::kDeadline,
+  expect_error(client.command({"GET", "k"}, Retry::kRead), ErrorCode::kTimedOut,
                "CLUSTERDOWN no leader, then timed out");
 }
 
 TEST(ClusterClient, APermanentErrorIsNotRetried) {
   FakeNode node(in_turn({text("-WRONGTYPE Operation against a key"), ok()}));
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command({"INCR", "k"}, Retry::kSafe);
-  expect_error(result, Kind::kServer, "WRONGTYPE Operation against a key");
+  const Result<Reply> result = client.command({"INCR", "k"}, Retry::kSafe);
+  expect_error(result, ErrorCode::kErrorReply, "WRONGTYPE Operation against a key");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
 TEST(ClusterClientUnknown, AnUnknownOutcomeIsReportedAndNotRepeatedByItself) {
   FakeNode node(in_turn({text("-UNKNOWN leadership was lost"), text(":1")}));
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command({"INCR", "k"}, Retry::kUnsafe);
-  expect_error(result, Kind::kOutcomeUnknown, "UNKNOWN leadership was lost");
+  const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
+  expect_error(result, ErrorCode::kOutcomeUnknown, "UNKNOWN leadership was lost");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
@@ -224,45 +230,48 @@ TEST(ClusterClientUnknown, AnIdempotentCommandIsRetried) {
 TEST(ClusterClientUnknown, AConnectionLostAfterSendingLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({hang_up(), text(":1")}));
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command({"INCR", "k"}, Retry::kUnsafe);
-  expect_error(result, Kind::kOutcomeUnknown, "did not answer after the command was sent");
+  const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
+  expect_error(result, ErrorCode::kOutcomeUnknown, "did not answer after the command was sent");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
 TEST(ClusterClientUnknown, HalfAReplyLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({{.bytes = "$5\r\nab", .close = true}, text(":1")}));
   ClusterClient client({node.address()}, quick());
-  expect_error(client.command({"GETDEL", "k"}, Retry::kUnsafe), Kind::kOutcomeUnknown, "closed");
+  expect_error(client.command({"GETDEL", "k"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
+               "closed");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
 TEST(ClusterClientUnknown, WhatIsNotRedisLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({text("HTTP/1.1 400 Bad Request")}));
   ClusterClient client({node.address()}, quick());
-  expect_error(client.command({"INCR", "k"}, Retry::kUnsafe), Kind::kOutcomeUnknown,
+  expect_error(client.command({"INCR", "k"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
                "not the Redis protocol");
 }
 
 TEST(ClusterClientUnknown, ASafeWriteThatNobodyConfirmsEndsUnknownAndNotAsUndone) {
   FakeNode node(in_turn({hang_up(), text("-CLUSTERDOWN no leader")}));
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result =
+  const Result<Reply> result =
       timed(300ms, [&] { return client.command({"SET", "k", "v"}, Retry::kSafe); });
-  expect_error(result, Kind::kOutcomeUnknown, "CLUSTERDOWN");
+  expect_error(result, ErrorCode::kOutcomeUnknown, "CLUSTERDOWN");
 }
 
 TEST(ClusterClientUnknown, AReadThatNobodyAnswersIsNeverUnknown) {
   FakeNode node(in_turn({hang_up()}));
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
-  expect_error(result, Kind::kDeadline, "no leader answered within 300 ms");
+  const Result<Reply> result =
+      timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
+  expect_error(result, ErrorCode::kTimedOut, "no leader answered within 300 ms");
 }
 
 TEST(ClusterClientDeadline, ANodeThatNeverAnswersHoldsAnUnsafeWriteUntilTheDeadlineOnly) {
   FakeNode node(in_turn({silence()}));
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result = timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kOutcomeUnknown, "timed out");
+  const Result<Reply> result =
+      timed(300ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kOutcomeUnknown, "timed out");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
@@ -276,15 +285,16 @@ TEST(ClusterClientDeadline, AnotherNodeIsAskedWhenOneKeepsAReadWaiting) {
 TEST(ClusterClientDeadline, AWriteThatMayNotBeRepeatedIsWaitedForLongerThanOneAttempt) {
   FakeNode node(in_turn({{.bytes = ":1\r\n", .delay = 300ms}}));
   ClusterClient client({node.address()}, quick(3000ms));
-  const Result result = client.command({"INCR", "k"}, Retry::kUnsafe);
+  const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
   ASSERT_TRUE(result) << result.error().text;
 }
 
 TEST(ClusterClientDeadline, AReplyThatNeverEndsDoesNotExtendIt) {
   FakeNode node(in_turn({{.bytes = "$2000000000\r\n", .endless = true}}));
   ClusterClient client({node.address()}, quick(200ms));
-  const Result result = timed(200ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
-  expect_error(result, Kind::kOutcomeUnknown, "timed out");
+  const Result<Reply> result =
+      timed(200ms, [&] { return client.command({"INCR", "k"}, Retry::kUnsafe); });
+  expect_error(result, ErrorCode::kOutcomeUnknown, "timed out");
 }
 
 // The reply comes in ten parts. Each comes within the time for which a node may be silent, but all
@@ -295,7 +305,7 @@ TEST(ClusterClientDeadline, ALargeReplyDoesNotTimeOutWhileBytesArrive) {
   ClientOptions options = quick(5000ms);
   options.attempt_timeout = 250ms;
   ClusterClient client({node.address()}, options);
-  const Result result = client.command({"GET", "k"}, Retry::kRead);
+  const Result<Reply> result = client.command({"GET", "k"}, Retry::kRead);
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->text, value);
   EXPECT_EQ(node.requests().size(), 1U);
@@ -304,8 +314,9 @@ TEST(ClusterClientDeadline, ALargeReplyDoesNotTimeOutWhileBytesArrive) {
 TEST(ClusterClientDeadline, AnAnswerThatComesTooLateIsNotTakenForTheNextCommands) {
   FakeNode node(in_turn({{.bytes = ":1\r\n", .delay = 400ms}, text(":2")}));
   ClusterClient client({node.address()}, quick(200ms));
-  expect_error(client.command({"INCR", "a"}, Retry::kUnsafe), Kind::kOutcomeUnknown, "timed out");
-  const Result next = client.command({"INCR", "b"}, Retry::kUnsafe);
+  expect_error(client.command({"INCR", "a"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
+               "timed out");
+  const Result<Reply> next = client.command({"INCR", "b"}, Retry::kUnsafe);
   ASSERT_TRUE(next) << next.error().text;
   EXPECT_EQ(next->integer, 2);
 }

@@ -166,7 +166,7 @@ TEST(Task, BeginsOnlyWhenItIsAwaitedOrStarted) {
 
 Task<void> set_and_note(IoLoop& loop, ClusterClient& client, std::string& notes, char mark) {
   const Command command = {.args = {"SET", "k", "v"}};
-  const std::vector<Result> results = co_await client.pipeline(loop, {&command, 1});
+  const std::vector<Result<Reply>> results = co_await client.pipeline(loop, {&command, 1});
   notes += results.size() == 1 && results[0] ? mark : '-';
 }
 

@@ -15,7 +15,7 @@ namespace {
 using namespace std::chrono_literals;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-using Kind = ClientError::Kind;
+using Kind = ErrorCode;
 
 Command incr(const std::string& key) {
   return {.args = {"INCR", key}, .once = true};
@@ -93,7 +93,7 @@ TEST(ClusterClientOnce, ALostAnswerIsAskedForUnderTheSameNumber) {
     return is_once(args) && !std::exchange(lost, true) ? hang_up() : answer;
   });
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command(incr("k"));
+  const Result<Reply> result = client.command(incr("k"));
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
   EXPECT_EQ(servers.value(), 1);
@@ -108,7 +108,7 @@ TEST(ClusterClientOnce, AnUnknownOutcomeIsClearedUpAtTheNextLeader) {
     return is_once(args) ? text("-UNKNOWN leadership was lost") : answer;
   });
   ClusterClient client({deposed.address(), next.address()}, quick());
-  const Result result = client.command(incr("k"));
+  const Result<Reply> result = client.command(incr("k"));
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
   EXPECT_EQ(servers.value(), 1);
@@ -136,7 +136,7 @@ TEST(ClusterClientOnce, APipelineIsRepeatedAsAWholeAndEachPartIsDoneOnce) {
   });
   ClusterClient client({node.address()}, quick());
   const std::vector<Command> commands(5, incr("k"));
-  const std::vector<Result> results = client.pipeline(commands);
+  const std::vector<Result<Reply>> results = client.pipeline(commands);
   for (size_t i = 0; i < results.size(); ++i) {
     ASSERT_TRUE(results[i]) << results[i].error().text;
     EXPECT_EQ(results[i]->integer, static_cast<int64_t>(i + 1));
@@ -152,8 +152,9 @@ TEST(ClusterClientOnce, WritesInFlightAreLimitedByTheServersReplyCache) {
   FakeNode node([&](const Args& args) { return servers.lead(args); });
   ClusterClient client({node.address()}, quick(20'000ms));
   const std::vector<Command> commands(1200, incr("k"));
-  const std::vector<Result> results = client.pipeline(commands);
-  EXPECT_TRUE(std::all_of(results.begin(), results.end(), [](const Result& r) { return !!r; }));
+  const std::vector<Result<Reply>> results = client.pipeline(commands);
+  EXPECT_TRUE(
+      std::all_of(results.begin(), results.end(), [](const Result<Reply>& r) { return !!r; }));
   EXPECT_EQ(servers.value(), 1200);
   for (const Args& request : once_requests(node)) {
     EXPECT_LT(std::stoi(request[2]) - std::stoi(request[4]), 512);
@@ -179,9 +180,9 @@ TEST(ClusterClientOnce, ASessionThatExpiredBehindALostAnswerLeavesTheOutcomeUnkn
     return answer.bytes.starts_with(":") ? hang_up() : answer;
   });
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command(incr("k"));
+  const Result<Reply> result = client.command(incr("k"));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
   EXPECT_THAT(result.error().text, HasSubstr("NOSESSION"));
   EXPECT_EQ(servers.value(), 1);
 }
@@ -191,9 +192,9 @@ TEST(ClusterClientOnce, AReplyThatIsNoLongerKeptIsSaidToBeLostAndNotRepeated) {
     return is_once(args) ? text("-REPLYGONE command 1 was executed") : text(":1");
   });
   ClusterClient client({node.address()}, quick());
-  const Result result = client.command(incr("k"));
+  const Result<Reply> result = client.command(incr("k"));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
   EXPECT_THAT(result.error().text, HasSubstr("was executed"));
   EXPECT_EQ(once_requests(node).size(), 1u);
 }
@@ -201,9 +202,9 @@ TEST(ClusterClientOnce, AReplyThatIsNoLongerKeptIsSaidToBeLostAndNotRepeated) {
 TEST(ClusterClientOnce, WhatNobodyAnswersUntilTheDeadlineIsUnknown) {
   FakeNode node([](const Args& args) { return is_once(args) ? hang_up() : text(":1"); });
   ClusterClient client({node.address()}, quick(300ms));
-  const Result result = client.command(incr("k"));
+  const Result<Reply> result = client.command(incr("k"));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
 }
 
 TEST(ClusterClientOnce, TheSessionIsOpenedWhereTheLeaderIs) {
@@ -225,9 +226,9 @@ TEST(ClusterClientOnce, WithoutSessionsAWriteIsSentAsItIsAndItsOutcomeMayBeUnkno
   ClusterClient client({plain.address()}, quick());
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
-  const Result lost = client.command(incr("lost"));
+  const Result<Reply> lost = client.command(incr("lost"));
   ASSERT_FALSE(lost);
-  EXPECT_EQ(lost.error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(lost.error().code, ErrorCode::kOutcomeUnknown);
   EXPECT_EQ(asked, 1);
 }
 
@@ -239,10 +240,10 @@ TEST(ClusterClientOnce, WithoutRoomForASessionAWriteIsRefusedAndNotSentWithoutAN
   });
   ClusterClient client({node.address()}, quick());
   const std::vector<Command> commands = {incr("k"), {.args = {"INCR", "plain"}}, incr("k")};
-  const std::vector<Result> results = client.pipeline(commands);
+  const std::vector<Result<Reply>> results = client.pipeline(commands);
   for (const size_t i : {0, 2}) {
     ASSERT_FALSE(results[i]);
-    EXPECT_EQ(results[i].error().kind, Kind::kServer);
+    EXPECT_EQ(results[i].error().code, ErrorCode::kErrorReply);
     EXPECT_EQ(results[i].error().text, "MAXSESSIONS 1 sessions are open");
   }
   EXPECT_EQ(results[1]->integer, 1);
@@ -265,9 +266,9 @@ TEST(ClusterClientOnce, WhatMayHaveBeenDoneBeforeTheSessionsWereFullIsUnknown) {
   ClusterClient client({node.address()}, quick());
   Command command = incr("k");
   command.retry = Retry::kSafe;
-  const Result result = client.command(command);
+  const Result<Reply> result = client.command(command);
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, Kind::kOutcomeUnknown);
+  EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
   EXPECT_THAT(result.error().text, HasSubstr("MAXSESSIONS"));
 }
 

@@ -90,7 +90,8 @@ TEST_F(ShardedClient, SendsEachCommandToItsShardOnceItKnowsTheSlots) {
     const std::vector<Command> both = {counted(kHighKey, once), counted(kLowKey, once)};
     for (int i = 0; i < 2; ++i) client.pipeline(both);
     const size_t before = nodes_[0].requests().size() + nodes_[1].requests().size();
-    for (const Result& result : client.pipeline(both)) EXPECT_EQ(result->integer, once ? 6 : 3);
+    for (const Result<Reply>& result : client.pipeline(both))
+      EXPECT_EQ(result->integer, once ? 6 : 3);
     EXPECT_EQ(nodes_[0].requests().size() + nodes_[1].requests().size(), before + 2);
   }
 }
@@ -108,7 +109,7 @@ TEST_F(ShardedClient, RetriesANumberAtItsOwnShardAfterTheSlotHasLeft) {
   lose_first_reply(0, [this] { high_owner_ = 1; });
   // The next of the given nodes is of the other shard.
   ClusterClient client({nodes_[0].address(), nodes_[1].address()}, kPatient);
-  const Result result = client.command(counted(kHighKey, true));
+  const Result<Reply> result = client.command(counted(kHighKey, true));
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
   EXPECT_EQ(count_of(nodes_[1], "RAFT.ONCE"), 0u);
@@ -133,7 +134,7 @@ TEST_F(ShardedClient, AShardThatHangsCostsOnlyItsOwnCommands) {
   });
   const auto results =
       client.pipeline(std::vector{counted(kHighKey, false), counted(kLowKey, false)});
-  EXPECT_EQ(results[0].error().kind, ClientError::Kind::kOutcomeUnknown);
+  EXPECT_EQ(results[0].error().code, ErrorCode::kOutcomeUnknown);
   EXPECT_TRUE(results[1]);
 }
 
@@ -149,9 +150,9 @@ TEST_F(ShardedClient, ReportsThatItMayNotAskForTheSlots) {
   nodes_[0].answer_with([this](const Args& args) {
     return args[0] == "CLUSTER" ? text("-NOPERM cluster|slots") : lead(0, args);
   });
-  const Result result =
+  const Result<Reply> result =
       ClusterClient({nodes_[0].address()}, kPatient).command(counted(kHighKey, true));
-  EXPECT_EQ(result.error().kind, ClientError::Kind::kServer);
+  EXPECT_EQ(result.error().code, ErrorCode::kErrorReply);
   EXPECT_THAT(result.error().text, HasSubstr("NOPERM"));
 }
 

@@ -58,8 +58,8 @@ TEST(MembershipCodec, TruncatedAnywhereOrTooLongIsAnError) {
     for (size_t size = 0; size < meta.size(); size++) {
       ASSERT_FALSE(decode_snapshot_meta(std::string_view(meta).substr(0, size)));
     }
-    EXPECT_THAT(decode_membership(bytes + "x").error(), HasSubstr("1 bytes too many"));
-    EXPECT_THAT(decode_snapshot_meta(meta + "x").error(), HasSubstr("1 bytes too many"));
+    EXPECT_THAT(decode_membership(bytes + "x").error().text, HasSubstr("1 bytes too many"));
+    EXPECT_THAT(decode_snapshot_meta(meta + "x").error().text, HasSubstr("1 bytes too many"));
   }
 }
 
@@ -85,10 +85,10 @@ TEST(MembershipCodec, AnInvalidOneIsAnError) {
        }) {
     const auto decoded = decode_membership(c.bytes);
     ASSERT_FALSE(decoded) << c.error;
-    EXPECT_THAT(decoded.error(), HasSubstr(c.error));
+    EXPECT_THAT(decoded.error().text, HasSubstr(c.error));
   }
-  EXPECT_THAT(decode_snapshot_meta(bytes({5, 0, 1, 0})).error(), HasSubstr("without a term"));
-  EXPECT_THAT(decode_snapshot_meta(bytes({5, 1, 1, 2})).error(), HasSubstr("unknown flags"));
+  EXPECT_THAT(decode_snapshot_meta(bytes({5, 0, 1, 0})).error().text, HasSubstr("without a term"));
+  EXPECT_THAT(decode_snapshot_meta(bytes({5, 1, 1, 2})).error().text, HasSubstr("unknown flags"));
 }
 
 TEST(MembershipCodec, AFalseNumberAllocatesNothing) {
@@ -110,7 +110,7 @@ TEST(MembershipCodec, DamagedOnesAreErrorsOrValid) {
     if (!decoded) {
       errors++;
     } else {
-      ASSERT_EQ(validate_membership(*decoded), "");
+      ASSERT_TRUE(validate_membership(*decoded));
       ASSERT_EQ(encoded(*decoded), bytes);
     }
   }

@@ -68,7 +68,7 @@ void BatchWriter::send(std::string progress) {
   changed_.notify_all();
 }
 
-OrError<> BatchWriter::drain() {
+Result<> BatchWriter::drain() {
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return queue_.empty() && !sending_; });
   lock.unlock();
@@ -82,7 +82,7 @@ std::vector<size_t> BatchWriter::take_refused() {
   return indexes;
 }
 
-OrError<> BatchWriter::status() const {
+Result<> BatchWriter::status() const {
   const std::lock_guard lock(mutex_);
   if (target_.is_stopped()) return std::unexpected("stopped, because another shard has failed");
   if (!error_) return {};
@@ -132,7 +132,7 @@ void BatchWriter::run(const std::stop_token& stop) {
   }
 }
 
-std::expected<void, ClientError> BatchWriter::commit(std::deque<Batch> batches) {
+Result<> BatchWriter::commit(std::deque<Batch> batches) {
   std::vector<Command> all;
   for (Batch& batch : batches) {
     const std::string sequence = std::to_string(sequence_ + all.size() + 1);
@@ -141,8 +141,8 @@ std::expected<void, ClientError> BatchWriter::commit(std::deque<Batch> batches) 
     all.back().args.push_back(std::move(batch.commands));
   }
   for (std::span<const Command> commands = all; !commands.empty();) {
-    const std::vector<Result> results = target_.client().pipeline(commands);
-    const auto failed = std::ranges::find(results, false, &Result::has_value);
+    const std::vector<Result<Reply>> results = target_.client().pipeline(commands);
+    const auto failed = std::ranges::find(results, false, &Result<Reply>::has_value);
     const auto committed = static_cast<size_t>(failed - results.begin());
     sequence_ += committed;
     // OUTOFORDER is retried, unless it is the first batch's reply: during a failover a batch can

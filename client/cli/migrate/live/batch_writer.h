@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/key_writer.h"
 #include "client/cli/migrate/live/target.h"
 
@@ -32,13 +33,13 @@ class BatchWriter {
   // Ends the batch, which may be empty. Waits while too many are in flight.
   void send(std::string progress);
   // Waits until all batches are committed.
-  OrError<> drain();
+  Result<> drain();
 
   // If the failed batch has commands that the cluster refuses: returns their indexes, and clears
   // the error. The cluster has applied nothing of that batch.
   std::vector<size_t> take_refused();
 
-  OrError<> status() const;
+  Result<> status() const;
   // True if the cluster has stopped the batch as a whole: OOM, or ERR as at its time limit.
   bool may_have_hit_a_limit() const;
   bool is_out_of_memory() const;
@@ -53,7 +54,7 @@ class BatchWriter {
 
   void append(Words command);
   void run(const std::stop_token& stop);
-  std::expected<void, ClientError> commit(std::deque<Batch> batches);
+  Result<> commit(std::deque<Batch> batches);
 
   // Used only by the thread.
   Target target_;

@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/live/stream_applier.h"
 #include "client/cli/migrate/source/replication_link.h"
@@ -40,7 +41,7 @@ class PsyncRun {
     }
   }
 
-  OrError<Interruption> run() {
+  Result<Interruption> run() {
     size_t copies = 0;
     for (Feed& feed : feeds_) {
       const Start start = feed.link.start();
@@ -78,7 +79,7 @@ class PsyncRun {
     uint64_t probe = 0;  // an offset that had been received at lag_probed_at_
   };
 
-  OrError<Interruption> interruption_of(const Feed& feed) {
+  Result<Interruption> interruption_of(const Feed& feed) {
     const ReplicationLink::End end = *feed.link.end();
     if (end.fatal) return std::unexpected(end.reason);
     return migration_.interrupt(end.reason);
@@ -94,14 +95,13 @@ class PsyncRun {
     }
   }
 
-  OrError<Interruption> start_over(std::string reason) {
-    const auto begun = migration_.begin_copy(false, 0);
-    if (!begun) return std::unexpected(begun.error());
+  Result<Interruption> start_over(std::string reason) {
+    RAFTKV_TRY(migration_.begin_copy(false, 0));
     return migration_.interrupt(std::move(reason));
   }
 
   // Returns a feed that has ended without its RDB file, or null once all files are complete.
-  OrError<const Feed*> wait_for_files() {
+  Result<const Feed*> wait_for_files() {
     progress_.trouble = "the source sends a new copy";
     migration_.send();
     for (const Feed& feed : feeds_) {
@@ -109,8 +109,7 @@ class PsyncRun {
         const bool ended = feed.link.end().has_value();
         if (feed.link.has_whole_rdb()) break;
         if (ended) return &feed;
-        if (auto status = migration_.writer().status(); !status)
-          return std::unexpected(status.error());
+        RAFTKV_TRY(migration_.writer().status());
         // Polls two threads: that of the link, and that of the writer.
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
       }
@@ -118,19 +117,17 @@ class PsyncRun {
     return nullptr;
   }
 
-  OrError<Interruption> copy_and_follow() {
+  Result<Interruption> copy_and_follow() {
     // A complete copy stays until the next one has arrived: the source may die of its fork.
     if (progress_.following) {
-      const auto failed = wait_for_files();
-      if (!failed) return std::unexpected(failed.error());
-      if (*failed != nullptr) {
-        auto interruption = interruption_of(**failed);
+      const auto failed = RAFTKV_TRY(wait_for_files());
+      if (failed != nullptr) {
+        auto interruption = interruption_of(*failed);
         if (interruption) interruption->during_copy = true;
         return interruption;
       }
     }
-    const auto begun = migration_.begin_copy(false, migration_.target().expected_keys(shards_));
-    if (!begun) return std::unexpected(begun.error());
+    RAFTKV_TRY(migration_.begin_copy(false, migration_.target().expected_keys(shards_)));
     // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms
     // the operator.
     if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
@@ -145,13 +142,13 @@ class PsyncRun {
       const ReplicationLink::Position position = feed.link.position();
       progress_.positions[feed.name] = {.id = position.id, .offset = position.offset};
     }
-    if (const auto ended = migration_.end_copy(); !ended) return std::unexpected(ended.error());
+    RAFTKV_TRY(migration_.end_copy());
     return follow_stream();
   }
 
   // Sends the keys of the source's RDB file to the cluster. Expired keys are sent, too, because a
   // PERSIST for them may follow in the replication stream.
-  OrError<> load(Spool& rdb) {
+  Result<> load(Spool& rdb) {
     storage::RdbReader reader(rdb, {.report_unsupported = true});
     for (;;) {
       const auto item = reader.next();
@@ -162,7 +159,7 @@ class PsyncRun {
       if (is_key && !migration_.target().wants(reader.key())) continue;
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
         const DatabaseKey key{std::string(reader.key()), reader.database()};
-        if (auto skipped = migration_.skip_key(key, reader.value()); !skipped) return skipped;
+        RAFTKV_TRY(migration_.skip_key(key, reader.value()));
       }
       if (*item == storage::RdbReader::Item::kModuleData) {
         migration_.reporter().warn(
@@ -170,30 +167,28 @@ class PsyncRun {
       }
       if (*item != storage::RdbReader::Item::kKey) continue;
       ++progress_.keys_copied;
-      if (auto written = migration_.write_key(current_rdb_key(reader)); !written) return written;
-      if (auto status = migration_.writer().status(); !status) return status;
+      RAFTKV_TRY(migration_.write_key(current_rdb_key(reader)));
+      RAFTKV_TRY(migration_.writer().status());
     }
   }
 
-  OrError<Interruption> follow_stream() {
+  Result<Interruption> follow_stream() {
     const bool of_several = feeds_.size() > 1 || migration_.target().is_shard();
     for (Feed& feed : feeds_) feed.applier.emplace(migration_, feed.shard, of_several);
     for (;;) {
       bool moved = false;
       for (Feed& feed : feeds_) {
         const bool ended = feed.link.end().has_value();
-        if (auto read = read_some(feed); !read) return std::unexpected(read.error());
+        RAFTKV_TRY(read_some(feed));
         if (const std::string& name = feed.applier->unsupported_command(); !name.empty()) {
           return start_over(name + " at one primary needs a new copy");
         }
-        const auto applied = feed.applier->apply_some();
-        if (!applied) return std::unexpected(applied.error());
-        if (ended && !*applied) return interruption_of(feed);
-        moved |= *applied;
+        const auto applied = RAFTKV_TRY(feed.applier->apply_some());
+        if (ended && !applied) return interruption_of(feed);
+        moved |= applied;
       }
       migration_.keep_alive();
-      if (auto status = migration_.writer().status(); !status)
-        return std::unexpected(status.error());
+      RAFTKV_TRY(migration_.writer().status());
       measure_lag();
       // Polls, because a spool file has no event for new bytes. Short: a cutover waits for it.
       if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -208,11 +203,10 @@ class PsyncRun {
   }
 
   // Hands the applier as much of the shard's replication stream as it wants, or as has arrived.
-  OrError<> read_some(Feed& feed) {
+  Result<> read_some(Feed& feed) {
     while (feed.link.stream().unread() != 0 && feed.applier->wants_bytes()) {
-      const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
-      if (!bytes) return std::unexpected(bytes.error().text);
-      if (auto taken = feed.applier->receive({buffer_.data(), *bytes}); !taken) return taken;
+      const auto bytes = RAFTKV_TRY(feed.link.stream().read(buffer_.data(), buffer_.size()));
+      RAFTKV_TRY(feed.applier->receive({buffer_.data(), bytes}));
     }
     // Store the current replication id: after a failover at the source, the new id is valid for the
     // earlier offsets, too.
@@ -244,14 +238,14 @@ class PsyncRun {
 
 }  // namespace
 
-OrError<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
-                                      const std::string& spool_dir) {
+Result<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
+                                     const std::string& spool_dir) {
   // Copies by value and the cutover need the offset of the stream, but RaftKV's INFO has a log
   // index.
   if (const RedisSource& source = shards.front().server;
       !source.info().text("raftkv_version").empty()) {
     return Interruption{
-        .reason = source.error("is a RaftKV, which can't be followed by PSYNC").error(),
+        .reason = source.error("is a RaftKV, which can't be followed by PSYNC").error().text,
         .psync_forbidden = true};
   }
   return PsyncRun(migration, shards, spool_dir).run();

@@ -3,6 +3,7 @@
 #include <deque>
 #include <thread>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/source/changed_keys.h"
 
@@ -25,16 +26,14 @@ class ScanRun {
   ScanRun(LiveMigration& migration, Shards& shards)
       : migration_(migration), shards_(shards), changes_(shards.size()) {}
 
-  OrError<Interruption> run() {
-    const auto begun = migration_.begin_copy(true, migration_.target().expected_keys(shards_));
-    if (!begun) return std::unexpected(begun.error());
+  Result<Interruption> run() {
+    RAFTKV_TRY(migration_.begin_copy(true, migration_.target().expected_keys(shards_)));
     migration_.progress().has_written = true;
     for (size_t i = 0; i < shards_.size(); ++i) {
       check_notifications(shards_[i].server, migration_.reporter());
-      const auto started = changes_[i].start(shards_[i].server.options());
-      if (!started) return std::unexpected(started.error());
+      RAFTKV_TRY(changes_[i].start(shards_[i].server.options()));
     }
-    OrError<> done =
+    Result<> done =
         compare_all(shards_, migration_.target(), [this](const BatchComparison& compared) {
           migration_.progress().keys_copied += compared.count;
           return repair(compared);
@@ -47,21 +46,20 @@ class ScanRun {
     if (!done) return std::unexpected(done.error());
     while (done) done = copy_changes();
     if (!repaired_) return std::unexpected(repaired_.error());
-    return migration_.interrupt(done.error());
+    return migration_.interrupt(done.error().text);
   }
 
  private:
-  OrError<> repair(const BatchComparison& compared) {
+  Result<> repair(const BatchComparison& compared) {
     return repaired_ = migration_.repair(compared);
   }
 
-  OrError<> copy_changes() {
+  Result<> copy_changes() {
     const Clock::time_point begun = Clock::now();
     bool any = false;
     for (size_t i = 0; i < shards_.size(); ++i) {
-      const auto changed = changes_[i].take_changed_keys();
-      if (!changed) return std::unexpected(changed.error());
-      for (const auto& [database, keys] : *changed) {
+      const auto changed = RAFTKV_TRY(changes_[i].take_changed_keys());
+      for (const auto& [database, keys] : changed) {
         any = true;
         auto done = compare_keys(
             shards_[i].server, migration_.target(), database, std::vector(keys.begin(), keys.end()),
@@ -72,7 +70,7 @@ class ScanRun {
     ++migration_.progress().rounds;
     migration_.keep_alive();
     // Wait for the commit of these repairs, because the next round reads the keys from the cluster.
-    OrError<> status = any ? migration_.commit() : migration_.writer().status();
+    Result<> status = any ? migration_.commit() : migration_.writer().status();
     migration_.progress().lag_ms =
         static_cast<uint64_t>((Clock::now() - begun) / std::chrono::milliseconds(1));
     std::this_thread::sleep_until(begun + std::chrono::milliseconds(10));
@@ -82,12 +80,12 @@ class ScanRun {
   LiveMigration& migration_;
   Shards& shards_;
   std::deque<ChangedKeys> changes_;  // of each shard
-  OrError<> repaired_;
+  Result<> repaired_;
 };
 
 }  // namespace
 
-OrError<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards) {
+Result<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards) {
   return ScanRun(migration, shards).run();
 }
 

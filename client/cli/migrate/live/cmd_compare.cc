@@ -1,6 +1,7 @@
 // compare: the type, value and TTL of every key, in a Redis and in the cluster.
 #include <nlohmann/json.hpp>
 
+#include "base/error.h"
 #include "client/cli/commands.h"
 #include "client/cli/migrate/live/comparer.h"
 #include "client/cli/migrate/live/reporter.h"
@@ -20,9 +21,9 @@ class CompareCommand : public CliCommand {
           const CommonFlags& common) override {
     Reporter reporter(console, "compare");
     const auto source = source_flags_.options();
-    if (!source) return reporter.fail(source.error(), kExitUsage);
+    if (!source) return reporter.fail(source.error().text, kExitUsage);
     const auto found = compare(nodes, *source, reporter);
-    if (!found) return reporter.fail(found.error());
+    if (!found) return reporter.fail(found.error().text);
     if (common.json) {
       const nlohmann::json object = {{"equal", found->differences.empty()},
                                      {"keys", found->keys},
@@ -39,20 +40,18 @@ class CompareCommand : public CliCommand {
   }
 
  private:
-  OrError<Verification> compare(const std::vector<Address>& nodes,
-                                const RedisSource::Options& source, Reporter& reporter) {
-    if (const auto reached = open_shards(source); !reached) return std::unexpected(reached.error());
-    auto targets = Target::open_all(nodes, source.timeout);
-    if (!targets) return std::unexpected(targets.error());
+  Result<Verification> compare(const std::vector<Address>& nodes,
+                               const RedisSource::Options& source, Reporter& reporter) {
+    RAFTKV_TRY(open_shards(source));
+    auto targets = RAFTKV_TRY(Target::open_all(nodes, source.timeout));
     Verification all;
-    for (Target& target : *targets) {
-      auto shards = target.own_sources(open_shards(source));
-      if (!shards) return std::unexpected(shards.error());
+    for (Target& target : targets) {
+      auto shards = RAFTKV_TRY(target.own_sources(open_shards(source)));
       const auto import = target.import();
-      if (!import) return std::unexpected(target.labeled(import.error()));
+      if (!import) return std::unexpected(target.labeled(import.error().text));
       if (*import) skip_.merge((*import)->progress.skip);
-      const auto found = verify(*shards, target, skip_, reporter);
-      if (!found) return std::unexpected(target.labeled(found.error()));
+      const auto found = verify(shards, target, skip_, reporter);
+      if (!found) return std::unexpected(target.labeled(found.error().text));
       all.add(*found);
     }
     return all;

@@ -7,6 +7,7 @@
 #include <ranges>
 #include <span>
 
+#include "base/error.h"
 #include "client/cli/commands.h"
 #include "client/cli/migrate/live/consumer_groups.h"
 #include "client/cli/migrate/live/fence.h"
@@ -45,51 +46,49 @@ class CutoverPart {
     return !import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key());
   }
 
-  OrError<> check_complete() {
+  Result<> check_complete() {
     const Progress& progress = import_.progress;
     if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
     return target_.check_source_intact(shards_, progress);
   }
 
   // By SCAN there is nothing to wait for, because complete() compares all keys.
-  OrError<> catch_up(std::chrono::milliseconds limit) {
+  Result<> catch_up(std::chrono::milliseconds limit) {
     if (import_.progress.by_scan) return {};
     const auto now = target_.catch_up(shards_, limit);
-    if (!now) return std::unexpected(now.error() + ". A larger --wait_ms gives it more time");
+    if (!now) return std::unexpected(now.error().text + ". A larger --wait_ms gives it more time");
     import_ = *now;
     return {};
   }
 
   // Scans the cluster only if a stream with consumer groups may have been added since the last
   // call.
-  OrError<> list_streams() {
+  Result<> list_streams() {
     const Progress& progress = import_.progress;
     if (progress.needs_comparison || progress.group_changes == listed_group_changes_) return {};
-    auto found = find_streams_with_groups(target_);
-    if (!found) return without_value(found);
-    streams_ = *std::move(found);
+    auto found = RAFTKV_TRY(find_streams_with_groups(target_));
+    streams_ = std::move(found);
     listed_group_changes_ = progress.group_changes;
     return {};
   }
 
   // Copies what the replication stream has not brought. The source must take no writes.
-  OrError<> complete(bool compares_all) {
-    const OrError<> done =
+  Result<> complete(bool compares_all) {
+    const Result<> done =
         compares_all || import_.progress.needs_comparison ? repair() : copy_groups();
     return done && writer_ ? writer_->commit() : done;
   }
 
-  Result end_import() {
+  Result<Reply> end_import() {
     return target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
   }
 
  private:
   // Takes the import over from raftkv-cli migrate, which then exits.
-  OrError<LiveMigration*> writer() {
+  Result<LiveMigration*> writer() {
     if (writer_) return &*writer_;
     writer_.emplace(target_, reporter_);
-    if (auto begun = writer_->begin(import_.source, import_); !begun)
-      return std::unexpected(begun.error());
+    RAFTKV_TRY(writer_->begin(import_.source, import_));
     import_.token = writer_->token();
     writer_->hide_progress();
     Progress& progress = writer_->progress();
@@ -99,16 +98,15 @@ class CutoverPart {
     return &*writer_;
   }
 
-  OrError<> copy_groups() {
-    if (auto listed = list_streams(); !listed) return listed;
+  Result<> copy_groups() {
+    RAFTKV_TRY(list_streams());
     return copy_consumer_groups(shards_, target_, streams_, [this] { return writer(); });
   }
 
   // Compares all keys and copies those that differ.
-  OrError<> repair() {
-    const auto writing = writer();
-    if (!writing) return without_value(writing);
-    LiveMigration& migration = **writing;
+  Result<> repair() {
+    const auto writing = RAFTKV_TRY(writer());
+    LiveMigration& migration = *writing;
     uint64_t keys = 0;
     uint64_t repaired = 0;
     const auto repair = [&](const BatchComparison& compared) {
@@ -116,7 +114,7 @@ class CutoverPart {
       repaired += compared.differences.size();
       return migration.repair(compared);
     };
-    if (auto compared = compare_all(shards_, target_, repair); !compared) return compared;
+    RAFTKV_TRY(compare_all(shards_, target_, repair));
     reporter_.result(
         target_.labeled(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired)));
     return {};
@@ -134,7 +132,7 @@ using CutoverParts = std::list<CutoverPart>;
 
 void persist_fence(Fence& fence, Reporter& reporter) {
   if (const auto done = fence.persist(); !done)
-    reporter.warn(done.error() + "\nSo it takes writes again after a restart.");
+    reporter.warn(done.error().text + "\nSo it takes writes again after a restart.");
 }
 
 // The first shard has left import mode, and that is the decision. So the source stays fenced.
@@ -142,12 +140,12 @@ int end_other_imports(std::span<Target> others, Reporter& reporter) {
   for (Target& target : others) {
     const auto import = target.import();
     if (import && !*import) continue;
-    OrError<> done = without_value(import);
+    Result<> done = without_value(import);
     if (done && !(*import)->progress.following)
       done = std::unexpected("its copy is no longer complete: " + (*import)->progress.text());
     if (done) done = without_value(target.call({"RAFT.IMPORT", "END", (*import)->token}));
     if (done) continue;
-    return reporter.fail(target.labeled(done.error()) +
+    return reporter.fail(target.labeled(done.error().text) +
                              "\nOther shards take writes already, so the source must stay fenced. "
                              "Run the cutover again.",
                          kExitUnknown);
@@ -161,7 +159,7 @@ class Cutover {
       : plan_(plan), shards_(shards), parts_(parts), reporter_(reporter), fence_(shards) {}
 
   int run(const CommonFlags& common) {
-    if (const auto ready = prepare(common); !ready) return give_up(ready.error());
+    if (const auto ready = prepare(common); !ready) return give_up(ready.error().text);
     const Clock::time_point begun = Clock::now();
     const int exit_code = switch_over();
     const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
@@ -184,37 +182,34 @@ class Cutover {
 
  private:
   // Does all that takes time or may fail, while the source still takes writes.
-  OrError<> prepare(const CommonFlags& common) {
+  Result<> prepare(const CommonFlags& common) {
     const Progress& progress = import_.progress;
     skip_.merge(progress.skip);
     skip_.merge(plan_.skip);
-    if (auto complete = for_each_part(&CutoverPart::check_complete); !complete) return complete;
-    if (const auto can = plan_.writers_stopped ? OrError<>() : fence_.prepare(); !can) {
-      return std::unexpected(can.error() +
+    RAFTKV_TRY(for_each_part(&CutoverPart::check_complete));
+    if (const auto can = plan_.writers_stopped ? Result<>() : fence_.prepare(); !can) {
+      return std::unexpected(can.error().text +
                              "\nIf the source can't be fenced, stop all programs that write to it, "
                              "and add --writers_stopped.");
     }
     if (plan_.reverse.wanted()) {
-      if (auto ready = plan_.reverse.prepare(shards_, target_, common); !ready) return ready;
+      RAFTKV_TRY(plan_.reverse.prepare(shards_, target_, common));
       // No key may be missing, because the source will lose it, too.
-      const auto found = verify(shards_, target_, SkipRules(), reporter_);
-      if (!found) return std::unexpected(found.error());
-      if (!found->differences.empty()) return std::unexpected(found->text());
+      const auto found = RAFTKV_TRY(verify(shards_, target_, SkipRules(), reporter_));
+      if (!found.differences.empty()) return std::unexpected(found.text());
     }
-    if (auto caught = catch_up(); !caught) return caught;
-    if (auto listed = for_each_part(&CutoverPart::list_streams); !listed) return listed;
+    RAFTKV_TRY(catch_up());
+    RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
     if (!skip_.all_users) {
-      auto names = new_users(shards_, target_, skip_);
-      if (!names) return std::unexpected(names.error());
-      names->insert(progress.users.begin(), progress.users.end());
-      if (auto copied = copy_users(shards_, target_, *names, skip_, reporter_); !copied)
-        return copied;
+      auto names = RAFTKV_TRY(new_users(shards_, target_, skip_));
+      names.insert(progress.users.begin(), progress.users.end());
+      RAFTKV_TRY(copy_users(shards_, target_, names, skip_, reporter_));
     }
     return copy_libraries();
   }
 
   int switch_over() {
-    OrError<> done = stop_writes();
+    Result<> done = stop_writes();
     if (done) done = catch_up();
     if (done && target_.is_shard()) done = check_no_slot_moves();
     if (done)
@@ -225,7 +220,7 @@ class Cutover {
     if (done) done = copy_libraries();
     if (done && fenced_) done = fence_.check();
     if (done) {
-      const Result ended = parts_.front().end_import();
+      const Result<Reply> ended = parts_.front().end_import();
       if (ended) {
         std::vector<Target> others;
         for (CutoverPart& part : parts_ | std::views::drop(1))
@@ -234,7 +229,7 @@ class Cutover {
         if (exit_code != kExitOk && fenced_) persist_fence(fence_, reporter_);
         return exit_code;
       }
-      if (ended.error().kind == ClientError::Kind::kOutcomeUnknown) {
+      if (ended.error().code == ErrorCode::kOutcomeUnknown) {
         return reporter_.fail(
             ended.error().text +
                 "\nThe source stays fenced. If raftkv-cli migrate status still "
@@ -243,7 +238,7 @@ class Cutover {
       }
       done = std::unexpected(ended.error().text);
     }
-    return give_up(done.error());
+    return give_up(done.error().text);
   }
 
   // Reports a failed cutover. Lets the source take writes again only if the cluster is still in
@@ -262,7 +257,7 @@ class Cutover {
                       error, fence_.undo_command()));
     }
     if (!fenced_) return reporter_.fail(error + "\nThe cutover has not taken place.");
-    OrError<> lowered = without_value(target_.running_import());
+    Result<> lowered = without_value(target_.running_import());
     if (lowered) lowered = fence_.lower();
     if (lowered) {
       return reporter_.fail(
@@ -274,52 +269,51 @@ class Cutover {
     return reporter_.fail(
         fmt::format("{}\nThe source may still be fenced ({}). Only if no other cutover runs, and "
                     "raftkv-cli migrate status still shows the migration, undo that by: {}",
-                    error, lowered.error(), fence_.undo_command()),
+                    error, lowered.error().text, fence_.undo_command()),
         kExitUnknown);
   }
 
   // Stops the source's writes: CLIENT PAUSE WRITE (Redis 6.2 and later; not after a copy by SCAN),
   // then the Fence. Paused clients wait, so they get their first error only once the cluster takes
   // writes, and none if the cutover fails.
-  OrError<> stop_writes() {
+  Result<> stop_writes() {
     if (plan_.writers_stopped) return {};
     if (!import_.progress.by_scan) {
       paused_ = true;
       send_to_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
-      if (auto caught = catch_up(); !caught) return caught;
+      RAFTKV_TRY(catch_up());
     }
     fenced_ = true;
     return fence_.raise();
   }
 
   // Stops at the first error.
-  OrError<> for_each_part(const std::function<OrError<>(CutoverPart&)>& step) {
+  Result<> for_each_part(const std::function<Result<>(CutoverPart&)>& step) {
     for (CutoverPart& part : parts_) {
       if (const auto done = step(part); !done)
-        return std::unexpected(part.target().labeled(done.error()));
+        return std::unexpected(part.target().labeled(done.error().text));
     }
     return {};
   }
 
-  OrError<> catch_up() {
+  Result<> catch_up() {
     return for_each_part([this](CutoverPart& part) {
       return part.catch_up(std::chrono::milliseconds(plan_.wait_ms));
     });
   }
 
   // A key of a slot that Redis is moving may be at a primary that its shard does not follow.
-  OrError<> check_no_slot_moves() {
+  Result<> check_no_slot_moves() {
     for (Shard& shard : shards_) {
-      const auto nodes = shard.server.call({"CLUSTER", "NODES"});
-      if (!nodes) return without_value(nodes);
-      if (nodes->text.contains("->-"))
+      const auto nodes = RAFTKV_TRY(shard.server.call({"CLUSTER", "NODES"}));
+      if (nodes.text.contains("->-"))
         return shard.server.error("is moving a slot; let that finish first");
     }
     return {};
   }
 
-  OrError<> copy_libraries() {
-    return skip_.functions ? OrError<>() : copy_functions(shards_, target_);
+  Result<> copy_libraries() {
+    return skip_.functions ? Result<>() : copy_functions(shards_, target_);
   }
 
   // Sends `command` to each primary of the source, and ignores errors.
@@ -331,11 +325,12 @@ class Cutover {
   // anyway, and REPLICAOF NO ONE is then enough to go back.
   int reverse() {
     RedisSource& server = shards_[0].server;
-    OrError<> done = plan_.reverse.start(server);
+    Result<> done = plan_.reverse.start(server);
     if (done && fenced_) done = fence_.lower();
     persist_fence(fence_, reporter_);
     if (done) done = plan_.reverse.wait_for_link(server);
-    if (!done) return reporter_.fail("the cutover is done, but not --reverse: " + done.error());
+    if (!done)
+      return reporter_.fail("the cutover is done, but not --reverse: " + done.error().text);
     reporter_.result(
         fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
                     "it REPLICAOF NO ONE and CONFIG REWRITE. Without the latter, it follows the "
@@ -375,20 +370,20 @@ class CutoverCommand : public CliCommand {
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate cutover");
     auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
-    if (!targets) return reporter.fail(targets.error());
+    if (!targets) return reporter.fail(targets.error().text);
     const auto first = targets->front().import();
-    if (!first) return reporter.fail(first.error());
+    if (!first) return reporter.fail(first.error().text);
     if (!*first) return finish_interrupted(*targets, reporter);
     const std::optional<ImportStatus>& import = *first;
     const auto source = source_flags_.options(import->source);
-    if (!source) return reporter.fail(source.error(), kExitUsage);
+    if (!source) return reporter.fail(source.error().text, kExitUsage);
     // A migration by SCAN has no replication id that would reveal a wrong --from, and the cutover
     // would copy that server's keys. So the address must be the same.
     if (import->progress.by_scan && source_name(*source) != import->source) {
       return reporter.fail("--from: the migration is from " + import->source, kExitUsage);
     }
     auto shards = open_primaries(*source);
-    if (!shards) return reporter.fail(shards.error());
+    if (!shards) return reporter.fail(shards.error().text);
     const auto is_followed = [&](const Shard& one) { return import->progress.is_history_of(one); };
     if (import->progress.following && source_name(*source) != import->source &&
         std::ranges::none_of(*shards, is_followed)) {
@@ -400,7 +395,7 @@ class CutoverCommand : public CliCommand {
       auto running = target.running_import();
       auto sources =
           running ? target.own_sources(open_primaries(*source)) : std::unexpected(running.error());
-      if (!sources) return reporter.fail(target.labeled(sources.error()));
+      if (!sources) return reporter.fail(target.labeled(sources.error().text));
       parts.emplace_back(std::move(target), *std::move(sources), *std::move(running), reporter);
     }
     return Cutover(plan_, *shards, parts, reporter).run(common);
@@ -411,18 +406,18 @@ class CutoverCommand : public CliCommand {
     std::string source;
     for (Target& target : targets) {
       const auto import = target.import();
-      if (!import) return reporter.fail(target.labeled(import.error()));
+      if (!import) return reporter.fail(target.labeled(import.error().text));
       if (*import) source = (*import)->source;
     }
     if (source.empty()) return reporter.fail(kNoMigrationError);
-    if (const auto kept = plan_.writers_stopped ? OrError<>() : keep_fence(source, reporter);
+    if (const auto kept = plan_.writers_stopped ? Result<>() : keep_fence(source, reporter);
         !kept) {
       return reporter.fail(fmt::format(
           "{}\nShard {} has left the migration, and others have not. Nothing was changed. If a "
           "cutover was interrupted, stop all programs that write to the source, and add "
           "--writers_stopped. If that shard was replaced, it lacks keys: run raftkv-cli migrate "
           "abort, and begin again.",
-          kept.error(), targets.front().shard()));
+          kept.error().text, targets.front().shard()));
     }
     const int exit_code = end_other_imports(targets, reporter);
     if (exit_code == kExitOk)
@@ -431,15 +426,13 @@ class CutoverCommand : public CliCommand {
   }
 
   // Only the fence proves that a cutover has begun, and that the source has no newer writes.
-  OrError<> keep_fence(const std::string& name, Reporter& reporter) {
-    const auto source = source_flags_.options(name);
-    if (!source) return without_value(source);
-    auto shards = open_primaries(*source);
-    if (!shards) return without_value(shards);
-    for (Shard& shard : *shards) {
+  Result<> keep_fence(const std::string& name, Reporter& reporter) {
+    const auto source = RAFTKV_TRY(source_flags_.options(name));
+    auto shards = RAFTKV_TRY(open_primaries(source));
+    for (Shard& shard : shards) {
       if (!is_fenced(shard.server)) return shard.server.error("is not fenced");
     }
-    Fence fence(*shards);
+    Fence fence(shards);
     persist_fence(fence, reporter);
     return {};
   }

@@ -9,6 +9,7 @@
 #include <ranges>
 #include <thread>
 
+#include "base/error.h"
 #include "client/cli/commands.h"
 #include "client/cli/failure.h"
 #include "client/cli/migrate/live/fence.h"
@@ -23,10 +24,9 @@ namespace {
 constexpr auto kSilence = 3 * kHeartbeatInterval;
 
 // All nodes of a cluster report its id as their replication id.
-OrError<> check_not_own_source(const Shards& shards, Target& target) {
-  const auto ours = target.call({"INFO", "replication"});
-  if (!ours) return without_value(ours);
-  const InfoText info(ours->text);
+Result<> check_not_own_source(const Shards& shards, Target& target) {
+  const auto ours = RAFTKV_TRY(target.call({"INFO", "replication"}));
+  const InfoText info(ours.text);
   const RedisSource& source = shards[0].server;
   if (source.info().text("master_replid") != info.text("master_replid")) return {};
   return source.error(
@@ -34,7 +34,7 @@ OrError<> check_not_own_source(const Shards& shards, Target& target) {
 }
 
 // The cluster would refuse to begin, too, but with the advice to delete its data.
-OrError<> check_no_cutover_done(Shards& shards, Target& target) {
+Result<> check_no_cutover_done(Shards& shards, Target& target) {
   for (Shard& shard : shards) {
     if (!is_fenced(shard.server)) continue;
     return shard.server.error(
@@ -52,8 +52,8 @@ OrError<> check_no_cutover_done(Shards& shards, Target& target) {
 }
 
 // Another address than that of the migration must be a successor, as after a failover.
-OrError<> check_same_source(const Shards& shards, const std::string& name,
-                            const ImportStatus& running) {
+Result<> check_same_source(const Shards& shards, const std::string& name,
+                           const ImportStatus& running) {
   const auto continues = [&](const Shard& shard) { return running.progress.is_history_of(shard); };
   if (name == running.source || std::ranges::all_of(shards, continues)) return {};
   return std::unexpected(fmt::format(
@@ -65,11 +65,10 @@ OrError<> check_same_source(const Shards& shards, const std::string& name,
 // Fails if another process keeps the migration going. Takes a few heartbeats to find out.
 // `new_primary`: the source is now at an address that the other process can't find, so that process
 // is replaced if it waits.
-OrError<> check_not_running(Target& target, bool new_primary) {
+Result<> check_not_running(Target& target, bool new_primary) {
   for (const Deadline deadline = Clock::now() + 2 * kSilence; Clock::now() < deadline;) {
-    const auto import = target.running_import();
-    if (!import) return without_value(import);
-    if (import->idle >= kSilence || (new_primary && !import->progress.trouble.empty())) return {};
+    const auto import = RAFTKV_TRY(target.running_import());
+    if (import.idle >= kSilence || (new_primary && !import.progress.trouble.empty())) return {};
     // Polls: only the time since its last heartbeat shows whether the other process lives.
     std::this_thread::sleep_for(kHeartbeatInterval / 10);
   }
@@ -87,7 +86,8 @@ void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
             .error(
                 "has min-replicas-to-write, and counts this process as a good replica. To keep its "
                 "protection, raise the setting by 1 while the migration follows")
-            .error());
+            .error()
+            .text);
   }
 }
 
@@ -113,10 +113,9 @@ struct MigrationPart {
   std::optional<ImportStatus> running;  // before this process has begun
 };
 
-OrError<> check_may_migrate(MigrationPart& part, const RedisSource::Options& source) {
-  auto sources = part.target.own_sources(open_primaries(source));
-  if (!sources) return without_value(sources);
-  part.sources = *std::move(sources);
+Result<> check_may_migrate(MigrationPart& part, const RedisSource::Options& source) {
+  auto sources = RAFTKV_TRY(part.target.own_sources(open_primaries(source)));
+  part.sources = std::move(sources);
   const bool is_single = part.sources.front().slots.empty();
   if (is_single && part.target.is_shard()) {
     return part.sources.front().server.error(
@@ -125,13 +124,12 @@ OrError<> check_may_migrate(MigrationPart& part, const RedisSource::Options& sou
         "into a cluster with one shard. After the cutover: raftkv-cli shards add, and shards "
         "rebalance.");
   }
-  const auto running = part.target.import();
-  if (!running) return without_value(running);
-  part.running = *running;
-  if (auto other = check_not_own_source(part.sources, part.target); !other) return other;
+  const auto running = RAFTKV_TRY(part.target.import());
+  part.running = running;
+  RAFTKV_TRY(check_not_own_source(part.sources, part.target));
   if (!part.running) return check_no_cutover_done(part.sources, part.target);
   const std::string name = source_name(source);
-  if (auto same = check_same_source(part.sources, name, *part.running); !same) return same;
+  RAFTKV_TRY(check_same_source(part.sources, name, *part.running));
   return check_not_running(part.target, is_single && name != part.running->source);
 }
 
@@ -151,11 +149,11 @@ class MigrateCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes, const CommonFlags&) override {
     Reporter reporter(console, "migrate");
     const auto source = source_flags_.options();
-    if (!source) return reporter.fail(source.error(), kExitUsage);
+    if (!source) return reporter.fail(source.error().text, kExitUsage);
     auto shards = open_primaries(*source);
-    if (!shards) return reporter.fail(shards.error());
+    if (!shards) return reporter.fail(shards.error().text);
     auto targets = Target::open_all(nodes, source->timeout);
-    if (!targets) return reporter.fail(targets.error());
+    if (!targets) return reporter.fail(targets.error().text);
     std::mutex console_mutex;
     std::stop_source failure;
     std::list<MigrationPart> parts;
@@ -163,25 +161,25 @@ class MigrateCommand : public CliCommand {
       target.stop_with(failure.get_token());
       MigrationPart& part = parts.emplace_back(std::move(target), console, console_mutex);
       if (const auto may = check_may_migrate(part, *source); !may)
-        return part.reporter.fail(may.error());
+        return part.reporter.fail(may.error().text);
     }
     warn_of_min_replicas(*shards, reporter);
     // All begin before the first library is copied, because each needs a cluster without any.
     for (MigrationPart& part : parts) {
       if (const auto begun = part.migration.begin(source_name(*source), part.running); !begun)
-        return part.reporter.fail(begun.error());
+        return part.reporter.fail(begun.error().text);
     }
     for (MigrationPart& part : parts) {
       const auto ready = prepare(part, &part == &parts.front() ? &*shards : nullptr);
-      if (!ready) return report_migration_end(part.migration, ready.error());
+      if (!ready) return report_migration_end(part.migration, ready.error().text);
     }
     shards->clear();
     std::vector<std::jthread> threads;
     for (MigrationPart& part : parts) {
       threads.emplace_back([this, &part, &failure] {
-        const OrError<> ended = replicate_source(part.migration, std::move(part.sources));
+        const Result<> ended = replicate_source(part.migration, std::move(part.sources));
         if (!failure.stop_requested() &&
-            report_migration_end(part.migration, ended.error()) != kExitOk)
+            report_migration_end(part.migration, ended.error().text) != kExitOk)
           failure.request_stop();
       });
     }
@@ -192,24 +190,23 @@ class MigrateCommand : public CliCommand {
  private:
   // Runs the steps that can fail early, before the keys are copied. `all`: the whole source, whose
   // users and libraries this part copies; null for the other parts.
-  OrError<> prepare(MigrationPart& part, Shards* all) const {
+  Result<> prepare(MigrationPart& part, Shards* all) const {
     LiveMigration& migration = part.migration;
     Progress& progress = migration.progress();
     Target& target = migration.target();
     if (copy_again_) {
-      if (auto begun = migration.begin_copy(progress.by_scan, 0); !begun) return begun;
+      RAFTKV_TRY(migration.begin_copy(progress.by_scan, 0));
     }
     // Before the users and functions are copied: a source without its data has lost them, too.
-    if (auto intact = target.check_source_intact(part.sources, progress); !intact) return intact;
+    RAFTKV_TRY(target.check_source_intact(part.sources, progress));
     progress.skip.merge(skip_);
     if (all == nullptr) return migration.commit();
     Shards& shards = *all;
     if (!progress.skip.all_users) {
-      auto names = new_users(shards, target, progress.skip);
-      if (!names) return std::unexpected(names.error());
-      progress.users.merge(*names);
+      auto names = RAFTKV_TRY(new_users(shards, target, progress.skip));
+      progress.users.merge(names);
     }
-    OrError<> done = migration.commit();
+    Result<> done = migration.commit();
     if (done && !progress.skip.all_users) {
       done = copy_users(shards, target, progress.users, progress.skip, migration.reporter());
     }
@@ -219,38 +216,37 @@ class MigrateCommand : public CliCommand {
 
   // Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
   // after a cutover or an abort that is NOIMPORT.
-  OrError<> replicate_source(LiveMigration& migration, Shards shards) const {
+  Result<> replicate_source(LiveMigration& migration, Shards shards) const {
     Reporter& reporter = migration.reporter();
     // Each full sync makes the source fork, so the retries are limited.
     constexpr int kFailedCopiesMax = 5;
     int failed_copies = 0;
     for (bool by_scan = false;;) {
-      const auto ended = by_scan ? follow_by_scan(migration, shards)
-                                 : follow_by_psync(migration, shards, spool_dir_);
-      if (!ended) return std::unexpected(ended.error());
-      if (ended->psync_forbidden) {
+      const auto ended = RAFTKV_TRY(by_scan ? follow_by_scan(migration, shards)
+                                            : follow_by_psync(migration, shards, spool_dir_));
+      if (ended.psync_forbidden) {
         by_scan = true;
-        reporter.warn(ended->reason +
+        reporter.warn(ended.reason +
                       "\nSo the keys are copied by SCAN and keyspace notifications. That can miss "
                       "changes, so writes will stop while the cutover compares all keys.");
         continue;
       }
-      failed_copies = ended->during_copy ? failed_copies + 1 : 0;
+      failed_copies = ended.during_copy ? failed_copies + 1 : 0;
       if (failed_copies == kFailedCopiesMax) {
-        return std::unexpected(ended->reason +
+        return std::unexpected(ended.reason +
                                ", again and again during the copy. Its log says why");
       }
-      reporter.warn(ended->reason + "; connecting again");
+      reporter.warn(ended.reason + "; connecting again");
 
-      if (auto found = reconnect(migration, shards); !found) return found;
+      RAFTKV_TRY(reconnect(migration, shards));
     }
   }
 
   // Waits until the source is back. For a Redis Cluster, asks each former primary in turn for the
   // current ones.
-  static OrError<> reconnect(LiveMigration& migration, Shards& shards) {
+  static Result<> reconnect(LiveMigration& migration, Shards& shards) {
     for (size_t attempt = 0;; ++attempt) {
-      if (auto committed = migration.commit(); !committed) return committed;
+      RAFTKV_TRY(migration.commit());
       // Backoff: a source that is down refuses at once, so the retries would spin.
       std::this_thread::sleep_for(std::chrono::milliseconds(500));
       auto found = migration.target().own_sources(
@@ -259,7 +255,7 @@ class MigrateCommand : public CliCommand {
         shards = *std::move(found);
         return migration.target().check_source_intact(shards, migration.progress());
       }
-      migration.reporter().warn(found.error());
+      migration.reporter().warn(found.error().text);
     }
   }
 
@@ -289,7 +285,7 @@ class MigrateStatusCommand : public CliCommand {
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate status");
     auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
-    if (!targets) return reporter.fail(targets.error());
+    if (!targets) return reporter.fail(targets.error().text);
     int exit_code = kExitOk;
     for (Target& target : *targets)
       exit_code = std::max(exit_code, show(target, reporter, common.json));
@@ -303,7 +299,7 @@ class MigrateStatusCommand : public CliCommand {
  private:
   int show(Target& target, Reporter& reporter, bool json) {
     const auto import = target.running_import();
-    if (!import) return reporter.fail(target.labeled(import.error()));
+    if (!import) return reporter.fail(target.labeled(import.error().text));
     const Progress& progress = import->progress;
     if (json) {
       nlohmann::json& object = objects_.emplace_back(nlohmann::json::parse(progress.encode()));
@@ -332,15 +328,15 @@ class MigrateAbortCommand : public CliCommand {
           const CommonFlags& common) override {
     Reporter reporter(console, "migrate abort");
     auto targets = Target::open_all(nodes, std::chrono::milliseconds(common.timeout_ms));
-    if (!targets) return reporter.fail(targets.error());
+    if (!targets) return reporter.fail(targets.error().text);
     std::optional<bool> complete;
     // A cutover begins with the first shard. So it can tell an interrupted abort from its own work.
     for (Target& target : std::views::reverse(*targets)) {
       const auto import = target.import();
-      if (!import) return reporter.fail(target.labeled(import.error()));
+      if (!import) return reporter.fail(target.labeled(import.error().text));
       if (!*import) continue;
       complete = complete.value_or(true) && (*import)->progress.following;
-      const Result ended =
+      const Result<Reply> ended =
           target.client().command({"RAFT.IMPORT", "END", (*import)->token}, Retry::kSafe);
       if (!ended)
         return report_failure(console, common.json, "migrate abort", ended.error(),

@@ -18,18 +18,17 @@ namespace {
 
 using Dump = RedisSource::Dump;
 
-OrError<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
-                                            RedisSource::Keys keys) {
-  const auto limits = target.limits();
-  if (!limits) return std::unexpected(limits.error());
-  if (database >= limits->databases) return std::vector<Dump>(keys.size());
+Result<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
+                                           RedisSource::Keys keys) {
+  const auto limits = RAFTKV_TRY(target.limits());
+  if (database >= limits.databases) return std::vector<Dump>(keys.size());
   std::vector<Command> questions;
   for (const std::string& key : keys) {
     questions.push_back({.args = {"DUMP", key}, .retry = Retry::kRead});
     questions.push_back({.args = {"PEXPIRETIME", key}, .retry = Retry::kRead});
   }
-  std::vector<Result> answers = target.client(database).pipeline(questions);
-  const auto failed = std::ranges::find(answers, false, &Result::has_value);
+  std::vector<Result<Reply>> answers = target.client(database).pipeline(questions);
+  const auto failed = std::ranges::find(answers, false, &Result<Reply>::has_value);
   if (failed != answers.end()) return std::unexpected("the cluster: " + failed->error().text);
   std::vector<Dump> dumps(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
@@ -40,38 +39,34 @@ OrError<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
   return dumps;
 }
 
-OrError<> compare_database(RedisSource& server, Target& target, uint32_t database,
-                           const OnBatchComparison& visit) {
+Result<> compare_database(RedisSource& server, Target& target, uint32_t database,
+                          const OnBatchComparison& visit) {
   std::string cursor = "0";
   do {
-    const auto page = server.scan(database, cursor);
-    if (!page) return std::unexpected(page.error());
-    if (auto done = compare_keys(server, target, database, page->keys, visit); !done) return done;
-    cursor = page->cursor;
+    const auto page = RAFTKV_TRY(server.scan(database, cursor));
+    RAFTKV_TRY(compare_keys(server, target, database, page.keys, visit));
+    cursor = page.cursor;
   } while (cursor != "0");
   return {};
 }
 
-OrError<> compare_if_absent(RedisSource& server, Target& target, uint32_t database,
-                            RedisSource::Keys keys, const OnBatchComparison& visit) {
-  if (auto selected = server.select(database); !selected) return selected;
-  const auto exist = server.call_for_each({"EXISTS"}, keys);
-  if (!exist) return std::unexpected(exist.error());
+Result<> compare_if_absent(RedisSource& server, Target& target, uint32_t database,
+                           RedisSource::Keys keys, const OnBatchComparison& visit) {
+  RAFTKV_TRY(server.select(database));
+  const auto exist = RAFTKV_TRY(server.call_for_each({"EXISTS"}, keys));
   std::vector<std::string> absent;
   for (size_t i = 0; i < keys.size(); ++i) {
-    if ((*exist)[i].integer == 0) absent.push_back(keys[i]);
+    if (exist[i].integer == 0) absent.push_back(keys[i]);
   }
   return compare_keys(server, target, database, absent, visit);
 }
 
-OrError<> find_target_only_keys(Shards& shards, Target& target, uint32_t database,
-                                const OnBatchComparison& visit) {
-  return target.scan(database, {"COUNT", "1000"}, [&](std::vector<std::string> keys) -> OrError<> {
-    const auto sorted = keys_by_shard(shards, std::move(keys));
-    if (!sorted) return std::unexpected(sorted.error());
+Result<> find_target_only_keys(Shards& shards, Target& target, uint32_t database,
+                               const OnBatchComparison& visit) {
+  return target.scan(database, {"COUNT", "1000"}, [&](std::vector<std::string> keys) -> Result<> {
+    const auto sorted = RAFTKV_TRY(keys_by_shard(shards, std::move(keys)));
     for (size_t i = 0; i < shards.size(); ++i) {
-      auto done = compare_if_absent(shards[i].server, target, database, (*sorted)[i], visit);
-      if (!done) return done;
+      RAFTKV_TRY(compare_if_absent(shards[i].server, target, database, sorted[i], visit));
     }
     return {};
   });
@@ -87,13 +82,13 @@ class Verifier {
 
   // Records the differences in `result`. During a migration a key must differ in kAttempts
   // comparisons: a hot key can look unchanged at the source between two, but hardly between all.
-  OrError<> check_differences(BatchComparison compared) {
+  Result<> check_differences(BatchComparison compared) {
     constexpr int kAttempts = 6;
     result.keys += compared.count;
     remove_expected(compared);
     for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty();
          ++attempt) {
-      if (auto done = compare_again(compared); !done) return done;
+      RAFTKV_TRY(compare_again(compared));
       remove_expected(compared);
     }
     for (const Difference& one : compared.differences) {
@@ -129,10 +124,8 @@ class Verifier {
 
   // Lets the migration catch up, and compares the differing keys again. Keeps those that still
   // differ although the source has not changed them.
-  OrError<> compare_again(BatchComparison& compared) {
-    if (auto caught = target_.catch_up(shards_, compared.server.options().timeout); !caught) {
-      return std::unexpected(caught.error());
-    }
+  Result<> compare_again(BatchComparison& compared) {
+    RAFTKV_TRY(target_.catch_up(shards_, compared.server.options().timeout));
     std::map<std::string, Dump> before;
     std::vector<std::string> keys;
     for (Difference& one : std::exchange(compared.differences, {})) {
@@ -150,7 +143,7 @@ class Verifier {
           ++result.changing;
         }
       }
-      return OrError<>();
+      return Result<>();
     });
   }
 
@@ -163,44 +156,40 @@ class Verifier {
 
 }  // namespace
 
-OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
-                       RedisSource::Keys keys, const OnBatchComparison& visit) {
-  if (auto selected = server.select(database); !selected) return selected;
+Result<> compare_keys(RedisSource& server, Target& target, uint32_t database,
+                      RedisSource::Keys keys, const OnBatchComparison& visit) {
+  RAFTKV_TRY(server.select(database));
   std::vector<std::string> wanted;
   std::ranges::copy_if(keys, std::back_inserter(wanted),
                        [&target](const std::string& key) { return target.wants(key); });
   for (keys = wanted; !keys.empty();) {
-    auto theirs = server.dump_some(keys);
-    if (!theirs) return std::unexpected(theirs.error());
-    const auto ours = dump_from_target(target, database, keys.first(theirs->size()));
-    if (!ours) return std::unexpected(ours.error());
+    auto theirs = RAFTKV_TRY(server.dump_some(keys));
+    const auto ours = RAFTKV_TRY(dump_from_target(target, database, keys.first(theirs.size())));
     const int64_t now_ms = unix_now_ms();
     BatchComparison compared{.server = server, .database = database, .differences = {}};
-    for (size_t i = 0; i < ours->size(); ++i) {
-      Dump& dump = (*theirs)[i];
+    for (size_t i = 0; i < ours.size(); ++i) {
+      Dump& dump = theirs[i];
       if (!dump.payload.empty()) ++compared.count;
-      auto what = mismatch_of(dump, (*ours)[i], now_ms,
-                              {server.expiry_slack_ms(), !server.is_at_least(7, 0)});
+      auto what =
+          mismatch_of(dump, ours[i], now_ms, {server.expiry_slack_ms(), !server.is_at_least(7, 0)});
       if (what) compared.differences.push_back({keys[i], *std::move(what), std::move(dump)});
     }
-    if (auto visited = visit(std::move(compared)); !visited) return visited;
-    keys = keys.subspan(ours->size());
+    RAFTKV_TRY(visit(std::move(compared)));
+    keys = keys.subspan(ours.size());
   }
   return {};
 }
 
-OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit) {
+Result<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit) {
   for (Shard& shard : shards) {
-    const auto info = shard.server.call({"INFO", "keyspace"});
-    if (!info) return std::unexpected(info.error());
-    for (const uint32_t database : databases_in(InfoText(info->text))) {
-      if (auto done = compare_database(shard.server, target, database, visit); !done) return done;
+    const auto info = RAFTKV_TRY(shard.server.call({"INFO", "keyspace"}));
+    for (const uint32_t database : databases_in(InfoText(info.text))) {
+      RAFTKV_TRY(compare_database(shard.server, target, database, visit));
     }
   }
-  const auto keyspace = target.keyspace();
-  if (!keyspace) return std::unexpected(keyspace.error());
-  for (const uint32_t database : databases_in(*keyspace)) {
-    if (auto done = find_target_only_keys(shards, target, database, visit); !done) return done;
+  const auto keyspace = RAFTKV_TRY(target.keyspace());
+  for (const uint32_t database : databases_in(keyspace)) {
+    RAFTKV_TRY(find_target_only_keys(shards, target, database, visit));
   }
   return {};
 }
@@ -236,18 +225,17 @@ std::string Verification::text() const {
   return text;
 }
 
-OrError<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
-                             Reporter& reporter) {
-  const auto import = target.import();
-  if (!import) return std::unexpected(import.error());
-  if (*import && !(*import)->progress.following) {
+Result<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
+                            Reporter& reporter) {
+  const auto import = RAFTKV_TRY(target.import());
+  if (import && !import->progress.following) {
     return std::unexpected("the migration is still copying: compare when it follows the source");
   }
-  Verifier verifier(shards, target, skip, reporter, import->has_value());
+  Verifier verifier(shards, target, skip, reporter, import.has_value());
   const auto has_enough = [&] {
     return verifier.result.differences.size() == Verifier::kDifferencesListedMax;
   };
-  const auto done = compare_all(shards, target, [&](BatchComparison compared) -> OrError<> {
+  const auto done = compare_all(shards, target, [&](BatchComparison compared) -> Result<> {
     auto checked = verifier.check_differences(std::move(compared));
     reporter.progress(fmt::format("comparing  {} keys", verifier.result.keys));
     return has_enough() ? std::unexpected("") : checked;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/reporter.h"
 #include "client/cli/migrate/live/target.h"
 #include "client/cli/migrate/same_value.h"
@@ -26,13 +27,13 @@ struct BatchComparison {
   std::vector<Difference> differences;
 };
 // Called with the result for each batch of keys. If it returns an error, the comparison ends.
-using OnBatchComparison = std::function<OrError<>(BatchComparison)>;
+using OnBatchComparison = std::function<Result<>(BatchComparison)>;
 
-OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
-                       RedisSource::Keys keys, const OnBatchComparison& visit);
+Result<> compare_keys(RedisSource& server, Target& target, uint32_t database,
+                      RedisSource::Keys keys, const OnBatchComparison& visit);
 // Compares all keys of the source, then those that only the cluster has. `visit` may get a key
 // twice, as SCAN may return it twice.
-OrError<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit);
+Result<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit);
 
 struct Verification {
   uint64_t keys = 0;
@@ -47,7 +48,7 @@ struct Verification {
 };
 // Compares all keys. While a migration runs, a key differs only if it does so several times after
 // the migration has caught up. Each skipped key is reported.
-OrError<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
-                             Reporter& reporter);
+Result<Verification> verify(Shards& shards, Target& target, const SkipRules& skip,
+                            Reporter& reporter);
 
 }  // namespace raftkv::client

@@ -11,7 +11,7 @@ constexpr size_t kStreamsAtOnce = 500;
 
 using Commands = std::vector<std::vector<std::string>>;
 // Sends commands to one database of one side. Error replies are returned as replies.
-using Pipeline = std::function<OrError<std::vector<Reply>>(const Commands&)>;
+using Pipeline = std::function<Result<std::vector<Reply>>(const Commands&)>;
 
 struct Group {
   struct Delivery {
@@ -31,12 +31,12 @@ struct Group {
 using Groups = std::map<std::string, Group>;  // of one stream, by name
 
 Pipeline pipeline_to(Target& target, uint32_t database) {
-  return [&target, database](const Commands& commands) -> OrError<std::vector<Reply>> {
+  return [&target, database](const Commands& commands) -> Result<std::vector<Reply>> {
     std::vector<Command> reads;
     for (const auto& args : commands) reads.push_back({.args = args, .retry = Retry::kRead});
     std::vector<Reply> replies;
-    for (Result& result : target.client(database).pipeline(reads)) {
-      if (!result && result.error().kind != ClientError::Kind::kServer) {
+    for (Result<Reply>& result : target.client(database).pipeline(reads)) {
+      if (!result && result.error().code != ErrorCode::kErrorReply) {
         return std::unexpected("the cluster: " + result.error().text);
       }
       replies.push_back(result ? *std::move(result)
@@ -56,14 +56,13 @@ Reply field_of(const Reply& list, std::string_view name) {
 
 // The groups of each stream, without consumers and pending entries. None for a key that has
 // expired, and none if XINFO is refused.
-OrError<std::vector<Groups>> list_groups(const Pipeline& pipeline, RedisSource::Keys streams) {
+Result<std::vector<Groups>> list_groups(const Pipeline& pipeline, RedisSource::Keys streams) {
   Commands questions;
   for (const std::string& key : streams) questions.push_back({"XINFO", "GROUPS", key});
-  const auto answers = pipeline(questions);
-  if (!answers) return std::unexpected(answers.error());
+  const auto answers = RAFTKV_TRY(pipeline(questions));
   std::vector<Groups> all(streams.size());
   for (size_t i = 0; i < streams.size(); ++i) {
-    for (const Reply& row : (*answers)[i].elements) {
+    for (const Reply& row : answers[i].elements) {
       Group& group = all[i][field_of(row, "name").text];
       group.last_id = field_of(row, "last-delivered-id").text;
       if (const Reply read = field_of(row, "entries-read"); !read.is_nil())
@@ -73,7 +72,7 @@ OrError<std::vector<Groups>> list_groups(const Pipeline& pipeline, RedisSource::
   return all;
 }
 
-OrError<std::vector<Groups>> read_groups(const Pipeline& pipeline, RedisSource::Keys streams) {
+Result<std::vector<Groups>> read_groups(const Pipeline& pipeline, RedisSource::Keys streams) {
   auto all = list_groups(pipeline, streams);
   if (!all) return all;
   Commands questions;
@@ -83,9 +82,8 @@ OrError<std::vector<Groups>> read_groups(const Pipeline& pipeline, RedisSource::
       questions.push_back({"XPENDING", streams[i], name, "-", "+", std::to_string(INT32_MAX)});
     }
   }
-  const auto answers = pipeline(questions);
-  if (!answers) return std::unexpected(answers.error());
-  auto answer = answers->begin();
+  const auto answers = RAFTKV_TRY(pipeline(questions));
+  auto answer = answers.begin();
   for (Groups& groups : *all) {
     for (auto& [name, group] : groups) {
       for (const Reply& row : answer++->elements)
@@ -117,18 +115,17 @@ void emit_group_changes(std::string_view key, std::string_view name, const Group
   }
 }
 
-OrError<> copy_some(RedisSource& server, Target& target, uint32_t database,
-                    RedisSource::Keys streams,
-                    const std::function<OrError<LiveMigration*>()>& writer) {
-  if (auto selected = server.select(database); !selected) return selected;
+Result<> copy_some(RedisSource& server, Target& target, uint32_t database,
+                   RedisSource::Keys streams,
+                   const std::function<Result<LiveMigration*>()>& writer) {
+  RAFTKV_TRY(server.select(database));
   const auto theirs =
       read_groups([&](const Commands& all) { return server.pipeline(all); }, streams);
   auto ours = read_groups(pipeline_to(target, database), streams);
   if (!theirs || !ours) return without_value(theirs ? ours : theirs);
   if (*theirs == *ours) return {};
-  const auto writing = writer();
-  if (!writing) return without_value(writing);
-  LiveMigration& migration = **writing;
+  const auto writing = RAFTKV_TRY(writer());
+  LiveMigration& migration = *writing;
   const Emit emit = [&](Words command) { migration.add_and_send(database, command); };
   for (size_t i = 0; i < streams.size(); ++i) {
     for (const auto& [name, group] : (*theirs)[i]) {
@@ -152,36 +149,30 @@ OrError<> copy_some(RedisSource& server, Target& target, uint32_t database,
 
 }  // namespace
 
-OrError<KeysByDatabase> find_streams_with_groups(Target& target) {
-  const auto keyspace = target.keyspace();
-  if (!keyspace) return std::unexpected(keyspace.error());
+Result<KeysByDatabase> find_streams_with_groups(Target& target) {
+  const auto keyspace = RAFTKV_TRY(target.keyspace());
   KeysByDatabase found;
-  for (const uint32_t database : databases_in(*keyspace)) {
-    const auto keep_those_with_groups = [&](std::vector<std::string> streams) -> OrError<> {
-      const auto groups = list_groups(pipeline_to(target, database), streams);
-      if (!groups) return without_value(groups);
+  for (const uint32_t database : databases_in(keyspace)) {
+    const auto keep_those_with_groups = [&](std::vector<std::string> streams) -> Result<> {
+      const auto groups = RAFTKV_TRY(list_groups(pipeline_to(target, database), streams));
       for (size_t i = 0; i < streams.size(); ++i) {
-        if (!(*groups)[i].empty()) found[database].push_back(std::move(streams[i]));
+        if (!groups[i].empty()) found[database].push_back(std::move(streams[i]));
       }
       return {};
     };
-    const auto scanned =
-        target.scan(database, {"COUNT", "10000", "TYPE", "stream"}, keep_those_with_groups);
-    if (!scanned) return std::unexpected(scanned.error());
+    RAFTKV_TRY(target.scan(database, {"COUNT", "10000", "TYPE", "stream"}, keep_those_with_groups));
   }
   return found;
 }
 
-OrError<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
-                               const std::function<OrError<LiveMigration*>()>& writer) {
+Result<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
+                              const std::function<Result<LiveMigration*>()>& writer) {
   for (const auto& [database, names] : streams) {
-    const auto sorted = keys_by_shard(shards, names);
-    if (!sorted) return without_value(sorted);
+    const auto sorted = RAFTKV_TRY(keys_by_shard(shards, names));
     for (size_t i = 0; i < shards.size(); ++i) {
-      for (RedisSource::Keys rest = (*sorted)[i]; !rest.empty();) {
+      for (RedisSource::Keys rest = sorted[i]; !rest.empty();) {
         const RedisSource::Keys some = rest.first(std::min(rest.size(), kStreamsAtOnce));
-        if (auto done = copy_some(shards[i].server, target, database, some, writer); !done)
-          return done;
+        RAFTKV_TRY(copy_some(shards[i].server, target, database, some, writer));
         rest = rest.subspan(some.size());
       }
     }

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/migration.h"
 
 namespace raftkv::client {
@@ -16,12 +17,12 @@ namespace raftkv::client {
 using KeysByDatabase = std::map<uint32_t, std::vector<std::string>>;
 
 // The streams of the cluster that have consumer groups. This scans all keys.
-OrError<KeysByDatabase> find_streams_with_groups(Target& target);
+Result<KeysByDatabase> find_streams_with_groups(Target& target);
 
 // Makes the groups of these streams equal to those of the source, which must take no writes. The
 // entries are copied only if the groups can't be changed by commands. `writer` is called if
 // something differs, and returns the LiveMigration that may write.
-OrError<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
-                               const std::function<OrError<LiveMigration*>()>& writer);
+Result<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
+                              const std::function<Result<LiveMigration*>()>& writer);
 
 }  // namespace raftkv::client

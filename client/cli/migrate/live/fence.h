@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/shards.h"
 
 namespace raftkv::client {
@@ -18,18 +19,18 @@ class Fence {
   explicit Fence(Shards& shards);
 
   // Reads the current settings, and checks that they may be changed. Call this first.
-  OrError<> prepare();
+  Result<> prepare();
   // Makes each primary of the source refuse writes. After an error, some may be fenced already.
-  OrError<> raise();
+  Result<> raise();
   // Fails unless each shard is still a primary, and has the fence that raise() has set.
-  OrError<> check();
+  Result<> check();
   // Restores min-replicas-to-write on each shard. Fails, and leaves a shard alone, if another
   // cutover has fenced it.
-  OrError<> lower();
+  Result<> lower();
   // True if prepare() has found the fence of another cutover.
   bool was_already_raised() const { return was_already_raised_; }
   // Writes the settings to the configuration files, so that they survive a restart.
-  OrError<> persist();
+  Result<> persist();
   // Returns the command that removes the fence from a primary.
   std::string undo_command() const;
 

@@ -25,29 +25,27 @@ bool has_consumer_groups(const ImportedKey& key) {
 
 }  // namespace
 
-OrError<> LiveMigration::begin(const std::string& source,
-                               const std::optional<ImportStatus>& running) {
-  const auto limits = target_.limits();
-  if (!limits) return std::unexpected(limits.error());
-  limits_ = *limits;
+Result<> LiveMigration::begin(const std::string& source,
+                              const std::optional<ImportStatus>& running) {
+  const auto limits = RAFTKV_TRY(target_.limits());
+  limits_ = limits;
   source_ = source;
   if (running) token_ = running->token;
-  if (auto taken = acquire_import_token(); !taken) return taken;
+  RAFTKV_TRY(acquire_import_token());
   // The earlier writer may have committed batches since `running` was read.
   const auto now = target_.running_import();
   if (now) progress_ = now->progress;
   return without_value(now);
 }
 
-OrError<> LiveMigration::acquire_import_token() {
-  const auto token = target_.begin(source_, token_);
-  if (!token) return std::unexpected(token.error());
-  token_ = *token;
+Result<> LiveMigration::acquire_import_token() {
+  const auto token = RAFTKV_TRY(target_.begin(source_, token_));
+  token_ = token;
   writer_ = std::make_unique<BatchWriter>(target_.clone(), token_);
   return {};
 }
 
-OrError<> LiveMigration::begin_copy(bool by_scan, uint64_t keys_expected) {
+Result<> LiveMigration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.by_scan = by_scan;
   progress_.following = false;
   progress_.trouble.clear();
@@ -57,15 +55,15 @@ OrError<> LiveMigration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.keys_copied = 0;
   progress_.keys_expected = keys_expected;
   reporter_.progress(progress_.text(), /*at_once=*/true);
-  if (auto committed = commit(); !committed) return committed;
-  if (auto acquired = acquire_import_token(); !acquired) return acquired;
+  RAFTKV_TRY(commit());
+  RAFTKV_TRY(acquire_import_token());
   send();  // starts the heartbeat, while the source prepares its RDB file
   return {};
 }
 
-OrError<> LiveMigration::end_copy() {
+Result<> LiveMigration::end_copy() {
   progress_.following = true;
-  if (auto committed = commit(); !committed) return committed;
+  RAFTKV_TRY(commit());
   reporter_.result("copied " + std::to_string(progress_.keys_copied) +
                    " keys, and follows the source now. Next: raftkv-cli migrate cutover");
   return {};
@@ -76,7 +74,7 @@ void LiveMigration::add_and_send(uint32_t database, Words command) {
   if (writer_->is_full()) send();
 }
 
-OrError<> LiveMigration::write_key(const ImportedKey& key) {
+Result<> LiveMigration::write_key(const ImportedKey& key) {
   const auto skip = [&](std::string_view why) {
     return skip_key({std::string(key.name), key.database}, why);
   };
@@ -97,7 +95,7 @@ OrError<> LiveMigration::write_key(const ImportedKey& key) {
   return {};
 }
 
-OrError<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::Dump& dump) {
+Result<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::Dump& dump) {
   if (dump.payload.empty()) {
     if (key.database < limits_.databases) add_and_send(key.database, {{"DEL", key.name}});
     progress_.skipped.erase(key);
@@ -116,7 +114,7 @@ OrError<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::D
                     .container = value->type() == data::Type::kString ? nullptr : &*value});
 }
 
-OrError<> LiveMigration::skip_key(const DatabaseKey& key, std::string_view why) {
+Result<> LiveMigration::skip_key(const DatabaseKey& key, std::string_view why) {
   const std::string name = key_in_database(key.name, key.database);
   if (!progress_.skip.unsupported && !progress_.skip.names_key(key.name)) {
     return std::unexpected(fmt::format(
@@ -139,9 +137,9 @@ void LiveMigration::require_comparison(std::string_view reason) {
       fmt::format("{}. So writes will stop while the cutover compares all keys", reason));
 }
 
-OrError<> LiveMigration::repair(const BatchComparison& compared) {
+Result<> LiveMigration::repair(const BatchComparison& compared) {
   for (const Difference& one : compared.differences) {
-    if (auto done = write_dump({one.key, compared.database}, one.theirs); !done) return done;
+    RAFTKV_TRY(write_dump({one.key, compared.database}, one.theirs));
   }
   count_writes(compared.differences.size());
   if (!compared.differences.empty()) send();
@@ -164,7 +162,7 @@ void LiveMigration::send() {
   if (shows_progress_) reporter_.progress(progress_.text());
 }
 
-OrError<> LiveMigration::commit() {
+Result<> LiveMigration::commit() {
   send();
   return writer_->drain();
 }
@@ -177,9 +175,9 @@ bool LiveMigration::discard_failed_batch() {
          std::ranges::equal(stored->progress.positions, progress_.positions, {}, offset, offset);
 }
 
-OrError<Interruption> LiveMigration::interrupt(std::string reason) {
+Result<Interruption> LiveMigration::interrupt(std::string reason) {
   progress_.trouble = reason;
-  if (const auto committed = commit(); !committed) return std::unexpected(committed.error());
+  RAFTKV_TRY(commit());
   return Interruption{.reason = std::move(reason),
                       .during_copy = !progress_.following && progress_.keys_expected != 0};
 }

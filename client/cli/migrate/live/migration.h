@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/batch_writer.h"
 #include "client/cli/migrate/live/comparer.h"
 #include "client/cli/migrate/live/reporter.h"
@@ -24,11 +25,11 @@ class LiveMigration {
   LiveMigration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
 
   // Takes over the running import, or begins one. The new token fences off any earlier writer.
-  OrError<> begin(const std::string& source, const std::optional<ImportStatus>& running);
+  Result<> begin(const std::string& source, const std::optional<ImportStatus>& running);
   // Call this before the cluster's keys stop being a complete copy. It changes the token, so that a
   // cutover that has seen the complete copy fails.
-  OrError<> begin_copy(bool by_scan, uint64_t keys_expected);
-  OrError<> end_copy();
+  Result<> begin_copy(bool by_scan, uint64_t keys_expected);
+  Result<> end_copy();
 
   // Returns the command's index in the batch.
   size_t add(uint32_t database, Words command) { return writer_->add(database, command); }
@@ -36,23 +37,23 @@ class LiveMigration {
   void add_and_send(uint32_t database, Words command);
   // These replace or delete a key, and send batches as they fill up. They skip a key that RaftKV
   // can't hold if the operator allows that, and otherwise fail with its name.
-  OrError<> write_key(const ImportedKey& key);
-  OrError<> write_dump(const DatabaseKey& key, const RedisSource::Dump& dump);
+  Result<> write_key(const ImportedKey& key);
+  Result<> write_dump(const DatabaseKey& key, const RedisSource::Dump& dump);
   // `why` completes "RaftKV can't hold keys ...".
-  OrError<> skip_key(const DatabaseKey& key, std::string_view why);
+  Result<> skip_key(const DatabaseKey& key, std::string_view why);
   // From now on the stale and the skipped keys are not listed, and the cutover compares all keys.
   void require_comparison(std::string_view reason);
   // Copies the keys that differ.
-  OrError<> repair(const BatchComparison& compared);
+  Result<> repair(const BatchComparison& compared);
   // Sends the batch with the current progress, and prints the progress.
   void send();
   // Like send(), and waits for the commit.
-  OrError<> commit();
+  Result<> commit();
   // Lets the writer go on after a failed batch. The token changes, so that no attempt of that batch
   // can arrive late. False if that fails, or if the stored positions are not those of progress().
   bool discard_failed_batch();
   // Commits what has arrived, and `reason` as the cause of the interruption.
-  OrError<Interruption> interrupt(std::string reason);
+  Result<Interruption> interrupt(std::string reason);
   // Sends the batch if none has been sent for a second.
   void keep_alive();
   void hide_progress() { shows_progress_ = false; }
@@ -68,7 +69,7 @@ class LiveMigration {
   Reporter& reporter() { return reporter_; }
 
  private:
-  OrError<> acquire_import_token();
+  Result<> acquire_import_token();
 
   Target& target_;
   Reporter& reporter_;
@@ -86,8 +87,8 @@ class LiveMigration {
 
 // Both resume from the stored progress or else make a full copy, and then follow the source's
 // changes.
-OrError<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
-                                      const std::string& spool_dir);
-OrError<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards);
+Result<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
+                                     const std::string& spool_dir);
+Result<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards);
 
 }  // namespace raftkv::client

@@ -61,7 +61,7 @@ std::string Progress::encode() const {
   return nlohmann::json(*this).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
-OrError<Progress> Progress::decode(std::string_view text) {
+Result<Progress> Progress::decode(std::string_view text) {
   if (text.empty()) return Progress();
   try {
     return nlohmann::json::parse(text).get<Progress>();

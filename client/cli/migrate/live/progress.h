@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/skip_rules.h"
 #include "client/cli/migrate/source/shards.h"
 
@@ -59,7 +60,7 @@ struct Progress {
 
   std::string encode() const;  // JSON
   // An empty text is the progress of an import that has had no batch.
-  static OrError<Progress> decode(std::string_view text);
+  static Result<Progress> decode(std::string_view text);
   // "following  lag 0.004 s, 18200 writes/s"
   std::string text() const;
 };

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/cli.h"
 #include "client/cli/migrate/live/target.h"
 
@@ -13,11 +14,11 @@ class ReverseReplication {
   void declare(Flags& flags);
   bool wanted() const { return wanted_; }
   // Checks before the cutover for anything that would make start() fail.
-  OrError<> prepare(Shards& shards, Target& target, const CommonFlags& common);
+  Result<> prepare(Shards& shards, Target& target, const CommonFlags& common);
   // Returns when the server has become a replica.
-  OrError<> start(RedisSource& server) const;
+  Result<> start(RedisSource& server) const;
   // Waits until its replication link is up, for at most the timeout of `server`.
-  OrError<> wait_for_link(RedisSource& server) const;
+  Result<> wait_for_link(RedisSource& server) const;
   const Address& primary() const { return primary_; }
 
  private:

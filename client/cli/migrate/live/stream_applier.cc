@@ -9,6 +9,8 @@
 #include <set>
 #include <utility>
 
+#include "base/ascii.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -22,12 +24,12 @@ constexpr std::chrono::seconds kSlowBatchTime{2};
 using Arguments = std::vector<std::string>;
 
 bool is_any_of(std::string_view name, std::initializer_list<std::string_view> names) {
-  return std::ranges::any_of(names, [name](std::string_view one) { return is_word(name, one); });
+  return std::ranges::any_of(names, [name](std::string_view one) { return same_word(name, one); });
 }
 
 bool has_word(const Arguments& words, std::string_view capitals) {
   return std::ranges::any_of(words,
-                             [&](const std::string& word) { return is_word(word, capitals); });
+                             [&](const std::string& word) { return same_word(word, capitals); });
 }
 
 uint32_t database_number(std::string_view text) {
@@ -67,8 +69,8 @@ bool json_result_may_differ(const Arguments& words) {
   if (is_any_of(words[0], {"JSON.CLEAR", "JSON.ARRTRIM", "JSON.NUMMULTBY"})) return true;
   if (words.size() < 3) return false;
   if (is_any_of(words[0], {"JSON.DEL", "JSON.FORGET"})) return !is_root_path(words[2]);
-  if (is_word(words[0], "JSON.ARRPOP") && words.size() > 4) return !is_plain_path(words[4]);
-  if (is_word(words[0], "JSON.MSET")) {
+  if (same_word(words[0], "JSON.ARRPOP") && words.size() > 4) return !is_plain_path(words[4]);
+  if (same_word(words[0], "JSON.MSET")) {
     // Servers differ in whether a triplet sees the earlier ones of its key.
     std::set<std::string_view> keys;
     for (size_t i = 1; i + 1 < words.size(); i += 3) {
@@ -82,7 +84,7 @@ bool json_result_may_differ(const Arguments& words) {
 // True for writes whose result depends on more than the values of their keys: on the order in which
 // a server happens to keep equal elements, on its locale, or on its floating-point arithmetic.
 bool result_may_differ(const Arguments& words) {
-  if (is_word(std::string_view(words[0]).substr(0, 5), "JSON."))
+  if (same_word(std::string_view(words[0]).substr(0, 5), "JSON."))
     return json_result_may_differ(words);
   if (is_any_of(words[0], {"ZUNIONSTORE", "ZINTERSTORE"})) {
     // A sum of three scores depends on their order. Servers also differ in how they treat inf * 0.
@@ -98,7 +100,7 @@ bool result_may_differ(const Arguments& words) {
 // True for BITFIELD with OVERFLOW FAIL. If all operations of such a call fail, Redis still creates
 // or extends the key, but does not replicate the call.
 bool has_unreplicated_effects(const Arguments& words) {
-  return is_word(words[0], "BITFIELD") && has_word(words, "FAIL");
+  return same_word(words[0], "BITFIELD") && has_word(words, "FAIL");
 }
 
 // True if the server turns a sparse HyperLogLog into a dense one at another size than RaftKV.
@@ -132,11 +134,11 @@ bool has_valkey_json(RedisSource& server) {
 
 // The database that MOVE or COPY writes to, if it names one.
 std::optional<uint32_t> destination_database(std::string_view name, const Arguments& words) {
-  if (is_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
-  if (!is_word(name, "COPY")) return std::nullopt;
+  if (same_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
+  if (!same_word(name, "COPY")) return std::nullopt;
   std::optional<uint32_t> database;
   for (size_t i = 3; i + 1 < words.size(); ++i) {
-    if (is_word(words[i], "DB")) database = database_number(words[i + 1]);
+    if (same_word(words[i], "DB")) database = database_number(words[i + 1]);
   }
   return database;
 }
@@ -181,7 +183,7 @@ bool StreamApplier::wants_bytes() const {
          (last_parsed_.end_offset - position().offset < kBatchBytes || batch_size() == 0);
 }
 
-OrError<> StreamApplier::receive(std::string_view bytes) {
+Result<> StreamApplier::receive(std::string_view bytes) {
   input_ += bytes;
   std::string_view rest = input_;
   for (;;) {
@@ -203,8 +205,8 @@ OrError<> StreamApplier::receive(std::string_view bytes) {
 void StreamApplier::add_write(Arguments words) {
   const std::string& name = words[0];
   if (is_one_of_several_shards_ && concerns_other_shards(name)) unsupported_command_ = name;
-  if (is_word(name, "SELECT")) last_parsed_.database = database_number(words.back());
-  if (is_any_of(name, {"MULTI", "EXEC"})) last_parsed_.in_transaction = is_word(name, "MULTI");
+  if (same_word(name, "SELECT")) last_parsed_.database = database_number(words.back());
+  if (is_any_of(name, {"MULTI", "EXEC"})) last_parsed_.in_transaction = same_word(name, "MULTI");
   const uint64_t begin = writes_.empty() ? position().offset : writes_.back().end_offset;
   const TargetLimits& limits = migration_.limits();
   Write& write = writes_.emplace_back(last_parsed_);
@@ -222,12 +224,12 @@ void StreamApplier::add_write(Arguments words) {
   write.words = std::move(words);
 }
 
-OrError<bool> StreamApplier::apply_some() {
+Result<bool> StreamApplier::apply_some() {
   if (values_.empty() && Clock::now() >= next_dump_at_) dump_stale_keys();
   const bool value_is_due = !values_.empty() && values_.front().dump.offset <= position().offset;
   const size_t count = value_is_due ? 0 : batch_size();
   if (!value_is_due && count == 0) return false;
-  const OrError<> committed = value_is_due ? commit_values() : commit_writes(count);
+  const Result<> committed = value_is_due ? commit_values() : commit_writes(count);
   if (!committed) return std::unexpected(committed.error());
   return true;
 }
@@ -251,7 +253,7 @@ size_t StreamApplier::batch_size() const {
 
 // If the cluster refuses some of the writes, it applies none, and they are sent again without
 // those.
-OrError<> StreamApplier::commit_writes(size_t count) {
+Result<> StreamApplier::commit_writes(size_t count) {
   const Progress before = migration_.progress();
   for (;;) {
     std::map<size_t, Write*> by_index;
@@ -261,7 +263,7 @@ OrError<> StreamApplier::commit_writes(size_t count) {
     position().offset = writes_[count - 1].end_offset;
     position().database = writes_[count - 1].database;
     const Clock::time_point begun = Clock::now();
-    OrError<> committed = migration_.commit();
+    Result<> committed = migration_.commit();
     if (committed) {
       batch_writes_max_ = Clock::now() - begun > kSlowBatchTime
                               ? count / 2
@@ -272,7 +274,7 @@ OrError<> StreamApplier::commit_writes(size_t count) {
     }
     migration_.progress() = before;
     if (migration_.writer().may_have_hit_a_limit()) {
-      return lighten_batch(count) && migration_.discard_failed_batch() ? OrError<>() : committed;
+      return lighten_batch(count) && migration_.discard_failed_batch() ? Result<>() : committed;
     }
     const std::vector<size_t> refused = migration_.writer().take_refused();
     if (refused.empty()) return committed;
@@ -309,11 +311,11 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
   if (is_any_of(words[0], {"FLUSHALL", "FLUSHDB"})) {
     follow_database_command(write);
     const bool has_database = write.database < migration_.limits().databases;
-    if (!has_database && is_word(words[0], "FLUSHDB")) return std::nullopt;
+    if (!has_database && same_word(words[0], "FLUSHDB")) return std::nullopt;
     return migration_.add(has_database ? write.database : 0, {{words[0]}});
   }
   if (!is_wanted(write)) return std::nullopt;
-  if (is_word(words[0], "SWAPDB") && !write.by_value) {
+  if (same_word(words[0], "SWAPDB") && !write.by_value) {
     follow_database_command(write);
   } else if (write.by_value || std::any_of(words.begin() + 1, words.end(), listed)) {
     if (progress.needs_comparison) return std::nullopt;
@@ -322,7 +324,7 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
     if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"}) ||
         (source_.may_name_database(words[0]) &&
          !is_any_of(source_.usual_name(words[0]), {"MOVE", "COPY"}))) {
-      migration_.require_comparison(keys ? unknown_keys_text(words) : keys.error());
+      migration_.require_comparison(keys ? unknown_keys_text(words) : keys.error().text);
       return std::nullopt;
     }
     if (write.by_value || std::ranges::any_of(*keys, listed, &KeyReader::KeyArgument::name)) {
@@ -330,7 +332,7 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
       return std::nullopt;
     }
   }
-  if ((is_word(words[0], "XGROUP") && words.size() > 1 && is_word(words[1], "CREATE")) ||
+  if ((same_word(words[0], "XGROUP") && words.size() > 1 && same_word(words[1], "CREATE")) ||
       is_any_of(words[0], {"RESTORE", "RESTORE-ASKING"}) ||
       (progress.group_changes != 0 &&
        is_any_of(words[0], {"RENAME", "RENAMENX", "COPY", "MOVE", "SWAPDB"}))) {
@@ -350,7 +352,7 @@ bool StreamApplier::is_wanted(const Write& write) {
   if (!migration_.target().is_shard()) return true;
   const auto keys = source_.keys_of(write.words);
   if (keys && !keys->empty()) return migration_.target().wants(keys->front().name);
-  migration_.require_comparison(keys ? unknown_keys_text(write.words) : keys.error());
+  migration_.require_comparison(keys ? unknown_keys_text(write.words) : keys.error().text);
   return false;
 }
 
@@ -388,8 +390,8 @@ void StreamApplier::mark_stale(const Write& write,
 void StreamApplier::follow_database_command(const Write& write) {
   const Arguments& words = write.words;
   const auto move = [&](uint32_t database) -> std::optional<uint32_t> {
-    if (is_word(words[0], "FLUSHALL")) return std::nullopt;
-    if (is_word(words[0], "FLUSHDB")) {
+    if (same_word(words[0], "FLUSHALL")) return std::nullopt;
+    if (same_word(words[0], "FLUSHDB")) {
       return database == write.database ? std::nullopt : std::optional(database);
     }
     const uint32_t first = database_number(words.at(1));
@@ -412,7 +414,7 @@ void StreamApplier::dump_stale_keys() {
   for (const auto& [database, names] : by_database) {
     auto dumps = source_.dump_some(database, names);
     if (!dumps) {
-      migration_.reporter().warn(dumps.error() + "; trying again");
+      migration_.reporter().warn(dumps.error().text + "; trying again");
       next_dump_at_ = Clock::now() + std::chrono::seconds(1);
       return;
     }
@@ -425,7 +427,7 @@ void StreamApplier::dump_stale_keys() {
 }
 
 // Writes the values that are due at the current position.
-OrError<> StreamApplier::commit_values() {
+Result<> StreamApplier::commit_values() {
   for (; !values_.empty() && values_.front().dump.offset <= position().offset;
        values_.pop_front()) {
     const auto& [key, dump] = values_.front();
@@ -435,7 +437,7 @@ OrError<> StreamApplier::commit_values() {
     // The key may have been flushed, or moved to another database.
     if (!position().stale.contains(key)) continue;
     // The key stays stale until its last slice, in case this process dies before.
-    if (OrError<> written = migration_.write_dump(key, dump); !written) return written;
+    RAFTKV_TRY(migration_.write_dump(key, dump));
     position().stale.erase(key);
   }
   return migration_.commit();

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/source/key_reader.h"
 #include "resp/request_parser.h"
@@ -28,9 +29,9 @@ class StreamApplier {
   // True if receive() should be called before apply_some().
   bool wants_bytes() const;
   // Takes the next bytes of the stream.
-  OrError<> receive(std::string_view bytes);
+  Result<> receive(std::string_view bytes);
   // Commits a batch of writes or of values. False if there was nothing to do.
-  OrError<bool> apply_some();
+  Result<bool> apply_some();
   // The name of a command that can't be applied alongside the streams of other shards, so that a
   // new full copy is needed; empty if there was none.
   const std::string& unsupported_command() const { return unsupported_command_; }
@@ -50,7 +51,7 @@ class StreamApplier {
 
   void add_write(std::vector<std::string> words);
   size_t batch_size() const;
-  OrError<> commit_writes(size_t count);
+  Result<> commit_writes(size_t count);
   bool lighten_batch(size_t count);
   std::optional<size_t> add_to_batch(const Write& write);
   bool is_wanted(const Write& write);
@@ -58,7 +59,7 @@ class StreamApplier {
   void mark_stale(const Write& write, const std::vector<KeyReader::KeyArgument>& keys);
   void follow_database_command(const Write& write);
   void dump_stale_keys();
-  OrError<> commit_values();
+  Result<> commit_values();
   Progress::Position& position() const { return migration_.progress().positions[shard_name_]; }
 
   LiveMigration& migration_;

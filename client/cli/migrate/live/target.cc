@@ -14,12 +14,11 @@ namespace {
 
 using Positions = std::map<std::string, Progress::Position>;
 
-OrError<Positions> current_positions(Shards& shards) {
+Result<Positions> current_positions(Shards& shards) {
   Positions positions;
   for (Shard& shard : shards) {
-    const auto reply = shard.server.call({"INFO", "replication"});
-    if (!reply) return std::unexpected(reply.error());
-    const InfoText info(reply->text);
+    const auto reply = RAFTKV_TRY(shard.server.call({"INFO", "replication"}));
+    const InfoText info(reply.text);
     const auto offset = info.number("master_repl_offset");
     if (!offset) return shard.server.error("has no master_repl_offset in INFO");
     positions[shard.name()] = {.id = std::string(info.text("master_replid")), .offset = *offset};
@@ -75,14 +74,13 @@ Target Target::clone(std::chrono::milliseconds timeout) const {
   return copy;
 }
 
-OrError<std::vector<Target>> Target::open_all(const std::vector<Address>& nodes,
-                                              std::chrono::milliseconds timeout) {
+Result<std::vector<Target>> Target::open_all(const std::vector<Address>& nodes,
+                                             std::chrono::milliseconds timeout) {
   Target given(nodes, timeout);
   // Find the leader first: a follower would answer INFO, not redirect it.
-  if (const auto found = given.import(); !found) return std::unexpected(found.error());
-  const auto reply = given.call({"INFO", "raft"});
-  if (!reply) return std::unexpected(reply.error());
-  const InfoText info(reply->text);
+  RAFTKV_TRY(given.import());
+  const auto reply = RAFTKV_TRY(given.call({"INFO", "raft"}));
+  const InfoText info(reply.text);
   std::vector<Target> all;
   if (!info.number("raft_shard")) {
     all.push_back(std::move(given));
@@ -105,7 +103,7 @@ std::string Target::labeled(std::string_view text) const {
   return is_shard() ? fmt::format("shard {}: {}", shard_, text) : std::string(text);
 }
 
-OrError<Shards> Target::own_sources(OrError<Shards> shards) const {
+Result<Shards> Target::own_sources(Result<Shards> shards) const {
   if (shards)
     std::erase_if(*shards,
                   [this](const Shard& one) { return (slots_of_source(one) & slots_).empty(); });
@@ -128,86 +126,78 @@ ClusterClient& Target::client(uint32_t database) {
   return clients_.try_emplace(database, nodes_, options).first->second;
 }
 
-OrError<Reply> Target::call(std::vector<std::string> args, uint32_t database) {
-  Result result = client(database).command(std::move(args), Retry::kSafe);
-  if (!result) return std::unexpected(result.error().text);
-  return *std::move(result);
+Result<Reply> Target::call(std::vector<std::string> args, uint32_t database) {
+  auto result = RAFTKV_TRY(client(database).command(std::move(args), Retry::kSafe));
+  return result;
 }
 
-OrError<TargetLimits> Target::limits() {
+Result<TargetLimits> Target::limits() {
   if (limits_) return *limits_;
   // Find the leader first: a follower would answer CONFIG GET, not redirect it.
-  if (const auto found = import(); !found) return std::unexpected(found.error());
+  RAFTKV_TRY(import());
   TargetLimits limits;
   for (const auto& [name, value] : {std::pair("databases", &limits.databases),
                                     std::pair("max_entry_bytes", &limits.entry_bytes)}) {
-    const auto reply = call({"CONFIG", "GET", name});
-    if (!reply) return std::unexpected(reply.error());
+    const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
     const auto number =
-        reply->elements.size() == 2 ? info_number(reply->elements[1].text) : std::nullopt;
+        reply.elements.size() == 2 ? info_number(reply.elements[1].text) : std::nullopt;
     if (!number) return std::unexpected(fmt::format("the cluster has no setting {}", name));
     *value = *number;
   }
   return *(limits_ = limits);
 }
 
-OrError<InfoText> Target::keyspace() {
+Result<InfoText> Target::keyspace() {
   // Find the leader first: a follower would answer INFO, not redirect it.
-  if (const auto found = import(); !found) return std::unexpected(found.error());
-  const auto info = call({"INFO", "keyspace"});
-  if (!info) return std::unexpected(info.error());
-  return InfoText(info->text);
+  RAFTKV_TRY(import());
+  const auto info = RAFTKV_TRY(call({"INFO", "keyspace"}));
+  return InfoText(info.text);
 }
 
-OrError<> Target::scan(uint32_t database, const std::vector<std::string>& options,
-                       const std::function<OrError<>(std::vector<std::string>)>& visit) {
+Result<> Target::scan(uint32_t database, const std::vector<std::string>& options,
+                      const std::function<Result<>(std::vector<std::string>)>& visit) {
   std::vector<std::string> command = {"SCAN", "0"};
   command.insert(command.end(), options.begin(), options.end());
   do {
-    auto page = call(command, database);
-    if (!page) return std::unexpected(page.error());
-    command[1] = page->elements.at(0).text;
+    auto page = RAFTKV_TRY(call(command, database));
+    command[1] = page.elements.at(0).text;
     std::vector<std::string> keys;
-    for (Reply& name : page->elements.at(1).elements) keys.push_back(std::move(name.text));
-    if (auto visited = visit(std::move(keys)); !visited) return visited;
+    for (Reply& name : page.elements.at(1).elements) keys.push_back(std::move(name.text));
+    RAFTKV_TRY(visit(std::move(keys)));
   } while (command[1] != "0");
   return {};
 }
 
-OrError<std::optional<ImportStatus>> Target::import() {
-  const Result state = client().command({"RAFT.IMPORT", "STATE"}, Retry::kRead);
-  if (!state) return std::unexpected(state.error().text);
-  const std::vector<Reply>& fields = state->elements;
+Result<std::optional<ImportStatus>> Target::import() {
+  const auto state = RAFTKV_TRY(client().command({"RAFT.IMPORT", "STATE"}, Retry::kRead));
+  const std::vector<Reply>& fields = state.elements;
   if (fields.size() < 4) return std::nullopt;
-  auto progress = Progress::decode(fields[2].text);
-  if (!progress) return std::unexpected(progress.error());
+  auto progress = RAFTKV_TRY(Progress::decode(fields[2].text));
   return ImportStatus{.token = fields[0].text,
                       .source = fields[1].text,
-                      .progress = *std::move(progress),
+                      .progress = std::move(progress),
                       .idle = std::chrono::milliseconds(fields[3].integer)};
 }
 
-OrError<ImportStatus> Target::running_import() {
-  auto found = import();
-  if (!found) return std::unexpected(found.error());
-  if (!*found) return std::unexpected(kNoMigrationError);
-  return **std::move(found);
+Result<ImportStatus> Target::running_import() {
+  auto found = RAFTKV_TRY(import());
+  if (!found) return std::unexpected(kNoMigrationError);
+  return *std::move(found);
 }
 
-OrError<std::string> Target::begin(const std::string& source, const std::string& previous) {
+Result<std::string> Target::begin(const std::string& source, const std::string& previous) {
   std::random_device random;
   std::string token = fmt::format("{:08x}{:08x}", random(), random());
   std::vector<std::string> args = {"RAFT.IMPORT", "BEGIN", token, source};
   if (!previous.empty()) args.push_back(previous);
-  if (const auto begun = call(std::move(args)); !begun) return std::unexpected(begun.error());
+  RAFTKV_TRY(call(std::move(args)));
   return token;
 }
 
-OrError<> Target::check_source_intact(const Shards& shards, const Progress& progress) {
+Result<> Target::check_source_intact(const Shards& shards, const Progress& progress) {
   if (!progress.following) return {};
-  const auto info = keyspace();
-  if (!info) return std::unexpected(info.error());
-  const uint64_t ours = key_count(*info);
+  const auto info = RAFTKV_TRY(keyspace());
+  const uint64_t ours = key_count(info);
   for (const Shard& shard : shards) {
     const uint64_t theirs = key_count(shard.server.info());
     if (progress.is_continued_by(shard) || 2 * theirs * shards.size() >= ours) continue;
@@ -220,19 +210,17 @@ OrError<> Target::check_source_intact(const Shards& shards, const Progress& prog
   return {};
 }
 
-OrError<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {
+Result<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {
   const Deadline deadline = Clock::now() + limit;
-  const auto first = running_import();
-  if (!first) return first;
-  const auto goal = first->progress.by_scan ? Positions() : current_positions(shards);
-  if (!goal) return std::unexpected(goal.error());
+  const auto first = RAFTKV_TRY(running_import());
+  const auto goal = RAFTKV_TRY(first.progress.by_scan ? Positions() : current_positions(shards));
   // By SCAN, wait for two more rounds of copying changed keys: the first to end may have begun
   // before this call.
-  const uint64_t rounds = first->progress.rounds + 2;
+  const uint64_t rounds = first.progress.rounds + 2;
   for (;;) {
     auto found = running_import();
     if (!found) return found;
-    const std::string missing = catch_up_gap_text(found->progress, *goal, rounds);
+    const std::string missing = catch_up_gap_text(found->progress, goal, rounds);
     if (missing.empty()) return found;
     if (Clock::now() >= deadline) {
       return std::unexpected(

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "base/slots.h"
 #include "client/cli/migrate/live/progress.h"
 #include "client/cli/migrate/source/shards.h"
@@ -47,8 +48,8 @@ class Target {
   Target clone() const { return clone(timeout_); }
   Target clone(std::chrono::milliseconds timeout) const;
   // The shards of `nodes` that have slots, by number; or just that cluster.
-  static OrError<std::vector<Target>> open_all(const std::vector<Address>& nodes,
-                                               std::chrono::milliseconds timeout);
+  static Result<std::vector<Target>> open_all(const std::vector<Address>& nodes,
+                                              std::chrono::milliseconds timeout);
 
   bool is_shard() const { return shard_ != 0; }
   uint32_t shard() const { return shard_; }
@@ -56,7 +57,7 @@ class Target {
   std::string labeled(std::string_view text) const;
   bool wants(std::string_view key) const { return !is_shard() || slots_.contains(key_slot(key)); }
   // Removes the servers that have none of its slots.
-  OrError<Shards> own_sources(OrError<Shards> shards) const;
+  Result<Shards> own_sources(Result<Shards> shards) const;
   // About how many of their keys it wants.
   uint64_t expected_keys(const Shards& shards) const;
   // After a stop is requested, each BatchWriter of this target or of a clone fails.
@@ -65,29 +66,29 @@ class Target {
 
   ClusterClient& client(uint32_t database = 0);
   // Sends a command to the leader. It must be idempotent: it is retried after an unknown outcome.
-  OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
+  Result<Reply> call(std::vector<std::string> args, uint32_t database = 0);
 
   // The leader's settings, as they were at the first call.
-  OrError<TargetLimits> limits();
+  Result<TargetLimits> limits();
   // The leader's databases that have keys, and their number of keys: a reply to INFO keyspace.
-  OrError<InfoText> keyspace();
+  Result<InfoText> keyspace();
   // Calls `visit` with each page of a SCAN of `database`. `options` follow the cursor.
-  OrError<> scan(uint32_t database, const std::vector<std::string>& options,
-                 const std::function<OrError<>(std::vector<std::string>)>& visit);
+  Result<> scan(uint32_t database, const std::vector<std::string>& options,
+                const std::function<Result<>(std::vector<std::string>)>& visit);
 
   // Nothing if the cluster is not in import mode.
-  OrError<std::optional<ImportStatus>> import();
+  Result<std::optional<ImportStatus>> import();
   // Like import(), but it is an error if no import runs.
-  OrError<ImportStatus> running_import();
+  Result<ImportStatus> running_import();
   // Sends RAFT.IMPORT BEGIN, and returns the new token, which permits writes in import mode.
   // `previous`: the token of the import to take over; empty to begin a new import.
-  OrError<std::string> begin(const std::string& source, const std::string& previous);
+  Result<std::string> begin(const std::string& source, const std::string& previous);
   // Fails if the copy is complete, and a shard has another history and much fewer keys, as after a
   // restart without data. Call it with newly opened shards, before anything is copied from them.
-  OrError<> check_source_intact(const Shards& shards, const Progress& progress);
+  Result<> check_source_intact(const Shards& shards, const Progress& progress);
   // Waits until the cluster has all that the shards had written at the time of this call. By SCAN
   // that is only what the notifications have named.
-  OrError<ImportStatus> catch_up(Shards& shards, std::chrono::milliseconds limit);
+  Result<ImportStatus> catch_up(Shards& shards, std::chrono::milliseconds limit);
 
  private:
   std::vector<Address> nodes_;

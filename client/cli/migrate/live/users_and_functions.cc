@@ -46,14 +46,14 @@ Definitions parse_acl_list(const Reply& listed) {
 
 // Reads the ACL users or function libraries of all shards. Fails if two shards define a name
 // differently, because the cluster can keep only one definition.
-OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
-                                      const std::function<Definitions(const Reply&)>& parse,
-                                      std::string_view kind) {
+Result<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
+                                     const std::function<Definitions(const Reply&)>& parse,
+                                     std::string_view kind) {
   const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
   Definitions all;
   for (Shard& shard : shards) {
     const auto listed = shard.server.call(command);
-    if (!listed) return std::unexpected(listed.error() + advice);
+    if (!listed) return std::unexpected(listed.error().text + advice);
     for (const auto& [name, text] : parse(*listed)) {
       if (all.emplace(name, text).first->second == text) continue;
       return shard.server.error(fmt::format("has other {} than the other primaries: {}{}", kind,
@@ -63,7 +63,7 @@ OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::str
   return all;
 }
 
-OrError<Definitions> source_users(Shards& shards, const SkipRules& skip) {
+Result<Definitions> source_users(Shards& shards, const SkipRules& skip) {
   if (!shards[0].server.is_at_least(6, 0)) return Definitions();
   const auto parse = [&skip](const Reply& listed) {
     Definitions users = parse_acl_list(listed);
@@ -73,13 +73,12 @@ OrError<Definitions> source_users(Shards& shards, const SkipRules& skip) {
   return read_definitions(shards, {"ACL", "LIST"}, parse, "users");
 }
 
-OrError<Definitions> target_users(Target& target) {
-  const auto listed = target.call({"ACL", "LIST"});
-  if (!listed) return std::unexpected(listed.error());
-  return parse_acl_list(*listed);
+Result<Definitions> target_users(Target& target) {
+  const auto listed = RAFTKV_TRY(target.call({"ACL", "LIST"}));
+  return parse_acl_list(listed);
 }
 
-OrError<> set_user(Target& target, const std::string& name, const std::string& rules) {
+Result<> set_user(Target& target, const std::string& name, const std::string& rules) {
   std::vector<std::string> args = {"ACL", "SETUSER", name, "reset"};
   std::istringstream words(rules);
   args.insert(args.end(), std::istream_iterator<std::string>(words), {});
@@ -87,35 +86,31 @@ OrError<> set_user(Target& target, const std::string& name, const std::string& r
   if (set) return {};
   return std::unexpected(fmt::format(
       "the user {} is refused: {}\nChange the user at the source, or add --skip_user='{}'.",
-      storage::printable_key(name), set.error(), escape_name(name)));
+      storage::printable_key(name), set.error().text, escape_name(name)));
 }
 
 }  // namespace
 
-OrError<> copy_functions(Shards& shards, Target& target) {
+Result<> copy_functions(Shards& shards, Target& target) {
   if (!shards[0].server.is_at_least(7, 0)) return {};
   const std::vector<std::string> list = {"FUNCTION", "LIST", "WITHCODE"};
-  const auto theirs = read_definitions(shards, list, parse_function_list, "functions");
-  if (!theirs) return std::unexpected(theirs.error());
-  const auto ours = target.call(list);
-  if (!ours) return std::unexpected(ours.error());
-  if (parse_function_list(*ours) == *theirs) return {};
+  const auto theirs = RAFTKV_TRY(read_definitions(shards, list, parse_function_list, "functions"));
+  const auto ours = RAFTKV_TRY(target.call(list));
+  if (parse_function_list(ours) == theirs) return {};
   // Flush first: if a function has moved to another library, FUNCTION LOAD would find its name
   // taken.
-  if (const auto done = target.call({"FUNCTION", "FLUSH"}); !done) {
-    return std::unexpected(done.error());
-  }
-  for (const auto& [name, code] : *theirs) {
+  RAFTKV_TRY(target.call({"FUNCTION", "FLUSH"}));
+  for (const auto& [name, code] : theirs) {
     const auto loaded = target.call({"FUNCTION", "LOAD", "REPLACE", code});
     if (loaded) continue;
     return std::unexpected(
         fmt::format("the library {} is refused: {} (--skip_functions leaves libraries out)",
-                    storage::printable_key(name), loaded.error()));
+                    storage::printable_key(name), loaded.error().text));
   }
   return {};
 }
 
-OrError<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip) {
+Result<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip) {
   const auto theirs = source_users(shards, skip);
   const auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
@@ -126,15 +121,14 @@ OrError<std::set<std::string>> new_users(Shards& shards, Target& target, const S
   return names;
 }
 
-OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
-                     const SkipRules& skip, Reporter& reporter) {
+Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
+                    const SkipRules& skip, Reporter& reporter) {
   const auto theirs = source_users(shards, skip);
   auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
-  const auto self = target.call({"ACL", "WHOAMI"});
-  if (!self) return std::unexpected(self.error());
+  const auto self = RAFTKV_TRY(target.call({"ACL", "WHOAMI"}));
   const auto may_change = [&](const std::string& name) {
-    return names.contains(name) && name != self->text;
+    return names.contains(name) && name != self.text;
   };
   // Before Redis 6.2 there were no rules for channels.
   const std::string channels = shards[0].server.is_at_least(6, 2) ? "" : " &*";
@@ -156,8 +150,7 @@ OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>
   }
   for (const auto& [name, rules] : *ours) {
     if (theirs->contains(name) || !may_change(name)) continue;
-    const auto deleted = target.call({"ACL", "DELUSER", name});
-    if (!deleted) return std::unexpected(deleted.error());
+    RAFTKV_TRY(target.call({"ACL", "DELUSER", name}));
     reporter.warn(fmt::format(
         "the copy of the user {} is deleted, because {}", storage::printable_key(name),
         skip.names_user(name) ? "it is skipped" : "the source does not have that user now"));

@@ -5,20 +5,21 @@
 #include <set>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/migrate/live/reporter.h"
 #include "client/cli/migrate/live/target.h"
 
 namespace raftkv::client {
 
 // Makes the function libraries of the cluster equal to those of the source.
-OrError<> copy_functions(Shards& shards, Target& target);
+Result<> copy_functions(Shards& shards, Target& target);
 
 // The users of the source that the cluster does not have, and that are not skipped.
-OrError<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip);
+Result<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip);
 // Makes the users with these names equal to those of the source, or deletes them. Other users of
 // the cluster are never changed, but reported if they differ. These include `default` and the user
 // of this process, so a migration can neither open the cluster nor lock its operator out.
-OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
-                     const SkipRules& skip, Reporter& reporter);
+Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
+                    const SkipRules& skip, Reporter& reporter);
 
 }  // namespace raftkv::client

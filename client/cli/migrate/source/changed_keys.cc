@@ -11,26 +11,24 @@ constexpr size_t kBytesPerChangedKey = 80;
 
 }  // namespace
 
-OrError<> ChangedKeys::start(const RedisSource::Options& source) {
-  auto server = RedisSource::open(source);
-  if (!server) return std::unexpected(server.error());
-  const auto subscribed = server->call({"PSUBSCRIBE", std::string(kEventChannel) + "*"});
-  if (!subscribed) return std::unexpected(subscribed.error());
-  thread_ = std::jthread([this, own = *std::move(server)](const std::stop_token& stop) mutable {
+Result<> ChangedKeys::start(const RedisSource::Options& source) {
+  auto server = RAFTKV_TRY(RedisSource::open(source));
+  RAFTKV_TRY(server.call({"PSUBSCRIBE", std::string(kEventChannel) + "*"}));
+  thread_ = std::jthread([this, own = std::move(server)](const std::stop_token& stop) mutable {
     const auto listened = listen(own, stop);
     const std::lock_guard lock(mutex_);
-    if (!listened) error_ = listened.error();
+    if (!listened) error_ = listened.error().text;
   });
   return {};
 }
 
-OrError<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) {
+Result<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     const auto message = server.connection().received();
-    const OrError<> sound =
+    const Result<> sound =
         message ? without_value(*message)
                 : server.connection().wait(Clock::now() + std::chrono::milliseconds(100));
-    if (!sound) return server.error("has ended the notifications: " + sound.error());
+    if (!sound) return server.error("has ended the notifications: " + sound.error().text);
     if (!message || (*message)->elements.size() != 4) continue;
     const std::string& channel = (*message)->elements[2].text;
     const std::string& key = (*message)->elements[3].text;
@@ -46,7 +44,7 @@ OrError<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) 
   return {};
 }
 
-OrError<ChangedKeys::ByDatabase> ChangedKeys::take_changed_keys() {
+Result<ChangedKeys::ByDatabase> ChangedKeys::take_changed_keys() {
   const std::lock_guard lock(mutex_);
   if (!error_.empty()) return std::unexpected(error_);
   bytes_ = 0;

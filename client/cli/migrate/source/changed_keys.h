@@ -9,6 +9,7 @@
 #include <string>
 #include <thread>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/redis_source.h"
 
 namespace raftkv::client {
@@ -18,12 +19,12 @@ class ChangedKeys {
   using ByDatabase = std::map<uint32_t, std::set<std::string>>;
 
   // Subscribes. Changes after its return are collected.
-  OrError<> start(const RedisSource::Options& source);
+  Result<> start(const RedisSource::Options& source);
   // The keys since the last call. After an error, changes have been missed.
-  OrError<ByDatabase> take_changed_keys();
+  Result<ByDatabase> take_changed_keys();
 
  private:
-  OrError<> listen(RedisSource& server, const std::stop_token& stop);
+  Result<> listen(RedisSource& server, const std::stop_token& stop);
 
   std::mutex mutex_;
   ByDatabase keys_;

@@ -4,6 +4,8 @@
 #include <cctype>
 #include <ranges>
 
+#include "base/ascii.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -21,14 +23,14 @@ std::string lowercase(std::string text) {
 std::optional<std::string> store_destination(std::string_view name,
                                              const std::vector<std::string>& command) {
   size_t i = command.size();  // of the first option
-  if (is_word(name, "SORT")) i = 2;
-  if (is_word(name, "GEORADIUSBYMEMBER")) i = 5;
-  if (is_word(name, "GEORADIUS")) i = 6;
+  if (same_word(name, "SORT")) i = 2;
+  if (same_word(name, "GEORADIUSBYMEMBER")) i = 5;
+  if (same_word(name, "GEORADIUS")) i = 6;
   std::optional<std::string> key;
   for (; i + 1 < command.size(); ++i) {
-    if (is_word(command[i], "STORE") || is_word(command[i], "STOREDIST")) {
+    if (same_word(command[i], "STORE") || same_word(command[i], "STOREDIST")) {
       key = command[++i];
-    } else if (is_word(command[i], "BY") || is_word(command[i], "GET")) {
+    } else if (same_word(command[i], "BY") || same_word(command[i], "GET")) {
       ++i;
     }
   }
@@ -36,17 +38,16 @@ std::optional<std::string> store_destination(std::string_view name,
 }
 
 // The bytes of the reply to COMMAND DOCS, which is nested more deeply than hiredis allows.
-OrError<std::string> read_docs(const RedisSource::Options& options, const std::string& name) {
-  auto server = RedisSource::open(options);
-  if (!server) return std::unexpected(server.error());
-  Connection& connection = server->connection();
+Result<std::string> read_docs(const RedisSource::Options& options, const std::string& name) {
+  auto server = RAFTKV_TRY(RedisSource::open(options));
+  Connection& connection = server.connection();
   connection.bypass_parser();
   connection.append(std::vector<std::string>{"COMMAND", "DOCS", name});
   connection.append(std::vector<std::string>{"PING"});
   std::string bytes;
   for (const Deadline deadline = Clock::now() + options.timeout; !bytes.ends_with("+PONG\r\n");) {
     if (!connection.wait(deadline) || Clock::now() >= deadline) {
-      return server->error("does not answer COMMAND DOCS");
+      return server.error("does not answer COMMAND DOCS");
     }
     bytes += connection.take_bytes();
   }
@@ -68,18 +69,15 @@ bool has_database_argument(std::string_view docs) {
 
 }  // namespace
 
-OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
+Result<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     const std::vector<std::string>& command) {
-  if (auto described = describe(lowercase(command[0])); !described) {
-    return std::unexpected(described.error());
-  }
+  RAFTKV_TRY(describe(lowercase(command[0])));
   if (auto destination = store_destination(usual_name(command[0]), command)) {
     return std::vector<KeyArgument>{{command[1], /*read_only=*/true}, {*std::move(destination)}};
   }
   if (!has_ranges_) {
-    const auto commands = ask({"COMMAND"});
-    if (!commands) return std::unexpected(commands.error());
-    add_ranges(*commands);
+    const auto commands = RAFTKV_TRY(ask({"COMMAND"}));
+    add_ranges(commands);
     has_ranges_ = true;
   }
   auto range = ranges_.find(lowercase(command[0]));
@@ -95,13 +93,12 @@ OrError<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     }
     return keys;
   }
-  if (auto connected = connect(); !connected) return std::unexpected(connected.error());
+  RAFTKV_TRY(connect());
   const bool with_flags = server_->is_at_least(7, 0);
   std::vector<std::string> question = {"COMMAND", with_flags ? "GETKEYSANDFLAGS" : "GETKEYS"};
   question.insert(question.end(), command.begin(), command.end());
-  const auto answer = ask(question);
-  if (!answer) return std::unexpected(answer.error());
-  for (const Reply& key : answer->elements) {
+  const auto answer = RAFTKV_TRY(ask(question));
+  for (const Reply& key : answer.elements) {
     keys.push_back(key.elements.size() == 2
                        ? KeyArgument{key.elements[0].text, has_flag(key.elements[1], "RO")}
                        : KeyArgument{key.text});
@@ -117,21 +114,18 @@ bool KeyReader::may_name_database(const std::string& name) const {
   return commands_.at(lowercase(name)).may_name_database;
 }
 
-OrError<> KeyReader::describe(const std::string& name) {
+Result<> KeyReader::describe(const std::string& name) {
   if (commands_.contains(name)) return {};
-  const auto info = ask({"COMMAND", "INFO", name});
-  if (!info) return without_value(info);
-  const auto docs = read_docs(options_, name);
-  if (!docs) return without_value(docs);
-  const bool known = !info->elements.empty() && !info->elements[0].elements.empty();
-  commands_[name] = {known ? info->elements[0].elements[0].text : name,
-                     has_database_argument(*docs)};
+  const auto info = RAFTKV_TRY(ask({"COMMAND", "INFO", name}));
+  const auto docs = RAFTKV_TRY(read_docs(options_, name));
+  const bool known = !info.elements.empty() && !info.elements[0].elements.empty();
+  commands_[name] = {known ? info.elements[0].elements[0].text : name, has_database_argument(docs)};
   return {};
 }
 
-OrError<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,
-                                                             RedisSource::Keys keys) {
-  OrError<> ready = connect();
+Result<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,
+                                                            RedisSource::Keys keys) {
+  Result<> ready = connect();
   if (ready) ready = server_->select(database);
   auto dumps =
       ready ? server_->dump_some(keys, /*with_offsets=*/true) : std::unexpected(ready.error());
@@ -139,7 +133,7 @@ OrError<std::vector<RedisSource::Dump>> KeyReader::dump_some(uint32_t database,
   return dumps;
 }
 
-OrError<> KeyReader::connect() {
+Result<> KeyReader::connect() {
   // The server may have closed an idle connection.
   if (server_ && server_->connection().usable()) return {};
   auto opened = RedisSource::open(options_);
@@ -148,8 +142,8 @@ OrError<> KeyReader::connect() {
 }
 
 // An error reply is returned as a reply.
-OrError<Reply> KeyReader::ask(const std::vector<std::string>& command) {
-  if (auto connected = connect(); !connected) return std::unexpected(connected.error());
+Result<Reply> KeyReader::ask(const std::vector<std::string>& command) {
+  RAFTKV_TRY(connect());
   auto replies = server_->pipeline({&command, 1});
   if (replies) return std::move(replies->front());
   server_.reset();

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/redis_source.h"
 
 namespace raftkv::client {
@@ -25,13 +26,13 @@ class KeyReader {
 
   // Empty if the command has no keys, or if the server does not tell them. An error is one of the
   // connection.
-  OrError<std::vector<KeyArgument>> keys_of(const std::vector<std::string>& command);
+  Result<std::vector<KeyArgument>> keys_of(const std::vector<std::string>& command);
   // The usual name of a command that keys_of() has got: rename-command may have given it another.
   std::string_view usual_name(const std::string& name) const;
   // For such a command: whether the server documents an argument of it that names a database.
   bool may_name_database(const std::string& name) const;
   // RedisSource::dump_some(), with offsets.
-  OrError<std::vector<RedisSource::Dump>> dump_some(uint32_t database, RedisSource::Keys keys);
+  Result<std::vector<RedisSource::Dump>> dump_some(uint32_t database, RedisSource::Keys keys);
 
  private:
   // The indexes of a command's keys. A negative `last` counts from the end.
@@ -46,9 +47,9 @@ class KeyReader {
     bool may_name_database = false;
   };
 
-  OrError<> describe(const std::string& name);
-  OrError<> connect();
-  OrError<Reply> ask(const std::vector<std::string>& command);
+  Result<> describe(const std::string& name);
+  Result<> connect();
+  Result<Reply> ask(const std::vector<std::string>& command);
   void add_ranges(const Reply& commands);
 
   const RedisSource::Options options_;

@@ -34,29 +34,27 @@ std::optional<int64_t> source_time_ms(const Reply& time) {
 RedisSource::RedisSource(Options options, Connection connection)
     : options_(std::move(options)), connection_(std::move(connection)) {}
 
-OrError<RedisSource> RedisSource::open(Options options) {
+Result<RedisSource> RedisSource::open(Options options) {
   auto connection = Connection::connect_without_login(options.address, options.tls,
                                                       Clock::now() + options.timeout);
   if (!connection) {
     return std::unexpected(fmt::format("cannot connect to the source {}: {} (check --from{})",
-                                       options.address.to_string(), connection.error(),
+                                       options.address.to_string(), connection.error().text,
                                        options.tls.context ? " and --from_cacert" : ""));
   }
   RedisSource source(options, *std::move(connection));
   if (!options.password.empty() || !options.user.empty()) {
-    const auto login = options.user.empty() ? source.call({"AUTH", options.password})
-                                            : source.call({"AUTH", options.user, options.password});
-    if (!login) return std::unexpected(login.error());
+    RAFTKV_TRY(options.user.empty() ? source.call({"AUTH", options.password})
+                                    : source.call({"AUTH", options.user, options.password}));
   }
-  if (const auto read = source.read_info(); !read) return std::unexpected(read.error());
+  RAFTKV_TRY(source.read_info());
   return source;
 }
 
-OrError<> RedisSource::read_info() {
-  const auto reply = call({"INFO"});
-  if (!reply) return std::unexpected(reply.error());
-  info_ = InfoText(reply->text);
-  if (reply->text.find("# Keyspace") == std::string::npos) {
+Result<> RedisSource::read_info() {
+  const auto reply = RAFTKV_TRY(call({"INFO"}));
+  info_ = InfoText(reply.text);
+  if (reply.text.find("# Keyspace") == std::string::npos) {
     return error("lists no databases in INFO: give the Redis itself, not a sentinel or a proxy");
   }
   if (info_.text("loading") == "1") return error("is loading its data: wait until it is done");
@@ -72,30 +70,29 @@ bool RedisSource::is_at_least(uint64_t major, uint64_t minor) const {
   return version_ >= std::pair(major, minor);
 }
 
-OrError<> RedisSource::select(uint32_t database) {
+Result<> RedisSource::select(uint32_t database) {
   if (selected_ == database) return {};
   const auto selected = call({"SELECT", std::to_string(database)});
   if (selected) selected_ = database;
   return without_value(selected);
 }
 
-OrError<RedisSource::Page> RedisSource::scan(uint32_t database, const std::string& cursor) {
-  if (const auto done = select(database); !done) return std::unexpected(done.error());
-  auto found = call({"SCAN", cursor, "COUNT", "500"});
-  if (!found) return std::unexpected(found.error());
-  if (found->elements.size() != 2) return error("does not answer SCAN as Redis does");
-  Page page{.cursor = found->elements[0].text, .keys = {}};
-  for (Reply& name : found->elements[1].elements) page.keys.push_back(std::move(name.text));
+Result<RedisSource::Page> RedisSource::scan(uint32_t database, const std::string& cursor) {
+  RAFTKV_TRY(select(database));
+  auto found = RAFTKV_TRY(call({"SCAN", cursor, "COUNT", "500"}));
+  if (found.elements.size() != 2) return error("does not answer SCAN as Redis does");
+  Page page{.cursor = found.elements[0].text, .keys = {}};
+  for (Reply& name : found.elements[1].elements) page.keys.push_back(std::move(name.text));
   return page;
 }
 
-OrError<std::vector<Reply>> RedisSource::pipeline(
+Result<std::vector<Reply>> RedisSource::pipeline(
     std::span<const std::vector<std::string>> commands) {
   for (const std::vector<std::string>& command : commands) queue(command);
   return receive(commands.size());
 }
 
-OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> prefix, Keys keys) {
+Result<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> prefix, Keys keys) {
   prefix.emplace_back();
   for (const std::string& key : keys) {
     prefix.back() = key;
@@ -104,26 +101,24 @@ OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> 
   return receive(keys.size());
 }
 
-OrError<std::vector<Reply>> RedisSource::receive(size_t count) {
+Result<std::vector<Reply>> RedisSource::receive(size_t count) {
   std::vector<Reply> replies;
   while (replies.size() < count) {
-    auto reply = receive();
-    if (!reply) return std::unexpected(reply.error());
-    replies.push_back(*std::move(reply));
+    auto reply = RAFTKV_TRY(receive());
+    replies.push_back(std::move(reply));
   }
   return replies;
 }
 
-OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool with_offsets) {
+Result<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool with_offsets) {
   constexpr size_t kKeysMax = 1000;
   constexpr int64_t kBytesMax = 4 << 20;
   // MEMORY USAGE bounds the batch. An error reply counts as size 0: some providers forbid it.
   const auto sizes =
-      call_for_each({"MEMORY", "USAGE"}, keys.first(std::min(keys.size(), kKeysMax)));
-  if (!sizes) return std::unexpected(sizes.error());
+      RAFTKV_TRY(call_for_each({"MEMORY", "USAGE"}, keys.first(std::min(keys.size(), kKeysMax))));
   size_t count = 0;
-  for (int64_t bytes = 0; count < sizes->size() && bytes < kBytesMax; ++count) {
-    bytes += (*sizes)[count].integer;
+  for (int64_t bytes = 0; count < sizes.size() && bytes < kBytesMax; ++count) {
+    bytes += sizes[count].integer;
     // No transaction, which Redis 7.0 refuses while it is above maxmemory. A server nearly always
     // runs a pipeline without a break, and equal offsets before and after a key prove that.
     if (with_offsets && count == 0) queue({"INFO", "replication"});
@@ -133,28 +128,25 @@ OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool w
     if (with_offsets) queue({"INFO", "replication"});
   }
   std::vector<Dump> dumps;
-  OrError<Position> before = with_offsets ? receive_position() : Position();
+  Result<Position> before = with_offsets ? receive_position() : Position();
   if (!before) return std::unexpected(before.error());
   while (dumps.size() < count) {
-    auto next = receive_dump();
-    if (!next) return std::unexpected(next.error());
-    dumps.push_back(*std::move(next));
+    auto next = RAFTKV_TRY(receive_dump());
+    dumps.push_back(std::move(next));
     if (!with_offsets) continue;
-    const OrError<Position> after = receive_position();
-    if (!after) return std::unexpected(after.error());
-    dumps.back().offset = after->second;
-    if (*after == *before) dumps.back().replication_id = after->first;
-    *before = *after;
+    const auto after = RAFTKV_TRY(receive_position());
+    dumps.back().offset = after.second;
+    if (after == *before) dumps.back().replication_id = after.first;
+    *before = after;
   }
   return dumps;
 }
 
-OrError<RedisSource::Dump> RedisSource::receive_dump() {
+Result<RedisSource::Dump> RedisSource::receive_dump() {
   std::vector<Reply> replies;
   for (const char* command : {"DUMP", expiry_command(), "TIME"}) {
-    auto reply = reply_to(command);
-    if (!reply) return std::unexpected(reply.error());
-    replies.push_back(*std::move(reply));
+    auto reply = RAFTKV_TRY(reply_to(command));
+    replies.push_back(std::move(reply));
   }
   const auto time_ms = source_time_ms(replies[2]);
   if (!time_ms) return error("does not answer TIME as Redis does");
@@ -169,10 +161,9 @@ OrError<RedisSource::Dump> RedisSource::receive_dump() {
   return result;
 }
 
-OrError<RedisSource::Position> RedisSource::receive_position() {
-  const auto reply = reply_to("INFO");
-  if (!reply) return std::unexpected(reply.error());
-  const InfoText replication(reply->text);
+Result<RedisSource::Position> RedisSource::receive_position() {
+  const auto reply = RAFTKV_TRY(reply_to("INFO"));
+  const InfoText replication(reply.text);
   // A replica hides an expired key, which its primary may still make persistent.
   if (replication.text("role") == "slave") {
     return error("has become a replica: run raftkv-cli migrate with its primary");
@@ -181,30 +172,27 @@ OrError<RedisSource::Position> RedisSource::receive_position() {
                   replication.number("master_repl_offset").value_or(0));
 }
 
-OrError<Reply> RedisSource::receive() {
+Result<Reply> RedisSource::receive() {
   auto reply = connection_.receive(Clock::now() + options_.timeout);
-  if (!reply) return error("does not answer: " + reply.error());
+  if (!reply) return error("does not answer: " + reply.error().text);
   return reply;
 }
 
-OrError<Reply> RedisSource::reply_to(std::string_view command) {
+Result<Reply> RedisSource::reply_to(std::string_view command) {
   auto reply = receive();
   if (!reply || !reply->is_error()) return reply;
   return error(fmt::format("refuses {}: {}{}", command, reply->text,
                            advice_for_source(command, reply->text)));
 }
 
-OrError<Reply> RedisSource::call(const std::vector<std::string>& args) {
+Result<Reply> RedisSource::call(const std::vector<std::string>& args) {
   queue(args);
   return reply_to(args[0]);
 }
 
-std::unexpected<std::string> RedisSource::error(std::string_view predicate) const {
-  return std::unexpected(fmt::format("the source {} {}", options_.address.to_string(), predicate));
-}
-
-bool is_word(std::string_view given, std::string_view capitals) {
-  return std::ranges::equal(given, capitals, {}, [](unsigned char c) { return std::toupper(c); });
+std::unexpected<Error> RedisSource::error(std::string_view predicate) const {
+  return std::unexpected<Error>(
+      fmt::format("the source {} {}", options_.address.to_string(), predicate));
 }
 
 std::vector<uint32_t> databases_in(const InfoText& info) {

@@ -3,26 +3,17 @@
 
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/info_text.h"
 #include "client/connection.h"
 
 namespace raftkv::client {
-
-// The error is a sentence for the user.
-template <typename T = void>
-using OrError = std::expected<T, std::string>;
-
-template <typename T>
-OrError<> without_value(const OrError<T>& result) {
-  return result ? OrError<>() : std::unexpected(result.error());
-}
 
 // Each error names the source. The object stays usable only after the error reply to a call().
 class RedisSource {
@@ -49,7 +40,7 @@ class RedisSource {
   using Keys = std::span<const std::string>;
 
   // Connects, logs in and reads INFO. Fails if the server is still loading its data.
-  static OrError<RedisSource> open(Options options);
+  static Result<RedisSource> open(Options options);
 
   const Options& options() const { return options_; }
   // Returns the reply to INFO that open() has read.
@@ -59,35 +50,35 @@ class RedisSource {
   int64_t expiry_slack_ms() const { return is_at_least(7, 0) ? 0 : 1000; }
 
   // Sends a command and returns its reply. An error reply is returned as an error.
-  OrError<Reply> call(const std::vector<std::string>& args);
+  Result<Reply> call(const std::vector<std::string>& args);
   // Sends the commands without waiting in between. Error replies are returned as replies.
-  OrError<std::vector<Reply>> pipeline(std::span<const std::vector<std::string>> commands);
+  Result<std::vector<Reply>> pipeline(std::span<const std::vector<std::string>> commands);
   // Like pipeline(), for `prefix` with each key.
-  OrError<std::vector<Reply>> call_for_each(std::vector<std::string> prefix, Keys keys);
+  Result<std::vector<Reply>> call_for_each(std::vector<std::string> prefix, Keys keys);
   // Sends SELECT, unless `database` is selected already.
-  OrError<> select(uint32_t database);
+  Result<> select(uint32_t database);
   // Returns one page of SCAN in `database`. The first cursor is "0".
-  OrError<Page> scan(uint32_t database, const std::string& cursor);
+  Result<Page> scan(uint32_t database, const std::string& cursor);
   // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. Only `with_offsets`
   // are the value and the expire time of a key read atomically.
-  OrError<std::vector<Dump>> dump_some(Keys keys, bool with_offsets = false);
+  Result<std::vector<Dump>> dump_some(Keys keys, bool with_offsets = false);
 
   // For unsolicited data: Pub/Sub messages and the replication stream.
   Connection& connection() { return connection_; }
-  std::unexpected<std::string> error(std::string_view predicate) const;
+  std::unexpected<Error> error(std::string_view predicate) const;
 
  private:
   using Position = std::pair<std::string, uint64_t>;  // replication id and offset
 
   RedisSource(Options options, Connection connection);
 
-  OrError<> read_info();
-  OrError<Dump> receive_dump();
-  OrError<Position> receive_position();
+  Result<> read_info();
+  Result<Dump> receive_dump();
+  Result<Position> receive_position();
   void queue(const std::vector<std::string>& args) { connection_.append(args); }
-  OrError<Reply> receive();
-  OrError<std::vector<Reply>> receive(size_t count);
-  OrError<Reply> reply_to(std::string_view command);
+  Result<Reply> receive();
+  Result<std::vector<Reply>> receive(size_t count);
+  Result<Reply> reply_to(std::string_view command);
   const char* expiry_command() const { return is_at_least(7, 0) ? "PEXPIRETIME" : "PTTL"; }
 
   Options options_;
@@ -96,9 +87,6 @@ class RedisSource {
   std::pair<uint64_t, uint64_t> version_;
   uint32_t selected_ = 0;
 };
-
-// Compares the name of a command or option with one in capitals.
-bool is_word(std::string_view given, std::string_view capitals);
 
 // The databases that have keys, by a reply to INFO.
 std::vector<uint32_t> databases_in(const InfoText& info);

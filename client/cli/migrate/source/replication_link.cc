@@ -57,10 +57,10 @@ void ReplicationLink::set_start(Start start) {
 }
 
 void ReplicationLink::run() {
-  OrError<> done = rdb_.open(spool_dir_);
+  Result<> done = rdb_.open(spool_dir_);
   if (done) done = stream_.open(spool_dir_);
   spool_failed_ = !done;
-  const OrError<Start> start = done ? request_psync() : std::unexpected(done.error());
+  const Result<Start> start = done ? request_psync() : std::unexpected(done.error());
   if (!start || *start == Start::kForbidden) {
     done = std::unexpected(start ? refusal_ : start.error());
   } else {
@@ -76,17 +76,16 @@ void ReplicationLink::run() {
   server_.reset();
   {
     const std::lock_guard lock(mutex_);
-    end_ = {.reason = done.error(), .fatal = spool_failed_};
+    end_ = {.reason = done.error().text, .fatal = spool_failed_};
   }
   rdb_.close();
   set_start(start.value_or(Start::kFailed));
 }
 
 // Connects, and asks for the stream after received_.
-OrError<ReplicationLink::Start> ReplicationLink::request_psync() {
-  auto opened = RedisSource::open(options_);
-  if (!opened) return std::unexpected(opened.error());
-  server_ = *std::move(opened);
+Result<ReplicationLink::Start> ReplicationLink::request_psync() {
+  auto opened = RAFTKV_TRY(RedisSource::open(options_));
+  server_ = std::move(opened);
   // Errors of REPLCONF are ignored: the reply to PSYNC shows whether replication is allowed.
   static_cast<void>(server_->call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
   // Claim to be Valkey 9.1, which sends a replica only data that its version can load. Redis
@@ -98,11 +97,10 @@ OrError<ReplicationLink::Start> ReplicationLink::request_psync() {
       "PSYNC", id.empty() ? "?" : id, id.empty() ? "-1" : std::to_string(received_ + 1)});
   input_.clear();
   last_received_ = Clock::now();
-  const auto line = receive_line();
-  if (!line) return std::unexpected(line.error());
+  const auto line = RAFTKV_TRY(receive_line());
   std::string word;
   Position offered;
-  std::istringstream(*line) >> word >> offered.id >> offered.offset;
+  std::istringstream(line) >> word >> offered.id >> offered.offset;
   const std::lock_guard lock(mutex_);
   if (word == "+CONTINUE") {
     if (!offered.id.empty()) position_.id = offered.id;
@@ -114,28 +112,27 @@ OrError<ReplicationLink::Start> ReplicationLink::request_psync() {
     received_ = offered.offset;
     return Start::kCopy;
   }
-  refusal_ = server_->error("refuses PSYNC: " + line->substr(1)).error();
+  refusal_ = server_->error("refuses PSYNC: " + line.substr(1)).error().text;
   if (word == "-NOPERM" || word == "-ERR") return Start::kForbidden;
   return std::unexpected(refusal_);
 }
 
 // Spools the RDB file of a full resync. It follows its length or, if diskless, lies between two
 // copies of a random mark; the server then sends nothing more before the first REPLCONF ACK.
-OrError<> ReplicationLink::receive_rdb() {
+Result<> ReplicationLink::receive_rdb() {
   constexpr std::string_view kMarked = "$EOF:";
-  const auto line = receive_line();
-  if (!line) return std::unexpected(line.error());
-  const std::string mark = line->starts_with(kMarked) ? line->substr(kMarked.size()) : "";
-  std::optional<uint64_t> left = info_number(line->substr(1));
+  const auto line = RAFTKV_TRY(receive_line());
+  const std::string mark = line.starts_with(kMarked) ? line.substr(kMarked.size()) : "";
+  std::optional<uint64_t> left = info_number(line.substr(1));
   if (mark.empty() && !left) {
-    return server_->error("sends no RDB file, but " + storage::printable_key(*line));
+    return server_->error("sends no RDB file, but " + storage::printable_key(line));
   }
   for (;;) {
     const size_t bytes = left ? std::min<uint64_t>(*left, input_.size())
                               : input_.size() - std::min(input_.size(), mark.size());
-    if (auto stored = store(rdb_, bytes); !stored) return stored;
+    RAFTKV_TRY(store(rdb_, bytes));
     if (left ? (*left -= bytes) == 0 : input_ == mark) break;
-    if (auto received = receive_some(); !received) return received;
+    RAFTKV_TRY(receive_some());
   }
   input_.erase(0, mark.size());
   has_whole_rdb_ = true;
@@ -145,7 +142,7 @@ OrError<> ReplicationLink::receive_rdb() {
 // Spools the replication stream, and sends REPLCONF ACK each kLinkTick. Returns only with an error.
 // The ACK keeps the link alive, and always names offset 0: WAIT counts a replica that has caught
 // up, and FAILOVER makes such a replica the primary.
-OrError<> ReplicationLink::receive_stream() {
+Result<> ReplicationLink::receive_stream() {
   bool asked = false;
   for (Clock::time_point acknowledged_at;;) {
     const size_t bytes = input_.size();
@@ -159,13 +156,13 @@ OrError<> ReplicationLink::receive_stream() {
       std::this_thread::sleep_for(kShutdownTime);
       return error;
     }
-    if (auto stored = store(stream_, bytes); !stored) return stored;
+    RAFTKV_TRY(store(stream_, bytes));
     received_ += bytes;
     if (Clock::now() - acknowledged_at >= kLinkTick) {
       acknowledged_at = Clock::now();
       server_->connection().append(std::vector<std::string>{"REPLCONF", "ACK", "0"});
     }
-    if (auto received = receive_some(); !received) return received;
+    RAFTKV_TRY(receive_some());
   }
 }
 
@@ -179,7 +176,7 @@ bool ReplicationLink::reconnect() {
   return false;
 }
 
-OrError<> ReplicationLink::receive_some() {
+Result<> ReplicationLink::receive_some() {
   if (stop_.stop_requested()) return std::unexpected("the link is closed");
   Connection& connection = server_->connection();
   const auto waited = connection.wait(Clock::now() + kLinkTick);
@@ -188,7 +185,7 @@ OrError<> ReplicationLink::receive_some() {
   if (!bytes.empty()) {
     last_received_ = Clock::now();
   } else if (!waited) {
-    return server_->error("has ended the replication link: " + waited.error());
+    return server_->error("has ended the replication link: " + waited.error().text);
   } else if (Clock::now() - last_received_ > options_.timeout) {
     return server_->error("is silent on the replication link");
   }
@@ -196,7 +193,7 @@ OrError<> ReplicationLink::receive_some() {
 }
 
 // Skips the newlines by which a busy server keeps the link alive.
-OrError<std::string> ReplicationLink::receive_line() {
+Result<std::string> ReplicationLink::receive_line() {
   for (;;) {
     input_.erase(0, input_.find_first_not_of("\r\n"));
     if (const size_t end = input_.find("\r\n"); end != std::string::npos) {
@@ -205,12 +202,12 @@ OrError<std::string> ReplicationLink::receive_line() {
       return line;
     }
     if (input_.size() > kLinkLineBytesMax) return server_->error("does not speak Redis's protocol");
-    if (auto received = receive_some(); !received) return std::unexpected(received.error());
+    RAFTKV_TRY(receive_some());
   }
 }
 
 // Moves the first `bytes` of input_ to `spool`.
-OrError<> ReplicationLink::store(Spool& spool, size_t bytes) {
+Result<> ReplicationLink::store(Spool& spool, size_t bytes) {
   auto written = spool.write(std::string_view(input_).substr(0, bytes));
   spool_failed_ = !written;
   input_.erase(0, bytes);

@@ -10,6 +10,7 @@
 #include <string>
 #include <thread>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/spool.h"
 
 namespace raftkv::client {
@@ -47,13 +48,13 @@ class ReplicationLink {
 
  private:
   void run();
-  OrError<Start> request_psync();
-  OrError<> receive_rdb();
-  OrError<> receive_stream();
+  Result<Start> request_psync();
+  Result<> receive_rdb();
+  Result<> receive_stream();
   bool reconnect();
-  OrError<> receive_some();
-  OrError<std::string> receive_line();
-  OrError<> store(Spool& spool, size_t bytes);
+  Result<> receive_some();
+  Result<std::string> receive_line();
+  Result<> store(Spool& spool, size_t bytes);
   void set_start(Start start);
 
   const RedisSource::Options options_;

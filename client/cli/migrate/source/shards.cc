@@ -11,12 +11,11 @@ namespace raftkv::client {
 namespace {
 
 // Returns the slot ranges of each primary, by its address, from CLUSTER SLOTS.
-OrError<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
-  const auto rows = node.call({"CLUSTER", "SLOTS"});
-  if (!rows) return std::unexpected(rows.error());
+Result<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
+  const auto rows = RAFTKV_TRY(node.call({"CLUSTER", "SLOTS"}));
   std::map<std::string, Shard::Slots> slots;
   int64_t covered = 0;
-  for (const Reply& row : rows->elements) {
+  for (const Reply& row : rows.elements) {
     if (row.elements.size() < 3 || row.elements[2].elements.size() < 2 ||
         row.elements[0].integer < 0 || row.elements[0].integer > row.elements[1].integer ||
         row.elements[1].integer >= kSlotCount) {
@@ -42,30 +41,27 @@ std::string Shard::name() const {
   return text.empty() ? "all" : text;
 }
 
-OrError<Shards> open_shards(const RedisSource::Options& options) {
-  auto given = RedisSource::open(options);
-  if (!given) return std::unexpected(given.error());
+Result<Shards> open_shards(const RedisSource::Options& options) {
+  auto given = RAFTKV_TRY(RedisSource::open(options));
   Shards shards;
-  if (given->info().text("cluster_enabled") != "1") {
-    shards.push_back({{}, *std::move(given)});
+  if (given.info().text("cluster_enabled") != "1") {
+    shards.push_back({{}, std::move(given)});
     return shards;
   }
-  auto primaries = read_slots(*given);
-  if (!primaries) return std::unexpected(primaries.error());
-  for (auto& [address, slots] : *primaries) {
+  auto primaries = RAFTKV_TRY(read_slots(given));
+  for (auto& [address, slots] : primaries) {
     const auto parsed = parse_address(address);
-    if (!parsed) return given->error("names a primary in a wrong form: " + parsed.error());
+    if (!parsed) return given.error("names a primary in a wrong form: " + parsed.error().text);
     RedisSource::Options there = options;
     there.address = *parsed;
-    auto server = RedisSource::open(std::move(there));
-    if (!server) return std::unexpected(server.error());
+    auto server = RAFTKV_TRY(RedisSource::open(std::move(there)));
     std::ranges::sort(slots);
-    shards.push_back({std::move(slots), *std::move(server)});
+    shards.push_back({std::move(slots), std::move(server)});
   }
   return shards;
 }
 
-OrError<Shards> open_primaries(const RedisSource::Options& options) {
+Result<Shards> open_primaries(const RedisSource::Options& options) {
   auto shards = open_shards(options);
   if (!shards) return shards;
   for (const Shard& shard : *shards) {
@@ -75,17 +71,16 @@ OrError<Shards> open_primaries(const RedisSource::Options& options) {
   return shards;
 }
 
-OrError<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
-                                                             std::vector<std::string> keys) {
+Result<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
+                                                            std::vector<std::string> keys) {
   std::vector<std::vector<std::string>> sorted(shards.size());
   if (shards.size() == 1) {
     sorted[0] = std::move(keys);
     return sorted;
   }
-  const auto slots = shards[0].server.call_for_each({"CLUSTER", "KEYSLOT"}, keys);
-  if (!slots) return std::unexpected(slots.error());
+  const auto slots = RAFTKV_TRY(shards[0].server.call_for_each({"CLUSTER", "KEYSLOT"}, keys));
   for (size_t i = 0; i < keys.size(); ++i) {
-    const Reply& slot = (*slots)[i];
+    const Reply& slot = slots[i];
     const auto owner = std::ranges::find_if(shards, [&slot](const Shard& shard) {
       return std::ranges::any_of(shard.slots, [&slot](const auto& range) {
         return range.first <= slot.integer && slot.integer <= range.second;

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/redis_source.h"
 
 namespace raftkv::client {
@@ -24,13 +25,13 @@ struct Shard {
 using Shards = std::vector<Shard>;
 
 // Connects to all shards. `options` may name any node of a cluster.
-OrError<Shards> open_shards(const RedisSource::Options& options);
+Result<Shards> open_shards(const RedisSource::Options& options);
 // Like open_shards(), but refuses a replica: it may lag, and can't be fenced.
-OrError<Shards> open_primaries(const RedisSource::Options& options);
+Result<Shards> open_primaries(const RedisSource::Options& options);
 
 // For each shard, those of `keys` that belong to it.
-OrError<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
-                                                             std::vector<std::string> keys);
+Result<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
+                                                            std::vector<std::string> keys);
 uint64_t key_count(const Shards& shards);
 
 }  // namespace raftkv::client

@@ -23,19 +23,18 @@ void SourceFlags::declare(Flags& flags, bool required) {
                "for how many seconds that Redis or the cluster may be silent");
 }
 
-OrError<RedisSource::Options> SourceFlags::options(const std::string& default_from) {
+Result<RedisSource::Options> SourceFlags::options(const std::string& default_from) {
   const auto url = tls_.read_urls(from_.empty() ? default_from : from_);
   const auto address = url ? parse_address(url->addresses) : std::unexpected(url.error());
-  if (!address) return std::unexpected("--from: " + address.error());
+  if (!address) return std::unexpected("--from: " + address.error().text);
   const auto password = find_password(password_file_, {"RAFTKV_FROM_PASSWORD"});
   if (!password) {
     return std::unexpected(
-        fmt::format("--from_password_file {}: {}", password_file_, password.error()));
+        fmt::format("--from_password_file {}: {}", password_file_, password.error().text));
   }
-  auto tls = tls_.options();
-  if (!tls) return std::unexpected(tls.error());
+  auto tls = RAFTKV_TRY(tls_.options());
   return RedisSource::Options{.address = *address,
-                              .tls = *std::move(tls),
+                              .tls = std::move(tls),
                               .user = url->user.empty() ? user_ : url->user,
                               .password = url->password.empty() ? *password : url->password,
                               .timeout = std::chrono::seconds(timeout_s_)};

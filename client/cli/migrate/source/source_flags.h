@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "base/error.h"
 #include "client/cli/migrate/source/redis_source.h"
 #include "client/cli/tls_flags.h"
 
@@ -14,7 +15,7 @@ class SourceFlags {
   // `required`: the command has no default for --from.
   void declare(Flags& flags, bool required);
   // Reads the files that the flags name. `default_from` is used if --from is missing.
-  OrError<RedisSource::Options> options(const std::string& default_from = "");
+  Result<RedisSource::Options> options(const std::string& default_from = "");
 
  private:
   std::string from_;

@@ -11,7 +11,7 @@
 
 namespace raftkv::client {
 
-OrError<> Spool::open(const std::string& folder) {
+Result<> Spool::open(const std::string& folder) {
   folder_ = folder;
   std::string path = folder + "/raftkv-migrate-" + std::string(6, 'X');
   file_ = Descriptor(mkostemp(path.data(), O_CLOEXEC));
@@ -19,7 +19,7 @@ OrError<> Spool::open(const std::string& folder) {
   return {};
 }
 
-OrError<> Spool::write(std::string_view bytes) {
+Result<> Spool::write(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::write(file_.get(), bytes.data(), bytes.size());
     if (count < 0) return failure();
@@ -37,14 +37,14 @@ void Spool::close() {
   changed_.notify_one();
 }
 
-std::expected<size_t, Error> Spool::read(char* to, size_t size) {
+Result<size_t> Spool::read(char* to, size_t size) {
   constexpr uint64_t kFreedAtOnce = uint64_t{16} << 20;
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return closed_ || read_ < written_; });
   size = std::min<uint64_t>(size, written_ - read_);
   lock.unlock();
   const ssize_t count = pread(file_.get(), to, size, static_cast<off_t>(read_));
-  if (count < 0) return make_error(ErrorCode::kIo, failure().error());
+  if (count < 0) return failure();
   if (read_ - freed_bytes_ >= kFreedAtOnce) {
     // On a file system without holes the file just grows.
     static_cast<void>(fallocate(file_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
@@ -61,9 +61,9 @@ uint64_t Spool::unread() const {
   return written_ - read_;
 }
 
-std::unexpected<std::string> Spool::failure() const {
-  return std::unexpected(fmt::format("a temporary file in {}: {} (give another --spool_dir)",
-                                     folder_, std::generic_category().message(errno)));
+std::unexpected<Error> Spool::failure() const {
+  return std::unexpected<Error>(fmt::format("a temporary file in {}: {} (give another --spool_dir)",
+                                            folder_, std::generic_category().message(errno)));
 }
 
 }  // namespace raftkv::client

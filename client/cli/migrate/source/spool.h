@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "base/descriptor.h"
+#include "base/error.h"
 #include "client/cli/migrate/source/redis_source.h"
 #include "storage/snapshot/format/rdb_source.h"
 
@@ -17,19 +18,19 @@ namespace raftkv::client {
 class Spool final : public storage::ByteSource {
  public:
   // Creates the temporary file in `folder`. Call this first.
-  OrError<> open(const std::string& folder);
+  Result<> open(const std::string& folder);
 
-  OrError<> write(std::string_view bytes);
+  Result<> write(std::string_view bytes);
   // No more bytes will come.
   void close();
 
   // Waits for bytes. Returns 0 when all are read and the spool is closed.
-  std::expected<size_t, Error> read(char* to, size_t size) override;
+  Result<size_t> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return std::nullopt; }
   uint64_t unread() const;
 
  private:
-  std::unexpected<std::string> failure() const;
+  std::unexpected<Error> failure() const;
 
   std::string folder_;
   Descriptor file_;

@@ -16,7 +16,7 @@ struct Values {
   bool json = false;
 };
 
-std::expected<void, std::string> parse(Values& values, const std::vector<std::string>& args) {
+Result<> parse(Values& values, const std::vector<std::string>& args) {
   Flags flags;
   flags.required_text("key", &values.key, "the key");
   flags.text("name", &values.name, "a name");
@@ -29,7 +29,7 @@ std::expected<void, std::string> parse(Values& values, const std::vector<std::st
 std::string error_of(const std::vector<std::string>& args) {
   Values values;
   const auto parsed = parse(values, args);
-  return parsed ? "" : parsed.error();
+  return parsed ? "" : parsed.error().text;
 }
 
 TEST(Flags, TakeTheirValueFromTheNextArgumentOrBehindAnEqualsSign) {

@@ -25,7 +25,9 @@ TEST(ClusterSecrets, AreReadOnePerLine) {
   EXPECT_THAT(*ClusterSecrets::parse(kOldSecret + "\r\n\n" + kNewSecret + " \t\n"),
               ElementsAre(kOldSecret, kNewSecret));
   EXPECT_THAT(*ClusterSecrets::parse(kOldSecret), ElementsAre(kOldSecret));
-  const auto wrong = [](const std::string& text) { return ClusterSecrets::parse(text).error(); };
+  const auto wrong = [](const std::string& text) {
+    return ClusterSecrets::parse(text).error().text;
+  };
   EXPECT_EQ(wrong(""), "it is empty");
   EXPECT_EQ(wrong(" \n\n"), "it is empty");
   EXPECT_EQ(wrong(kOldSecret + "\nhunter2\n"),
@@ -42,10 +44,10 @@ TEST(ClusterSecrets, AreReadAgainAndStayInForceWhenTheFileIsSpoilt) {
   const auto write = [&path](const std::string& text) { std::ofstream(path) << text; };
   const auto missing = ClusterSecrets::open(path);
   ASSERT_FALSE(missing);
-  EXPECT_THAT(missing.error(), AllOf(HasSubstr("--cluster_secret_file=" + path),
-                                     HasSubstr("No such file"), HasSubstr("/dev/urandom")));
+  EXPECT_THAT(missing.error().text, AllOf(HasSubstr("--cluster_secret_file=" + path),
+                                          HasSubstr("No such file"), HasSubstr("/dev/urandom")));
   write("short\n");
-  EXPECT_THAT(ClusterSecrets::open(path).error(), HasSubstr("line 1 has 5 bytes"));
+  EXPECT_THAT(ClusterSecrets::open(path).error().text, HasSubstr("line 1 has 5 bytes"));
   write(kOldSecret + "\n");
   auto secrets = ClusterSecrets::open(path);
   ASSERT_TRUE(secrets) << secrets.error();

@@ -19,13 +19,13 @@ class PasswordsTest : public testing::Test {
   PasswordsTest() : file_(testing::TempDir() + "/passwords." + std::to_string(::getpid())) {}
   ~PasswordsTest() override { std::filesystem::remove(file_); }
 
-  std::expected<Passwords, std::string> read(const std::string& text) {
+  Result<Passwords> read(const std::string& text) {
     std::ofstream(file_, std::ios::binary) << text;
     return Passwords::read(file_);
   }
   std::string error(const std::string& text) {
     const auto passwords = read(text);
-    return passwords ? "none" : passwords.error();
+    return passwords ? "none" : passwords.error().text;
   }
 
   std::string file_;
@@ -63,7 +63,8 @@ TEST_F(PasswordsTest, AnInvalidFileIsRefusedWithAReason) {
   EXPECT_THAT(error(many), HasSubstr("more than 16 passwords"));
   const auto missing = Passwords::read("/nowhere/passwords");
   ASSERT_FALSE(missing);
-  EXPECT_EQ(missing.error(), "--requirepass_file=/nowhere/passwords: No such file or directory");
+  EXPECT_EQ(missing.error().text,
+            "--requirepass_file=/nowhere/passwords: No such file or directory");
   EXPECT_FALSE(Passwords::read("/"));
 }
 

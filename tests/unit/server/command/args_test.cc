@@ -28,7 +28,7 @@ TEST(ArgReader, KeepsTheFirstErrorAndReadsNothingAfterIt) {
   EXPECT_FALSE(in.option("NX"));
   EXPECT_EQ(in.integer("ERR second"), 0);
   in.fail("ERR third");
-  EXPECT_EQ(in.result(7).error(), "ERR first");
+  EXPECT_EQ(in.result(7).error().text, "ERR first");
 }
 
 TEST(ArgReader, TellsAMissingNumberFromAMalformedOneAndOneOutOfRange) {

@@ -32,7 +32,7 @@ class Libraries : public testing::Test {
   std::string load(const std::string& code) { return load_by(interpreter, code); }
   std::string load_by(Interpreter& by, const std::string& code) {
     const auto functions = by.load(sha1_hex(code), code, answers);
-    if (!functions) return functions.error();
+    if (!functions) return functions.error().text;
     std::string names;
     for (const auto& [key, function] : *functions) names += function.name + " ";
     return names;

@@ -197,7 +197,7 @@ TEST_F(ByteStreamTest, AListeningSocketAcceptsStreams) {
   const auto on_connection = [&](int status) { waiting.push_back(status); };
   const auto refused = listener.open(loop_.get(), request, on_connection);
   ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error(),
+  EXPECT_EQ(refused.error().text,
             "can't listen for tests on 127.0.0.1:" + std::to_string(acceptor_.port()) +
                 ": address already in use; end the process that uses it, or choose another port "
                 "with --listen");

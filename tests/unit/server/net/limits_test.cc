@@ -375,8 +375,9 @@ TEST_F(ListenerLimitsTest, AnOccupiedPortIsOneClearLine) {
   ClientListener second(loop_.get(), options_, stats_, {host_, host_, host_}, nullptr);
   const auto started = second.start();
   ASSERT_FALSE(started);
-  EXPECT_THAT(started.error(), AllOf(HasSubstr("can't listen for clients on 127.0.0.1:"),
-                                     HasSubstr("address already in use"), HasSubstr("--listen")));
+  EXPECT_THAT(started.error().text,
+              AllOf(HasSubstr("can't listen for clients on 127.0.0.1:"),
+                    HasSubstr("address already in use"), HasSubstr("--listen")));
 }
 
 TEST(DescriptorLimit, SaysHowManyClientsFit) {

@@ -236,7 +236,7 @@ TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
 
 TEST_F(Founding, AGivenIdMustBeTheStoredOne) {
   found();
-  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error(),
+  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error().text,
               AllOf(HasSubstr(one_.stored.cluster_id), HasSubstr(kGivenId)));
 }
 

@@ -32,7 +32,7 @@ std::string error_of(std::string_view bytes, size_t limit = kLimit) {
   give(reader, bytes);
   for (;;) {
     const auto next = reader.next();
-    if (!next) return next.error();
+    if (!next) return next.error().text;
     if (!*next) return "";
   }
 }
@@ -163,7 +163,7 @@ TEST(Frame, MutatedStreamsDeliverOnlyWhatWasSent) {
       for (;;) {
         const auto next = reader.next();
         if (!next) {
-          EXPECT_FALSE(next.error().empty());
+          EXPECT_FALSE(next.error().text.empty());
           broken = true;
           break;
         }

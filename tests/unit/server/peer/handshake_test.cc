@@ -116,7 +116,7 @@ TEST(Handshake, APeerWithAMissingOrWrongSecretIsRejected) {
     Meeting meeting(dialler, acceptor);
     const auto hello = meeting.acceptor.check(meeting.proof());
     ASSERT_FALSE(hello);
-    EXPECT_THAT(hello.error(), HasSubstr("does not know the cluster's secret"));
+    EXPECT_THAT(hello.error().text, HasSubstr("does not know the cluster's secret"));
     const auto step = meeting.dialler.on_frame({FrameType::kRefusal, ""});
     ASSERT_FALSE(step);
     EXPECT_THAT(step.error().advice, HasSubstr("give both the same --cluster_secret_file"));

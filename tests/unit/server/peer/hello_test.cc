@@ -103,7 +103,7 @@ TEST(Hello, ADuplicateFieldIsRefused) {
   put_field(bytes, 1, uint64_t{2});
   const auto read = decode_hello(bytes);
   ASSERT_FALSE(read);
-  EXPECT_THAT(read.error(), HasSubstr("its fields are out of order"));
+  EXPECT_THAT(read.error().text, HasSubstr("its fields are out of order"));
 }
 
 TEST(Hello, TheRequiredFieldsTakeHalfOfTheFrameAtMost) {
@@ -140,7 +140,7 @@ TEST(Hello, RandomBytesAreAnErrorAndNoMore) {
     if (read) {
       EXPECT_LE(read->cluster_id.size(), kClusterIdBytesMax);
     } else {
-      EXPECT_FALSE(read.error().empty());
+      EXPECT_FALSE(read.error().text.empty());
     }
   }
 }

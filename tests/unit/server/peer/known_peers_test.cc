@@ -70,7 +70,8 @@ TEST_F(KnownPeersTest, ADamagedFileIsAnErrorThatSaysWhatToDo) {
     overwrite(bad);
     const auto read = KnownPeers::open(directory_);
     ASSERT_FALSE(read) << "byte " << i;
-    EXPECT_THAT(read.error(), AllOf(HasSubstr(file()), HasSubstr("damaged"), HasSubstr("backup")));
+    EXPECT_THAT(read.error().text,
+                AllOf(HasSubstr(file()), HasSubstr("damaged"), HasSubstr("backup")));
   }
   for (size_t length = 0; length < good.size(); ++length) {
     overwrite(good.substr(0, length));
@@ -101,7 +102,7 @@ TEST_F(KnownPeersTest, WhatCouldNotBeWrittenIsWrittenWithTheNextChange) {
   std::filesystem::create_directory(obstacle);
   const auto failed = peers->learn(3, {78, "1.9"});
   ASSERT_FALSE(failed);
-  EXPECT_THAT(failed.error(), AllOf(HasSubstr(file()), HasSubstr("can't be written")));
+  EXPECT_THAT(failed.error().text, AllOf(HasSubstr(file()), HasSubstr("can't be written")));
   EXPECT_EQ(peers->all().size(), 2u);
   EXPECT_EQ(reopened(), (Map{{2, {77}}}));
   std::filesystem::remove(obstacle);

@@ -389,7 +389,7 @@ TEST_F(PeerMembersTest, AHostNameThatFitsIntoNoHelloIsAnError) {
   Node one(loop_, nodes_, std::move(long_name));
   const auto started = one.transport.start();
   ASSERT_FALSE(started);
-  EXPECT_THAT(started.error(), HasSubstr("too long: at most 255 bytes"));
+  EXPECT_THAT(started.error().text, HasSubstr("too long: at most 255 bytes"));
 }
 
 }  // namespace

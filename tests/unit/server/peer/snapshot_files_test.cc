@@ -36,28 +36,28 @@ class SnapshotFilesTest : public PeerSnapshotTest {
   void write(const std::string& name, const std::string& bytes) const {
     std::ofstream(path(name), std::ios::binary) << bytes;
   }
-  std::expected<std::shared_ptr<SnapshotSource>, std::string> open(const std::string& name) {
-    std::optional<std::expected<std::shared_ptr<SnapshotSource>, std::string>> opened;
+  Result<std::shared_ptr<SnapshotSource>> open(const std::string& name) {
+    std::optional<Result<std::shared_ptr<SnapshotSource>>> opened;
     FileSnapshotSource::open(loop_.get(), path(name), "meta",
                              [&](auto result) { opened = std::move(result); });
     EXPECT_FALSE(opened);
     EXPECT_TRUE(until([&] { return opened.has_value(); }));
     return *opened;
   }
-  std::expected<uint64_t, std::string> open(FileSnapshotSink& sink) {
-    std::optional<std::expected<uint64_t, std::string>> opened;
+  Result<uint64_t> open(FileSnapshotSink& sink) {
+    std::optional<Result<uint64_t>> opened;
     sink.open([&](auto result) { opened = std::move(result); });
     EXPECT_TRUE(until([&] { return opened.has_value(); }));
     return *opened;
   }
-  std::expected<void, std::string> append(FileSnapshotSink& sink, const std::string& bytes) {
-    std::optional<std::expected<void, std::string>> done;
+  Result<> append(FileSnapshotSink& sink, const std::string& bytes) {
+    std::optional<Result<>> done;
     sink.append(bytes, [&](auto result) { done = std::move(result); });
     EXPECT_TRUE(until([&] { return done.has_value(); }));
     return *done;
   }
-  std::expected<void, std::string> finish(FileSnapshotSink& sink) {
-    std::optional<std::expected<void, std::string>> done;
+  Result<> finish(FileSnapshotSink& sink) {
+    std::optional<Result<>> done;
     sink.finish([&](auto result) { done = std::move(result); });
     EXPECT_TRUE(until([&] { return done.has_value(); }));
     return *done;
@@ -99,9 +99,9 @@ TEST_F(SnapshotFilesTest, AFileGoesFromDirectoryToDirectory) {
 }
 
 TEST_F(SnapshotFilesTest, FilesThatCanNotBeSentAreAnError) {
-  EXPECT_THAT(open("missing").error(), HasSubstr("No such file"));
+  EXPECT_THAT(open("missing").error().text, HasSubstr("No such file"));
   write("empty", "");
-  EXPECT_THAT(open("empty").error(), HasSubstr("the file is empty"));
+  EXPECT_THAT(open("empty").error().text, HasSubstr("the file is empty"));
 }
 
 TEST_F(SnapshotFilesTest, AFileThatBecomesShorterIsAnError) {
@@ -109,11 +109,11 @@ TEST_F(SnapshotFilesTest, AFileThatBecomesShorterIsAnError) {
   auto what = open("sent");
   ASSERT_TRUE(what);
   fs::resize_file(path("sent"), 500);
-  std::optional<std::expected<std::string, std::string>> read;
+  std::optional<Result<std::string>> read;
   (*what)->read(400, 200, [&](auto result) { read = std::move(result); });
   ASSERT_TRUE(until([&] { return read.has_value(); }));
   ASSERT_FALSE(*read);
-  EXPECT_THAT(read->error(), HasSubstr("shorter"));
+  EXPECT_THAT(read->error().text, HasSubstr("shorter"));
 }
 
 TEST_F(SnapshotFilesTest, APartialFileIsResumedAndVerified) {
@@ -149,7 +149,7 @@ TEST_F(SnapshotFilesTest, APartialFileThatWasDamagedIsThrownAwayAtTheEnd) {
     ASSERT_TRUE(append(sink, bytes.substr(7000)));
     const auto finished = finish(sink);
     ASSERT_FALSE(finished);
-    EXPECT_THAT(finished.error(), HasSubstr("the offered checksum"));
+    EXPECT_THAT(finished.error().text, HasSubstr("the offered checksum"));
     EXPECT_FALSE(fs::exists(path(name)));
   }
   write(name, bytes + "longer than the whole");
@@ -193,7 +193,7 @@ TEST_F(SnapshotFilesTest, ADirectoryThatIsNotThereIsAnError) {
   FileSnapshotSink sink(loop_.get(), path("nowhere/file"), offer_of("x"));
   const auto opened = open(sink);
   ASSERT_FALSE(opened);
-  EXPECT_THAT(opened.error(), HasSubstr("No such file"));
+  EXPECT_THAT(opened.error().text, HasSubstr("No such file"));
 }
 
 }  // namespace

@@ -108,7 +108,7 @@ TEST_F(PeerSnapshotTest, AFileThatIsNotWhatWasOfferedIsNotInstalled) {
   const auto result = send(*one, 2, what);
   ASSERT_TRUE(until([&] { return result->has_value(); }));
   ASSERT_FALSE(**result);
-  EXPECT_THAT((*result)->error(), HasSubstr("the receiver says: another checksum"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("the receiver says: another checksum"));
   EXPECT_FALSE(installed);
   EXPECT_TRUE(store.bytes.empty()) << "it would be resumed";
 }
@@ -152,8 +152,8 @@ TEST_F(PeerSnapshotTest, ARefusedOfferEndsTheTransferWithAReason) {
   const auto result = send(*one, 2, source("bytes"));
   const auto deaf = send(*one, 3, source("bytes"));
   ASSERT_TRUE(until([&] { return result->has_value() && deaf->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("it refuses: it has index 90 already"));
-  EXPECT_THAT((*deaf)->error(), HasSubstr("it takes no snapshots"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("it refuses: it has index 90 already"));
+  EXPECT_THAT((*deaf)->error().text, HasSubstr("it takes no snapshots"));
 }
 
 TEST_F(PeerSnapshotTest, ASnapshotAboveTheLimitIsRefused) {
@@ -164,7 +164,7 @@ TEST_F(PeerSnapshotTest, ASnapshotAboveTheLimitIsRefused) {
   const auto two = start(std::move(to));
   const auto result = send(*one, 2, source(random_bytes(1001)));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("a snapshot of 1001 bytes, more than the 1000"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("a snapshot of 1001 bytes, more than the 1000"));
 }
 
 TEST_F(PeerSnapshotTest, AFullDiskIsReportedAndGetsItsSpaceBack) {
@@ -174,7 +174,7 @@ TEST_F(PeerSnapshotTest, AFullDiskIsReportedAndGetsItsSpaceBack) {
   const auto two = start(receiving_options(2, store));
   const auto result = send(*one, 2, source(random_bytes(50'000)));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("can't be written: no space left"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("can't be written: no space left"));
   // The receiver sends its reason before it gives up the sink.
   EXPECT_TRUE(until([&] { return store.aborted == 1 && store.sinks == 0; }));
 }
@@ -187,7 +187,7 @@ TEST_F(PeerSnapshotTest, ASourceThatCanNotBeReadEndsTheTransfer) {
   what->error = "bad sector";
   const auto result = send(*one, 2, what);
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("can't be read: bad sector"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("can't be read: bad sector"));
 }
 
 TEST_F(PeerSnapshotTest, LoadingMayTakeLongAndMayFail) {
@@ -258,7 +258,7 @@ TEST_F(PeerSnapshotTest, OneSenderAtATimeAndItsCrashMakesRoomForTheNext) {
   ASSERT_TRUE(until([&] { return !store.waiting.empty(); }));
   const auto second = send(*three, 2, source(random_bytes(20'000, 2)));
   ASSERT_TRUE(until([&] { return second->has_value(); }));
-  EXPECT_THAT((*second)->error(), HasSubstr("it is receiving a snapshot from node 1"));
+  EXPECT_THAT((*second)->error().text, HasSubstr("it is receiving a snapshot from node 1"));
   one.reset();
   EXPECT_FALSE(first->has_value()) << "nothing is said after stop()";
   ASSERT_TRUE(until([&] { return store.aborted == 1; }));
@@ -320,12 +320,12 @@ TEST_F(PeerSnapshotTest, ANonMemberGetsNothingAndALeavingMemberNoMore) {
   const auto two = start(receiving_options(2, store));
   const auto unknown = send(*one, 9, source("bytes"));
   ASSERT_TRUE(until([&] { return unknown->has_value(); }));
-  EXPECT_THAT((*unknown)->error(), HasSubstr("node 9 is not a member"));
+  EXPECT_THAT((*unknown)->error().text, HasSubstr("node 9 is not a member"));
   const auto result = send(*one, 2, source(random_bytes(100'000)));
   ASSERT_TRUE(until([&] { return !store.waiting.empty(); }));
   one->transport.set_members(members({1, 3}), {.index = 5});
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("node 2 is not a member any more"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("node 2 is not a member any more"));
   ASSERT_TRUE(until([&] { return store.aborted == 1; }));
 }
 
@@ -335,7 +335,7 @@ TEST_F(PeerSnapshotTest, ATransferWithoutProgressIsGivenUp) {
   const auto one = start(std::move(from));
   const auto result = send(*one, 2, source("bytes"));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("no progress for"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("no progress for"));
 }
 
 // --- senders that break the protocol ----------------------------------------------------------

@@ -133,7 +133,7 @@ TEST_F(PeerTransportTest, AnOccupiedPortIsOneClearLine) {
   Node one(loop_, nodes_, options(1));
   const auto started = one.transport.start();
   ASSERT_FALSE(started);
-  EXPECT_THAT(started.error(),
+  EXPECT_THAT(started.error().text,
               AllOf(HasSubstr("can't listen for peers on 127.0.0.1:"),
                     HasSubstr("address already in use"), HasSubstr("--peer_listen")));
 }

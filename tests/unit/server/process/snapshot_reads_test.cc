@@ -28,7 +28,7 @@ class SnapshotReadsTest : public testing::Test {
   }
   std::string error(SnapshotId id, uint64_t offset = 0, uint64_t now_us = kNow) {
     const auto read = reads_.read(id, offset, 10, now_us);
-    return read ? "" : read.error();
+    return read ? "" : read.error().text;
   }
 
   storage::SnapshotMemory files_;

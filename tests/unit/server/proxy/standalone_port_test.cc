@@ -66,7 +66,7 @@ class ProxyTest : public PeerTransportTest {
     PeerOptions peers = options(id);
     peers.tls = PeerTls::kRequire;
     peers.secrets = [&place] { return place.secrets; };
-    peers.serves_clients = [&place]() -> std::expected<void, std::string> {
+    peers.serves_clients = [&place]() -> Result<> {
       if (place.single->serves_clients()) return {};
       return std::unexpected("this node does not lead");
     };

@@ -82,7 +82,7 @@ TEST_F(DifferenceRecordTest, ADamagedFileIsAnErrorThatSaysWhatToDo) {
     put(text);
     const auto record = read_differences(folder);
     ASSERT_FALSE(record) << "byte " << at;
-    EXPECT_THAT(record.error(), HasSubstr("add it with an empty directory"));
+    EXPECT_THAT(record.error().text, HasSubstr("add it with an empty directory"));
     put(whole.substr(0, at));
     EXPECT_FALSE(read_differences(folder)) << "cut off at " << at;
   }
@@ -91,7 +91,7 @@ TEST_F(DifferenceRecordTest, ADamagedFileIsAnErrorThatSaysWhatToDo) {
 TEST_F(DifferenceRecordTest, AFileThatCannotBeWrittenIsAnError) {
   const auto written = write_differences(folder + "/missing", different);
   ASSERT_FALSE(written);
-  EXPECT_THAT(written.error(), HasSubstr("missing"));
+  EXPECT_THAT(written.error().text, HasSubstr("missing"));
 }
 
 TEST_F(DifferenceRecordTest, AStartThatHasNothingToDiscardLeavesTheLogAlone) {
@@ -124,7 +124,7 @@ TEST_F(DifferenceRecordTest, ANodeWithNoPeerToResyncFromKeepsItsData) {
   const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .noop_payload = {}};
   const auto record = discard_diverged_data(folder, log, alone, recovered);
   ASSERT_FALSE(record);
-  EXPECT_THAT(record.error(), HasSubstr("at index 5; this node is the only voter"));
+  EXPECT_THAT(record.error().text, HasSubstr("at index 5; this node is the only voter"));
   log.crash(0);
   EXPECT_EQ(log.recover()->last_index, 5U);
   EXPECT_EQ(read_differences(folder), different);

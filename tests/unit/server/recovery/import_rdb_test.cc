@@ -68,7 +68,7 @@ class ImportRdb : public testing::Test {
   }
   std::string refusal() {
     const auto report = import_rdb(options_);
-    return report ? "" : report.error();
+    return report ? "" : report.error().text;
   }
   storage::Identity identity() { return **storage::peek_identity(options_.data_dir); }
   // The first start of one of two founders, and what it stores when the other has answered.

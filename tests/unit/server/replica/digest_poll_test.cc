@@ -162,7 +162,7 @@ TEST(DigestCodec, ASideMessageThatIsNotAReportIsAnError) {
   EXPECT_FALSE(decode_digest_report(bytes + "x"));
   std::string later = bytes;
   later[0] = 2;
-  EXPECT_THAT(decode_digest_report(later).error(), testing::HasSubstr("unknown type"));
+  EXPECT_THAT(decode_digest_report(later).error().text, testing::HasSubstr("unknown type"));
 }
 
 TEST(DigestCodecDeathTest, AnEntryThatIsNotKnownIsFatal) {

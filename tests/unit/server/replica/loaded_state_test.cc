@@ -11,7 +11,7 @@ namespace {
 std::string error_for_snapshot_part(std::string_view name, const std::string& bytes) {
   const auto state = decode_loaded_state(
       {.databases = data::Databases(0), .header = {}, .parts = {{std::string(name), bytes}}});
-  return state ? "" : state.error();
+  return state ? "" : state.error().text;
 }
 
 TEST(LoadedPart, WithAnUnknownNameAsksForAnUpgrade) {

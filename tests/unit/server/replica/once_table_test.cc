@@ -438,7 +438,7 @@ TEST_F(Once, RefusesTruncatedAndMalformedBytes) {
   later[0] = 3;
   const auto refused = OnceTable::decode(later);
   ASSERT_FALSE(refused.has_value());
-  EXPECT_THAT(refused.error(), testing::HasSubstr("version 3"));
+  EXPECT_THAT(refused.error().text, testing::HasSubstr("version 3"));
 }
 
 TEST_F(Once, NoDamageOfOneByteIsTakenForATableThatCanNotContinue) {

@@ -57,21 +57,20 @@ class RecoverLog : public testing::Test {
   }
 
   // Restarts with a damaged entry.
-  std::expected<RecoveredLog, std::string> start_with_damaged(raft::Index index,
-                                                              const raft::Membership& bootstrap) {
+  Result<RecoveredLog> start_with_damaged(raft::Index index, const raft::Membership& bootstrap) {
     log_.damage(index);
     log_.crash(0);
     return recover_log(log_, {.id = 1, .bootstrap = bootstrap, .noop_payload = {}});
   }
-  void expect_left_to_others(const std::expected<RecoveredLog, std::string>& recovered) {
+  void expect_left_to_others(const Result<RecoveredLog>& recovered) {
     ASSERT_TRUE(recovered) << recovered.error();
     EXPECT_EQ(recovered->state.repair_until, last_);
     EXPECT_THAT(recovered->notice, AllOf(HasSubstr("is damaged"), HasSubstr("can't lead")));
   }
-  void expect_kept(const std::expected<RecoveredLog, std::string>& recovered) {
+  void expect_kept(const Result<RecoveredLog>& recovered) {
     ASSERT_FALSE(recovered);
-    EXPECT_THAT(recovered.error(), AllOf(HasSubstr("is damaged"), HasSubstr("only voter"),
-                                         HasSubstr("nothing was changed")));
+    EXPECT_THAT(recovered.error().text, AllOf(HasSubstr("is damaged"), HasSubstr("only voter"),
+                                              HasSubstr("nothing was changed")));
     EXPECT_EQ(log_.synced_log().extent().last_index, last_);
     EXPECT_EQ(log_.synced_log().extent().repair_until, 0U);
   }
@@ -113,7 +112,7 @@ TEST_F(RecoverLog, TheVotersComeFromTheNewestMembershipThatCanBeRead) {
 
 TEST_F(RecoverLog, ANodeThatMayHaveLostItsNewestMembershipNamesBothWaysOut) {
   append(voters({1, 2, 3}));
-  EXPECT_THAT(start_with_damaged(1, voters({1})).error(),
+  EXPECT_THAT(start_with_damaged(1, voters({1})).error().text,
               AllOf(HasSubstr("--force_new_cluster"), HasSubstr("members replace")));
 }
 
@@ -157,18 +156,18 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsALogWhoseSnapshotIsMissing) {
   const auto start = find_start_point(
       log_, none, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}}, recovered);
   ASSERT_FALSE(start);
-  EXPECT_THAT(start.error(), AllOf(HasSubstr("whole file"), HasSubstr("only voter")));
+  EXPECT_THAT(start.error().text, AllOf(HasSubstr("whole file"), HasSubstr("only voter")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);
 }
 
 // A snapshot file exists, but can't be read.
 class Unreadable : public storage::SnapshotMemory {
  public:
-  std::expected<std::shared_ptr<const storage::SnapshotFile>, Error> open(
+  Result<std::shared_ptr<const storage::SnapshotFile>> open(
       storage::SnapshotId /*id*/) const override {
     return make_error(ErrorCode::kIo, "cannot open it: Permission denied");
   }
-  std::expected<std::vector<storage::SnapshotInfo>, Error> list() const override {
+  Result<std::vector<storage::SnapshotInfo>> list() const override {
     return std::vector<storage::SnapshotInfo>{{.id = {.term = 1, .index = 1}, .bytes = 100}};
   }
 };
@@ -183,7 +182,7 @@ TEST_F(RecoverLog, ASnapshotThatCannotBeReadNowIsNotTakenForLost) {
   const auto start = find_start_point(
       log_, files, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}}, recovered);
   ASSERT_FALSE(start);
-  EXPECT_THAT(start.error(), AllOf(HasSubstr("Permission denied"), HasSubstr("access")));
+  EXPECT_THAT(start.error().text, AllOf(HasSubstr("Permission denied"), HasSubstr("access")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);
 }
 

@@ -28,7 +28,7 @@ class GivenSettingsTest : public ::testing::Test {
   }
   static std::string error_of(const std::vector<std::string>& arguments) {
     const auto given = GivenSettings::read(arguments);
-    return given ? "" : given.error();
+    return given ? "" : given.error().text;
   }
   std::string error_in(const std::string& text) {
     const std::string error = error_of({write(text)});

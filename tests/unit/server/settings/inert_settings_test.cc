@@ -43,11 +43,11 @@ TEST(InertSettings, ShowWhatWasSetUnderBothNames) {
 // The errors are those of redis-server 7.0.15.
 TEST(InertSettings, RefuseInvalidLimits) {
   InertSettings limits;
-  EXPECT_EQ(limits.change("hash-max-listpack-entries", "-1").error(),
+  EXPECT_EQ(limits.change("hash-max-listpack-entries", "-1").error().text,
             "argument must be between 0 and 9223372036854775807 inclusive");
-  EXPECT_EQ(limits.change("hash-max-listpack-entries", "1kb").error(),
+  EXPECT_EQ(limits.change("hash-max-listpack-entries", "1kb").error().text,
             "argument couldn't be parsed into an integer");
-  EXPECT_EQ(limits.change("hash-max-listpack-value", "-1").error(),
+  EXPECT_EQ(limits.change("hash-max-listpack-value", "-1").error().text,
             "argument must be a memory value");
   EXPECT_EQ(shown(limits), shown(InertSettings()));
 }

@@ -15,7 +15,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-std::expected<Config, std::string> config_of(std::vector<std::string> arguments) {
+Result<Config> config_of(std::vector<std::string> arguments) {
   auto given = GivenSettings::read(std::move(arguments));
   if (!given) return std::unexpected(given.error());
   return make_config(std::move(*given));
@@ -56,22 +56,23 @@ TEST(SettingTable, AValueComesBackAsItWasGiven) {
 }
 
 TEST(SettingTable, WhatIsOutOfRangeGetsAnErrorWithTheLimits) {
-  EXPECT_EQ(config_of({"--append_bytes=1KiB"}).error(),
+  EXPECT_EQ(config_of({"--append_bytes=1KiB"}).error().text,
             "--append_bytes=1KiB is out of range; give a value from 4KiB to 64MiB");
-  EXPECT_THAT(config_of({"--snapshot_rate_bytes=1000"}).error(), HasSubstr("GiB, or 0"));
+  EXPECT_THAT(config_of({"--snapshot_rate_bytes=1000"}).error().text, HasSubstr("GiB, or 0"));
   EXPECT_TRUE(config_of({"--snapshot_rate_bytes=0"}));
-  EXPECT_THAT(config_of({"--read_mode=psychic"}).error(), HasSubstr("read_index, lease, stale"));
-  EXPECT_THAT(config_of({"--maxmemory=101%"}).error(), HasSubstr("1% to 100%"));
+  EXPECT_THAT(config_of({"--read_mode=psychic"}).error().text,
+              HasSubstr("read_index, lease, stale"));
+  EXPECT_THAT(config_of({"--maxmemory=101%"}).error().text, HasSubstr("1% to 100%"));
 }
 
 TEST(SettingTable, ALeaseIsNoLongerThanTheElectionTimeout) {
   EXPECT_TRUE(config_of({"--read_mode=lease", "--lease_ms=400"}));
-  EXPECT_THAT(config_of({"--read_mode=lease", "--lease_ms=401"}).error(),
+  EXPECT_THAT(config_of({"--read_mode=lease", "--lease_ms=401"}).error().text,
               HasSubstr("--election_timeout_ms=400"));
 }
 
 TEST(SettingTable, ANegativeNumberGetsAnErrorWithTheLimits) {
-  EXPECT_EQ(config_of({"--timeout=-1"}).error(),
+  EXPECT_EQ(config_of({"--timeout=-1"}).error().text,
             "--timeout=-1: give a number from 0 to 2147483647");
 }
 
@@ -82,9 +83,9 @@ TEST(SettingTable, ThePageHasTheNamesInConfigAndTheSettingsOfTheCluster) {
 }
 
 TEST(SettingTable, SettingsThatContradictEachOtherAreRefused) {
-  EXPECT_THAT(config_of({"--heartbeat_ms=200"}).error(), HasSubstr("from 600 on"));
+  EXPECT_THAT(config_of({"--heartbeat_ms=200"}).error().text, HasSubstr("from 600 on"));
   EXPECT_TRUE(config_of({"--heartbeat_ms=200", "--election_timeout_ms=600"}));
-  EXPECT_THAT(config_of({"--client_output_soft_bytes=1GiB"}).error(),
+  EXPECT_THAT(config_of({"--client_output_soft_bytes=1GiB"}).error().text,
               HasSubstr("--client_output_hard_bytes=268435456 is less"));
 }
 
@@ -96,7 +97,7 @@ TEST(SettingTable, PercentilesAreAFewNumbersUpToAHundred) {
   for (const char* bad : {"50 a", "101", "-1", "nan", many.c_str()}) {
     const auto config = config_of({flag + bad});
     ASSERT_FALSE(config) << bad;
-    EXPECT_THAT(config.error(), HasSubstr("up to 32 numbers from 0 to 100"));
+    EXPECT_THAT(config.error().text, HasSubstr("up to 32 numbers from 0 to 100"));
   }
 }
 

@@ -45,7 +45,7 @@ TEST_F(SettingsFileTest, ARewrittenFileKeepsItsPermissions) {
 TEST_F(SettingsFileTest, AFileThatIsNotThereIsNotMade) {
   const auto written = rewrite_settings_file(path_, {{"timeout", "6"}});
   ASSERT_FALSE(written);
-  EXPECT_EQ(written.error(), "--config=" + path_ + ": No such file or directory");
+  EXPECT_EQ(written.error().text, "--config=" + path_ + ": No such file or directory");
 }
 
 TEST_F(SettingsFileTest, AValueThatWouldBeReadAsAnotherIsNotWritten) {
@@ -53,7 +53,7 @@ TEST_F(SettingsFileTest, AValueThatWouldBeReadAsAnotherIsNotWritten) {
        std::vector<std::string>{"a\nnonsense", "a #b", " a", std::string(1 << 20, 'a')}) {
     const auto written = rewrite_settings_file(path_, {{"tls_cert_file", value}});
     ASSERT_FALSE(written);
-    EXPECT_TRUE(written.error().contains("can't hold the value of tls_cert_file"));
+    EXPECT_TRUE(written.error().text.contains("can't hold the value of tls_cert_file"));
   }
 }
 

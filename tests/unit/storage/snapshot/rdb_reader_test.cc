@@ -293,7 +293,7 @@ class PieceSource : public ByteSource {
  public:
   PieceSource(std::string_view bytes, size_t piece, size_t breaks_at = SIZE_MAX)
       : bytes_(bytes), piece_(piece), breaks_at_(breaks_at) {}
-  std::expected<size_t, Error> read(char* to, size_t size) override {
+  Result<size_t> read(char* to, size_t size) override {
     if (given_ >= breaks_at_) return make_error(ErrorCode::kIo, "the disk is broken");
     const size_t count = std::min({size, piece_, bytes_.size() - given_});
     bytes_.copy(to, count, given_);

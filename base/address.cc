@@ -1,0 +1,53 @@
+#include "base/address.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/parse_number.h"
+
+namespace raftkv {
+namespace {
+
+constexpr size_t kHostBytesMax = 255;
+
+// Characters that separate fields (in member contexts, --cluster, INFO and MOVED) must not be part
+// of a host.
+bool is_host_character(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
+         c == '-' || c == '_' || c == ':' || c == '%';
+}
+
+}  // namespace
+
+std::string Address::to_string() const {
+  return host.contains(':') ? fmt::format("[{}]:{}", host, port) : fmt::format("{}:{}", host, port);
+}
+
+bool is_host(std::string_view text) {
+  return !text.empty() && text.size() <= kHostBytesMax &&
+         std::ranges::all_of(text, is_host_character);
+}
+
+Result<Address> parse_address(std::string_view text) {
+  // The error does not quote `text`, which may contain a password.
+  if (text.contains("://") || text.contains('@')) {
+    return std::unexpected("give an address as host:port, without a user or a password");
+  }
+  const size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos || colon == 0) {
+    return std::unexpected(fmt::format("'{}' is not an address of the form host:port", text));
+  }
+  std::string_view host = text.substr(0, colon);
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  uint16_t port = 0;
+  if (!parse_number(text.substr(colon + 1), port) || port == 0) {
+    return std::unexpected(fmt::format("the port in '{}' is not a number from 1 to 65535", text));
+  }
+  if (!is_host(host)) {
+    return std::unexpected(fmt::format("the host in '{}' is not a name or an IP address", text));
+  }
+  return Address{.host = std::string(host), .port = port};
+}
+
+}  // namespace raftkv
