@@ -1,12 +1,15 @@
-# raftkv-cli talks to the server through hiredis. Of the server's code it uses only that for RDB files, DUMP
-# payloads, archives and the requests of a replication stream.
-raftkv_module(client DIRS . EXCLUDE "/cli_main\\.cc$"
-  LINK raftkv_base raftkv_archive raftkv_resp raftkv_tls PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
-  Threads::Threads PROFILE json UNIT 22)
-
-target_compile_definitions(raftkv_client PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")
+# The cluster client talks to the server through hiredis. Of the server's code, the tools use only that for RDB files,
+# DUMP payloads, archives and the requests of a replication stream.
+set(small_units PROFILE json UNIT 8)
+raftkv_module(client DIRS . EXCLUDE "/\\./[^/]+/"
+  LINK raftkv_base raftkv_tls PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json Threads::Threads ${small_units})
+raftkv_module(admin DIRS admin LINK raftkv_client ${small_units})
+raftkv_module(transfer DIRS transfer LINK raftkv_admin raftkv_archive raftkv_resp ${small_units})
+raftkv_module(tools DIRS backup bench import migrate shards LINK raftkv_transfer ${small_units})
+raftkv_module(cli DIRS cli EXCLUDE "/cli_main\\.cc$" LINK raftkv_tools ${small_units})
+target_compile_definitions(raftkv_cli PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")
 
 add_executable(raftkv-cli cli/cli_main.cc)
-target_link_libraries(raftkv-cli PRIVATE raftkv_client)
+target_link_libraries(raftkv-cli PRIVATE raftkv_cli)
 raftkv_use_profile(raftkv-cli json)
 set_target_properties(raftkv-cli PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -7,7 +7,7 @@ foreach(program chaos_proxy chaos_router)
 endforeach()
 
 add_executable(chaos_client chaos_client.cc chaos_workloads.cc chaos_history.cc)
-target_link_libraries(chaos_client PRIVATE raftkv_client)
+target_link_libraries(chaos_client PRIVATE raftkv_cli)
 raftkv_use_profile(chaos_client json)
 raftkv_unite(chaos_client 10)
 

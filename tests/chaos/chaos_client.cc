@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "client/address.h"
-#include "client/cli/flags.h"
-#include "client/cli/tls_flags.h"
+#include "client/cli/flags/flags.h"
+#include "client/cli/flags/tls_flags.h"
 #include "tests/chaos/chaos_history.h"
 #include "tests/chaos/chaos_workloads.h"
 

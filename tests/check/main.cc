@@ -9,8 +9,9 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "client/cli/cli.h"
-#include "client/cli/json_text.h"
+#include "client/cli/flags/flags.h"
+#include "client/cli/output/console.h"
+#include "client/cli/output/json_text.h"
 #include "tests/check/checker.h"
 #include "tests/check/describe.h"
 #include "tests/check/reader.h"
@@ -56,8 +57,8 @@ class CheckCommand {
     flags.argument("HISTORY", &path_,
                    "the file to check; docs/reference/history-format.md has its format");
     flags.toggle("stale", &stale_,
-                 "reads may be stale: check only that the values they saw were written, and that\n"
-                 "      no client goes back in time (read your writes, monotonic reads)");
+                 "reads may be stale: check only that the values they saw were written, and that "
+                 "no client goes back in time (read your writes, monotonic reads)");
     flags.text("html", &html_, "also write a page with a timeline of the violation to this file");
     flags.number("limit_seconds", &limit_seconds_, 1, 86'400,
                  "give up after this long and say UNDECIDED");

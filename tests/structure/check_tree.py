@@ -72,6 +72,9 @@ REPLICA_LAYERS = (
     *("format", "effects", "state", "core", "clock", "memory", "group", "dataset", "write", "observers"),
     *("feed", "execute", "shard", "digest", "apply"),
 )
+# And for those of client/.
+CLIENT_LAYERS = ("admin", "transfer", "backup", "bench", "import", "migrate", "shards", "cli")
+LAYERS = {"server": SERVER_LAYERS, "server/replica": REPLICA_LAYERS, "client": CLIENT_LAYERS}
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {
     "uv.h": ("server", "tests"),
@@ -154,8 +157,7 @@ def wrong_include(path, quoted, included):
         home = home_of(path, MAY_INCLUDE)
         if not included.startswith(("base/", *MAY_INCLUDE[home])):
             return f'{home} may not include "{included}"'
-        in_server = wrong_layer(path, included, "server", SERVER_LAYERS)
-        return in_server or wrong_layer(path, included, "server/replica", REPLICA_LAYERS)
+        return next(filter(None, (wrong_layer(path, included, *layers) for layers in LAYERS.items())), None)
     pure = home_of(path, PURE)
     if pure and included.startswith(PURE[pure]):
         return f"{pure} runs in the simulator and may not include <{included}>"

@@ -149,7 +149,7 @@ class Tree(unittest.TestCase):
             ("server/command/generic/dump.cc", '"storage/snapshot/snapshot_store.h"'),
             ("storage/snapshot/job.cc", '"storage/log/log_store.h"'),
             ("storage/snapshot/job.cc", '"raft/node.h"'),
-            ("client/cli/migrate/cmd_import.cc", '"storage/snapshot/snapshot_store.h"'),
+            ("client/cli/commands/import.cc", '"storage/snapshot/snapshot_store.h"'),
             ("server/command/strings/commands.cc", "<uv.h>"),
             ("server/replica/replica.cc", '"server/net/listener.h"'),
             ("server/replica/replica.cc", "<uv.h>"),
@@ -160,6 +160,8 @@ class Tree(unittest.TestCase):
             ("server/net/listener.cc", "<hiredis/hiredis.h>"),
             ("client/cli/cli.cc", '"server/config.h"'),
             ("client/cli/cli.cc", '"resp/reply_writer.h"'),
+            ("client/migrate/cutover.cc", '"client/cli/flags/flags.h"'),
+            ("client/transfer/spool.cc", '"client/migrate/target.h"'),
             ("raft/node.cc", "<uv.h>"),
             ("raft/node.cc", '"node.h"'),
         ]

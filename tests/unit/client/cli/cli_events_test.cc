@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "client/cli/status/node_status.h"
+#include "client/admin/node_status.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/client/cli/cli_harness.h"
 

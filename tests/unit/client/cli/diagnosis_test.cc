@@ -1,4 +1,4 @@
-#include "client/cli/status/diagnosis.h"
+#include "client/admin/diagnosis.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -185,9 +185,9 @@ TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
 }
 
 TEST_F(DiagnosisTest, ANodeOfAnotherClusterIsNamed) {
-  node(1).info.add("raft_cluster_id:aaaa\r\n");
-  node(2).info.add("raft_cluster_id:aaaa\r\n");
-  node(3).info.add("raft_cluster_id:bbbb\r\n");
+  node(1).cluster_id = "aaaa";
+  node(2).cluster_id = "aaaa";
+  node(3).cluster_id = "bbbb";
   EXPECT_THAT(rules(), ElementsAre("other-cluster"));
   EXPECT_EQ(diagnose(status)->summary, "");
 }

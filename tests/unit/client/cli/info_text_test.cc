@@ -1,4 +1,4 @@
-#include "client/cli/info_text.h"
+#include "client/admin/info_text.h"
 
 #include <gtest/gtest.h>
 

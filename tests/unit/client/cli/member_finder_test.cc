@@ -1,4 +1,4 @@
-#include "client/cli/status/member_address_matcher.h"
+#include "client/admin/member_address_matcher.h"
 
 #include <gtest/gtest.h>
 

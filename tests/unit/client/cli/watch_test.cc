@@ -1,4 +1,4 @@
-#include "client/cli/status/watch.h"
+#include "client/cli/output/watch.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,0 +1,252 @@
+#include "client/admin/cluster_change.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <thread>
+#include <utility>
+
+#include "client/admin/known_error.h"
+#include "client/admin/node_status.h"
+
+namespace raftkv::client {
+namespace {
+
+using ChangeFailure = Error;
+using Kind = ErrorCode;
+
+// The polling interval: no message tells a client that a change is done.
+constexpr std::chrono::milliseconds kPause{100};
+// Enough for several elections: a cluster without a leader for this long has no quorum.
+constexpr std::chrono::seconds kLeaderWaitMax{10};
+
+std::unexpected<ChangeFailure> failure(Kind kind, std::string text) {
+  return std::unexpected(ChangeFailure{kind, std::move(text)});
+}
+
+std::string unfinished_change_text(const std::string& last_message) {
+  return "it was asked for, but is not finished in time" +
+         (last_message.empty() ? std::string() : " (" + last_message + ")");
+}
+
+// Diagnoses a new node that does not reply to the leader, by querying the node directly.
+class NewNodeProbe {
+ public:
+  NewNodeProbe(uint64_t id, std::string client) : id_(id), client_(std::move(client)) {}
+
+  // What is wrong with the new node. Asks it at most once a second.
+  const std::string& error() {
+    if (Clock::now() < ask_again_) return error_;
+    error_ = ask();
+    ask_again_ = Clock::now() + kNodeTimeout;
+    return error_;
+  }
+
+ private:
+  static constexpr std::chrono::seconds kNodeTimeout{1};
+
+  std::string ask() const {
+    const auto address = parse_address(client_);
+    if (!address) return address.error().text;
+    const NodeStatus there = query_one(*address, kNodeTimeout);
+    if (!there.up())
+      return fmt::format("{} does not answer ({}): start it there", client_, there.error);
+    if (there.id != id_) {
+      return fmt::format("at {} node {} still runs: stop it, and start node {} there", client_,
+                         there.id, id_);
+    }
+    return "it runs, and the leader does not hear it: its log says why";
+  }
+
+  uint64_t id_;
+  std::string client_;
+  std::string error_;
+  Deadline ask_again_;
+};
+
+std::string no_progress_message(const MembersView&) {
+  return "";
+}
+
+std::string members_text(const MembersView& view) {
+  std::vector<std::string> names;
+  names.reserve(view.members.size());
+  for (const MemberView& member : view.members) names.push_back(fmt::format("{}", member.id));
+  return fmt::format("{}", fmt::join(names, ", "));
+}
+
+constexpr std::chrono::seconds kProgressInterval{5};
+
+std::string without_digits(std::string text) {
+  std::erase_if(text, [](char c) { return c >= '0' && c <= '9'; });
+  return text;
+}
+
+}  // namespace
+
+ClusterChange::ClusterChange(std::vector<Address> nodes, Deadline deadline,
+                             std::function<void(const std::string&)> notify)
+    : nodes_(std::move(nodes)), deadline_(deadline), notify_(std::move(notify)) {}
+
+std::expected<MembersView, ChangeFailure> ClusterChange::view() {
+  const Deadline wait_until = std::min(deadline_, Clock::now() + kLeaderWaitMax);
+  auto view = query_members(nodes_, wait_until, [this](const std::string& errors) {
+    notify_(fmt::format("waiting for a leader ({})", errors));
+  });
+  if (!view) {
+    return failure(
+        password_advice(view.error().text).empty() ? ErrorCode::kTimedOut : ErrorCode::kErrorReply,
+        view.error().text);
+  }
+  // The node that answered now may be gone at the next request, so remember all members.
+  for (const MemberView& member : view->members) {
+    const auto address = parse_address(member.client);
+    if (address && std::ranges::find(nodes_, *address) == nodes_.end()) nodes_.push_back(*address);
+  }
+  return *view;
+}
+
+ClusterChange::Outcome ClusterChange::execute(
+    const std::vector<std::string>& args, const Done& done,
+    const std::function<std::string(const MembersView&)>& progress) {
+  bool asked = args.empty();
+  std::string unknown_error;  // if the outcome of the last attempt is unknown: its error
+  std::string last_message;
+  Deadline notify_again_at{};
+  for (;;) {
+    const auto now = view();
+    if (!now) {
+      if (!asked) return std::unexpected(now.error());
+      // If the query failed only because the deadline has passed, report the last progress.
+      const bool late = Clock::now() >= deadline_ && !last_message.empty();
+      if (unknown_error.empty())
+        unknown_error = late ? unfinished_change_text(last_message) : now.error().text;
+      return failure(ErrorCode::kOutcomeUnknown, unknown_error);
+    }
+    if (now->stable() && (done ? done(*now) : asked && unknown_error.empty())) return *now;
+    if (!asked || (!unknown_error.empty() && now->stable())) {
+      const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
+      ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
+                                        left, kPause, kLeaderWaitMax)});
+      const Result<Reply> result = client.command(args, Retry::kUnsafe);
+      if (!result && result.error().code != ErrorCode::kOutcomeUnknown) {
+        return failure(result.error().code, result.error().text);
+      }
+      asked = true;
+      unknown_error = result ? "" : result.error().text;
+      continue;
+    }
+    if (std::string line = progress(*now); !line.empty() && line != last_message) {
+      // A line that differs only in numbers (a learner's lag) is shown once per kProgressInterval.
+      if (without_digits(line) != without_digits(last_message) || Clock::now() >= notify_again_at) {
+        notify_(line);
+        notify_again_at = Clock::now() + kProgressInterval;
+      }
+      last_message = std::move(line);
+    }
+    // There is no time to ask again. The error reports the last progress, not a missing answer.
+    if (Clock::now() + kPause >= deadline_) {
+      return failure(ErrorCode::kOutcomeUnknown, unfinished_change_text(last_message));
+    }
+    std::this_thread::sleep_for(kPause);
+  }
+}
+
+ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client,
+                                          const std::string& peer, bool promote) {
+  const auto now = RAFTKV_TRY(view());
+  if (const MemberView* known = now.find(id)) {
+    if (known->client != client || known->peer != peer) {
+      return failure(
+          ErrorCode::kErrorReply,
+          fmt::format("node {} is a member already, at {} (peers {}); a new node needs an id of "
+                      "its own, and a moved one: raftkv-cli members update",
+                      id, known->client, known->peer));
+    }
+    if (!known->voter() && promote && !known->promote) return this->promote(id, false);
+  }
+  if (now.find(id) == nullptr) {
+    notify_(fmt::format("adding node {} as a learner", id));
+    std::vector<std::string> args = {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer};
+    if (!promote) args.emplace_back("NOPROMOTE");
+    auto added = execute(
+        args, [id](const MembersView& view) { return view.find(id) != nullptr; },
+        no_progress_message);
+    if (!added || !promote) return added;
+  }
+  const auto progress = [id, new_node = NewNodeProbe(id, client)](const MembersView& view) mutable {
+    const MemberView* member = view.find(id);
+    if (member == nullptr || member->voter()) return std::string();
+    if (!member->active.value_or(false)) {
+      return fmt::format("node {} is a learner, and silent; {}", id, new_node.error());
+    }
+    return fmt::format("node {} is a learner, {} entries behind", id, member->lag.value_or(0));
+  };
+  return execute(
+      {},
+      [id, promote](const MembersView& view) {
+        const MemberView* member = view.find(id);
+        return member != nullptr && (member->voter() || !promote);
+      },
+      progress);
+}
+
+ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
+  const auto now = RAFTKV_TRY(view());
+  if (now.find(id) == nullptr) {
+    return failure(
+        ErrorCode::kErrorReply,
+        fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
+  }
+  notify_(
+      fmt::format("removing node {}{}", id, now.leader == id ? ", which hands over first" : ""));
+  std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
+  if (force) args.emplace_back("FORCE");
+  return execute(
+      args, [id](const MembersView& view) { return view.find(id) == nullptr; },
+      no_progress_message);
+}
+
+ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
+  const auto now = RAFTKV_TRY(view());
+  if (now.find(id) == nullptr) {
+    return failure(
+        ErrorCode::kErrorReply,
+        fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
+  }
+  std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
+  if (force) args.emplace_back("FORCE");
+  return execute(
+      args,
+      [id](const MembersView& view) {
+        const MemberView* member = view.find(id);
+        return member != nullptr && member->voter();
+      },
+      no_progress_message);
+}
+
+ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& client,
+                                             const std::string& peer, bool force) {
+  std::vector<std::string> args = {"RAFT.MEMBERS", "UPDATE", std::to_string(id), client, peer};
+  if (force) args.emplace_back("FORCE");
+  // The list shows where a member is reached, which may not be in the log yet. So only the reply
+  // says that the change is done.
+  return execute(args, nullptr, no_progress_message);
+}
+
+ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
+  const auto now = RAFTKV_TRY(view());
+  const uint64_t before = now.leader;
+  if (before != target) notify_(fmt::format("asking node {} to hand over", before));
+  std::vector<std::string> args = {"RAFT.TRANSFER"};
+  if (target != 0) args.push_back(std::to_string(target));
+  return execute(
+      args,
+      [before, target](const MembersView& view) {
+        return target == 0 ? view.leader != before : view.leader == target;
+      },
+      no_progress_message);
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,50 @@
+// Drives a membership change or a leadership transfer: sends the command and polls the member list
+// until it shows the change. Idempotent: a change that is already made is not sent again.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "client/admin/members_view.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+
+class ClusterChange {
+ public:
+  // `notify` is called with lines of progress, without a newline.
+  ClusterChange(std::vector<Address> nodes, Deadline deadline,
+                std::function<void(const std::string&)> notify);
+
+  // The members after the change.
+  using Outcome = Result<MembersView>;
+
+  // Returns once the node votes; without `promote`, once it is a learner.
+  Outcome add(uint64_t id, const std::string& client, const std::string& peer, bool promote);
+  Outcome remove(uint64_t id, bool force);
+  Outcome promote(uint64_t id, bool force);
+  Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
+  // Transfers leadership to `target`; 0: to the most up-to-date voter.
+  Outcome transfer(uint64_t target);
+
+  // Returns the current membership. This and the changes fail after some seconds without a leader,
+  // even if the deadline is later.
+  Result<MembersView> view();
+
+ private:
+  // True if the member list shows the change. If the function is empty, the leader's OK is enough.
+  using Done = std::function<bool(const MembersView&)>;
+
+  // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
+  Outcome execute(const std::vector<std::string>& args, const Done& done,
+                  const std::function<std::string(const MembersView&)>& progress);
+
+  std::vector<Address> nodes_;
+  Deadline deadline_;
+  std::function<void(const std::string&)> notify_;
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,262 @@
+#include "client/admin/diagnosis.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <string_view>
+
+#include "client/admin/known_error.h"
+
+namespace raftkv::client {
+namespace {
+
+int severity_rank(const Finding& finding) {
+  constexpr std::array<std::string_view, 4> kSeverities = {"error", "warning", "note", "good"};
+  return static_cast<int>(std::ranges::find(kSeverities, finding.severity) - kSeverities.begin());
+}
+
+// The finding about a node that did not answer this client. `view`: the members as another node
+// knows them.
+std::optional<Finding> unreachable_finding(const NodeStatus& node, const MembersView& view) {
+  const std::string address = node.address.to_string();
+  const MemberView* member = view.find(node.id);
+  if (member == nullptr) {
+    return Finding{
+        "note", Rule::kAddress, 0,
+        fmt::format("{} does not answer ({}), and no member is known by that address.", address,
+                    node.error),
+        "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
+        "that node. Otherwise remove the address from --nodes and from the clients' settings."};
+  }
+  if (const KnownError* known_error = node.known_error) {
+    return Finding{
+        "warning", known_error->rule, member->id,
+        fmt::format("n{} does not serve this client, as others do: {}", member->id, node.error),
+        std::string(known_error->advice)};
+  }
+  // If the leader can't reach the node either, the leader reports that itself.
+  if (!member->active.value_or(false)) return std::nullopt;
+  // A new leader counts all members as active for a moment, also one that has never answered it.
+  if (member->match == 0U) {
+    return Finding{"warning", Rule::kUnreachable, member->id,
+                   fmt::format("n{} does not answer: {}: {}", member->id, address, node.error),
+                   fmt::format("Start n{} again, if it is down.", member->id)};
+  }
+  return Finding{"warning", Rule::kUnreachable, member->id,
+                 fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
+                             address, node.error),
+                 "Clients on this machine can't reach it either. Check the firewall, and whether "
+                 "--listen is an address that they reach."};
+}
+
+// The finding about a node that answers this client, but not the leader.
+std::optional<Finding> cut_off_finding(const NodeStatus& node, const NodeStatus& informed) {
+  const MemberView* member = informed.membership->find(node.id);
+  if (member == nullptr || member->active.value_or(true)) return std::nullopt;
+  // A full disk explains it, too. That rule is not in kCauses, because such a node may still
+  // answer, and must then keep its other findings.
+  for (const Finding& one : informed.findings) {
+    if (one.node == node.id && one.rule == Rule::kDiskFull) return std::nullopt;
+  }
+  return Finding{"warning", Rule::kCutOff, member->id,
+                 fmt::format("n{} runs, but is cut off from the leader.", member->id),
+                 fmt::format("Fix the network or the firewall: n{} and the other nodes must reach "
+                             "each other's peer ports (its own is {}).",
+                             member->id, member->peer)};
+}
+
+// The rules that explain why a node is missing, from the least to the most specific.
+constexpr std::array kCauses = {Rule::kSilent,  Rule::kCutOff,     Rule::kHangs,
+                                Rule::kPaused,  Rule::kDiskHangs,  Rule::kRolledBack,
+                                Rule::kRefused, Rule::kReplacement};
+
+// Returns the index of its rule in kCauses; -1 if it is not there.
+ptrdiff_t cause_rank(const Finding& finding) {
+  const auto* const at = std::ranges::find(kCauses, finding.rule);
+  return at == kCauses.end() ? -1 : at - kCauses.begin();
+}
+
+// Adds a finding unless it is a duplicate. A missing node keeps only the finding with the most
+// specific cause: the others are symptoms, and their advice would contradict it.
+void add(std::vector<Finding>& all, Finding finding) {
+  const auto known = std::ranges::find_if(all, [&finding](const Finding& one) {
+    return one.node == finding.node && (one.name() == finding.name() || cause_rank(one) >= 0);
+  });
+  if (known == all.end()) return all.push_back(std::move(finding));
+  if (cause_rank(finding) <= cause_rank(*known)) return;
+  // The leader's text also says how many nodes are left.
+  if (known->rule == Rule::kSilent) finding.what += " " + known->what;
+  *known = std::move(finding);
+}
+
+// Rewords Rule::kMajority as a network partition if most voters answer this client. A node
+// without a quorum can't tell that from crashed peers.
+void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all) {
+  const auto majority = std::ranges::find(all, Rule::kMajority, &Finding::rule);
+  if (majority == all.end() || status.up <= status.members / 2) return;
+  majority->what = fmt::format("{} of {} voters run, but they are cut off from each other. {}",
+                               status.up, status.members, majority->what);
+  majority->advice =
+      "Fix the network or the firewall: the nodes must reach each other's peer ports. If their "
+      "addresses have changed, give each node a --cluster with the new ones.";
+}
+
+// Removes the findings of rule `symptom` if there is one of rule `cause`. The symptom comes from a
+// node that has not joined and can't see the cause, so its advice may be wrong.
+void drop_symptom(std::vector<Finding>& all, Rule cause, Rule symptom) {
+  if (std::ranges::find(all, cause, &Finding::rule) == all.end()) return;
+  std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });
+}
+
+// Merges the findings of bootstrapping nodes that wait for the same peers.
+void merge_founders(std::vector<Finding>& all) {
+  std::map<std::string, std::vector<uint64_t>> founders;  // by what they wait for
+  for (const Finding& one : all) founders[one.awaits].push_back(one.node);
+  for (auto& [text, ids] : founders) {
+    if (text.empty() || ids.size() < 2) continue;
+    std::ranges::sort(ids);
+    Finding merged = *std::ranges::find(all, text, &Finding::awaits);
+    std::erase_if(all, [&](const Finding& one) { return one.awaits == text; });
+    merged.node = 0;
+    merged.what = fmt::format("n{} and n{} have no cluster yet: each waits for {}.",
+                              fmt::join(ids.begin(), ids.end() - 1, ", n"), ids.back(), text);
+    all.push_back(std::move(merged));
+  }
+}
+
+std::vector<Finding> findings_of_shard(const ProbedShard& shard, std::string& summary) {
+  const NodeStatus& first = shard.status.nodes.front();
+  const auto diagnosis = diagnose(shard.status);
+  if (!diagnosis) {
+    return {{"error", Rule::kUnreachable, 0,
+             fmt::format("No node answers ({}: {}), so its {} slots may not be served.",
+                         first.address.to_string(), first.error, shard.slots.size()),
+             std::string(first.known_error != nullptr
+                             ? first.known_error->advice
+                             : "Start its nodes. If their data are lost, "
+                               "docs/operating/recovery.md says how to replace the shard.")}};
+  }
+  summary +=
+      fmt::format("{}shard {}: {}", summary.empty() ? "" : "\n", shard.number, diagnosis->summary);
+  std::vector<Finding> findings = diagnosis->findings;
+  const NodeStatus* leader = shard.status.leader();
+  // An empty cluster at the addresses of shard 1 finds nothing wrong with itself.
+  const bool alone = leader != nullptr && !leader->shard.configured;
+  if (!shard.listed || alone) {
+    findings.push_back(
+        {"error", Rule::kOtherCluster, 0,
+         fmt::format("The cluster of {} is not a part of this deployment.",
+                     first.address.to_string()),
+         "Check --nodes. If it is to join: raftkv-cli shards add, or shards replace."});
+  }
+  return findings;
+}
+
+// Each process sets its default of maxmemory as if it had the machine to itself.
+void add_crowded_machines(const std::vector<ProbedShard>& shards, std::vector<Finding>& all) {
+  struct Machine {
+    std::vector<std::string> nodes;
+    uint64_t allowed = 0;
+    uint64_t resident = 0;
+    uint64_t memory = 0;
+  };
+  std::map<std::string_view, Machine> machines;
+  for (const ProbedShard& shard : shards) {
+    for (const NodeStatus& node : shard.status.nodes) {
+      const std::string_view id = node.machine.id;
+      if (id.empty()) continue;
+      Machine& machine = machines[id];
+      machine.nodes.push_back(node.address.to_string());
+      machine.allowed += node.machine.maxmemory_bytes;
+      machine.resident += node.machine.resident_bytes;
+      machine.memory = node.machine.memory_bytes;
+    }
+  }
+  for (const auto& [id, machine] : machines) {
+    if (machine.nodes.size() < 2 || machine.allowed <= machine.memory / 10 * 8) continue;
+    // While there is much room, as in a trial, nothing has to be done yet.
+    all.push_back(
+        {machine.resident > machine.memory / 2 ? "warning" : "note", Rule::kProcessMemory, 0,
+         fmt::format("The {} nodes on the machine of {} may take {} MiB for data together "
+                     "(maxmemory), and it has {} MiB. The kernel kills a process that needs more.",
+                     machine.nodes.size(), machine.nodes.front(), machine.allowed >> 20,
+                     machine.memory >> 20),
+         fmt::format("Set maxmemory of each to about {} MiB, or move nodes to other machines.",
+                     (machine.memory / 10 * 4 / machine.nodes.size()) >> 20)});
+  }
+}
+
+}  // namespace
+
+const NodeStatus* best_informed_node(const ClusterStatus& status) {
+  const NodeStatus* best = status.leader();
+  if (best != nullptr && !best->findings.empty()) return best;
+  best = nullptr;
+  const auto rank = [](const NodeStatus& node) {
+    return std::pair(node.leader_id != 0, node.membership ? node.term : 0);
+  };
+  for (const NodeStatus& node : status.nodes) {
+    if (!node.up() || node.findings.empty()) continue;
+    if (best == nullptr || rank(node) > rank(*best)) best = &node;
+  }
+  return best;
+}
+
+std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
+  const NodeStatus* informed = best_informed_node(status);
+  if (informed == nullptr) return std::nullopt;
+  std::vector<Finding> all = informed->findings;
+  recognize_partition(status, all);
+  if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
+  for (const NodeStatus& node : status.nodes) {
+    if (informed->membership) {
+      auto seen = node.up() ? cut_off_finding(node, *informed)
+                            : unreachable_finding(node, *informed->membership);
+      if (seen) add(all, *std::move(seen));
+    }
+    // A node knows more about itself than the others do, above all if they can't reach it.
+    for (const Finding& finding : node.findings) {
+      if (finding.node != 0 && finding.node == node.id) add(all, finding);
+    }
+  }
+  drop_symptom(all, Rule::kLostData, Rule::kFounding);
+  drop_symptom(all, Rule::kLostData, Rule::kNoId);
+  drop_symptom(all, Rule::kReplacement, Rule::kWaiting);
+  merge_founders(all);
+  std::ranges::stable_sort(all, {}, severity_rank);
+  Diagnosis diagnosis;
+  const auto first =
+      std::ranges::find_if(all, [](const Finding& finding) { return finding.severity != "note"; });
+  if (first != all.end() && first->severity == "good") diagnosis.summary = first->what;
+  std::erase_if(all, [](const Finding& finding) { return finding.severity == "good"; });
+  diagnosis.findings = std::move(all);
+  return diagnosis;
+}
+
+Diagnosis diagnose_shards(const std::vector<ProbedShard>& shards) {
+  Diagnosis diagnosis;
+  std::vector<Finding>& all = diagnosis.findings;
+  for (const ProbedShard& shard : shards) {
+    for (Finding& finding : findings_of_shard(shard, diagnosis.summary)) {
+      const auto same = std::ranges::find_if(all, [&finding](const Finding& one) {
+        return one.rule == finding.rule && one.what == finding.what && one.advice == finding.advice;
+      });
+      (same != all.end() ? *same : all.emplace_back(finding)).shards.push_back(shard.number);
+    }
+  }
+  add_crowded_machines(shards, all);
+  std::ranges::stable_sort(all, {}, severity_rank);
+  if (!diagnosis.is_healthy()) diagnosis.summary.clear();
+  return diagnosis;
+}
+
+std::string finding_text(const Finding& finding) {
+  if (finding.shards.empty()) return finding.what;
+  return fmt::format("shard{} {}: {}", finding.shards.size() == 1 ? "" : "s",
+                     fmt::join(finding.shards, ", "), finding.what);
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,187 @@
+#include "client/admin/snapshot.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <thread>
+#include <utility>
+
+#include "client/admin/info_text.h"
+#include "client/admin/known_error.h"
+#include "client/admin/node_status.h"
+#include "client/error_class.h"
+
+namespace raftkv::client {
+namespace {
+
+using Failure = std::unexpected<Error>;
+
+// The pause before the nodes are asked again for a leader.
+constexpr std::chrono::milliseconds kLeaderPause{100};
+constexpr std::chrono::milliseconds kProgressPollInterval{200};
+
+// Reports the progress of the snapshot, in its own thread, until it is destroyed.
+class SaveProgressPoller {
+ public:
+  SaveProgressPoller(const Address& node, const SaveProgress& progress) {
+    if (!progress) return;
+    thread_ = std::jthread([node, &progress](const std::stop_token& stop) {
+      auto connection = Connection::connect(node, Clock::now() + kNodeTimeout);
+      std::mutex mutex;
+      std::condition_variable_any ended;
+      while (connection && !stop.stop_requested()) {
+        connection->append(std::array<std::string, 2>{"INFO", "persistence"});
+        const auto reply = connection->receive(Clock::now() + kNodeTimeout);
+        if (!reply) return;
+        const InfoText info(reply->text);
+        const uint64_t all = info.number("current_save_keys_total").value_or(0);
+        if (all != 0) progress(info.number("current_save_keys_processed").value_or(0), all);
+        std::unique_lock lock(mutex);
+        ended.wait_for(lock, stop, kProgressPollInterval, [] { return false; });
+      }
+    });
+  }
+
+ private:
+  std::jthread thread_;
+};
+
+Result<Address> find_node(const SnapshotPlan& plan, Deadline until) {
+  const std::string_view name = plan.node;
+  const auto id = info_number(name.starts_with('n') ? name.substr(1) : name);
+  if (!plan.node.empty() && !id) {
+    auto address = parse_address(plan.node);
+    if (!address) return Failure("--node: " + address.error().text);
+    return *std::move(address);
+  }
+  for (;;) {
+    const ClusterStatus status = query_status(plan.nodes, kNodeTimeout);
+    for (const NodeStatus& node : status.nodes) {
+      if (id && node.up() && node.id == *id) return node.address;
+    }
+    const NodeStatus* leader = id ? nullptr : status.leader();
+    if (leader != nullptr) return leader->address;
+    if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {
+      for (const NodeStatus& node : status.nodes) {
+        const std::string_view advice = password_advice(node.error);
+        if (advice.empty()) continue;
+        return Failure(fmt::format("{}: {}; {}", node.address.to_string(), node.error, advice));
+      }
+      return Failure(fmt::format("no node answers ({}: {}); check --nodes, and that the nodes run",
+                                 status.nodes.front().address.to_string(),
+                                 status.nodes.front().error));
+    }
+    if (Clock::now() >= until) {
+      return Failure(id ? fmt::format("node {} does not answer, or is not a member", *id)
+                        : std::string("no leader is known; --node names a node to ask instead"));
+    }
+    std::this_thread::sleep_for(kLeaderPause);
+  }
+}
+
+// Has `node` take a snapshot, over one connection.
+class SnapshotRequest {
+ public:
+  SnapshotRequest(const SnapshotPlan& plan, const Address& node, const SaveProgress& progress)
+      : plan_(plan), node_(node), progress_(progress) {}
+
+  // Nothing if the node was asked as the leader, but does not lead any more.
+  Result<std::optional<SnapshotInfo>> run() {
+    auto connected =
+        Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kNodeTimeout));
+    if (!connected) return failed("can't be reached", connected.error().text);
+    connection_.emplace(*std::move(connected));
+    // A read comes first: when it is answered, the node has applied all writes that were
+    // acknowledged before. If the user has named the node, it saves what it has even if the read
+    // fails.
+    bool confirmed = true;
+    for (const char* command : {"READONLY", "DBSIZE"}) {
+      const auto reply = call({command});
+      if (!reply) return Failure(reply.error());
+      // The standalone port refuses READONLY. It is not needed there, because the leader answers.
+      if (command == std::string_view("READONLY") && reply->text.starts_with("ERR ")) continue;
+      if (reply->is_error() && plan_.node.empty()) {
+        if (classify_error(reply->text) == ErrorClass::kFinal) return failed(command, reply->text);
+        return std::nullopt;
+      }
+      confirmed = !reply->is_error();
+    }
+    const auto reply = call({"INFO", "raft"});
+    if (!reply) return Failure(reply.error());
+    if (reply->is_error()) return failed("INFO", reply->text);
+    const InfoText raft(reply->text);
+    // A node that serves stale reads answers without a leader, too.
+    if (raft.number("raft_leader_id").value_or(0) == 0) confirmed = false;
+    if (auto saved = save(); !saved) return Failure(saved.error());
+    auto info = newest(confirmed ? 0 : raft.number("raft_last_index").value_or(0));
+    if (info) (*info)->cluster_id = raft.text("raft_cluster_id");
+    return info;
+  }
+
+ private:
+  std::unexpected<Error> failed(std::string_view what, std::string_view why) const {
+    return Failure(fmt::format("{}: {}: {}", node_.to_string(), what, why));
+  }
+
+  Result<Reply> call(const std::vector<std::string>& args) {
+    connection_->append(args);
+    auto reply = connection_->receive(plan_.deadline);
+    if (!reply) return failed(args[0], reply.error().text);
+    return reply;
+  }
+
+  Result<> save() {
+    const SaveProgressPoller watcher(node_, progress_);
+    const auto reply = call({"SAVE"});
+    if (!reply) return Failure(reply.error());
+    if (reply->is_error()) return failed("SAVE", reply->text);
+    return {};
+  }
+
+  Result<std::optional<SnapshotInfo>> newest(uint64_t unconfirmed_log_end) {
+    const auto reply = call({"RAFT.SNAPSHOT", "INFO"});
+    if (!reply) return Failure(reply.error());
+    if (reply->is_error()) return failed("RAFT.SNAPSHOT INFO", reply->text);
+    SnapshotInfo info{.unconfirmed_log_end = unconfirmed_log_end};
+    for (size_t i = 0; i + 1 < reply->elements.size(); i += 2) {
+      const std::string& name = reply->elements[i].text;
+      const auto value = static_cast<uint64_t>(reply->elements[i + 1].integer);
+      if (name == "node") info.node = value;
+      if (name == "index") info.index = value;
+      if (name == "term") info.term = value;
+      if (name == "time_ms") info.time_ms = value;
+      if (name == "bytes") info.bytes = value;
+    }
+    if (info.index == 0) return failed("RAFT.SNAPSHOT INFO", "it names no snapshot");
+    return info;
+  }
+
+  const SnapshotPlan& plan_;
+  const Address& node_;
+  const SaveProgress& progress_;
+  std::optional<Connection> connection_;
+};
+
+}  // namespace
+
+Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress& progress) {
+  const Deadline find_until = std::min(plan.deadline, Clock::now() + plan.find_timeout);
+  for (;;) {
+    const auto node = find_node(plan, find_until);
+    if (!node) return Failure(node.error());
+    const auto taken = SnapshotRequest(plan, *node, progress).run();
+    if (!taken) return Failure(taken.error());
+    if (*taken) return TakenSnapshot{*node, **taken};
+    if (Clock::now() >= find_until) {
+      return Failure("no leader is known for certain; --node names a node to ask instead");
+    }
+    std::this_thread::sleep_for(kLeaderPause);
+  }
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,97 @@
+// doctor: what is wrong with the cluster, and what to do.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "client/admin/diagnosis.h"
+#include "client/admin/known_error.h"
+#include "client/cli/commands/commands.h"
+
+namespace raftkv::client {
+namespace {
+
+using Json = nlohmann::json;
+
+constexpr int kExitNoNodeAnswered = 2;
+constexpr int64_t kDoctorTimeoutMs = 2000;
+
+std::string no_answer_reason(const ClusterStatus& status) {
+  std::string text;
+  std::string advice;
+  for (const NodeStatus& node : status.nodes) {
+    text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
+                        node.up() ? "its release does not know RAFT.FINDINGS" : node.error);
+    const KnownError* known_error = node.known_error;
+    if (known_error == nullptr || advice.find(known_error->advice) != std::string::npos) continue;
+    advice += fmt::format("\n{}", known_error->advice);
+  }
+  return text + ")" + advice;
+}
+
+std::string json_of(const Diagnosis& diagnosis) {
+  Json findings = Json::array();
+  for (const Finding& finding : diagnosis.findings) {
+    findings.push_back({{"severity", finding.severity},
+                        {"rule", finding.name()},
+                        {"node", finding.node},
+                        {"what", finding.what},
+                        {"advice", finding.advice}});
+    if (!finding.shards.empty()) findings.back()["shards"] = finding.shards;
+  }
+  const Json object = {{"well", diagnosis.is_healthy()},
+                       {"summary", diagnosis.summary},
+                       {"findings", std::move(findings)}};
+  return object.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+std::string diagnosis_text(const Diagnosis& diagnosis) {
+  std::string text = diagnosis.summary.empty() ? "" : diagnosis.summary + "\n";
+  for (const Finding& finding : diagnosis.findings) {
+    text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity,
+                        finding_text(finding));
+    if (!finding.advice.empty()) text += finding.advice + "\n";
+  }
+  return text;
+}
+
+class DoctorCommand : public CliCommand {
+ public:
+  void declare(Flags&) override {}
+  bool takes_shard() const override { return true; }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    const auto timeout = std::chrono::milliseconds(std::min(kDoctorTimeoutMs, common.timeout_ms));
+    const std::vector<ProbedShard> shards = DeploymentProbe(nodes, common.shard).ask(timeout);
+    if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
+    const ClusterStatus& status = shards.front().status;
+    const bool answered = std::ranges::any_of(shards, [](const ProbedShard& shard) {
+      return best_informed_node(shard.status) != nullptr;
+    });
+    const bool names_shards =
+        shards.size() > 1 || (shards.front().is_one_of_several && shards.front().has_not_joined());
+    const auto diagnosis =
+        names_shards && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
+    if (!diagnosis) {
+      console.err(
+          fmt::format("raftkv-cli doctor: no node could be asked ({}\n", no_answer_reason(status)));
+      return kExitNoNodeAnswered;
+    }
+    console.out(common.json ? json_of(*diagnosis) : diagnosis_text(*diagnosis));
+    return diagnosis->is_healthy() ? kExitOk : kExitFailed;
+  }
+};
+
+}  // namespace
+
+CliCommandSpecs doctor_commands() {
+  return {
+      {"doctor", "what is wrong with the cluster, and what to do",
+       "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
+       "there is a warning or an error, and with 2 if no node could be asked.",
+       make_command<DoctorCommand>},
+  };
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,372 @@
+// members list, add, remove, promote, replace, update; transfer.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "client/admin/cluster_change.h"
+#include "client/admin/members_view.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/output/json_text.h"
+#include "client/cli/output/text_table.h"
+
+namespace raftkv::client {
+namespace {
+
+using Json = nlohmann::json;
+
+Json json_of(const MembersView& view) {
+  Json members = Json::array();
+  for (const MemberView& member : view.members) {
+    Json one = {{"id", member.id},     {"role", member.role},     {"client", member.client},
+                {"peer", member.peer}, {"leader", member.leader}, {"promote", member.promote},
+                {"active", nullptr},   {"match", nullptr},        {"lag", nullptr}};
+    if (!member.name.empty()) one["name"] = member.name;
+    if (member.active) one["active"] = *member.active;
+    if (member.match) one["match"] = *member.match;
+    if (member.lag) one["lag"] = *member.lag;
+    members.push_back(std::move(one));
+  }
+  return {
+      {"cluster_id", view.cluster_id}, {"leader", view.leader}, {"term", view.term},
+      {"index", view.index},           {"phase", view.phase},   {"members", std::move(members)}};
+}
+
+std::string members_table(const MembersView& view) {
+  std::vector<std::vector<std::string>> rows = {
+      {"node", "role", "clients", "peers", "lag", "state"}};
+  const bool named =
+      std::ranges::any_of(view.members, [](const MemberView& one) { return !one.name.empty(); });
+  if (named) rows[0].insert(rows[0].begin() + 1, "name");
+  for (const MemberView& member : view.members) {
+    std::string state = member.leader ? "leader" : "unknown";
+    if (!member.leader && member.active) state = *member.active ? "up" : "silent";
+    if (member.promote) state += ", will vote once caught up";
+    rows.push_back({fmt::format("n{}", member.id), member.role, member.client, member.peer,
+                    member.lag ? std::to_string(*member.lag) : "-", state});
+    if (named) rows.back().insert(rows.back().begin() + 1, member.name.empty() ? "-" : member.name);
+  }
+  return format_table(rows) +
+         fmt::format("cluster id: {}\nphase: {}\n", view.cluster_id, view.phase);
+}
+
+// The common part of these commands: a deadline, and either progress and a conclusion for people,
+// or one JSON object for programs.
+class ChangeCommand : public CliCommand {
+ public:
+  explicit ChangeCommand(int64_t deadline_s = 60) : deadline_s_(deadline_s) {}
+
+  void declare(Flags& flags) override {
+    declare_own_flags(flags);
+    flags.number("deadline", &deadline_s_, 1, 86'400,
+                 "seconds to wait for completion; a change that has begun by then continues");
+  }
+  bool takes_shard() const override { return true; }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    const auto shard = find_one_shard(nodes, common);
+    if (!shard) return report_error(console, common, shard.error().text);
+    const auto notify = [&](const std::string& line) {
+      if (!common.json) console.err(line + "\n");
+    };
+    ClusterChange change(*shard, Clock::now() + std::chrono::seconds(deadline_s_), notify);
+    const auto start = Clock::now();
+    const ClusterChange::Outcome outcome = execute(change);
+    if (!outcome) {
+      return report_failure(console, common, outcome.error(),
+                            "see: raftkv-cli members list; repeating the command is safe");
+    }
+    const auto took = std::chrono::duration<double>(Clock::now() - start).count();
+    if (common.json) {
+      Json object = json_of(*outcome);
+      object["ok"] = true;
+      object["seconds"] = took;
+      console.out(dump(object, 2));
+    } else {
+      console.out(success_message(*outcome, took));
+    }
+    return kExitOk;
+  }
+
+ protected:
+  virtual void declare_own_flags(Flags& flags) = 0;
+  virtual ClusterChange::Outcome execute(ClusterChange& change) = 0;
+  // The human-readable result. It may say what to do next.
+  virtual std::string success_message(const MembersView& view, double seconds) const = 0;
+
+ private:
+  int64_t deadline_s_;
+};
+
+ClusterChange::Outcome bad_address_failure(std::string_view flag, const std::string& why) {
+  return std::unexpected(Error{ErrorCode::kErrorReply, fmt::format("--{}: {}", flag, why)});
+}
+
+class AddressFlags {
+ public:
+  void declare(Flags& flags) {
+    flags.required_text("client", &client_, "host:port at which clients reach it");
+    flags.required_text("peer", &peer_, "host:port at which the other nodes reach it");
+  }
+  // Calls `then` with both addresses. If one is invalid, the error names its flag.
+  ClusterChange::Outcome with_addresses(
+      const std::function<ClusterChange::Outcome(const std::string&, const std::string&)>& then)
+      const {
+    const auto client = parse_address(client_);
+    if (!client) return bad_address_failure("client", client.error().text);
+    const auto peer = parse_address(peer_);
+    if (!peer) return bad_address_failure("peer", peer.error().text);
+    return then(client->to_string(), peer->to_string());
+  }
+
+ private:
+  std::string client_;
+  std::string peer_;
+};
+
+class ListCommand : public ChangeCommand {
+ public:
+  ListCommand() : ChangeCommand(5) {}
+
+ protected:
+  void declare_own_flags(Flags&) override {}
+  ClusterChange::Outcome execute(ClusterChange& change) override { return change.view(); }
+  std::string success_message(const MembersView& view, double) const override {
+    return members_table(view);
+  }
+};
+
+class AddCommand : public ChangeCommand {
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.required_node_id("id", &id_,
+                           "the new node's id, one that was never used in this cluster");
+    addresses_.declare(flags);
+    flags.toggle("no_promote", &no_promote_,
+                 "leave it a learner: it gets the log, but does not vote");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
+      return change.add(static_cast<uint64_t>(id_), client, peer, !no_promote_);
+    });
+  }
+  std::string success_message(const MembersView& view, double seconds) const override {
+    std::string text = no_promote_
+                           ? fmt::format(
+                                 "node {} is a learner ({:.1f} s). Next, once it has caught up: "
+                                 "raftkv-cli members promote --id {}\n",
+                                 id_, seconds, id_)
+                           : fmt::format("node {} votes ({:.1f} s).\n", id_, seconds);
+    const auto voters = std::ranges::count_if(view.members, &MemberView::voter);
+    if (voters % 2 == 0) {
+      text += fmt::format(
+          "{} voters survive the loss of no more nodes than {} would: add or remove one more.\n",
+          voters, voters - 1);
+    }
+    return text;
+  }
+
+ private:
+  int64_t id_ = 0;
+  AddressFlags addresses_;
+  bool no_promote_ = false;
+};
+
+std::string advice_after_removal(int64_t id) {
+  return fmt::format(
+      "Next: stop node {} if it runs, and delete its data directory. A new node needs a new id.\n",
+      id);
+}
+
+class RemoveCommand : public ChangeCommand {
+ public:
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    if ((id_ == 0) != node_name_.empty()) return ChangeCommand::run(console, nodes, common);
+    console.err("raftkv-cli members remove: either --id or --name is required\n");
+    return kExitUsage;
+  }
+
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.node_id("id", &id_, "the node to remove");
+    flags.text("name", &node_name_, "instead of --id: its --node_name");
+    flags.toggle("missing-ok", &missing_ok_, "succeed even if there is no such member");
+    flags.toggle("force", &force_, "even if a majority of the others does not answer");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    if (node_name_.empty() && !missing_ok_)
+      return change.remove(static_cast<uint64_t>(id_), force_);
+    const auto now = change.view();
+    if (!now) return now;
+    // During a replacement two members have the same name: skip the one that is leaving.
+    const auto member = std::ranges::find_if(now->members, [this](const MemberView& one) {
+      if (node_name_.empty()) return one.id == static_cast<uint64_t>(id_);
+      return one.name == node_name_ && one.role != "leaving";
+    });
+    id_ = member == now->members.end() ? 0 : static_cast<int64_t>(member->id);
+    if (id_ != 0) return change.remove(member->id, force_);
+    if (missing_ok_) return now;
+    return std::unexpected(
+        Error{ErrorCode::kErrorReply,
+              fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
+  }
+  std::string success_message(const MembersView&, double seconds) const override {
+    if (id_ == 0) return "there is no such member.\n";
+    return fmt::format("node {} is removed ({:.1f} s).\n{}", id_, seconds,
+                       node_name_.empty() ? advice_after_removal(id_)
+                                          : "Next: stop it. At its next start it joins again.\n");
+  }
+
+ private:
+  int64_t id_ = 0;
+  std::string node_name_;
+  bool missing_ok_ = false;
+  bool force_ = false;
+};
+
+class PromoteCommand : public ChangeCommand {
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.required_node_id("id", &id_, "the learner to promote");
+    flags.toggle("force", &force_, "even if a majority of the resulting voters does not answer");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    return change.promote(static_cast<uint64_t>(id_), force_);
+  }
+  std::string success_message(const MembersView&, double seconds) const override {
+    return fmt::format("node {} votes ({:.1f} s).\n", id_, seconds);
+  }
+
+ private:
+  int64_t id_ = 0;
+  bool force_ = false;
+};
+
+class UpdateCommand : public ChangeCommand {
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.required_node_id("id", &id_, "the node that moves");
+    addresses_.declare(flags);
+    flags.toggle("force", &force_, "even if the other nodes are not a majority without it");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
+      return change.update(static_cast<uint64_t>(id_), client, peer, force_);
+    });
+  }
+  std::string success_message(const MembersView&, double seconds) const override {
+    return fmt::format(
+        "node {} is known at its new addresses ({:.1f} s).\nNext: unless it runs there, stop it, "
+        "change its own addresses in its settings (--cluster or --listen, --standalone_listen, "
+        "--http_listen), and start it.\n",
+        id_, seconds);
+  }
+
+ private:
+  int64_t id_ = 0;
+  AddressFlags addresses_;
+  bool force_ = false;
+};
+
+// Adds the new node first, so that there are never fewer voters than before. But if it takes over
+// an address of the old node, the old node is removed first.
+class ReplaceCommand : public ChangeCommand {
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.required_node_id("id", &old_id_, "the node to remove");
+    flags.required_node_id("new_id", &new_id_, "the new node's id, one that was never used");
+    addresses_.declare(flags);
+    flags.toggle("force", &force_, "even if a majority of the others does not answer");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
+      return replace(change, client, peer);
+    });
+  }
+  std::string success_message(const MembersView&, double seconds) const override {
+    return fmt::format("node {} votes in place of node {} ({:.1f} s).\n{}", new_id_, old_id_,
+                       seconds, old_is_elsewhere_ ? advice_after_removal(old_id_) : "");
+  }
+
+ private:
+  ClusterChange::Outcome replace(ClusterChange& change, const std::string& client,
+                                 const std::string& peer) {
+    const auto old_id = static_cast<uint64_t>(old_id_);
+    const auto new_id = static_cast<uint64_t>(new_id_);
+    const auto before = RAFTKV_TRY(change.view());
+    const MemberView* old = before.find(old_id);
+    // An earlier attempt that was interrupted may have done the first half already.
+    if (old == nullptr && before.find(new_id) == nullptr && !removed_here_) {
+      return std::unexpected(
+          Error{ErrorCode::kErrorReply,
+                fmt::format("node {} is not a member; to add node {}: raftkv-cli members add",
+                            old_id, new_id)});
+    }
+    const bool same_address = old != nullptr && (old->client == client || old->peer == peer);
+    old_is_elsewhere_ = old != nullptr && !same_address;
+    if (same_address) {
+      RAFTKV_TRY(change.remove(old_id, force_));
+      removed_here_ = true;
+      return change.add(new_id, client, peer, true);
+    }
+    auto added = change.add(new_id, client, peer, true);
+    if (!added || old == nullptr) return added;
+    return change.remove(old_id, force_);
+  }
+
+  int64_t old_id_ = 0;
+  int64_t new_id_ = 0;
+  AddressFlags addresses_;
+  bool force_ = false;
+  bool removed_here_ = false;
+  // True if the old node's addresses differ from the new one's. Only then is the operator told to
+  // stop it and delete its data directory, which could otherwise be the new node's.
+  bool old_is_elsewhere_ = false;
+};
+
+class TransferCommand : public ChangeCommand {
+ protected:
+  void declare_own_flags(Flags& flags) override {
+    flags.node_id("to", &target_,
+                  "the new leader; default: the node that has caught up the furthest");
+  }
+  ClusterChange::Outcome execute(ClusterChange& change) override {
+    return change.transfer(static_cast<uint64_t>(target_));
+  }
+  std::string success_message(const MembersView& view, double seconds) const override {
+    return fmt::format("node {} leads ({:.2f} s).\n", view.leader, seconds);
+  }
+
+ private:
+  int64_t target_ = 0;
+};
+
+}  // namespace
+
+CliCommandSpecs members_commands() {
+  return {
+      {"members list", "who belongs to the cluster", "As the leader sees it.",
+       make_command<ListCommand>},
+      {"members add", "add a node",
+       "Start it first: raftkv-server --join --node_id N --listen HOST:PORT --cluster_id ID.\n"
+       "Waits until it has caught up and votes. Repeating the command is safe.",
+       make_command<AddCommand>},
+      {"members remove", "remove a node",
+       "A leader transfers leadership first. Repeat the command only if the outcome is unknown.",
+       make_command<RemoveCommand>},
+      {"members promote", "promote a learner to voter", "Needed only after add --no_promote.",
+       make_command<PromoteCommand>},
+      {"members replace", "replace a member with a new node",
+       "Adds the new node, waits until it votes, then removes the old one. With the same\n"
+       "addresses, the order is reversed. Repeating the command is safe.",
+       make_command<ReplaceCommand>},
+      {"members update", "change the addresses of a member",
+       "Run this before starting the node at its new addresses.", make_command<UpdateCommand>},
+      {"transfer", "transfer leadership to another node",
+       "Clients wait for a few milliseconds, and no command fails.", make_command<TransferCommand>},
+  };
+}
+
+}  // namespace raftkv::client

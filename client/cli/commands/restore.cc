@@ -1,0 +1,151 @@
+// backup list, backup verify, restore.
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <nlohmann/json.hpp>
+
+#include "client/backup/shard_backup.h"
+#include "client/backup/verify.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/output/json_text.h"
+
+namespace raftkv::client {
+namespace {
+
+constexpr char kNewest[] = "newest";
+constexpr char kSourceHelp[] =
+    "the location of a backup (a directory, s3://bucket/path, or remote:path of rclone), one "
+    "archive in it, or the data directory of a node";
+
+// This process becomes raftkv-server; returns only on failure.
+int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
+  arguments.insert(arguments.begin(), server_program());
+  if (json) arguments.emplace_back("--print_json");
+  std::vector<char*> argv;
+  for (std::string& argument : arguments) argv.push_back(argument.data());
+  argv.push_back(nullptr);
+  ::execvp(argv[0], argv.data());
+  console.err(fmt::format("raftkv-cli: {}: {}\n", kNeedsServer, std::strerror(errno)));
+  return kExitFailed;
+}
+
+class BackupVerifyCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.argument("from", &from_, "the location, as raftkv-cli backup gets it");
+    flags.number("digest_wait_s", &digest_wait_s_, 0, 86'400,
+                 "how long to wait for the digest that follows a new snapshot, in seconds");
+  }
+  bool takes_shard() const override { return true; }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    const auto location = storage::Location::parse(from_);
+    if (!location) return report_usage_error(console, common, "--from: " + location.error().text);
+    return run_on_each_shard(console, nodes, common,
+                             [&](const Console& own, const ProbedShard& shard) {
+                               const auto joined = check_stands_for_shard(shard);
+                               if (!joined && common.shard == 0)
+                                 return report_error(own, common, joined.error().text);
+                               return verify_and_print(own, shard.nodes, common, *location);
+                             });
+  }
+
+ private:
+  int verify_and_print(const Console& console, const std::vector<Address>& nodes,
+                       const CommonFlags& common, const storage::Location& location) {
+    const auto notify = [&console](const std::string& text) { console.err(text + "\n"); };
+    const auto report = verify_backup({.nodes = nodes,
+                                       .location = location,
+                                       .timeout = common.timeout(),
+                                       .digest_wait = std::chrono::seconds(digest_wait_s_),
+                                       .notify = notify});
+    if (!report) return report_error(console, common, report.error().text);
+    for (const std::string warning : report->at("warnings")) notify("warning: " + warning);
+    console.out(common.json ? dump(*report)
+                            : fmt::format("{}: restored keys={} index={} time={}; the digest at "
+                                          "index {} is the cluster's\n",
+                                          report->value("archive", ""), report->at("keys").dump(),
+                                          report->at("index").dump(), report->at("time").dump(),
+                                          report->at("compared_index").dump()));
+    return kExitOk;
+  }
+
+  std::string from_;
+  int64_t digest_wait_s_ = 300;
+};
+
+class BackupListCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override { flags.argument("from", &from_, kSourceHelp); }
+  bool takes_shard() const override { return true; }
+  int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
+    return exec_server(console,
+                       {"--list_backup=" + (from_.empty() ? "." : from_),
+                        fmt::format("--restore_shard={}", common.shard)},
+                       common.json);
+  }
+
+ private:
+  std::string from_;
+};
+
+class RestoreCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.argument("from", &from_, kSourceHelp);
+    flags.required_text(
+        "out", &out_,
+        "the RDB file to write; it must not exist. With shards, dump.rdb stands for "
+        "dump.shard-1.rdb and so on");
+    flags.text("until", &until_,
+               "restore the writes up to this time: '2026-12-26 14:02:11', local or with a zone");
+    flags.number("before_index", &before_index_, 2, INT64_MAX,
+                 "restore the writes before this log entry instead");
+    flags.text("deployment", &deployment_,
+               "if the location has the shards of several deployments: the id of one");
+  }
+  bool takes_shard() const override { return true; }
+
+  int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
+    std::vector<std::string> arguments = {
+        "--restore=" + (from_.empty() ? "." : from_), "--restore_out=" + out_,
+        fmt::format("--restore_before_index={}", before_index_),
+        fmt::format("--restore_shard={}", common.shard), "--restore_deployment=" + deployment_};
+    // An empty --until, as from an unset shell variable, is passed as " ", which the server
+    // refuses.
+    if (until_ != kNewest)
+      arguments.push_back("--restore_until=" + (until_.empty() ? " " : until_));
+    return exec_server(console, std::move(arguments), common.json);
+  }
+
+ private:
+  std::string from_;
+  std::string out_;
+  std::string until_ = kNewest;
+  int64_t before_index_ = 0;
+  std::string deployment_;
+};
+
+}  // namespace
+
+CliCommandSpecs restore_commands() {
+  return {
+      {"backup list", "what an archive or a data directory can restore",
+       "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
+       "Exits with 1 if a file is damaged, or if nothing can be restored.",
+       make_command<BackupListCommand>},
+      {"backup verify", "prove by a trial restore that a backup works",
+       "Restores the newest state, compares it with the cluster's digest, and tells the cluster\n"
+       "the result. Needs raftkv-server, as much memory as a node, and room in TMPDIR.",
+       make_command<BackupVerifyCommand>},
+      {"restore", "write the data of an earlier moment to an RDB file",
+       "From an archive, or from the data directory of a node, which may be running. Asks no\n"
+       "node, and changes nothing. Needs raftkv-server, and as much memory as a node.",
+       make_command<RestoreCommand>},
+  };
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,134 @@
+// upgrade status, upgrade finish.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+
+#include "client/admin/fastest_first.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/output/json_text.h"
+#include "client/cli/output/text_table.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+namespace {
+
+// The reply to RAFT.UPGRADE STATUS.
+struct Versions {
+  int64_t cluster = 0;
+  std::map<int64_t, int64_t> supported;  // by the member's id; 0: not known
+
+  bool unfinished() const {
+    return std::ranges::any_of(supported, [this](const auto& one) { return one.second > cluster; });
+  }
+};
+
+// The value of a field in a list of names and values; nil if there is none.
+Reply reply_field_named(const Reply& fields, std::string_view name) {
+  for (size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
+    if (fields.elements[i].text == name) return fields.elements[i + 1];
+  }
+  return {};
+}
+
+Versions parse_versions(const Reply& reply) {
+  Versions versions{.cluster = reply_field_named(reply, "cluster_version").integer,
+                    .supported = {}};
+  const Reply members = reply_field_named(reply, "members");
+  for (const Reply& member : members.elements) {
+    versions.supported[reply_field_named(member, "id").integer] =
+        reply_field_named(member, "supports").integer;
+  }
+  return versions;
+}
+
+std::string versions_as_json(const Versions& versions) {
+  nlohmann::json members = nlohmann::json::array();
+  for (const auto& [id, version] : versions.supported) {
+    members.push_back({{"id", id}, {"supports", nullptr}});
+    if (version != 0) members.back()["supports"] = version;
+  }
+  return dump({{"ok", true},
+               {"cluster_version", versions.cluster},
+               {"unfinished", versions.unfinished()},
+               {"members", std::move(members)}},
+              2);
+}
+
+std::string versions_as_text(const Versions& versions) {
+  std::vector<std::vector<std::string>> rows = {{"node", "supports"}};
+  for (const auto& [id, version] : versions.supported) {
+    rows.push_back({fmt::format("n{}", id), version == 0 ? "unknown" : std::to_string(version)});
+  }
+  std::string text = format_table(rows) + fmt::format("cluster version: {}\n", versions.cluster);
+  if (!versions.unfinished()) return text;
+  return text +
+         "The upgrade is unfinished. When all nodes run the new release, and you want to keep it: "
+         "raftkv-cli upgrade finish\n";
+}
+
+class UpgradeCommand : public CliCommand {
+ public:
+  explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
+
+  void declare(Flags&) override {}
+  bool takes_shard() const override { return true; }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    auto shards = find_shards(nodes, common.shard, common.timeout());
+    if (shards && is_finish_command_ && common.shard == 1) {
+      if (const auto others = find_shards(nodes, 0, common.timeout());
+          !others || others->size() > 1)
+        shards = std::unexpected("shard 1 must be the last; leave --shard out");
+    }
+    if (!shards) return report_error(console, common, shards.error().text);
+    // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
+    // another shard.
+    if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
+    int worst = kExitOk;
+    return run_on_shards(
+        console, common.json, *shards, [&](const Console& own, const ProbedShard& shard) {
+          if (is_finish_command_ && shard.number == 1 && worst != kExitOk)
+            return report_error(own, common, "left as it is until the others have finished");
+          const int code = run_on(own, shard.nodes, common);
+          worst = std::max(worst, code);
+          return code;
+        });
+  }
+
+ private:
+  int run_on(const Console& console, const std::vector<Address>& nodes,
+             const CommonFlags& common) const {
+    const std::chrono::milliseconds timeout = common.timeout();
+    ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
+    Result<Reply> result =
+        is_finish_command_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
+    if (result) result = client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead);
+    if (!result) {
+      return report_failure(console, common, result.error(), "repeating the command is safe");
+    }
+    const Versions versions = parse_versions(*result);
+    console.out(common.json ? versions_as_json(versions) : versions_as_text(versions));
+    return kExitOk;
+  }
+
+  const bool is_finish_command_;
+};
+
+}  // namespace
+
+CliCommandSpecs upgrade_commands() {
+  return {
+      {"upgrade status", "the cluster version, and what each node supports",
+       "An upgrade is unfinished while a node supports a newer version than the cluster has.",
+       make_command<UpgradeCommand, false>},
+      {"upgrade finish", "let the cluster use what the new release has added",
+       "All nodes must run the new release. After this, no node can roll back.\n"
+       "Repeating the command is safe.",
+       make_command<UpgradeCommand, true>},
+  };
+}
+
+}  // namespace raftkv::client

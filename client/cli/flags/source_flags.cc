@@ -1,0 +1,43 @@
+#include "client/cli/flags/source_flags.h"
+
+#include <fmt/format.h>
+
+#include "client/cli/flags/password.h"
+
+namespace raftkv::client {
+
+void SourceFlags::declare(Flags& flags, bool required) {
+  const std::string help =
+      "host:port or rediss://host:port of the Redis or Valkey; of a cluster, any node";
+  if (required) {
+    flags.required_text("from", &from_, help);
+  } else {
+    flags.text("from", &from_, help + " (default: the source of the migration)");
+  }
+  flags.text("from_user", &user_, "the ACL user for that Redis");
+  flags.text("from_password_file", &password_file_,
+             "a file whose first line is the password of that Redis. Without it the environment "
+             "variable RAFTKV_FROM_PASSWORD is used");
+  tls_.declare(flags);
+  flags.number("patience_s", &timeout_s_, 1, 3600,
+               "for how many seconds that Redis or the cluster may be silent");
+}
+
+Result<RedisSource::Options> SourceFlags::options(const std::string& default_from) {
+  const auto url = tls_.read_urls(from_.empty() ? default_from : from_);
+  const auto address = url ? parse_address(url->addresses) : std::unexpected(url.error());
+  if (!address) return std::unexpected("--from: " + address.error().text);
+  const auto password = find_password(password_file_, {"RAFTKV_FROM_PASSWORD"});
+  if (!password) {
+    return std::unexpected(
+        fmt::format("--from_password_file {}: {}", password_file_, password.error().text));
+  }
+  auto tls = RAFTKV_TRY(tls_.options());
+  return RedisSource::Options{.address = *address,
+                              .tls = std::move(tls),
+                              .user = url->user.empty() ? user_ : url->user,
+                              .password = url->password.empty() ? *password : url->password,
+                              .timeout = std::chrono::seconds(timeout_s_)};
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,140 @@
+#include "client/import/import.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "client/import/import_writer.h"
+#include "client/transfer/skipped_data.h"
+#include "storage/archive/shard_files.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
+
+namespace raftkv::client {
+namespace {
+
+using storage::RdbReader;
+using Item = RdbReader::Item;
+
+// Calls visit(reader, item) for each item of the file, also for its end. Stops early if it returns
+// false.
+template <typename Visit>
+Result<> read_keys(const std::string& file, Visit visit) {
+  auto source = storage::RdbFile::open(file);
+  if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error().text));
+  RdbReader reader(*source, {.report_unsupported = true});
+  while (true) {
+    const auto item = reader.next();
+    if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error().text));
+    if (!visit(reader, *item) || *item == Item::kEnd) return {};
+  }
+}
+
+// Decides what is taken from each of `files`, the indices of those of one deployment.
+Result<> share_slots(const std::vector<size_t>& files, const std::vector<ShardRecord>& all,
+                     ImportCheck& check) {
+  std::vector<ShardRecord> records;
+  for (const size_t i : files) records.push_back(all[i]);
+  const SlotMap winners = storage::slots_of_files(records);
+  const size_t newest =
+      std::ranges::max(files, {}, [&all](size_t i) { return all[i].shared_version; });
+  SlotSet taken;
+  for (const size_t i : files) {
+    ImportFile& file = check.files[i];
+    file.slots = storage::slots_won(all[i], winners);
+    file.with_libraries = i == newest;
+    if (!(taken & file.slots).empty()) {
+      return std::unexpected(
+          fmt::format("{} and an earlier file are both of shard {}; give one file of each shard",
+                      file.path, all[i].number));
+    }
+    taken = taken | file.slots;
+  }
+  check.missing_slots += kSlotCount - taken.size();
+  return {};
+}
+
+ImportOutcome write_files(const std::vector<ImportFile>& files, const ImportPlan& plan,
+                          const ImportProgress& progress) {
+  ImportWriter writer(plan, progress);
+  // A file has its libraries first. They are loaded last, so that a rejected one loses no keys.
+  std::vector<std::string> libraries;
+  bool whole = true;
+  for (const ImportFile& file : files) {
+    if (!whole) break;
+    const auto read = read_keys(file.path, [&](const RdbReader& reader, Item item) {
+      if (item == Item::kLibrary && file.with_libraries &&
+          std::ranges::count(libraries, reader.value()) == 0)
+        libraries.emplace_back(reader.value());
+      whole = item == Item::kEnd;
+      if (item != Item::kKey || !file.slots.contains(key_slot(reader.key()))) return true;
+      return writer.import_one_key(current_rdb_key(reader));
+    });
+    if (!read) whole = writer.fail(read.error().text, false);
+  }
+  for (const std::string& code : libraries) {
+    if (!whole || !writer.import_library(code)) break;
+  }
+  return writer.finish();
+}
+
+std::optional<uint64_t> evicted_keys(const std::vector<ProbedShard>& shards,
+                                     const ClientOptions& options) {
+  uint64_t sum = 0;
+  for (const ProbedShard& shard : shards) {
+    const auto info = ClusterClient(shard.nodes, options).command({"INFO", "stats"}, Retry::kRead);
+    const auto keys = info ? InfoText(info->text).number("evicted_keys") : std::nullopt;
+    if (!keys) return std::nullopt;
+    sum += *keys;
+  }
+  return sum;
+}
+
+}  // namespace
+
+Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
+  ImportCheck check;
+  std::vector<storage::ShardFileReader> shards(paths.size());
+  std::vector<ShardRecord> records;
+  std::map<std::string, std::vector<size_t>> deployments;
+  for (size_t i = 0; i < paths.size(); ++i) {
+    SkippedData skipped;
+    const auto read = read_keys(paths[i], [&](const RdbReader& reader, Item item) {
+      shards[i].take(reader, item);
+      if (item == Item::kModuleData) skipped.add_module(reader.name());
+      if (item == Item::kUnsupportedKey)
+        skipped.add_key(reader.value(), reader.key(), reader.database());
+      return true;
+    });
+    if (!read) return std::unexpected(read.error());
+    const auto record = shards[i].record();
+    if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error().text));
+    if (record->number != 0) deployments[record->topology.deployment].push_back(i);
+    records.push_back(*record);
+    check.files.push_back({.path = paths[i], .unsupported = skipped.text()});
+  }
+  for (const auto& [id, files] : deployments) {
+    RAFTKV_TRY(share_slots(files, records, check));
+  }
+  for (size_t i = 0; i < paths.size(); ++i) check.keys += shards[i].keys_in(check.files[i].slots);
+  return check;
+}
+
+// Data that RaftKV can't hold is skipped. check_import() has reported it.
+ImportOutcome import_files(const std::vector<ImportFile>& files,
+                           const std::vector<ProbedShard>& shards, const ImportPlan& plan,
+                           const ImportProgress& progress) {
+  const auto before = evicted_keys(shards, plan.client);
+  ImportOutcome outcome = write_files(files, plan, progress);
+  if (!before || !outcome.error.empty()) return outcome;
+  if (const auto after = evicted_keys(shards, plan.client); after > before) {
+    outcome.error = fmt::format("the cluster has evicted {} keys meanwhile: raise --maxmemory",
+                                *after - *before);
+  }
+  return outcome;
+}
+
+}  // namespace raftkv::client

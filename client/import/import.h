@@ -1,0 +1,69 @@
+// Writes the keys and the function libraries of RDB files to a cluster.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "base/slots.h"
+#include "client/admin/deployment.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+
+struct ImportPlan {
+  std::vector<Address> nodes;
+  ClientOptions client;
+  int64_t pipeline = 128;
+  bool replace = false;
+  bool skip_unsupported = false;  // leave out data that RaftKV can't hold
+  // The import fails if nothing succeeds for this long. It must be longer than a failover.
+  std::chrono::milliseconds stall_timeout{30'000};
+};
+
+struct ImportOutcome {
+  uint64_t keys = 0;                       // that were read
+  uint64_t imported = 0;                   // written, or already there (same value and TTL)
+  uint64_t expired = 0;                    // not sent, because they had expired
+  uint64_t existing = 0;                   // not changed, because they have another value there
+  uint64_t libraries = 0;                  // function libraries that are there now
+  uint64_t bytes = 0;                      // of keys and values sent
+  std::vector<std::string> some_existing;  // a few names of `existing` keys
+  // Names of libraries that were not changed, because they have other code there.
+  std::vector<std::string> libraries_existing;
+  // For each library that skip_unsupported has left out: its name and the reason.
+  std::vector<std::string> libraries_refused;
+  std::chrono::duration<double> elapsed{0};
+  std::string error;             // why the import ended early; empty if it did not
+  bool outcome_unknown = false;  // with an error: the last keys sent may or may not be there
+};
+
+struct ImportFile {
+  std::string path;
+  // The file of a shard may have stale keys of other slots.
+  SlotSet slots = SlotSet::all();
+  bool with_libraries = true;  // all shards have the same ones, so one file is enough
+  std::string unsupported{};   // data that RaftKV can't hold, as SkippedData::text(); empty: none
+};
+
+struct ImportCheck {
+  std::vector<ImportFile> files;
+  uint64_t keys = 0;
+  size_t missing_slots = 0;  // of shards whose files are not given
+};
+
+// Reads the whole files and sends nothing. The error names what is wrong with a file.
+Result<ImportCheck> check_import(const std::vector<std::string>& paths);
+
+// Is called after each batch with the number of keys that are done. It may be empty.
+using ImportProgress = std::function<void(uint64_t)>;
+
+// Also fails if one of `shards` has evicted keys meanwhile, as a cache does when it is full.
+ImportOutcome import_files(const std::vector<ImportFile>& files,
+                           const std::vector<ProbedShard>& shards, const ImportPlan& plan,
+                           const ImportProgress& progress);
+
+}  // namespace raftkv::client

@@ -1,0 +1,409 @@
+#include "client/migrate/cutover.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <list>
+#include <ranges>
+#include <span>
+
+#include "client/migrate/consumer_groups.h"
+#include "client/migrate/fence.h"
+#include "client/migrate/migration.h"
+#include "client/migrate/users_and_functions.h"
+#include "client/transfer/skipped_data.h"
+
+namespace raftkv::client {
+namespace {
+
+// The steps of a cutover that concern one target, of which each shard is one.
+class CutoverPart {
+ public:
+  // `shards`: the primaries that have its slots.
+  CutoverPart(Target target, Shards shards, ImportStatus import, Reporter& reporter)
+      : target_(std::move(target)),
+        shards_(std::move(shards)),
+        import_(std::move(import)),
+        reporter_(reporter) {}
+
+  Target& target() { return target_; }
+  const ImportStatus& import() const { return import_; }
+  // True if it has ended raftkv-cli migrate.
+  bool has_taken_over() const { return writer_.has_value(); }
+  bool has_skipped_a_key() const {
+    return !import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key());
+  }
+
+  Result<> check_complete() {
+    const Progress& progress = import_.progress;
+    if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    return target_.check_source_intact(shards_, progress);
+  }
+
+  // By SCAN there is nothing to wait for, because complete() compares all keys.
+  Result<> catch_up(std::chrono::milliseconds limit) {
+    if (import_.progress.by_scan) return {};
+    const auto now = target_.catch_up(shards_, limit);
+    if (!now) return std::unexpected(now.error().text + ". A larger --wait_ms gives it more time");
+    import_ = *now;
+    return {};
+  }
+
+  // Scans the cluster only if a stream with consumer groups may have been added since the last
+  // call.
+  Result<> list_streams() {
+    const Progress& progress = import_.progress;
+    if (progress.needs_comparison || progress.group_changes == listed_group_changes_) return {};
+    auto found = RAFTKV_TRY(find_streams_with_groups(target_));
+    streams_ = std::move(found);
+    listed_group_changes_ = progress.group_changes;
+    return {};
+  }
+
+  // Copies what the replication stream has not brought. The source must take no writes.
+  Result<> complete(bool compares_all) {
+    const Result<> done =
+        compares_all || import_.progress.needs_comparison ? repair() : copy_groups();
+    return done && writer_ ? writer_->commit() : done;
+  }
+
+  Result<Reply> end_import() {
+    return target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
+  }
+
+ private:
+  // Takes the import over from raftkv-cli migrate, which then exits.
+  Result<LiveMigration*> writer() {
+    if (writer_) return &*writer_;
+    writer_.emplace(target_, reporter_);
+    RAFTKV_TRY(writer_->begin(import_.source, import_));
+    import_.token = writer_->token();
+    writer_->hide_progress();
+    Progress& progress = writer_->progress();
+    progress.trouble = "a cutover has taken over; if it has failed, run migrate again";
+    // If this process dies, it may leave a part of a key.
+    progress.require_comparison();
+    return &*writer_;
+  }
+
+  Result<> copy_groups() {
+    RAFTKV_TRY(list_streams());
+    return copy_consumer_groups(shards_, target_, streams_, [this] { return writer(); });
+  }
+
+  // Compares all keys and copies those that differ.
+  Result<> repair() {
+    const auto writing = RAFTKV_TRY(writer());
+    LiveMigration& migration = *writing;
+    uint64_t keys = 0;
+    uint64_t repaired = 0;
+    const auto repair = [&](const BatchComparison& compared) {
+      reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
+      repaired += compared.differences.size();
+      return migration.repair(compared);
+    };
+    RAFTKV_TRY(compare_all(shards_, target_, repair));
+    reporter_.result(
+        target_.labeled(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired)));
+    return {};
+  }
+
+  Target target_;
+  Shards shards_;
+  ImportStatus import_;
+  Reporter& reporter_;
+  std::optional<LiveMigration> writer_;
+  KeysByDatabase streams_;  // with consumer groups
+  uint64_t listed_group_changes_ = 0;
+};
+using CutoverParts = std::list<CutoverPart>;
+
+void persist_fence(Fence& fence, Reporter& reporter) {
+  if (const auto done = fence.persist(); !done)
+    reporter.warn(done.error().text + "\nSo it takes writes again after a restart.");
+}
+
+// The first shard has left import mode, and that is the decision. So the source stays fenced.
+Result<> end_other_imports(std::span<Target> others) {
+  const auto end_import = [](Target& target) -> Result<> {
+    const auto import = RAFTKV_TRY(target.import());
+    if (!import) return {};
+    if (!import->progress.following)
+      return std::unexpected("its copy is no longer complete: " + import->progress.text());
+    return without_value(target.call({"RAFT.IMPORT", "END", import->token}));
+  };
+  for (Target& target : others) {
+    const Result<> ended = target.labeled(end_import(target));
+    if (ended) continue;
+    return make_error(ErrorCode::kOutcomeUnknown,
+                      ended.error().text +
+                          "\nOther shards take writes already, so the source must stay fenced. "
+                          "Run the cutover again.");
+  }
+  return {};
+}
+
+class Cutover {
+ public:
+  Cutover(const CutoverPlan& plan, Shards& shards, CutoverParts& parts, Reporter& reporter)
+      : plan_(plan), shards_(shards), parts_(parts), reporter_(reporter), fence_(shards) {}
+
+  Result<> run() {
+    if (const auto ready = prepare(); !ready) return give_up(ready.error().text);
+    const Clock::time_point begun = Clock::now();
+    Result<> switched = switch_over();
+    const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
+    if (paused_) send_to_all({"CLIENT", "UNPAUSE"});
+    if (!switched) return switched;
+    reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
+                                 import_.source, took_ms));
+    for (const CutoverPart& part : parts_) {
+      for (const DatabaseKey& key : part.import().progress.skipped)
+        reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
+    }
+    if (plan_.reverse) return reverse();
+    if (plan_.writers_stopped) return {};
+    reporter_.result(fmt::format(
+        "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
+        fence_.undo_command()));
+    persist_fence(fence_, reporter_);
+    return {};
+  }
+
+ private:
+  // Does all that takes time or may fail, while the source still takes writes.
+  Result<> prepare() {
+    const Progress& progress = import_.progress;
+    skip_.merge(progress.skip);
+    skip_.merge(plan_.skip);
+    RAFTKV_TRY(for_each_part(&CutoverPart::check_complete));
+    if (const auto can = plan_.writers_stopped ? Result<>() : fence_.prepare(); !can) {
+      return std::unexpected(can.error().text +
+                             "\nIf the source can't be fenced, stop all programs that write to it, "
+                             "and add --writers_stopped.");
+    }
+    if (plan_.reverse) {
+      reverse_to_ = RAFTKV_TRY(check_reversible(*plan_.reverse, shards_, target_));
+      // No key may be missing, because the source will lose it, too.
+      const auto found = RAFTKV_TRY(verify(shards_, target_, SkipRules(), reporter_));
+      if (!found.differences.empty()) return std::unexpected(found.text());
+    }
+    RAFTKV_TRY(catch_up());
+    RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
+    if (!skip_.all_users) {
+      auto names = RAFTKV_TRY(new_users(shards_, target_, skip_));
+      names.insert(progress.users.begin(), progress.users.end());
+      RAFTKV_TRY(copy_users(shards_, target_, names, skip_, reporter_));
+    }
+    return copy_libraries();
+  }
+
+  // Does all that needs a source without writes, and can still be undone.
+  Result<> complete() {
+    RAFTKV_TRY(stop_writes());
+    RAFTKV_TRY(catch_up());
+    if (target_.is_shard()) RAFTKV_TRY(check_no_slot_moves());
+    RAFTKV_TRY(
+        for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); }));
+    if (plan_.reverse && parts_.front().has_skipped_a_key())
+      return std::unexpected("--reverse would delete the skipped keys at the source");
+    RAFTKV_TRY(copy_libraries());
+    return fenced_ ? fence_.check() : Result<>();
+  }
+
+  Result<> switch_over() {
+    if (const auto completed = complete(); !completed) return give_up(completed.error().text);
+    if (const Result<Reply> ended = parts_.front().end_import(); !ended) {
+      if (ended.error().code != ErrorCode::kOutcomeUnknown) return give_up(ended.error().text);
+      return make_error(ErrorCode::kOutcomeUnknown,
+                        ended.error().text +
+                            "\nThe source stays fenced. If raftkv-cli migrate status still "
+                            "shows the migration, run the cutover again. Otherwise it is done.");
+    }
+    std::vector<Target> others;
+    for (CutoverPart& part : parts_ | std::views::drop(1)) others.push_back(part.target().clone());
+    Result<> ended = end_other_imports(others);
+    if (!ended && fenced_) persist_fence(fence_, reporter_);
+    return ended;
+  }
+
+  // Returns the error of a failed cutover. Lets the source take writes again only if the cluster is
+  // still in import mode: after another cutover has succeeded, both would take writes.
+  Result<> give_up(const std::string& error) {
+    if (const auto import = target_.import(); import && !*import) {
+      return std::unexpected(
+          "Meanwhile another cutover, or an abort, has ended the migration, and the cluster takes "
+          "writes. After a cutover the source must stay fenced. Only after an abort, set its "
+          "min-replicas-to-write back.");
+    }
+    if (!fenced_ && fence_.was_already_raised()) {
+      return std::unexpected(
+          fmt::format("{}\nAnother cutover has fenced the source. Wait until it has ended. Only if "
+                      "raftkv-cli migrate status then still shows the migration, undo it by: {}",
+                      error, fence_.undo_command()));
+    }
+    if (!fenced_) return std::unexpected(error + "\nThe cutover has not taken place.");
+    Result<> lowered = without_value(target_.running_import());
+    if (lowered) lowered = fence_.lower();
+    if (lowered) {
+      return std::unexpected(
+          fmt::format("{}\nThe source takes the writes again.{}", error,
+                      std::ranges::any_of(parts_, &CutoverPart::has_taken_over)
+                          ? " Start raftkv-cli migrate again before the next cutover."
+                          : ""));
+    }
+    return make_error(
+        ErrorCode::kOutcomeUnknown,
+        fmt::format("{}\nThe source may still be fenced ({}). Only if no other cutover runs, and "
+                    "raftkv-cli migrate status still shows the migration, undo that by: {}",
+                    error, lowered.error().text, fence_.undo_command()));
+  }
+
+  // Stops the source's writes: CLIENT PAUSE WRITE (Redis 6.2 and later; not after a copy by SCAN),
+  // then the Fence. Paused clients wait, so they get their first error only once the cluster takes
+  // writes, and none if the cutover fails.
+  Result<> stop_writes() {
+    if (plan_.writers_stopped) return {};
+    if (!import_.progress.by_scan) {
+      paused_ = true;
+      send_to_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
+      RAFTKV_TRY(catch_up());
+    }
+    fenced_ = true;
+    return fence_.raise();
+  }
+
+  // Stops at the first error.
+  Result<> for_each_part(const std::function<Result<>(CutoverPart&)>& step) {
+    for (CutoverPart& part : parts_) RAFTKV_TRY(part.target().labeled(step(part)));
+    return {};
+  }
+
+  Result<> catch_up() {
+    return for_each_part([this](CutoverPart& part) {
+      return part.catch_up(std::chrono::milliseconds(plan_.wait_ms));
+    });
+  }
+
+  // A key of a slot that Redis is moving may be at a primary that its shard does not follow.
+  Result<> check_no_slot_moves() {
+    for (Shard& shard : shards_) {
+      const auto nodes = RAFTKV_TRY(shard.server.call({"CLUSTER", "NODES"}));
+      if (nodes.text.contains("->-"))
+        return shard.server.error("is moving a slot; let that finish first");
+    }
+    return {};
+  }
+
+  Result<> copy_libraries() {
+    return skip_.functions ? Result<>() : copy_functions(shards_, target_);
+  }
+
+  // Sends `command` to each primary of the source, and ignores errors.
+  void send_to_all(const std::vector<std::string>& command) {
+    for (Shard& shard : shards_) static_cast<void>(shard.server.call(command));
+  }
+
+  // Makes the source a replica of the cluster, and removes its fence: a replica refuses writes
+  // anyway, and REPLICAOF NO ONE is then enough to go back.
+  Result<> reverse() {
+    RedisSource& server = shards_[0].server;
+    Result<> done = start_reverse_replication(*plan_.reverse, server, reverse_to_);
+    if (done && fenced_) done = fence_.lower();
+    persist_fence(fence_, reporter_);
+    if (done) done = wait_for_reverse_link(server, reverse_to_);
+    if (!done)
+      return std::unexpected("the cutover is done, but not --reverse: " + done.error().text);
+    reporter_.result(
+        fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
+                    "it REPLICAOF NO ONE and CONFIG REWRITE. Without the latter, it follows the "
+                    "cluster again after a restart, and loses its writes",
+                    reverse_to_.to_string()));
+    return {};
+  }
+
+  const CutoverPlan& plan_;
+  Shards& shards_;
+  CutoverParts& parts_;
+  // Of the first part, which also has the users.
+  Target& target_ = parts_.front().target();
+  const ImportStatus& import_ = parts_.front().import();
+  Reporter& reporter_;
+  Fence fence_;
+  SkipRules skip_;
+  Address reverse_to_;
+  bool paused_ = false;
+  bool fenced_ = false;
+};
+
+// Only the fence proves that a cutover has begun, and that the source has no newer writes.
+Result<> keep_fence(const CutoverPlan& plan, const std::string& name, Reporter& reporter) {
+  const auto source = RAFTKV_TRY(plan.source(name));
+  auto shards = RAFTKV_TRY(open_primaries(source));
+  for (Shard& shard : shards) {
+    if (!is_fenced(shard.server)) return shard.server.error("is not fenced");
+  }
+  Fence fence(shards);
+  persist_fence(fence, reporter);
+  return {};
+}
+
+Result<> finish_interrupted(const CutoverPlan& plan, std::vector<Target>& targets,
+                            Reporter& reporter) {
+  std::string source;
+  for (Target& target : targets) {
+    const auto import = RAFTKV_TRY(target.labeled(target.import()));
+    if (import) source = import->source;
+  }
+  if (source.empty()) return std::unexpected(kNoMigrationError);
+  if (const auto kept = plan.writers_stopped ? Result<>() : keep_fence(plan, source, reporter);
+      !kept) {
+    return std::unexpected(fmt::format(
+        "{}\nShard {} has left the migration, and others have not. Nothing was changed. If a "
+        "cutover was interrupted, stop all programs that write to the source, and add "
+        "--writers_stopped. If that shard was replaced, it lacks keys: run raftkv-cli migrate "
+        "abort, and begin again.",
+        kept.error().text, targets.front().shard()));
+  }
+  RAFTKV_TRY(end_other_imports(targets));
+  reporter.result("An interrupted cutover is complete now: all shards take writes.");
+  return {};
+}
+
+// Fails unless `source` is that of the migration, or its successor.
+Result<Shards> open_migrated_source(const RedisSource::Options& source,
+                                    const ImportStatus& import) {
+  if (source_name(source) == import.source) return open_primaries(source);
+  const auto refusal =
+      make_error(ErrorCode::kRefused, "--from: the migration is from " + import.source);
+  // A migration by SCAN has no replication id that would reveal a wrong --from, and the cutover
+  // would copy that server's keys. So the address must be the same.
+  if (import.progress.by_scan) return refusal;
+  auto shards = RAFTKV_TRY(open_primaries(source));
+  const auto is_followed = [&](const Shard& one) { return import.progress.is_history_of(one); };
+  if (import.progress.following && std::ranges::none_of(shards, is_followed)) return refusal;
+  return shards;
+}
+
+}  // namespace
+
+Result<> run_cutover(const std::vector<Address>& nodes, const CutoverPlan& plan,
+                     Reporter& reporter) {
+  auto targets = RAFTKV_TRY(Target::open_all(nodes, plan.timeout));
+  const auto import = RAFTKV_TRY(targets.front().import());
+  if (!import) return finish_interrupted(plan, targets, reporter);
+  const auto source = plan.source(import->source);
+  if (!source) return make_error(ErrorCode::kRefused, source.error().text);
+  auto shards = RAFTKV_TRY(open_migrated_source(*source, *import));
+  CutoverParts parts;
+  for (const Target& found : targets) {
+    Target target = found.clone(source->timeout);
+    auto running = RAFTKV_TRY(target.labeled(target.running_import()));
+    auto sources = RAFTKV_TRY(target.labeled(target.own_sources(open_primaries(*source))));
+    parts.emplace_back(std::move(target), std::move(sources), std::move(running), reporter);
+  }
+  return Cutover(plan, shards, parts, reporter).run();
+}
+
+}  // namespace raftkv::client

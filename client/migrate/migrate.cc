@@ -1,0 +1,248 @@
+#include "client/migrate/migrate.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <list>
+#include <ranges>
+#include <thread>
+
+#include "client/migrate/fence.h"
+#include "client/migrate/migration.h"
+#include "client/migrate/users_and_functions.h"
+
+namespace raftkv::client {
+namespace {
+
+// All nodes of a cluster report its id as their replication id.
+Result<> check_not_own_source(const Shards& shards, Target& target) {
+  const auto ours = RAFTKV_TRY(target.call({"INFO", "replication"}));
+  const InfoText info(ours.text);
+  const RedisSource& source = shards[0].server;
+  if (source.info().text("master_replid") != info.text("master_replid")) return {};
+  return source.error(
+      "is this cluster itself. Nothing was changed. Give --from the address of the Redis to copy.");
+}
+
+// The cluster would refuse to begin, too, but with the advice to delete its data.
+Result<> check_no_cutover_done(Shards& shards, Target& target) {
+  for (Shard& shard : shards) {
+    if (!is_fenced(shard.server)) continue;
+    return shard.server.error(
+        "is fenced: a cutover has been done, so the current data is in the cluster that has taken "
+        "over, and the source must stay fenced. Nothing was changed.\nOnly if the cutover has "
+        "failed and the migration was aborted, set the source's min-replicas-to-write back.");
+  }
+  // A cutover with --writers_stopped leaves no fence.
+  const auto keyspace = target.keyspace();
+  if (!keyspace || key_count(*keyspace) == 0) return without_value(keyspace);
+  return std::unexpected(fmt::format(
+      "a migration needs a cluster without keys, and this one has {}. If a cutover has been done, "
+      "they are the only current data, and the migration is complete. Nothing was changed.",
+      key_count(*keyspace)));
+}
+
+// Another address than that of the migration must be a successor, as after a failover.
+Result<> check_same_source(const Shards& shards, const std::string& name,
+                           const ImportStatus& running) {
+  const auto continues = [&](const Shard& shard) { return running.progress.is_history_of(shard); };
+  if (name == running.source || std::ranges::all_of(shards, continues)) return {};
+  return std::unexpected(fmt::format(
+      "a migration from {0} has begun, and {1} is not a successor of that server. Nothing was "
+      "changed.\nGive --from {0}, or end that migration with raftkv-cli migrate abort.",
+      running.source, name));
+}
+
+// Fails if another process keeps the migration going. Takes a few heartbeats to find out.
+// `new_primary`: the source is now at an address that the other process can't find, so that process
+// is replaced if it waits.
+Result<> check_not_running(Target& target, bool new_primary) {
+  for (const Deadline deadline = Clock::now() + 2 * kMigrationSilence; Clock::now() < deadline;) {
+    const auto import = RAFTKV_TRY(target.running_import());
+    if (import.idle >= kMigrationSilence || (new_primary && !import.progress.trouble.empty()))
+      return {};
+    // Polls: only the time since its last heartbeat shows whether the other process lives.
+    std::this_thread::sleep_for(kHeartbeatInterval / 10);
+  }
+  return std::unexpected(
+      "another raftkv-cli migrate is running, and goes on. See raftkv-cli migrate status. To "
+      "replace it, stop it first.");
+}
+
+void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
+  for (Shard& shard : shards) {
+    // INFO has this field only if min-replicas-to-write is in effect.
+    if (!shard.server.info().number("min_slaves_good_slaves") || is_fenced(shard.server)) continue;
+    reporter.warn(
+        shard.server
+            .error(
+                "has min-replicas-to-write, and counts this process as a good replica. To keep its "
+                "protection, raise the setting by 1 while the migration follows")
+            .error()
+            .text);
+  }
+}
+
+// The migration into one target. With several shards, each has one, and a thread for it.
+struct MigrationPart {
+  MigrationPart(Target of, Reporter& shared)
+      : target(std::move(of)),
+        own_reporter(target.is_shard() ? shared.for_shard(target.shard()) : nullptr),
+        migration(target, own_reporter ? *own_reporter : shared) {}
+
+  Target target;
+  std::unique_ptr<Reporter> own_reporter;
+  LiveMigration migration;
+  Shards sources;
+  std::optional<ImportStatus> running;  // before this process has begun
+};
+
+Result<> check_may_migrate(MigrationPart& part, const RedisSource::Options& source) {
+  part.sources = RAFTKV_TRY(part.target.own_sources(open_primaries(source)));
+  const bool is_single = part.sources.front().slots.empty();
+  if (is_single && part.target.is_shard()) {
+    return part.sources.front().server.error(
+        "is not a Redis Cluster, so its writes may span slots, and can't be spread over shards. "
+        "Nothing was changed.\nMigrate "
+        "into a cluster with one shard. After the cutover: raftkv-cli shards add, and shards "
+        "rebalance.");
+  }
+  part.running = RAFTKV_TRY(part.target.import());
+  RAFTKV_TRY(check_not_own_source(part.sources, part.target));
+  if (!part.running) return check_no_cutover_done(part.sources, part.target);
+  const std::string name = source_name(source);
+  RAFTKV_TRY(check_same_source(part.sources, name, *part.running));
+  return check_not_running(part.target, is_single && name != part.running->source);
+}
+
+// Runs the steps that can fail early, before the keys are copied. `all`: the whole source, whose
+// users and libraries this part copies; null for the other parts.
+Result<> prepare_part(const MigratePlan& plan, MigrationPart& part, Shards* all) {
+  LiveMigration& migration = part.migration;
+  Progress& progress = migration.progress();
+  Target& target = migration.target();
+  if (plan.copy_again) {
+    RAFTKV_TRY(migration.begin_copy(progress.by_scan, 0));
+  }
+  // Before the users and functions are copied: a source without its data has lost them, too.
+  RAFTKV_TRY(target.check_source_intact(part.sources, progress));
+  progress.skip.merge(plan.skip);
+  if (all == nullptr) return migration.commit();
+  Shards& shards = *all;
+  if (!progress.skip.all_users) {
+    auto names = RAFTKV_TRY(new_users(shards, target, progress.skip));
+    progress.users.merge(names);
+  }
+  RAFTKV_TRY(migration.commit());
+  if (!progress.skip.all_users)
+    RAFTKV_TRY(copy_users(shards, target, progress.users, progress.skip, migration.reporter()));
+  return progress.skip.functions ? Result<>() : copy_functions(shards, target);
+}
+
+// Waits until the source is back. For a Redis Cluster, asks each former primary in turn for the
+// current ones.
+Result<> reconnect(LiveMigration& migration, Shards& shards) {
+  for (size_t attempt = 0;; ++attempt) {
+    RAFTKV_TRY(migration.commit());
+    // Backoff: a source that is down refuses at once, so the retries would spin.
+    std::this_thread::sleep_for(std::chrono::milliseconds(500));
+    auto found = migration.target().own_sources(
+        open_primaries(shards[attempt % shards.size()].server.options()));
+    if (found) {
+      shards = *std::move(found);
+      return migration.target().check_source_intact(shards, migration.progress());
+    }
+    migration.reporter().warn(found.error().text);
+  }
+}
+
+// Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
+// after a cutover or an abort that is NOIMPORT.
+Result<> replicate_source(const MigratePlan& plan, LiveMigration& migration, Shards shards) {
+  Reporter& reporter = migration.reporter();
+  // Each full sync makes the source fork, so the retries are limited.
+  constexpr int kFailedCopiesMax = 5;
+  int failed_copies = 0;
+  for (bool by_scan = false;;) {
+    const auto ended = RAFTKV_TRY(by_scan ? follow_by_scan(migration, shards)
+                                          : follow_by_psync(migration, shards, plan.spool_dir));
+    if (ended.psync_forbidden) {
+      by_scan = true;
+      reporter.warn(ended.reason +
+                    "\nSo the keys are copied by SCAN and keyspace notifications. That can miss "
+                    "changes, so writes will stop while the cutover compares all keys.");
+      continue;
+    }
+    failed_copies = ended.during_copy ? failed_copies + 1 : 0;
+    if (failed_copies == kFailedCopiesMax) {
+      return std::unexpected(ended.reason + ", again and again during the copy. Its log says why");
+    }
+    reporter.warn(ended.reason + "; connecting again");
+
+    RAFTKV_TRY(reconnect(migration, shards));
+  }
+}
+
+// `ended`: why the part has stopped. That is no error if somebody else has taken over.
+Result<> outcome_of(MigrationPart& part, const Error& ended) {
+  if (!part.migration.writer().was_taken_over()) {
+    return std::unexpected(part.target.labeled(ended.text) +
+                           "\nThe cluster stays in import mode. When the cause is removed, "
+                           "raftkv-cli migrate goes on. "
+                           "raftkv-cli migrate abort ends the migration.");
+  }
+  part.migration.reporter().result(
+      "done here: a cutover, an abort or another raftkv-cli migrate has taken over");
+  return {};
+}
+
+}  // namespace
+
+Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& plan,
+                       Reporter& reporter) {
+  auto shards = RAFTKV_TRY(open_primaries(plan.source));
+  auto targets = RAFTKV_TRY(Target::open_all(nodes, plan.source.timeout));
+  std::stop_source failure;
+  std::list<MigrationPart> parts;
+  for (Target& target : targets) {
+    target.stop_with(failure.get_token());
+    MigrationPart& part = parts.emplace_back(std::move(target), reporter);
+    RAFTKV_TRY(part.target.labeled(check_may_migrate(part, plan.source)));
+  }
+  warn_of_min_replicas(shards, reporter);
+  // All begin before the first library is copied, because each needs a cluster without any.
+  for (MigrationPart& part : parts)
+    RAFTKV_TRY(part.target.labeled(part.migration.begin(source_name(plan.source), part.running)));
+  for (MigrationPart& part : parts) {
+    const auto ready = prepare_part(plan, part, &part == &parts.front() ? &shards : nullptr);
+    if (!ready) return outcome_of(part, ready.error());
+  }
+  shards.clear();
+  Result<> first_failure;
+  std::vector<std::jthread> threads;
+  for (MigrationPart& part : parts) {
+    threads.emplace_back([&plan, &part, &failure, &first_failure] {
+      const Result<> ended = replicate_source(plan, part.migration, std::move(part.sources));
+      if (failure.stop_requested()) return;
+      const Result<> outcome = outcome_of(part, ended.error());
+      if (!outcome && failure.request_stop()) first_failure = outcome;
+    });
+  }
+  threads.clear();
+  return first_failure;
+}
+
+Result<bool> abort_migration(std::span<Target> targets) {
+  std::optional<bool> complete;
+  // A cutover begins with the first shard. So it can tell an interrupted abort from its own work.
+  for (Target& target : std::views::reverse(targets)) {
+    const auto import = RAFTKV_TRY(target.labeled(target.import()));
+    if (!import) continue;
+    complete = complete.value_or(true) && import->progress.following;
+    RAFTKV_TRY(target.call({"RAFT.IMPORT", "END", import->token}));
+  }
+  if (!complete) return std::unexpected(kNoMigrationError);
+  return *complete;
+}
+
+}  // namespace raftkv::client

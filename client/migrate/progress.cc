@@ -1,0 +1,90 @@
+#include "client/migrate/progress.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+namespace raftkv::client {
+
+static void to_json(nlohmann::json& json, const DatabaseKey& key) {
+  json = nlohmann::json::array({key.database, escape_name(key.name)});
+}
+
+static void from_json(const nlohmann::json& json, DatabaseKey& key) {
+  key = {unescape_name(json.at(1).get<std::string>()), json.at(0).get<uint32_t>()};
+}
+
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(SkipRules, unsupported, all_users, functions, keys, users)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress::Position, id, offset, database, stale)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress, by_scan, following, trouble, has_written,
+                                   needs_comparison, skip, skipped, group_changes, keys_copied,
+                                   keys_expected, rounds, lag_ms, writes_per_s, positions, users)
+
+bool Progress::is_history_of(const Shard& shard) const {
+  const auto position = positions.find(shard.name());
+  if (position == positions.end()) return false;
+  const auto is_in = [&](const char* field) {
+    return shard.server.info().text(field) == position->second.id;
+  };
+  return is_in("run_id") || is_in("master_replid") || is_in("master_replid2");
+}
+
+bool Progress::is_continued_by(const Shard& shard) const {
+  if (!is_history_of(shard)) return false;
+  const InfoText& info = shard.server.info();
+  const Position& position = positions.at(shard.name());
+  return info.text("master_replid2") != position.id ||
+         info.number("second_repl_offset") > position.offset;
+}
+
+size_t Progress::listed_key_bytes() const {
+  constexpr size_t kBytesPerKey = 20;
+  size_t bytes = 0;
+  const auto count = [&bytes](const DatabaseKey& key) {
+    bytes += escape_name(key.name).size() + kBytesPerKey;
+  };
+  std::ranges::for_each(skipped, count);
+  for (const auto& [shard, position] : positions) {
+    for (const auto& [key, since] : position.stale) count(key);
+  }
+  return bytes;
+}
+
+void Progress::require_comparison() {
+  needs_comparison = true;
+  skipped.clear();
+  for (auto& [shard, position] : positions) position.stale.clear();
+}
+
+std::string Progress::encode() const {
+  return nlohmann::json(*this).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+Result<Progress> Progress::decode(std::string_view text) {
+  if (text.empty()) return Progress();
+  try {
+    return nlohmann::json::parse(text).get<Progress>();
+  } catch (const nlohmann::json::exception&) {
+    return std::unexpected(
+        "another program has begun the import; RAFT.IMPORT STATE and RAFT.IMPORT END end it");
+  }
+}
+
+std::string Progress::text() const {
+  if (!trouble.empty()) return "waiting    " + trouble;
+  if (following) {
+    size_t stale = 0;
+    for (const auto& [shard, position] : positions) stale += position.stale.size();
+    return fmt::format("following  lag {:.3f} s, {} {}/s{}{}{}", static_cast<double>(lag_ms) / 1000,
+                       writes_per_s, by_scan ? "keys" : "writes",
+                       stale == 0 ? "" : fmt::format(", {} keys to copy again", stale),
+                       skipped.empty() ? "" : fmt::format(", {} keys skipped", skipped.size()),
+                       needs_comparison ? "; the cutover will compare all keys" : "");
+  }
+  const uint64_t all = std::max<uint64_t>({keys_expected, keys_copied, 1});
+  return fmt::format("copying    {} %, {} of about {} keys", keys_copied * 100 / all, keys_copied,
+                     keys_expected);
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,60 @@
+#include "client/migrate/reverse.h"
+
+#include <fmt/format.h>
+
+#include <thread>
+
+namespace raftkv::client {
+
+Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target& target) {
+  if (!shards[0].slots.empty()) {
+    return std::unexpected("--reverse: a Redis Cluster can't become the replica of another server");
+  }
+  RAFTKV_TRY(target.running_import());
+  const Address leader = *target.client().leader();
+  // The old server gets only this login, never that of this process.
+  const Deadline deadline = Clock::now() + shards[0].server.options().timeout;
+  auto connection = Connection::connect_without_login(leader, plan.tls, deadline);
+  if (!connection) return std::unexpected("--reverse: " + connection.error().text);
+  std::vector<std::string> login = {"AUTH", plan.user.empty() ? "default" : plan.user,
+                                    plan.password};
+  if (plan.user.empty() && plan.password.empty()) login = {"PING"};
+  connection->append(login);
+  const auto reply = connection->receive(deadline);
+  if (!reply) return std::unexpected("--reverse: " + reply.error().text);
+  if (!reply->is_error()) return plan.to.value_or(leader);
+  return std::unexpected(
+      "--reverse: the cluster refuses the login of the replica; give it with --reverse_user and "
+      "--reverse_password_file");
+}
+
+Result<> start_reverse_replication(const ReversePlan& plan, RedisSource& server,
+                                   const Address& primary) {
+  std::vector<std::vector<std::string>> commands = {{"CONFIG", "SET", "masterauth", plan.password},
+                                                    {"CONFIG", "SET", "masteruser", plan.user},
+                                                    {"CONFIG", "SET", "replica-read-only", "yes"}};
+  // A server without TLS lacks the setting.
+  if (plan.tls.context || server.options().tls.context) {
+    commands.push_back({"CONFIG", "SET", "tls-replication", plan.tls.context ? "yes" : "no"});
+  }
+  commands.push_back({"REPLICAOF", primary.host, std::to_string(primary.port)});
+  for (const std::vector<std::string>& command : commands) {
+    RAFTKV_TRY(server.call(command));
+  }
+  return {};
+}
+
+Result<> wait_for_reverse_link(RedisSource& server, const Address& primary) {
+  for (Deadline deadline = Clock::now() + server.options().timeout; Clock::now() < deadline;) {
+    const auto reply = RAFTKV_TRY(server.call({"INFO", "replication"}));
+    const InfoText info(reply.text);
+    if (info.text("master_link_status") == "up") return {};
+    // Polls, because Redis reports the state of its link only when asked.
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
+  return server.error(
+      fmt::format("has no link to {} yet: it still loads the data, or its log has an error",
+                  primary.to_string()));
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,202 @@
+#include "client/migrate/source/redis_source.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <utility>
+
+namespace raftkv::client {
+namespace {
+
+std::string_view advice_for_source(std::string_view command, std::string_view refusal) {
+  if (command == "AUTH" || refusal.starts_with("NOAUTH")) {
+    return " (its password comes from --from_password_file or RAFTKV_FROM_PASSWORD)";
+  }
+  if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
+  if (refusal.starts_with("MOVED") || refusal.starts_with("ASK")) {
+    return " (move no slots during a migration)";
+  }
+  return "";
+}
+
+// Converts a reply to TIME.
+std::optional<int64_t> source_time_ms(const Reply& time) {
+  if (time.elements.size() != 2) return std::nullopt;
+  const auto seconds = info_number(time.elements[0].text);
+  const auto microseconds = info_number(time.elements[1].text);
+  if (!seconds || !microseconds) return std::nullopt;
+  return static_cast<int64_t>(*seconds * 1000 + *microseconds / 1000);
+}
+
+}  // namespace
+
+RedisSource::RedisSource(Options options, Connection connection)
+    : options_(std::move(options)), connection_(std::move(connection)) {}
+
+Result<RedisSource> RedisSource::open(Options options) {
+  auto connection = Connection::connect_without_login(options.address, options.tls,
+                                                      Clock::now() + options.timeout);
+  if (!connection) {
+    return std::unexpected(fmt::format("cannot connect to the source {}: {} (check --from{})",
+                                       options.address.to_string(), connection.error().text,
+                                       options.tls.context ? " and --from_cacert" : ""));
+  }
+  RedisSource source(options, *std::move(connection));
+  if (!options.password.empty() || !options.user.empty()) {
+    RAFTKV_TRY(options.user.empty() ? source.call({"AUTH", options.password})
+                                    : source.call({"AUTH", options.user, options.password}));
+  }
+  RAFTKV_TRY(source.read_info());
+  return source;
+}
+
+Result<> RedisSource::read_info() {
+  const auto reply = RAFTKV_TRY(call({"INFO"}));
+  info_ = InfoText(reply.text);
+  if (reply.text.find("# Keyspace") == std::string::npos) {
+    return error("lists no databases in INFO: give the Redis itself, not a sentinel or a proxy");
+  }
+  if (info_.text("loading") == "1") return error("is loading its data: wait until it is done");
+  const std::string_view version = info_.text("redis_version");
+  const size_t dot = version.find('.');
+  const std::string_view rest = version.substr(dot + 1);
+  version_ = {info_number(version.substr(0, dot)).value_or(0),
+              info_number(rest.substr(0, rest.find('.'))).value_or(0)};
+  return {};
+}
+
+bool RedisSource::is_at_least(uint64_t major, uint64_t minor) const {
+  return version_ >= std::pair(major, minor);
+}
+
+Result<> RedisSource::select(uint32_t database) {
+  if (selected_ == database) return {};
+  const auto selected = call({"SELECT", std::to_string(database)});
+  if (selected) selected_ = database;
+  return without_value(selected);
+}
+
+Result<RedisSource::Page> RedisSource::scan(uint32_t database, const std::string& cursor) {
+  RAFTKV_TRY(select(database));
+  auto found = RAFTKV_TRY(call({"SCAN", cursor, "COUNT", "500"}));
+  if (found.elements.size() != 2) return error("does not answer SCAN as Redis does");
+  Page page{.cursor = found.elements[0].text, .keys = {}};
+  for (Reply& name : found.elements[1].elements) page.keys.push_back(std::move(name.text));
+  return page;
+}
+
+Result<std::vector<Reply>> RedisSource::pipeline(
+    std::span<const std::vector<std::string>> commands) {
+  for (const std::vector<std::string>& command : commands) queue(command);
+  return receive(commands.size());
+}
+
+Result<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> prefix, Keys keys) {
+  prefix.emplace_back();
+  for (const std::string& key : keys) {
+    prefix.back() = key;
+    queue(prefix);
+  }
+  return receive(keys.size());
+}
+
+Result<std::vector<Reply>> RedisSource::receive(size_t count) {
+  std::vector<Reply> replies;
+  while (replies.size() < count) {
+    auto reply = RAFTKV_TRY(receive());
+    replies.push_back(std::move(reply));
+  }
+  return replies;
+}
+
+Result<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool with_offsets) {
+  constexpr size_t kKeysMax = 1000;
+  constexpr int64_t kBytesMax = 4 << 20;
+  // MEMORY USAGE bounds the batch. An error reply counts as size 0: some providers forbid it.
+  const auto sizes =
+      RAFTKV_TRY(call_for_each({"MEMORY", "USAGE"}, keys.first(std::min(keys.size(), kKeysMax))));
+  size_t count = 0;
+  for (int64_t bytes = 0; count < sizes.size() && bytes < kBytesMax; ++count) {
+    bytes += sizes[count].integer;
+    // No transaction, which Redis 7.0 refuses while it is above maxmemory. A server nearly always
+    // runs a pipeline without a break, and equal offsets before and after a key prove that.
+    if (with_offsets && count == 0) queue({"INFO", "replication"});
+    queue({"DUMP", keys[count]});
+    queue({expiry_command(), keys[count]});
+    queue({"TIME"});
+    if (with_offsets) queue({"INFO", "replication"});
+  }
+  std::vector<Dump> dumps;
+  Result<Position> before = with_offsets ? receive_position() : Position();
+  if (!before) return std::unexpected(before.error());
+  while (dumps.size() < count) {
+    auto next = RAFTKV_TRY(receive_dump());
+    dumps.push_back(std::move(next));
+    if (!with_offsets) continue;
+    const auto after = RAFTKV_TRY(receive_position());
+    dumps.back().offset = after.second;
+    if (after == *before) dumps.back().replication_id = after.first;
+    *before = after;
+  }
+  return dumps;
+}
+
+Result<RedisSource::Dump> RedisSource::receive_dump() {
+  std::vector<Reply> replies;
+  for (const char* command : {"DUMP", expiry_command(), "TIME"}) {
+    auto reply = RAFTKV_TRY(reply_to(command));
+    replies.push_back(std::move(reply));
+  }
+  const auto time_ms = source_time_ms(replies[2]);
+  if (!time_ms) return error("does not answer TIME as Redis does");
+  constexpr int64_t kNoTtl = -1;
+  constexpr int64_t kNoKey = -2;
+  const int64_t expiry = replies[1].integer;
+  Dump result;
+  if (expiry != kNoKey) result.payload = std::move(replies[0].text);
+  if (!result.payload.empty() && expiry != kNoTtl) {
+    result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
+  }
+  return result;
+}
+
+Result<RedisSource::Position> RedisSource::receive_position() {
+  const auto reply = RAFTKV_TRY(reply_to("INFO"));
+  const InfoText replication(reply.text);
+  // A replica hides an expired key, which its primary may still make persistent.
+  if (replication.text("role") == "slave") {
+    return error("has become a replica: run raftkv-cli migrate with its primary");
+  }
+  return Position(replication.text("master_replid"),
+                  replication.number("master_repl_offset").value_or(0));
+}
+
+Result<Reply> RedisSource::receive() {
+  auto reply = connection_.receive(Clock::now() + options_.timeout);
+  if (!reply) return error("does not answer: " + reply.error().text);
+  return reply;
+}
+
+Result<Reply> RedisSource::reply_to(std::string_view command) {
+  auto reply = receive();
+  if (!reply || !reply->is_error()) return reply;
+  return error(fmt::format("refuses {}: {}{}", command, reply->text,
+                           advice_for_source(command, reply->text)));
+}
+
+Result<Reply> RedisSource::call(const std::vector<std::string>& args) {
+  queue(args);
+  return reply_to(args[0]);
+}
+
+std::unexpected<Error> RedisSource::error(std::string_view predicate) const {
+  return std::unexpected<Error>(
+      fmt::format("the source {} {}", options_.address.to_string(), predicate));
+}
+
+std::string source_name(const RedisSource::Options& options) {
+  return (options.tls.context ? "rediss://" : "") + options.address.to_string();
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,162 @@
+#include "client/migrate/users_and_functions.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <sstream>
+#include <vector>
+
+#include "storage/snapshot/rdb/rdb_reader.h"
+
+namespace raftkv::client {
+namespace {
+
+// By name: the code of a library, or the rules of a user.
+using Definitions = std::map<std::string, std::string>;
+
+// Reads a reply to FUNCTION LIST WITHCODE.
+Definitions parse_function_list(const Reply& listed) {
+  Definitions libraries;
+  for (const Reply& library : listed.elements) {
+    if (library.elements.size() < 2) continue;
+    libraries[library.elements[1].text] = library.elements.back().text;
+  }
+  return libraries;
+}
+
+// Reads a reply to ACL LIST, and leaves out words that have no effect.
+Definitions parse_acl_list(const Reply& listed) {
+  Definitions users;
+  for (const Reply& line : listed.elements) {
+    std::istringstream words(line.text);
+    std::string name;
+    words >> name >> name;
+    std::string& rules = users[name];
+    std::getline(words, rules);
+    for (const std::string_view idle : {" sanitize-payload", " skip-sanitize-payload", " alldbs"}) {
+      for (size_t at = 0; (at = rules.find(idle)) != std::string::npos;)
+        rules.erase(at, idle.size());
+    }
+  }
+  return users;
+}
+
+// Reads the ACL users or function libraries of all shards. Fails if two shards define a name
+// differently, because the cluster can keep only one definition.
+Result<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
+                                     const std::function<Definitions(const Reply&)>& parse,
+                                     std::string_view kind) {
+  const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
+  Definitions all;
+  for (Shard& shard : shards) {
+    const auto listed = shard.server.call(command);
+    if (!listed) return std::unexpected(listed.error().text + advice);
+    for (const auto& [name, text] : parse(*listed)) {
+      if (all.emplace(name, text).first->second == text) continue;
+      return shard.server.error(fmt::format("has other {} than the other primaries: {}{}", kind,
+                                            storage::printable_key(name), advice));
+    }
+  }
+  return all;
+}
+
+Result<Definitions> source_users(Shards& shards, const SkipRules& skip) {
+  if (!shards[0].server.is_at_least(6, 0)) return Definitions();
+  const auto parse = [&skip](const Reply& listed) {
+    Definitions users = parse_acl_list(listed);
+    std::erase_if(users, [&skip](const auto& user) { return skip.names_user(user.first); });
+    return users;
+  };
+  return read_definitions(shards, {"ACL", "LIST"}, parse, "users");
+}
+
+Result<Definitions> target_users(Target& target) {
+  const auto listed = RAFTKV_TRY(target.call({"ACL", "LIST"}));
+  return parse_acl_list(listed);
+}
+
+Result<> set_user(Target& target, const std::string& name, const std::string& rules) {
+  std::vector<std::string> args = {"ACL", "SETUSER", name, "reset"};
+  std::istringstream words(rules);
+  args.insert(args.end(), std::istream_iterator<std::string>(words), {});
+  const auto set = target.call(std::move(args));
+  if (set) return {};
+  return std::unexpected(fmt::format(
+      "the user {} is refused: {}\nChange the user at the source, or add --skip_user='{}'.",
+      storage::printable_key(name), set.error().text, escape_name(name)));
+}
+
+}  // namespace
+
+Result<> copy_functions(Shards& shards, Target& target) {
+  if (!shards[0].server.is_at_least(7, 0)) return {};
+  const std::vector<std::string> list = {"FUNCTION", "LIST", "WITHCODE"};
+  const auto theirs = RAFTKV_TRY(read_definitions(shards, list, parse_function_list, "functions"));
+  const auto ours = RAFTKV_TRY(target.call(list));
+  if (parse_function_list(ours) == theirs) return {};
+  // Flush first: if a function has moved to another library, FUNCTION LOAD would find its name
+  // taken.
+  RAFTKV_TRY(target.call({"FUNCTION", "FLUSH"}));
+  for (const auto& [name, code] : theirs) {
+    const auto loaded = target.call({"FUNCTION", "LOAD", "REPLACE", code});
+    if (loaded) continue;
+    return std::unexpected(
+        fmt::format("the library {} is refused: {} (--skip_functions leaves libraries out)",
+                    storage::printable_key(name), loaded.error().text));
+  }
+  return {};
+}
+
+Result<std::set<std::string>> new_users(Shards& shards, Target& target, const SkipRules& skip) {
+  const auto theirs = source_users(shards, skip);
+  const auto ours = target_users(target);
+  if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
+  std::set<std::string> names;
+  for (const auto& [name, rules] : *theirs) {
+    if (!ours->contains(name)) names.insert(name);
+  }
+  return names;
+}
+
+Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
+                    const SkipRules& skip, Reporter& reporter) {
+  const auto theirs = source_users(shards, skip);
+  auto ours = target_users(target);
+  if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
+  const auto self = RAFTKV_TRY(target.call({"ACL", "WHOAMI"}));
+  const auto may_change = [&](const std::string& name) {
+    return names.contains(name) && name != self.text;
+  };
+  // Before Redis 6.2 there were no rules for channels.
+  const std::string channels = shards[0].server.is_at_least(6, 2) ? "" : " &*";
+  for (const auto& [name, rules] : *theirs) {
+    if ((*ours)[name] == rules) continue;
+    if (!may_change(name)) {
+      reporter.warn(fmt::format(
+          "the user {} is not copied, because the cluster has its own; compare ACL GETUSER on both",
+          storage::printable_key(name)));
+      if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
+        reporter.warn(
+            "WARNING: the source requires a password, and the cluster does not. Before the "
+            "cutover: ACL SETUSER default >PASSWORD. Then start raftkv-cli migrate again, with "
+            "that password in RAFTKV_PASSWORD");
+      }
+    } else if (auto set = set_user(target, name, rules + channels); !set) {
+      return set;
+    }
+  }
+  for (const auto& [name, rules] : *ours) {
+    if (theirs->contains(name) || !may_change(name)) continue;
+    RAFTKV_TRY(target.call({"ACL", "DELUSER", name}));
+    reporter.warn(fmt::format(
+        "the copy of the user {} is deleted, because {}", storage::printable_key(name),
+        skip.names_user(name) ? "it is skipped" : "the source does not have that user now"));
+  }
+  for (const std::string& name : skip.users) reporter.warn(fmt::format("skipped: user '{}'", name));
+  return {};
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,235 @@
+#include "client/shards/shard_admin.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <random>
+#include <thread>
+#include <utility>
+
+#include "client/admin/fastest_first.h"
+#include "client/admin/known_error.h"
+
+namespace raftkv::client {
+namespace {
+
+std::string with_login_advice(const Error& error) {
+  const std::string_view advice = password_advice(error.text);
+  return advice.empty() ? error.text : fmt::format("{}; {}", error.text, advice);
+}
+
+}  // namespace
+
+// --- one shard -----------------------------------------------------------------------------------
+
+Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
+  const ClientOptions options{.command_timeout = timeout};
+  ClusterClient seed(fastest_first(nodes, timeout), options);
+  auto report = read_shard_report(seed);
+  if (!report) {
+    return std::unexpected(fmt::format("the cluster of {} can't be asked: {}",
+                                       nodes.front().to_string(),
+                                       with_login_advice(report.error())));
+  }
+  ShardAdmin shard;
+  shard.timeout_ = timeout;
+  shard.report_ = *std::move(report);
+  // The given addresses may be those of several shards, so only the members are used from now on.
+  shard.client_ = std::make_unique<ClusterClient>(shard.nodes(), options);
+  return shard;
+}
+
+bool ShardAdmin::is_connected() const {
+  return record().number != 0 && report_.phase != ShardPhase::kDetached &&
+         report_.phase != ShardPhase::kWaiting;
+}
+
+Result<> ShardAdmin::refresh() {
+  auto report = read_shard_report(*client_);
+  if (!report) return error("can't be asked: " + with_login_advice(report.error()));
+  if (report->self.cluster_id != report_.self.cluster_id)
+    return error("has been replaced by another cluster");
+  report_ = *std::move(report);
+  return {};
+}
+
+Result<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& done,
+                                std::chrono::milliseconds limit, std::string_view missing) {
+  for (const Deadline deadline = Clock::now() + limit;;) {
+    RAFTKV_TRY(refresh());
+    if (done(report_)) return {};
+    if (Clock::now() >= deadline) return error(missing);
+    // Polls: a shard has no command that waits for its gossip or its trim.
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
+}
+
+Result<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
+  const auto is_done = [&show](const ShardReport& report) {
+    if (report.record.trimming) show();
+    return !report.record.trimming;
+  };
+  return wait_until(is_done, std::chrono::hours(1), "is still deleting the keys of foreign slots");
+}
+
+Result<Reply> ShardAdmin::call(std::vector<std::string> args) {
+  const std::string name = args.size() > 1 ? args[0] + " " + args[1] : args[0];
+  Result<Reply> result = client_->command(std::move(args), Retry::kSafe);
+  if (!result) return error(fmt::format("fails at {}: {}", name, result.error().text));
+  return *std::move(result);
+}
+
+Result<> ShardAdmin::learn(const Topology& topology) {
+  return without_value(call({"RAFT.SHARD", "LEARN", topology.encode()}));
+}
+
+Result<std::string> ShardAdmin::setting(const std::string& name) {
+  const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
+  if (reply.elements.size() != 2) return error("has no setting " + name);
+  return reply.elements[1].text;
+}
+
+std::unexpected<Error> ShardAdmin::error(std::string_view predicate) const {
+  return std::unexpected<Error>(
+      fmt::format("shard {} ({}) {}", number(), nodes().front().to_string(), predicate));
+}
+
+Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
+  if (cluster.report().cluster_version < model.report().cluster_version) {
+    return cluster.error(fmt::format(
+        "has cluster version {}, and shard {} has {}; upgrade it, and run raftkv-cli upgrade "
+        "finish there",
+        cluster.report().cluster_version, model.number(), model.report().cluster_version));
+  }
+  if (model.report().has_own_password && !cluster.report().requires_password) {
+    return cluster.error(fmt::format(
+        "requires no password, and shard {} does; give it the same requirepass_file or aclfile",
+        model.number()));
+  }
+  const auto theirs = cluster.setting("databases");
+  const auto ours = model.setting("databases");
+  if (!theirs || !ours) return without_value(theirs ? ours : theirs);
+  if (*theirs == *ours) return {};
+  return cluster.error(fmt::format("has databases = {}, and shard {} has {}; make them equal",
+                                   *theirs, model.number(), *ours));
+}
+
+// --- all shards ----------------------------------------------------------------------------------
+
+Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
+                                              std::chrono::milliseconds timeout) {
+  auto first = ShardAdmin::open(std::move(nodes), timeout);
+  if (!first) return std::unexpected(first.error());
+  DeploymentAdmin all(timeout);
+  all.topology_ = first->record().topology;
+  if (!first->is_connected()) {
+    // Only its addresses are used: a restored shard may know handoffs that never were committed.
+    all.topology_.slots = {};
+    for (auto& [number, shard] : all.topology_.shards) shard.revision = 0;
+  }
+  const uint32_t number = first->number();
+  all.shards_.emplace(number, std::move(first));
+  all.discover();
+  std::erase_if(all.shards_, [&all](const auto& one) {
+    const ShardInfo* listed = all.topology_.find(one.first);
+    return listed != nullptr && listed->left;
+  });
+  return all;
+}
+
+Result<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
+  const ShardInfo& listed = *topology_.find(number);
+  auto shard = ShardAdmin::open(client_addresses(listed), timeout_);
+  if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error().text));
+  if (shard->number() == number &&
+      (shard->report().self.cluster_id == listed.cluster_id || !shard->is_connected() ||
+       shard->record().topology.deployment == topology_.deployment)) {
+    return shard;
+  }
+  return std::unexpected(fmt::format("shard {}: another cluster answers at {}", number,
+                                     shard->nodes().front().to_string()));
+}
+
+void DeploymentAdmin::discover() {
+  for (bool found = true; found;) {
+    for (const auto& [number, shard] : shards_) {
+      if (shard && shard->is_connected() &&
+          shard->record().topology.deployment == topology_.deployment) {
+        topology_.merge(shard->record().topology);
+      }
+    }
+    found = false;
+    for (const uint32_t number : topology_.live_shards()) {
+      if (shards_.contains(number)) continue;
+      shards_.emplace(number, connect(number));
+      found = true;
+    }
+  }
+}
+
+Result<> DeploymentAdmin::refresh() {
+  Result<> all;
+  for (auto& [number, shard] : shards_) {
+    const Result<> refreshed = shard ? shard->refresh() : Result<>();
+    if (all) all = refreshed;
+  }
+  discover();
+  return all;
+}
+
+Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
+  const auto found = shards_.find(number);
+  if (found == shards_.end()) {
+    return std::unexpected(fmt::format(
+        "there is no shard {}; raftkv-cli shards lists them, and shards add adds one", number));
+  }
+  Result<ShardAdmin>& shard = found->second;
+  if (!shard) return std::unexpected(shard.error());
+  const ShardPhase phase = shard->report().phase;
+  // The only shard may have been recovered: it then has a new id, and nobody to tell of it.
+  const bool listed = topology_.find(number) == nullptr || topology_.live_shards().size() == 1 ||
+                      topology_.find(number)->cluster_id == shard->report().self.cluster_id;
+  if (listed && (phase == ShardPhase::kServing || phase == ShardPhase::kSingle)) return &*shard;
+  return shard->error(
+      fmt::format("does not serve: it is {}", listed ? name_of(phase) : "another cluster by now"));
+}
+
+Result<> DeploymentAdmin::teach(const Topology& topology) {
+  for (auto& [number, shard] : shards_) {
+    if (!shard || !shard->is_connected()) continue;
+    RAFTKV_TRY(shard->learn(topology));
+  }
+  return {};
+}
+
+Result<> DeploymentAdmin::end_all_migrations() {
+  RAFTKV_TRY(refresh());
+  for (auto& [number, shard] : shards_) {
+    if (!serving(number) || !shard->is_connected() || shard->record().owned().empty()) continue;
+    RAFTKV_TRY(shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()}));
+  }
+  return refresh();
+}
+
+// --- texts ---------------------------------------------------------------------------------------
+
+std::string slots_text(const SlotSet& slots) {
+  constexpr size_t kBytesMax = 60;
+  const std::string text = slots.text();
+  if (text.size() <= kBytesMax) return text.empty() ? "none" : text;
+  return text.substr(0, text.rfind(',', kBytesMax)) + ",...";
+}
+
+std::string memory_text(int64_t bytes) {
+  const double mib = static_cast<double>(bytes) / (1 << 20);
+  return mib < 1024 ? fmt::format("{:.1f} MiB", mib) : fmt::format("{:.1f} GiB", mib / 1024);
+}
+
+std::string random_id(size_t digits) {
+  std::random_device random;
+  std::string id;
+  while (id.size() < digits) id += fmt::format("{:08x}", random());
+  return id.substr(0, digits);
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,101 @@
+// The connections of raftkv-cli shards: to one shard, and to all shards of a deployment. Each error
+// names its shard. Not thread-safe.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "client/admin/info_text.h"
+#include "client/shards/shard_report.h"
+
+namespace raftkv::client {
+
+class ShardAdmin {
+ public:
+  // Reads the report. Each call is retried for up to `timeout`, so it survives a failover.
+  static Result<ShardAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout);
+
+  // As of the last refresh().
+  const ShardReport& report() const { return report_; }
+  uint32_t number() const { return report_.number; }
+  const ShardRecord& record() const { return report_.record; }
+  // True if it exchanges messages with the other shards of its topology.
+  bool is_connected() const;
+  std::vector<Address> nodes() const { return client_addresses(report_.self); }
+  std::chrono::milliseconds timeout() const { return timeout_; }
+
+  Result<> refresh();
+  // Refreshes until `done` holds. `missing` completes "shard 2 ..." if it does not in time.
+  Result<> wait_until(const std::function<bool(const ShardReport&)>& done,
+                      std::chrono::milliseconds limit, std::string_view missing);
+  // Waits for as long as the shard deletes hidden keys, and calls `show` meanwhile.
+  Result<> wait_for_trim(const std::function<void()>& show);
+  // The command must be idempotent: it is retried after an unknown outcome.
+  Result<Reply> call(std::vector<std::string> args);
+  Result<> learn(const Topology& topology);
+  Result<std::string> setting(const std::string& name);
+
+  ClusterClient& client() { return *client_; }
+  // "shard 2 (10.0.0.4:7001) " and `predicate`.
+  std::unexpected<Error> error(std::string_view predicate) const;
+
+ private:
+  ShardAdmin() = default;
+
+  std::unique_ptr<ClusterClient> client_;
+  std::chrono::milliseconds timeout_{0};
+  ShardReport report_;
+};
+
+// Fails unless `cluster` can hold all that `model` can.
+Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
+
+class DeploymentAdmin {
+ public:
+  // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
+  // the first can't be asked.
+  static Result<DeploymentAdmin> open(std::vector<Address> nodes,
+                                      std::chrono::milliseconds timeout);
+
+  // What the connected shards know together. Empty for a cluster that has never joined.
+  const Topology& topology() const { return topology_; }
+  // By number, without those that have left. An error if the shard can't be asked, or if another
+  // cluster answers at its addresses.
+  std::map<uint32_t, Result<ShardAdmin>>& shards() { return shards_; }
+  // Fails unless the shard is listed, and serves.
+  Result<ShardAdmin*> serving(uint32_t number);
+
+  // Reads the reports of the shards that could be asked again. Returns the first error.
+  Result<> refresh();
+  // Sends `topology` to all shards that could be asked and are connected, shard 1 first.
+  Result<> teach(const Topology& topology);
+  // Raises the epochs of all shards that serve, and refreshes. The log of a lost shard can't tell
+  // what it imports, so only this keeps a mover from handing slots off to its number.
+  Result<> end_all_migrations();
+
+ private:
+  explicit DeploymentAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}
+
+  Result<ShardAdmin> connect(uint32_t number) const;
+  void discover();
+
+  std::chrono::milliseconds timeout_;
+  Topology topology_;
+  std::map<uint32_t, Result<ShardAdmin>> shards_;
+};
+
+// The slots as messages show them: a long list is cut.
+std::string slots_text(const SlotSet& slots);
+// "1.5 GiB"
+std::string memory_text(int64_t bytes);
+// Hexadecimal digits.
+std::string random_id(size_t digits);
+
+}  // namespace raftkv::client

@@ -1,0 +1,308 @@
+#include "client/transfer/export.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <thread>
+#include <utility>
+
+#include "base/plural.h"
+#include "storage/archive/shard_files.h"
+#include "storage/disk/rename_new.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_valkey.h"
+
+namespace raftkv::client {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr uint64_t kPartBytes = uint64_t{1} << 20;  // per request
+constexpr size_t kPartsInFlight = 4;                // requests in flight
+constexpr int kExportAttemptsMax = 3;
+constexpr std::chrono::milliseconds kConnectTimeout{3000};
+// The pause before the client connects again after a lost connection.
+constexpr std::chrono::milliseconds kReconnectPause{200};
+constexpr std::string_view kSnapshotGoneCode = "NOSNAPSHOT";
+
+using Failure = std::unexpected<Error>;
+
+Failure disk_failure(const char* what, const std::string& path) {
+  return Failure(fmt::format("cannot {} {}: {}", what, path, std::strerror(errno)));
+}
+
+// The new file, under a temporary name until commit().
+class AtomicFile {
+ public:
+  explicit AtomicFile(std::string path)
+      : path_(std::move(path)), temp_path_(fmt::format("{}.{}.tmp", path_, ::getpid())) {}
+  ~AtomicFile() {
+    if (fd_ < 0) return;
+    ::close(fd_);
+    if (!renamed_) ::unlink(temp_path_.c_str());
+  }
+  AtomicFile(const AtomicFile&) = delete;
+  AtomicFile& operator=(const AtomicFile&) = delete;
+
+  Result<> open() {
+    fd_ = ::open(temp_path_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd_ < 0) return disk_failure("create", temp_path_);
+    return {};
+  }
+  // Replaces the file by an empty one.
+  Result<> reset() {
+    if (::unlink(temp_path_.c_str()) != 0) return disk_failure("remove", temp_path_);
+    ::close(fd_);
+    return open();
+  }
+  Result<> append(std::string_view bytes) {
+    while (!bytes.empty()) {
+      const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
+      if (count < 0 && errno == EINTR) continue;
+      if (count < 0) return disk_failure("write", temp_path_);
+      bytes.remove_prefix(static_cast<size_t>(count));
+    }
+    return {};
+  }
+  // Syncs the file and gives it its final name.
+  Result<> commit(bool replace) {
+    if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
+    const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
+                                 : storage::rename_new(temp_path_, path_);
+    if (!renamed) return disk_failure("name", path_);
+    renamed_ = true;
+    const std::string folder = fs::path(path_).parent_path();
+    const int directory = ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC);
+    if (directory < 0) return disk_failure("open", folder);
+    const int synced = ::fsync(directory);
+    ::close(directory);
+    if (synced != 0) return disk_failure("sync", folder);
+    return {};
+  }
+  const std::string& temp_path() const { return temp_path_; }
+
+ private:
+  const std::string path_;
+  const std::string temp_path_;
+  int fd_ = -1;
+  bool renamed_ = false;
+};
+
+void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
+  const data::ValueRef& stream = reader.container();
+  if (storage::has_newer_stream_state(stream)) outcome.newer_streams.add(reader.key());
+  if (storage::has_released_entries(stream)) outcome.released_streams.add(reader.key());
+  if (storage::has_unportable_text(stream)) outcome.unportable_streams.add(reader.key());
+}
+
+// Reads the whole file, which checks it, and records its statistics in `outcome`.
+Result<> verify(const std::string& path, ExportOutcome& outcome) {
+  const auto damaged = [](const std::string& why) {
+    return Failure("what came is damaged: " + why);
+  };
+  auto source = storage::RdbFile::open(path);
+  if (!source) return damaged(source.error().text);
+  storage::RdbReader reader(*source, {.own = true});
+  storage::ShardFileReader shard;
+  for (;;) {
+    const auto item = reader.next();
+    if (!item) return damaged(item.error().text);
+    if (*item == storage::RdbReader::Item::kEnd) break;
+    shard.take(reader, *item);
+    if (*item != storage::RdbReader::Item::kKey) continue;
+    if (reader.type() == data::Type::kStream) record_stream(reader, outcome);
+    if (reader.type() == data::Type::kJson) outcome.documents.add(reader.key());
+    if (reader.type() == data::Type::kBloom) outcome.bloom_filters.add(reader.key());
+  }
+  auto record = shard.record();
+  if (!record) return damaged(record.error().text);
+  outcome.shard = *std::move(record);
+  outcome.keys = shard.keys_in(outcome.shard.owned());
+  outcome.hidden_keys = shard.keys_in(SlotSet::all()) - outcome.keys;
+  outcome.bytes = reader.offset();
+  outcome.needs_newer_server = reader.version() > storage::rdb::kVersionWritten;
+  return {};
+}
+
+// Rewrites the downloaded file in Valkey's RDB format. The original is unlinked first, and read
+// through a descriptor that stays open.
+Result<> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
+  if (outcome.released_streams.count != 0) {
+    return Failure(fmt::format(
+        "Valkey can't load pending entries that XNACK has released, which are in {}. XPENDING "
+        "shows them without a consumer: XCLAIM or XACK them, and export again",
+        outcome.released_streams.text()));
+  }
+  auto snapshot = storage::RdbFile::open(file.temp_path());
+  if (!snapshot) return Failure(snapshot.error().text);
+  RAFTKV_TRY(file.reset());
+  const auto append = [&file](std::string_view piece) { return file.append(piece); };
+  RAFTKV_TRY(storage::rewrite_for_valkey(*snapshot, append));
+  ExportOutcome converted;
+  auto verified = verify(file.temp_path(), converted);
+  outcome.bytes = converted.bytes;
+  return verified;
+}
+
+// Downloads the file of a snapshot.
+class Download {
+ public:
+  enum class End : uint8_t {
+    kWhole,
+    kGone,    // the node has removed the snapshot, because it has newer ones
+    kFailed,  // error() says why
+  };
+
+  Download(const ExportPlan& plan, const ExportProgress& progress, const TakenSnapshot& snapshot,
+           AtomicFile& file)
+      : plan_(plan), progress_(progress), snapshot_(snapshot), file_(file) {}
+
+  End run() {
+    auto give_up_at = Clock::now() + plan_.stall_timeout;
+    while (received_bytes_ < size()) {
+      const uint64_t before = received_bytes_;
+      const Step step = resume();
+      if (step == Step::kDone) break;
+      if (step == Step::kGone) return End::kGone;
+      if (step == Step::kFinal) return End::kFailed;
+      if (received_bytes_ > before) give_up_at = Clock::now() + plan_.stall_timeout;
+      if (Clock::now() >= std::min(give_up_at, plan_.snapshot.deadline)) return End::kFailed;
+      std::this_thread::sleep_for(kReconnectPause);
+    }
+    return End::kWhole;
+  }
+  const std::string& error() const { return error_; }
+
+ private:
+  enum class Step : uint8_t {
+    kDone,
+    kGone,
+    kBroken,  // the connection was lost; a new one may continue
+    kFinal,   // a new connection would not help
+  };
+
+  uint64_t size() const { return snapshot_.info.bytes; }
+
+  // Downloads over one connection, to the end or until the connection breaks.
+  Step resume() {
+    auto connection = Connection::connect(snapshot_.node, Clock::now() + kConnectTimeout);
+    if (!connection) return on_connection_error(connection.error().text);
+    uint64_t asked = received_bytes_;
+    size_t ahead = 0;
+    while (received_bytes_ < size()) {
+      for (; ahead < kPartsInFlight && asked < size(); ++ahead) {
+        connection->append(
+            std::vector<std::string>{"RAFT.SNAPSHOT", "READ", std::to_string(snapshot_.info.index),
+                                     std::to_string(snapshot_.info.term), std::to_string(asked),
+                                     std::to_string(kPartBytes)});
+        asked += std::min(kPartBytes, size() - asked);
+      }
+      const auto part = connection->receive(
+          std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
+      if (!part) return on_connection_error(part.error().text);
+      --ahead;
+      if (const Step step = store_part(*part); step != Step::kDone) return step;
+    }
+    return Step::kDone;
+  }
+
+  Step store_part(const Reply& part) {
+    if (part.is_error() && part.text.starts_with(kSnapshotGoneCode)) return Step::kGone;
+    if (part.is_error()) return refused(part.text);
+    if (part.text.size() != std::min(kPartBytes, size() - received_bytes_)) {
+      return refused(fmt::format("{} bytes came where others were due", part.text.size()));
+    }
+    if (const auto written = file_.append(part.text); !written) {
+      error_ = written.error().text;
+      return Step::kFinal;
+    }
+    received_bytes_ += part.text.size();
+    if (progress_.loading) progress_.loading(received_bytes_, size());
+    return Step::kDone;
+  }
+
+  Step on_connection_error(const std::string& why) {
+    error_ = fmt::format("the download from {} broke off at byte {} of {}: {}",
+                         snapshot_.node.to_string(), received_bytes_, size(), why);
+    return Step::kBroken;
+  }
+  Step refused(const std::string& why) {
+    error_ = fmt::format("{} does not send the snapshot at byte {} of {}: {}",
+                         snapshot_.node.to_string(), received_bytes_, size(), why);
+    return Step::kFinal;
+  }
+
+  const ExportPlan& plan_;
+  const ExportProgress& progress_;
+  const TakenSnapshot& snapshot_;
+  AtomicFile& file_;
+  uint64_t received_bytes_ = 0;
+  std::string error_;
+};
+
+}  // namespace
+
+void KeyList::add(std::string_view key) {
+  if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + storage::printable_key(key);
+}
+
+std::string KeyList::text() const {
+  return fmt::format("{} ({}{})", plural(count, noun), names, count > kNamesMax ? ", ..." : "");
+}
+
+Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& progress) {
+  std::error_code ignored;
+  if (!plan.replace && fs::exists(plan.file, ignored)) {
+    return Failure(plan.file + " is there already; --replace overwrites it");
+  }
+  AtomicFile file(plan.file);
+  // Create the file first, so that a bad path fails before a node has taken a snapshot.
+  if (auto opened = file.open(); !opened) return Failure(opened.error());
+  ExportOutcome outcome;
+  for (int start = 1;; ++start) {
+    auto taken = take_snapshot(plan.snapshot, progress.saving);
+    if (!taken) return Failure(taken.error());
+    outcome.snapshot = *std::move(taken);
+    Download download(plan, progress, outcome.snapshot, file);
+    const Download::End end = download.run();
+    if (end == Download::End::kWhole) break;
+    if (end == Download::End::kFailed) return Failure(download.error());
+    if (start == kExportAttemptsMax) {
+      return Failure(fmt::format("{} takes snapshots faster than they can be downloaded",
+                                 outcome.snapshot.node.to_string()));
+    }
+    if (auto emptied = file.reset(); !emptied) return Failure(emptied.error());
+  }
+  if (auto verified = verify(file.temp_path(), outcome); !verified)
+    return Failure(verified.error());
+  if (plan.for_valkey && outcome.bloom_filters.count != 0) {
+    return Failure(fmt::format(
+        "Valkey can't load {}: its module has other filters. Delete them and export again, or "
+        "export for Redis",
+        outcome.bloom_filters.text()));
+  }
+  if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
+    if (auto converted = convert_for_valkey(file, outcome); !converted)
+      return Failure(converted.error());
+  }
+  // An earlier export may have the very writes that this one lacks.
+  if (const SnapshotInfo& info = outcome.snapshot.info;
+      info.index < info.unconfirmed_log_end && fs::exists(plan.file, ignored)) {
+    return Failure(fmt::format(
+        "{} is left as it was: without a leader, n{} can't export its log entries {} to {}. For "
+        "what it has applied, name another file",
+        plan.file, info.node, info.index + 1, info.unconfirmed_log_end));
+  }
+  if (auto committed = file.commit(plan.replace); !committed) return Failure(committed.error());
+  return outcome;
+}
+
+}  // namespace raftkv::client
