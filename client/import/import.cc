@@ -102,8 +102,10 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
   std::map<std::string, std::vector<size_t>> deployments;
   for (size_t i = 0; i < paths.size(); ++i) {
     SkippedData skipped;
+    bool is_aof_base = false;
     const auto read = read_keys(paths[i], [&](const RdbReader& reader, Item item) {
       shards[i].take(reader, item);
+      is_aof_base |= item == Item::kAux && reader.name() == "aof-base" && reader.value() == "1";
       if (item == Item::kModuleData) skipped.add_module(reader.name());
       if (item == Item::kUnsupportedKey)
         skipped.add_key(reader.value(), reader.key(), reader.database());
@@ -114,7 +116,8 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error().text));
     if (record->number != 0) deployments[record->topology.deployment].push_back(i);
     records.push_back(*record);
-    check.files.push_back({.path = paths[i], .unsupported = skipped.text()});
+    check.files.push_back(
+        {.path = paths[i], .is_aof_base = is_aof_base, .unsupported = skipped.text()});
   }
   for (const auto& [id, files] : deployments) {
     RAFTKV_TRY(share_slots(files, records, check));

@@ -46,6 +46,7 @@ struct ImportFile {
   // The file of a shard may have stale keys of other slots.
   SlotSet slots = SlotSet::all();
   bool with_libraries = true;  // all shards have the same ones, so one file is enough
+  bool is_aof_base = false;    // later writes are in the .incr.aof files beside it
   std::string unsupported{};   // data that RaftKV can't hold, as SkippedData::text(); empty: none
 };
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/error.h"
+#include "base/plural.h"
 #include "client/migrate/migration.h"
 #include "client/migrate/source/replication_link.h"
 #include "client/migrate/stream_applier.h"
@@ -132,7 +133,7 @@ class PsyncRun {
     // the operator.
     if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
     for (Feed& feed : feeds_) {
-      const auto loaded = load(feed.link.rdb());
+      const auto loaded = load(feed);
       if (loaded) continue;
       const bool cut_off = feed.link.end() && feed.link.rdb().unread() == 0;
       if (cut_off && migration_.writer().status()) return interruption_of(feed);
@@ -148,15 +149,20 @@ class PsyncRun {
 
   // Sends the keys of the source's RDB file to the cluster. Expired keys are sent, too, because a
   // PERSIST for them may follow in the replication stream.
-  Result<> load(Spool& rdb) {
-    storage::RdbReader reader(rdb, {.report_unsupported = true});
+  Result<> load(Feed& feed) {
+    uint64_t strays = 0;
+    storage::RdbReader reader(feed.link.rdb(), {.report_unsupported = true});
     for (;;) {
       const auto item = reader.next();
       if (!item) return std::unexpected("the data of the source: " + item.error().text);
-      if (*item == storage::RdbReader::Item::kEnd) return {};
+      if (*item == storage::RdbReader::Item::kEnd) break;
       const bool is_key = *item == storage::RdbReader::Item::kKey ||
                           *item == storage::RdbReader::Item::kUnsupportedKey;
       if (is_key && !migration_.target().wants(reader.key())) continue;
+      if (is_key && !feed.shard.owns(reader.key())) {
+        ++strays;
+        continue;
+      }
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
         const DatabaseKey key{std::string(reader.key()), reader.database()};
         RAFTKV_TRY(migration_.skip_key(key, reader.value()));
@@ -170,6 +176,12 @@ class PsyncRun {
       RAFTKV_TRY(migration_.write_key(current_rdb_key(reader)));
       RAFTKV_TRY(migration_.writer().status());
     }
+    if (strays != 0) {
+      migration_.reporter().warn(fmt::format(
+          "left out: {} that {} has in slots of other primaries, where no client can read them",
+          plural(strays, "stray key"), feed.shard.server.options().address.to_string()));
+    }
+    return {};
   }
 
   Result<Interruption> follow_stream() {

@@ -64,7 +64,7 @@ Result<> compare_if_absent(RedisSource& server, Target& target, uint32_t databas
 Result<> find_target_only_keys(Shards& shards, Target& target, uint32_t database,
                                const OnBatchComparison& visit) {
   return target.scan(database, {"COUNT", "1000"}, [&](std::vector<std::string> keys) -> Result<> {
-    const auto sorted = RAFTKV_TRY(keys_by_shard(shards, std::move(keys)));
+    const auto sorted = keys_by_shard(shards, std::move(keys));
     for (size_t i = 0; i < shards.size(); ++i) {
       RAFTKV_TRY(compare_if_absent(shards[i].server, target, database, sorted[i], visit));
     }
@@ -93,8 +93,10 @@ class Verifier {
     }
     for (const Difference& one : compared.differences) {
       if (result.differences.size() == kDifferencesListedMax) break;
-      result.differences.push_back(key_in_database(one.key, compared.database) + " " +
-                                   one.what.text);
+      // A key that two servers have is compared twice.
+      std::string text = key_in_database(one.key, compared.database) + " " + one.what.text;
+      if (std::ranges::count(result.differences, text) == 0)
+        result.differences.push_back(std::move(text));
     }
     return {};
   }
@@ -169,7 +171,7 @@ Result<> compare_keys(RedisSource& server, Target& target, uint32_t database,
     BatchComparison compared{.server = server, .database = database, .differences = {}};
     for (size_t i = 0; i < ours.size(); ++i) {
       Dump& dump = theirs[i];
-      if (!dump.payload.empty()) ++compared.count;
+      if (!dump.payload.empty() && !dump.is_from_peer) ++compared.count;
       auto what =
           mismatch_of(dump, ours[i], now_ms, {server.expiry_slack_ms(), !server.is_at_least(7, 0)});
       if (what) compared.differences.push_back({keys[i], *std::move(what), std::move(dump)});
@@ -247,11 +249,10 @@ Result<Verification> verify(Shards& shards, Target& target, const SkipRules& ski
 Result<Verification> verify_all(const std::vector<Address>& nodes,
                                 const RedisSource::Options& source, SkipRules skip,
                                 Reporter& reporter) {
-  RAFTKV_TRY(open_shards(source));
+  auto shards = RAFTKV_TRY(open_shards(source));
   auto targets = RAFTKV_TRY(Target::open_all(nodes, source.timeout));
   Verification all;
   for (Target& target : targets) {
-    auto shards = RAFTKV_TRY(target.own_sources(open_shards(source)));
     const auto import = RAFTKV_TRY(target.labeled(target.import()));
     if (import) skip.merge(import->progress.skip);
     const auto found = RAFTKV_TRY(target.labeled(verify(shards, target, skip, reporter)));

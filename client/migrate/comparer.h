@@ -31,8 +31,8 @@ using OnBatchComparison = std::function<Result<>(BatchComparison)>;
 
 Result<> compare_keys(RedisSource& server, Target& target, uint32_t database,
                       RedisSource::Keys keys, const OnBatchComparison& visit);
-// Compares all keys of the source, then those that only the cluster has. `visit` may get a key
-// twice, as SCAN may return it twice.
+// Compares all keys that any server of the source has, then those that only the cluster has.
+// `visit` may get a key twice, as SCAN may return it twice.
 Result<> compare_all(Shards& shards, Target& target, const OnBatchComparison& visit);
 
 struct Verification {

@@ -168,7 +168,7 @@ Result<KeysByDatabase> find_streams_with_groups(Target& target) {
 Result<> copy_consumer_groups(Shards& shards, Target& target, const KeysByDatabase& streams,
                               const std::function<Result<LiveMigration*>()>& writer) {
   for (const auto& [database, names] : streams) {
-    const auto sorted = RAFTKV_TRY(keys_by_shard(shards, names));
+    const auto sorted = keys_by_shard(shards, names);
     for (size_t i = 0; i < shards.size(); ++i) {
       for (RedisSource::Keys rest = sorted[i]; !rest.empty();) {
         const RedisSource::Keys some = rest.first(std::min(rest.size(), kStreamsAtOnce));

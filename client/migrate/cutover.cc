@@ -38,6 +38,9 @@ class CutoverPart {
   Result<> check_complete() {
     const Progress& progress = import_.progress;
     if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    const auto is_new = [&](const Shard& one) { return !progress.positions.contains(one.name()); };
+    if (!progress.by_scan && std::ranges::any_of(shards_, is_new))
+      return std::unexpected(kSlotsMovedError);
     return target_.check_source_intact(shards_, progress);
   }
 
@@ -203,12 +206,13 @@ class Cutover {
   Result<> complete() {
     RAFTKV_TRY(stop_writes());
     RAFTKV_TRY(catch_up());
-    if (target_.is_shard()) RAFTKV_TRY(check_no_slot_moves());
     RAFTKV_TRY(
         for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); }));
     if (plan_.reverse && parts_.front().has_skipped_a_key())
       return std::unexpected("--reverse would delete the skipped keys at the source");
     RAFTKV_TRY(copy_libraries());
+    // Last, because the fence does not stop a resharding.
+    RAFTKV_TRY(check_slots_stable(shards_));
     return fenced_ ? fence_.check() : Result<>();
   }
 
@@ -284,16 +288,6 @@ class Cutover {
     return for_each_part([this](CutoverPart& part) {
       return part.catch_up(std::chrono::milliseconds(plan_.wait_ms));
     });
-  }
-
-  // A key of a slot that Redis is moving may be at a primary that its shard does not follow.
-  Result<> check_no_slot_moves() {
-    for (Shard& shard : shards_) {
-      const auto nodes = RAFTKV_TRY(shard.server.call({"CLUSTER", "NODES"}));
-      if (nodes.text.contains("->-"))
-        return shard.server.error("is moving a slot; let that finish first");
-    }
-    return {};
   }
 
   Result<> copy_libraries() {

@@ -99,7 +99,7 @@ struct MigrationPart {
 
 Result<> check_may_migrate(MigrationPart& part, const RedisSource::Options& source) {
   part.sources = RAFTKV_TRY(part.target.own_sources(open_primaries(source)));
-  const bool is_single = part.sources.front().slots.empty();
+  const bool is_single = !part.sources.front().in_cluster;
   if (is_single && part.target.is_shard()) {
     return part.sources.front().server.error(
         "is not a Redis Cluster, so its writes may span slots, and can't be spread over shards. "

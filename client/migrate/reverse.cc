@@ -7,7 +7,7 @@
 namespace raftkv::client {
 
 Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target& target) {
-  if (!shards[0].slots.empty()) {
+  if (shards[0].in_cluster) {
     return std::unexpected("--reverse: a Redis Cluster can't become the replica of another server");
   }
   RAFTKV_TRY(target.running_import());

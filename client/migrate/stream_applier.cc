@@ -167,6 +167,7 @@ void move_keys(Keys& keys, const auto& move) {
 StreamApplier::StreamApplier(LiveMigration& migration, Shard& shard, bool of_several)
     : migration_(migration),
       shard_name_(shard.name()),
+      slots_(shard.slots),
       is_one_of_several_shards_(of_several),
       has_other_hll_limit_(has_other_hll_limit(shard.server)),
       has_other_bloom_defaults_(has_other_bloom_defaults(shard.server)),
@@ -347,11 +348,16 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
   return migration_.add(write.database, std::vector<std::string_view>(words.begin(), words.end()));
 }
 
-// False if the write is for another shard. In a Redis Cluster all its keys are in one slot.
+// False if the write is for another shard of the cluster, or for a stray key, such as the DEL at
+// its expiry. In a Redis Cluster all keys of a write are in one slot.
 bool StreamApplier::is_wanted(const Write& write) {
-  if (!migration_.target().is_shard()) return true;
+  if (!is_one_of_several_shards_) return true;
   const auto keys = source_.keys_of(write.words);
-  if (keys && !keys->empty()) return migration_.target().wants(keys->front().name);
+  if (keys && !keys->empty()) {
+    const std::string& key = keys->front().name;
+    return slots_.contains(key_slot(key)) && migration_.target().wants(key);
+  }
+  if (keys && !migration_.target().is_shard()) return true;
   migration_.require_comparison(keys ? unknown_keys_text(write.words) : keys.error().text);
   return false;
 }

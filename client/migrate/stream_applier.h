@@ -64,6 +64,7 @@ class StreamApplier {
 
   LiveMigration& migration_;
   const std::string shard_name_;
+  const SlotSet slots_;  // of the source's shard
   const bool is_one_of_several_shards_;
   const bool has_other_hll_limit_;
   const bool has_other_bloom_defaults_;

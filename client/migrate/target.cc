@@ -14,9 +14,10 @@ namespace {
 
 using Positions = std::map<std::string, Progress::Position>;
 
-Result<Positions> current_positions(Shards& shards) {
+Result<Positions> current_positions(Shards& shards, const SlotSet& wanted) {
   Positions positions;
   for (Shard& shard : shards) {
+    if ((shard.slots & wanted).empty()) continue;
     const auto reply = RAFTKV_TRY(shard.server.call({"INFO", "replication"}));
     const InfoText info(reply.text);
     const auto offset = info.number("master_repl_offset");
@@ -34,9 +35,7 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
   int64_t stale = 0;
   for (const auto& [name, wanted] : goal) {
     const auto reached = progress.positions.find(name);
-    if (reached == progress.positions.end()) {
-      return "the slots of the source have moved; start raftkv-cli migrate again";
-    }
+    if (reached == progress.positions.end()) return kSlotsMovedError;
     if (reached->second.id != wanted.id)
       return "it follows another server, or an earlier run of it";
     behind += wanted.offset - std::min(wanted.offset, reached->second.offset);
@@ -45,13 +44,6 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
   }
   if (behind != 0) return fmt::format("it is {} bytes behind", behind);
   return stale == 0 ? "" : fmt::format("it still copies {} keys by value", stale);
-}
-
-SlotSet slots_of_source(const Shard& shard) {
-  SlotSet slots = shard.slots.empty() ? SlotSet::all() : SlotSet();
-  for (const auto& [first, last] : shard.slots)
-    slots.add({static_cast<uint16_t>(first), static_cast<uint16_t>(last)});
-  return slots;
 }
 
 }  // namespace
@@ -95,16 +87,14 @@ std::string Target::labeled(std::string_view text) const {
 
 Result<Shards> Target::own_sources(Result<Shards> shards) const {
   if (shards)
-    std::erase_if(*shards,
-                  [this](const Shard& one) { return (slots_of_source(one) & slots_).empty(); });
+    std::erase_if(*shards, [this](const Shard& one) { return (one.slots & slots_).empty(); });
   return shards;
 }
 
 uint64_t Target::expected_keys(const Shards& shards) const {
   uint64_t keys = 0;
   for (const Shard& shard : shards) {
-    const SlotSet theirs = slots_of_source(shard);
-    keys += key_count(shard.server.info()) * (theirs & slots_).size() / theirs.size();
+    keys += key_count(shard.server.info()) * (shard.slots & slots_).size() / shard.slots.size();
   }
   return keys;
 }
@@ -188,8 +178,11 @@ Result<> Target::check_source_intact(const Shards& shards, const Progress& progr
   const auto info = RAFTKV_TRY(keyspace());
   const uint64_t ours = key_count(info);
   for (const Shard& shard : shards) {
-    const uint64_t theirs = key_count(shard.server.info());
-    if (progress.is_continued_by(shard) || 2 * theirs * shards.size() >= ours) continue;
+    // A primary that has just got its slots may have few keys, so the whole source counts then.
+    const bool is_new = !progress.positions.contains(shard.name());
+    const uint64_t theirs = is_new ? expected_keys(shards) : key_count(shard.server.info());
+    if (progress.is_continued_by(shard) || 2 * theirs * (is_new ? 1 : shards.size()) >= ours)
+      continue;
     return shard.server.error(fmt::format(
         "may have lost its data: it has restarted or been replaced, and has {} keys. The cluster "
         "keeps its copy, with {} keys.\nTo use that copy as it is: raftkv-cli migrate abort. To "
@@ -202,7 +195,8 @@ Result<> Target::check_source_intact(const Shards& shards, const Progress& progr
 Result<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds limit) {
   const Deadline deadline = Clock::now() + limit;
   const auto first = RAFTKV_TRY(running_import());
-  const auto goal = RAFTKV_TRY(first.progress.by_scan ? Positions() : current_positions(shards));
+  const auto goal =
+      RAFTKV_TRY(first.progress.by_scan ? Positions() : current_positions(shards, slots_));
   // By SCAN, wait for two more rounds of copying changed keys: the first to end may have begun
   // before this call.
   const uint64_t rounds = first.progress.rounds + 2;

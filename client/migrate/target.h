@@ -20,6 +20,9 @@
 
 namespace raftkv::client {
 
+inline constexpr char kSlotsMovedError[] =
+    "slots of the source have moved since the copy. Stop raftkv-cli migrate and run it again, "
+    "which copies all keys again";
 inline constexpr char kNoMigrationError[] = "no migration runs: the cluster is not in import mode";
 
 struct TargetLimits {

@@ -3,6 +3,7 @@
 #
 #   scripts/dev/migration.sh [--source PROGRAM] [--keys N] [--large_mb N] [--cluster] [--no_psync] [--speed]
 #   scripts/dev/migration.sh writes [--source PROGRAM] [--commands N] [--seed N]
+#   scripts/dev/migration.sh resharded [--source PROGRAM] [--runs N] [--seed N]
 #
 #   --source PROGRAM  the source server; default: Debian's Redis. scripts/dev/newer_servers.sh installs newer ones
 #   --keys N          keys of all types; default: 1000000
@@ -16,6 +17,9 @@
 # "writes" sends N writes (default: 1000000) that are generated from the source's COMMAND DOCS, and restarts raftkv-cli
 # once. It passes if only keys of other types are skipped, and neither compare nor its own comparison finds a difference.
 #
+# "resharded" migrates N times (default: 30) from a Redis Cluster whose resharding was interrupted at a random step. It
+# passes if each copy equals what a cluster client reads, if need be after the fix that a refusal names.
+#
 # RAFTKV_BUILD_DIR=DIR uses the programs of another build.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -27,7 +31,7 @@ esac
 ensure_binaries
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"
-if [[ "${1:-}" == writes ]]; then
-  exec_python tests.chaos.migration_writes "${@:2}"
+if [[ "${1:-}" == writes || "${1:-}" == resharded ]]; then
+  exec_python "tests.chaos.migration_$1" "${@:2}"
 fi
 exec_python tests.chaos.migration "$@"

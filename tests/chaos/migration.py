@@ -50,20 +50,43 @@ class Source:
     """A server, or a Redis Cluster with three primaries. `owner` has addCleanup(), like a test."""
 
     def __init__(self, owner, program=None, cluster=False, config=""):
-        config = "repl-diskless-sync-delay 0\nrepl-backlog-size 64mb\n" + config
-        buses = [free_port_base(1) for _ in range(3 if cluster else 0)]
-        arguments = [("--cluster-enabled", "yes", "--cluster-port", str(bus)) for bus in buses] or [()]
-        self.ports = [start_redis(owner, own, config, program) for own in arguments]
-        self.servers = [Connection((HOST, port), timeout=120) for port in self.ports]
+        self.owner, self.program = owner, program
+        self.config = "repl-diskless-sync-delay 0\nrepl-backlog-size 64mb\n" + config
+        self.ports, self.servers = [], []
+        if not cluster:
+            self.start_server()
+        for i in range(3 if cluster else 0):
+            checked(self.add_primary().call("CLUSTER", "ADDSLOTSRANGE", 16384 * i // 3, 16384 * (i + 1) // 3 - 1))
         self.address = f"{HOST}:{self.ports[0]}"
-        for server in self.servers:
-            owner.addCleanup(server.close)
-        for i, (server, bus) in enumerate(zip(self.servers, buses)):
-            checked(server.call("CLUSTER", "ADDSLOTSRANGE", 16384 * i // 3, 16384 * (i + 1) // 3 - 1))
-            for other in self.servers[:i]:
-                checked(other.call("CLUSTER", "MEET", HOST, self.ports[i], bus))
-        for server in self.servers if cluster else ():
-            until(lambda: b"cluster_state:ok" in server.call("CLUSTER", "INFO"), 60, "the source's cluster is up")
+        if cluster:
+            self.wait_agreed()
+
+    def start_server(self, *arguments):
+        self.ports.append(start_redis(self.owner, arguments, self.config, self.program))
+        self.servers.append(Connection((HOST, self.ports[-1]), timeout=120))
+        self.owner.addCleanup(self.servers[-1].close)
+        return self.servers[-1]
+
+    def add_primary(self):
+        bus = free_port_base(1)
+        server = self.start_server("--cluster-enabled", "yes", "--cluster-port", str(bus))
+        for other in self.servers[:-1]:
+            checked(other.call("CLUSTER", "MEET", HOST, self.ports[-1], bus))
+        return server
+
+    def wait_agreed(self):
+        """Waits until all nodes of the cluster serve, know each other, and have the same slot map."""
+
+        def view_of(server):
+            lines = [line.split() for line in server.call("CLUSTER", "NODES").decode().splitlines()]
+            return {line[0]: [word for word in line[8:] if word[0] != "["] for line in lines if "handshake" not in line[2]}
+
+        def agree():
+            views = [view_of(server) for server in self.servers]
+            serve = all(b"cluster_state:ok" in server.call("CLUSTER", "INFO") for server in self.servers)
+            return serve and all(view == views[0] and len(view) == len(views) for view in views)
+
+        until(agree, 60, "the source's nodes agree")
 
     def port_of(self, key):
         reply = self.servers[0].call("EXISTS", key)

@@ -52,6 +52,13 @@ class ImportCommand : public CliCommand {
     const auto check = check_import(files_);
     if (!check) return refuse(console, json, check.error().text);
     for (const ImportFile& file : check->files) {
+      if (file.is_aof_base) {
+        console.err(
+            fmt::format("raftkv-cli import: warning: {} is the base of an append-only file, and "
+                        "lacks the writes in the .incr.aof files beside it. To import those too, "
+                        "start Redis on that directory, run SAVE, and import dump.rdb\n",
+                        file.path));
+      }
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
         return refuse(

@@ -6,17 +6,21 @@
 #include <cctype>
 #include <utility>
 
+#include "client/error_class.h"
+
 namespace raftkv::client {
 namespace {
+
+bool is_redirect(std::string_view error) {
+  return error.starts_with("MOVED ") || error.starts_with("ASK ");
+}
 
 std::string_view advice_for_source(std::string_view command, std::string_view refusal) {
   if (command == "AUTH" || refusal.starts_with("NOAUTH")) {
     return " (its password comes from --from_password_file or RAFTKV_FROM_PASSWORD)";
   }
   if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
-  if (refusal.starts_with("MOVED") || refusal.starts_with("ASK")) {
-    return " (move no slots during a migration)";
-  }
+  if (is_redirect(refusal)) return " (move no slots during a migration)";
   return "";
 }
 
@@ -49,6 +53,12 @@ Result<RedisSource> RedisSource::open(Options options) {
   }
   RAFTKV_TRY(source.read_info());
   return source;
+}
+
+Result<RedisSource> RedisSource::open_peer(Address address) const {
+  Options there = options_;
+  there.address = std::move(address);
+  return open(std::move(there));
 }
 
 Result<> RedisSource::read_info() {
@@ -122,31 +132,77 @@ Result<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys, bool wi
     // No transaction, which Redis 7.0 refuses while it is above maxmemory. A server nearly always
     // runs a pipeline without a break, and equal offsets before and after a key prove that.
     if (with_offsets && count == 0) queue({"INFO", "replication"});
-    queue({"DUMP", keys[count]});
-    queue({expiry_command(), keys[count]});
-    queue({"TIME"});
+    queue_dump(keys[count], /*asking=*/false);
     if (with_offsets) queue({"INFO", "replication"});
   }
-  std::vector<Dump> dumps;
-  Result<Position> before = with_offsets ? receive_position() : Position();
-  if (!before) return std::unexpected(before.error());
-  while (dumps.size() < count) {
-    auto next = RAFTKV_TRY(receive_dump());
-    dumps.push_back(std::move(next));
-    if (!with_offsets) continue;
+  if (!with_offsets) {
+    // All replies come first, because a redirect may lead back to this connection.
+    std::vector<std::vector<Reply>> answers(count);
+    for (std::vector<Reply>& replies : answers)
+      replies = RAFTKV_TRY(receive_dump(/*asking=*/false));
+    std::vector<Dump> dumps(count);
+    for (size_t i = 0; i < count; ++i)
+      dumps[i] = RAFTKV_TRY(follow_redirects(keys[i], std::move(answers[i])));
+    return dumps;
+  }
+  std::vector<Dump> dumps(count);
+  auto before = RAFTKV_TRY(receive_position());
+  for (Dump& dump : dumps) {
+    auto replies = RAFTKV_TRY(receive_dump(/*asking=*/false));
+    dump = RAFTKV_TRY(dump_from(std::move(replies)));
     const auto after = RAFTKV_TRY(receive_position());
-    dumps.back().offset = after.second;
-    if (after == *before) dumps.back().replication_id = after.first;
-    *before = after;
+    dump.offset = after.second;
+    if (after == before) dump.replication_id = after.first;
+    before = after;
   }
   return dumps;
 }
 
-Result<RedisSource::Dump> RedisSource::receive_dump() {
-  std::vector<Reply> replies;
-  for (const char* command : {"DUMP", expiry_command(), "TIME"}) {
-    auto reply = RAFTKV_TRY(reply_to(command));
-    replies.push_back(std::move(reply));
+void RedisSource::queue_dump(const std::string& key, bool asking) {
+  for (const char* command : {"DUMP", expiry_command()}) {
+    if (asking) queue({"ASKING"});
+    queue({command, key});
+  }
+  queue({"TIME"});
+}
+
+// The replies to queue_dump(), without those to ASKING.
+Result<std::vector<Reply>> RedisSource::receive_dump(bool asking) {
+  auto replies = RAFTKV_TRY(receive(asking ? 5 : 3));
+  if (!asking) return replies;
+  return std::vector{std::move(replies[1]), std::move(replies[3]), std::move(replies[4])};
+}
+
+Result<RedisSource::Dump> RedisSource::follow_redirects(const std::string& key,
+                                                        std::vector<Reply> replies) {
+  constexpr int kRedirectsMax = 5;
+  RedisSource* node = this;
+  for (int redirects = 0; redirects < kRedirectsMax; ++redirects) {
+    const auto redirect = std::ranges::find_if(
+        replies, [](const Reply& reply) { return reply.is_error() && is_redirect(reply.text); });
+    const auto address =
+        redirect == replies.end() ? std::nullopt : moved_to(redirect->text, node->options_.address);
+    if (!address) break;
+    const auto is_there = [&](const RedisSource& one) { return one.options_.address == *address; };
+    if (!is_there(*this) && std::ranges::none_of(peers_, is_there)) {
+      auto peer = RAFTKV_TRY(open_peer(*address));
+      peers_.push_back(std::move(peer));
+    }
+    node = is_there(*this) ? this : &*std::ranges::find_if(peers_, is_there);
+    const bool asking = redirect->text.starts_with("ASK ");
+    RAFTKV_TRY(node->select(selected_));
+    node->queue_dump(key, asking);
+    replies = RAFTKV_TRY(node->receive_dump(asking));
+  }
+  auto dump = RAFTKV_TRY(node->dump_from(std::move(replies)));
+  dump.is_from_peer = node != this;
+  return dump;
+}
+
+Result<RedisSource::Dump> RedisSource::dump_from(std::vector<Reply> replies) const {
+  const char* const commands[] = {"DUMP", expiry_command(), "TIME"};
+  for (size_t i = 0; i < replies.size(); ++i) {
+    if (replies[i].is_error()) return refusal(commands[i], replies[i].text);
   }
   const auto time_ms = source_time_ms(replies[2]);
   if (!time_ms) return error("does not answer TIME as Redis does");
@@ -181,8 +237,12 @@ Result<Reply> RedisSource::receive() {
 Result<Reply> RedisSource::reply_to(std::string_view command) {
   auto reply = receive();
   if (!reply || !reply->is_error()) return reply;
-  return error(fmt::format("refuses {}: {}{}", command, reply->text,
-                           advice_for_source(command, reply->text)));
+  return refusal(command, reply->text);
+}
+
+std::unexpected<Error> RedisSource::refusal(std::string_view command,
+                                            std::string_view reply) const {
+  return error(fmt::format("refuses {}: {}{}", command, reply, advice_for_source(command, reply)));
 }
 
 Result<Reply> RedisSource::call(const std::vector<std::string>& args) {

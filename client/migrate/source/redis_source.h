@@ -35,11 +35,15 @@ class RedisSource {
     // this position of the replication stream. The id is empty if a write came in between.
     std::string replication_id{};
     uint64_t offset = 0;
+    bool is_from_peer = false;  // the server has redirected the request
   };
   using Keys = std::span<const std::string>;
 
   // Connects, logs in and reads INFO. Fails if the server is still loading its data.
   static Result<RedisSource> open(Options options);
+
+  // Connects to another node of the same Redis Cluster.
+  Result<RedisSource> open_peer(Address address) const;
 
   const Options& options() const { return options_; }
   // Returns the reply to INFO that open() has read.
@@ -59,7 +63,8 @@ class RedisSource {
   // Returns one page of SCAN in `database`. The first cursor is "0".
   Result<Page> scan(uint32_t database, const std::string& cursor);
   // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. Only `with_offsets`
-  // are the value and the expire time of a key read atomically.
+  // are the value and the expire time of a key read atomically. Otherwise MOVED and ASK are
+  // followed, so the values are those that a cluster client gets.
   Result<std::vector<Dump>> dump_some(Keys keys, bool with_offsets = false);
 
   // For unsolicited data: Pub/Sub messages and the replication stream.
@@ -72,12 +77,16 @@ class RedisSource {
   RedisSource(Options options, Connection connection);
 
   Result<> read_info();
-  Result<Dump> receive_dump();
+  void queue_dump(const std::string& key, bool asking);
+  Result<std::vector<Reply>> receive_dump(bool asking);
+  Result<Dump> dump_from(std::vector<Reply> replies) const;
+  Result<Dump> follow_redirects(const std::string& key, std::vector<Reply> replies);
   Result<Position> receive_position();
   void queue(const std::vector<std::string>& args) { connection_.append(args); }
   Result<Reply> receive();
   Result<std::vector<Reply>> receive(size_t count);
   Result<Reply> reply_to(std::string_view command);
+  std::unexpected<Error> refusal(std::string_view command, std::string_view reply) const;
   const char* expiry_command() const { return is_at_least(7, 0) ? "PEXPIRETIME" : "PTTL"; }
 
   Options options_;
@@ -85,6 +94,7 @@ class RedisSource {
   InfoText info_;
   std::pair<uint64_t, uint64_t> version_;
   uint32_t selected_ = 0;
+  std::vector<RedisSource> peers_;  // to which it has redirected
 };
 
 // A value for --from, without the login.

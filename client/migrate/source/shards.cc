@@ -4,16 +4,72 @@
 
 #include <algorithm>
 #include <map>
-
-#include "base/slots.h"
+#include <optional>
+#include <ranges>
 
 namespace raftkv::client {
 namespace {
 
-// Returns the slot ranges of each primary, by its address, from CLUSTER SLOTS.
-Result<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
+// A line of CLUSTER NODES.
+struct ClusterNode {
+  std::optional<Address> address;
+  bool is_self = false;
+  bool is_live_primary = false;
+  SlotSet slots;
+  SlotSet migrating;  // listed only in the node's own line
+};
+
+std::vector<std::string_view> split_at(std::string_view text, char separator) {
+  std::vector<std::string_view> parts;
+  for (const auto part : std::views::split(text, separator))
+    parts.emplace_back(part.begin(), part.end());
+  return parts;
+}
+
+// The fields are: id, ip:port@bus[,hostname], flags, primary, ping, pong, epoch, link, and slots.
+std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
+  constexpr size_t kFirstSlotField = 8;
+  const std::vector<std::string_view> fields = split_at(line, ' ');
+  if (fields.size() < kFirstSlotField) return std::nullopt;
+  ClusterNode node;
+  if (const auto address = parse_address(fields[1].substr(0, fields[1].find('@')))) {
+    node.address = *address;
+    const std::vector<std::string_view> names = split_at(fields[1], ',');
+    if (names.size() > 1 && is_host(names[1])) node.address->host = names[1];
+  }
+  const auto has_flag = [flags = split_at(fields[2], ',')](std::string_view flag) {
+    return std::ranges::count(flags, flag) != 0;
+  };
+  node.is_self = has_flag("myself");
+  node.is_live_primary = has_flag("master") && !has_flag("fail");
+  for (const std::string_view field : fields | std::views::drop(kFirstSlotField)) {
+    // An import alone changes nothing for clients: only the owner redirects them with ASK.
+    if (field.contains("-<-")) continue;
+    const size_t arrow = field.find("->-");  // "[93->-id]"
+    const auto slots = SlotSet::parse(arrow == field.npos ? field : field.substr(1, arrow - 1));
+    if (!slots) return std::nullopt;
+    SlotSet& all = arrow == field.npos ? node.slots : node.migrating;
+    all = all | *slots;
+  }
+  return node;
+}
+
+Result<std::vector<ClusterNode>> read_nodes(RedisSource& server) {
+  const auto reply = RAFTKV_TRY(server.call({"CLUSTER", "NODES"}));
+  std::vector<ClusterNode> nodes;
+  for (const std::string_view line : split_at(reply.text, '\n')) {
+    if (line.empty()) continue;
+    const auto node = parse_cluster_node(line);
+    if (!node) return server.error("does not answer CLUSTER NODES as Redis does");
+    nodes.push_back(*node);
+  }
+  return nodes;
+}
+
+// The slots of each primary, by the address that CLUSTER SLOTS gives to clients.
+Result<std::map<Address, SlotSet>> read_slots(RedisSource& node) {
   const auto rows = RAFTKV_TRY(node.call({"CLUSTER", "SLOTS"}));
-  std::map<std::string, Shard::Slots> slots;
+  std::map<Address, SlotSet> slots;
   int64_t covered = 0;
   for (const Reply& row : rows.elements) {
     if (row.elements.size() < 3 || row.elements[2].elements.size() < 2 ||
@@ -24,80 +80,84 @@ Result<std::map<std::string, Shard::Slots>> read_slots(RedisSource& node) {
     const std::vector<Reply>& primary = row.elements[2].elements;
     const Address address{primary[0].text.empty() ? node.options().address.host : primary[0].text,
                           static_cast<uint16_t>(primary[1].integer)};
-    slots[address.to_string()].emplace_back(row.elements[0].integer, row.elements[1].integer);
+    slots[address].add({static_cast<uint16_t>(row.elements[0].integer),
+                        static_cast<uint16_t>(row.elements[1].integer)});
     covered += row.elements[1].integer - row.elements[0].integer + 1;
   }
   if (covered == kSlotCount) return slots;
   return node.error(fmt::format("knows a primary for only {} of {} slots", covered, kSlotCount));
 }
 
-}  // namespace
-
-std::string Shard::name() const {
-  std::string text;
-  for (const auto& [first, last] : slots) {
-    text += fmt::format("{}{}-{}", text.empty() ? "" : ",", first, last);
-  }
-  return text.empty() ? "all" : text;
-}
-
-Result<Shards> open_shards(const RedisSource::Options& options) {
+Result<Shards> connect_to_source(const RedisSource::Options& options, bool without_slots_too) {
   auto given = RAFTKV_TRY(RedisSource::open(options));
   Shards shards;
   if (given.info().text("cluster_enabled") != "1") {
-    shards.push_back({{}, std::move(given)});
+    shards.push_back({.server = std::move(given)});
     return shards;
   }
   auto primaries = RAFTKV_TRY(read_slots(given));
-  for (auto& [address, slots] : primaries) {
-    const auto parsed = parse_address(address);
-    if (!parsed) return given.error("names a primary in a wrong form: " + parsed.error().text);
-    RedisSource::Options there = options;
-    there.address = *parsed;
-    auto server = RAFTKV_TRY(RedisSource::open(std::move(there)));
-    std::ranges::sort(slots);
-    shards.push_back({std::move(slots), std::move(server)});
+  if (without_slots_too) {
+    const auto nodes = RAFTKV_TRY(read_nodes(given));
+    for (const ClusterNode& node : nodes) {
+      if (node.is_live_primary && node.slots.empty() && node.address)
+        primaries.try_emplace(*node.address);
+    }
+  }
+  for (const auto& [address, slots] : primaries) {
+    auto server = RAFTKV_TRY(given.open_peer(address));
+    shards.push_back({.server = std::move(server), .in_cluster = true, .slots = slots});
   }
   return shards;
+}
+
+}  // namespace
+
+Result<Shards> open_shards(const RedisSource::Options& options) {
+  return connect_to_source(options, /*without_slots_too=*/true);
 }
 
 Result<Shards> open_primaries(const RedisSource::Options& options) {
-  auto shards = open_shards(options);
-  if (!shards) return shards;
-  for (const Shard& shard : *shards) {
-    if (shard.server.info().text("role") != "slave") continue;
-    return shard.server.error("is a replica: give its primary");
+  auto shards = RAFTKV_TRY(connect_to_source(options, /*without_slots_too=*/false));
+  for (const Shard& shard : shards) {
+    if (shard.server.info().text("role") == "slave")
+      return shard.server.error("is a replica: give its primary");
   }
+  RAFTKV_TRY(check_slots_stable(shards));
   return shards;
 }
 
-Result<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
-                                                            std::vector<std::string> keys) {
-  std::vector<std::vector<std::string>> sorted(shards.size());
-  if (shards.size() == 1) {
-    sorted[0] = std::move(keys);
-    return sorted;
-  }
-  const auto slots = RAFTKV_TRY(shards[0].server.call_for_each({"CLUSTER", "KEYSLOT"}, keys));
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const Reply& slot = slots[i];
-    const auto owner = std::ranges::find_if(shards, [&slot](const Shard& shard) {
-      return std::ranges::any_of(shard.slots, [&slot](const auto& range) {
-        return range.first <= slot.integer && slot.integer <= range.second;
-      });
-    });
-    if (slot.is_error() || owner == shards.end()) {
-      return shards[0].server.error("refuses CLUSTER KEYSLOT: " + slot.text);
+Result<> check_slots_stable(Shards& shards) {
+  for (Shard& shard : shards) {
+    if (!shard.in_cluster) continue;
+    const auto nodes = RAFTKV_TRY(read_nodes(shard.server));
+    const auto self = std::ranges::find_if(nodes, &ClusterNode::is_self);
+    const std::string address = shard.server.options().address.to_string();
+    if (self == nodes.end() || self->slots != shard.slots) {
+      return shard.server.error(fmt::format(
+          "owns other slots than were listed for it. Try again when its nodes agree, which "
+          "redis-cli --cluster check {} shows",
+          address));
     }
-    sorted[static_cast<size_t>(owner - shards.begin())].push_back(std::move(keys[i]));
+    if (const SlotSet open = self->migrating & self->slots; !open.empty()) {
+      return shard.server.error(fmt::format(
+          "is moving slot {} to another node. Wait until the resharding has finished. If it was "
+          "interrupted, complete it with redis-cli --cluster fix {}",
+          open.ranges().front().first, address));
+    }
   }
-  return sorted;
+  return {};
 }
 
-uint64_t key_count(const Shards& shards) {
-  uint64_t keys = 0;
-  for (const Shard& shard : shards) keys += key_count(shard.server.info());
-  return keys;
+std::vector<std::vector<std::string>> keys_by_shard(const Shards& shards,
+                                                    std::vector<std::string> keys) {
+  std::vector<std::vector<std::string>> sorted(shards.size());
+  for (std::string& key : keys) {
+    // The last shard gets a key that none owns, and redirects the request for it.
+    size_t owner = 0;
+    while (owner + 1 < shards.size() && !shards[owner].owns(key)) ++owner;
+    sorted[owner].push_back(std::move(key));
+  }
+  return sorted;
 }
 
 }  // namespace raftkv::client

@@ -2,36 +2,40 @@
 // Cluster.
 #pragma once
 
-#include <cstddef>
-#include <cstdint>
 #include <string>
-#include <utility>
+#include <string_view>
 #include <vector>
 
 #include "base/error.h"
+#include "base/slots.h"
 #include "client/migrate/source/redis_source.h"
 
 namespace raftkv::client {
 
 struct Shard {
-  using Slots = std::vector<std::pair<int64_t, int64_t>>;  // first and last of each range
-
   // Its slots, "0-5460", or "all" for a single server. A failover keeps the name.
-  std::string name() const;
+  std::string name() const { return in_cluster ? slots.text() : "all"; }
+  // False for a stray key, which a failed resharding has left behind, and which no client can read.
+  bool owns(std::string_view key) const { return slots.contains(key_slot(key)); }
 
-  Slots slots;  // empty for a single server
   RedisSource server;
+  bool in_cluster = false;
+  SlotSet slots = SlotSet::all();
 };
 using Shards = std::vector<Shard>;
 
-// Connects to all shards. `options` may name any node of a cluster.
+// Connects to each server that may have keys, even to a primary without slots. `options` may name
+// any node of a cluster.
 Result<Shards> open_shards(const RedisSource::Options& options);
-// Like open_shards(), but refuses a replica: it may lag, and can't be fenced.
+// Connects to the primaries that own slots, and calls check_slots_stable(). Refuses a replica: it
+// may lag, and can't be fenced.
 Result<Shards> open_primaries(const RedisSource::Options& options);
+// Fails unless each primary confirms that it owns exactly its slots, and is moving none of them.
+// Only then does it have all keys that clients can read in these slots.
+Result<> check_slots_stable(Shards& shards);
 
 // For each shard, those of `keys` that belong to it.
-Result<std::vector<std::vector<std::string>>> keys_by_shard(Shards& shards,
-                                                            std::vector<std::string> keys);
-uint64_t key_count(const Shards& shards);
+std::vector<std::vector<std::string>> keys_by_shard(const Shards& shards,
+                                                    std::vector<std::string> keys);
 
 }  // namespace raftkv::client

@@ -51,6 +51,16 @@ class CliImport : public ::testing::Test {
   std::string path_;
 };
 
+TEST_F(CliImport, WarnsThatTheBaseOfAnAppendOnlyFileLacksLaterWrites) {
+  FakeNode node([](const Args&) { return ok(); });
+  for (const char is_base : {'\0', '\1'}) {
+    write("\xfa\x08"s + "aof-base\xc0" + is_base + key("a", "1"));
+    const CliRun run = import(node);
+    EXPECT_EQ(run.exit_code, kExitOk);
+    EXPECT_EQ(run.err.contains(".incr.aof"), is_base == '\1') << run.err;
+  }
+}
+
 TEST_F(CliImport, SendsEachKeyWithItsTtlAndSumsUp) {
   write(key("a", "1") + "\xfc\x00\xd8\xc3,\xbb\x03\x00\x00"s + key("b", "two") +
         "\xfd\x01\x00\x00\x00"s + key("gone", "x"));

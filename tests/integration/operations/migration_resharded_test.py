@@ -1,0 +1,77 @@
+"""raftkv-cli migrate and compare, with a Redis Cluster that has traces of a resharding as the source."""
+
+from tests.chaos.migration import NO_PSYNC, checked, cli
+from tests.chaos.migration_resharded import Resharding, fill, fix_as_advised
+from tests.harness.cluster import main, until
+from tests.integration.operations.migration_test import MigrationTestCase
+
+
+class Resharded(MigrationTestCase):
+    def start_resharding(self, config=""):
+        """Prepares the move of a slot to a new primary."""
+        self.start_source(config, cluster=True)
+        self.keys = fill(self.source)
+        new = self.source.add_primary()
+        self.source.wait_agreed()
+        return Resharding(self.source, "{b}", new)
+
+    def add_stray_keys(self):
+        """The primaries of {a} and {b} each get an old copy of the other's key 0, and a key that it has deleted."""
+        for tag, other in (("{a}", "{b}"), ("{b}", "{a}")):
+            move = Resharding(self.source, tag, self.source.server_of(other))
+            move.run("importing")
+            for key in (tag + "0", tag + "deleted"):
+                checked(move.target.pipeline([("ASKING",), ("SET", key, "stale")])[-1])
+            move.abandon()
+
+    def assert_no_stray_key_has_arrived(self):
+        self.assertEqual(self.ours.call("MGET", "{a}0", "{b}0"), [b"value of {a}0", b"value of {b}0"])
+        self.assertEqual(self.ours.call("DBSIZE"), len(self.keys))
+
+    def test_a_half_moved_slot_is_refused_until_it_is_fixed(self):
+        self.start_resharding().run("some keys")
+        refused = self.cluster.run_cli("migrate", "--from", self.source.address)
+        self.assertEqual(refused.returncode, 1)
+        fix_as_advised(refused.stderr)
+        self.source.wait_agreed()
+        self.migrate().wait_following()
+        self.cut_over()
+        self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
+
+    def test_a_resharding_after_the_copy_is_noticed_by_compare_and_the_cutover(self):
+        resharding = self.start_resharding()
+        migrate = self.migrate().wait_following()
+        resharding.run("some keys")
+        until(lambda: self.ours.call("DBSIZE") == len(self.keys) - 5, 20, "the old owner's deletions have arrived")
+        self.fails("is missing here", "compare", "--from", self.source.address)
+        self.fails("--cluster fix", "migrate", "cutover")
+        resharding.run("owner assigned")
+        self.fails("run it again", "migrate", "cutover")
+        migrate.kill()
+        self.migrate().wait_following()
+        self.cut_over()
+        self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
+
+    def test_stray_keys_and_their_expiry_are_left_out(self):
+        self.start_resharding()
+        self.add_stray_keys()
+        self.migrate().wait_following().wait_for_text("2 stray keys", times=2)
+        move = Resharding(self.source, "{a}", self.source.server_of("{b}"))
+        move.run("importing")
+        self.assertEqual(move.target.pipeline([("ASKING",), ("PEXPIRE", "{a}0", 1)])[-1], 1)
+        move.abandon()
+        until(lambda: move.target.call("CLUSTER", "COUNTKEYSINSLOT", move.slot) == 1, 20, "the stray key has expired")
+        self.cut_over()
+        self.assert_no_stray_key_has_arrived()
+
+    def test_stray_keys_are_left_out_without_psync(self):
+        self.start_resharding(NO_PSYNC)
+        self.add_stray_keys()
+        self.migrate().wait_following()
+        self.cut_over()
+        self.assert_no_stray_key_has_arrived()
+        self.assertIn(f"{len(self.keys)} keys", cli(self.cluster, "compare", "--from", self.source.address))
+
+
+if __name__ == "__main__":
+    main()
