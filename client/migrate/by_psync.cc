@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/error.h"
-#include "base/plural.h"
 #include "client/migrate/migration.h"
 #include "client/migrate/source/replication_link.h"
 #include "client/migrate/stream_applier.h"
@@ -77,7 +76,8 @@ class PsyncRun {
     std::string name;
     ReplicationLink link;
     std::optional<StreamApplier> applier;
-    uint64_t probe = 0;  // an offset that had been received at lag_probed_at_
+    uint64_t probe = 0;   // an offset that had been received at lag_probed_at_
+    bool answers = true;  // the connection of `shard` is usable
   };
 
   Result<Interruption> interruption_of(const Feed& feed) {
@@ -150,19 +150,15 @@ class PsyncRun {
   // Sends the keys of the source's RDB file to the cluster. Expired keys are sent, too, because a
   // PERSIST for them may follow in the replication stream.
   Result<> load(Feed& feed) {
-    uint64_t strays = 0;
     storage::RdbReader reader(feed.link.rdb(), {.report_unsupported = true});
     for (;;) {
       const auto item = reader.next();
       if (!item) return std::unexpected("the data of the source: " + item.error().text);
-      if (*item == storage::RdbReader::Item::kEnd) break;
+      if (*item == storage::RdbReader::Item::kEnd) return {};
       const bool is_key = *item == storage::RdbReader::Item::kKey ||
                           *item == storage::RdbReader::Item::kUnsupportedKey;
-      if (is_key && !migration_.target().wants(reader.key())) continue;
-      if (is_key && !feed.shard.owns(reader.key())) {
-        ++strays;
+      if (is_key && !(feed.shard.owns(reader.key()) && migration_.target().wants(reader.key())))
         continue;
-      }
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
         const DatabaseKey key{std::string(reader.key()), reader.database()};
         RAFTKV_TRY(migration_.skip_key(key, reader.value()));
@@ -176,12 +172,6 @@ class PsyncRun {
       RAFTKV_TRY(migration_.write_key(current_rdb_key(reader)));
       RAFTKV_TRY(migration_.writer().status());
     }
-    if (strays != 0) {
-      migration_.reporter().warn(fmt::format(
-          "left out: {} that {} has in slots of other primaries, where no client can read them",
-          plural(strays, "stray key"), feed.shard.server.options().address.to_string()));
-    }
-    return {};
   }
 
   Result<Interruption> follow_stream() {
@@ -199,6 +189,7 @@ class PsyncRun {
         if (ended && !applied) return interruption_of(feed);
         moved |= applied;
       }
+      watch_slots();
       migration_.keep_alive();
       RAFTKV_TRY(migration_.writer().status());
       measure_lag();
@@ -226,6 +217,21 @@ class PsyncRun {
     return {};
   }
 
+  // The streams do not show that a slot has moved to a primary that is not followed.
+  void watch_slots() {
+    if (Clock::now() < slots_check_at_) return;
+    slots_check_at_ = Clock::now() + std::chrono::seconds(1);
+    bool have_moved = false;
+    for (Feed& feed : feeds_) {
+      if (!feed.answers) continue;
+      const auto changed = has_other_slots(feed.shard);
+      feed.answers = changed.has_value();
+      have_moved |= changed.value_or(false);
+    }
+    progress_.trouble = have_moved ? kSlotsMovedError : "";
+    if (have_moved) migration_.reporter().warn(kSlotsMovedError);
+  }
+
   // Updates lag_ms, the time from receiving an offset to its commit.
   void measure_lag() {
     const bool reached = std::ranges::all_of(feeds_, [this](const Feed& feed) {
@@ -245,6 +251,7 @@ class PsyncRun {
   const std::string& spool_dir_;
   std::list<Feed> feeds_;
   std::string buffer_ = std::string(size_t{64} << 10, '\0');
+  Clock::time_point slots_check_at_;
   Clock::time_point lag_probed_at_ = Clock::now();
 };
 

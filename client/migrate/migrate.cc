@@ -7,6 +7,7 @@
 #include <ranges>
 #include <thread>
 
+#include "base/plural.h"
 #include "client/migrate/fence.h"
 #include "client/migrate/migration.h"
 #include "client/migrate/users_and_functions.h"
@@ -80,6 +81,19 @@ void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
                 "protection, raise the setting by 1 while the migration follows")
             .error()
             .text);
+  }
+}
+
+// Only informs, so it ignores errors.
+void warn_of_stray_keys(const RedisSource::Options& source, Reporter& reporter) {
+  auto shards = open_shards(source);
+  if (!shards) return;
+  for (Shard& shard : *shards) {
+    const uint64_t keys = count_stray_keys(shard).value_or(0);
+    if (keys == 0) continue;
+    reporter.warn(fmt::format(
+        "left out: {} that {} has in slots of other primaries, where no client can read them",
+        plural(keys, "stray key"), shard.server.options().address.to_string()));
   }
 }
 
@@ -210,6 +224,7 @@ Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& pla
     RAFTKV_TRY(part.target.labeled(check_may_migrate(part, plan.source)));
   }
   warn_of_min_replicas(shards, reporter);
+  if (shards.front().in_cluster) warn_of_stray_keys(plan.source, reporter);
   // All begin before the first library is copied, because each needs a cluster without any.
   for (MigrationPart& part : parts)
     RAFTKV_TRY(part.target.labeled(part.migration.begin(source_name(plan.source), part.running)));

@@ -21,21 +21,20 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress, by_scan, following, trouble, has_wr
                                    needs_comparison, skip, skipped, group_changes, keys_copied,
                                    keys_expected, rounds, lag_ms, writes_per_s, positions, users)
 
-bool Progress::is_history_of(const Shard& shard) const {
-  const auto position = positions.find(shard.name());
-  if (position == positions.end()) return false;
-  const auto is_in = [&](const char* field) {
-    return shard.server.info().text(field) == position->second.id;
-  };
-  return is_in("run_id") || is_in("master_replid") || is_in("master_replid2");
+static bool has_history(const InfoText& info, const std::string& id) {
+  return info.text("run_id") == id || info.text("master_replid") == id ||
+         info.text("master_replid2") == id;
 }
 
-bool Progress::is_continued_by(const Shard& shard) const {
-  if (!is_history_of(shard)) return false;
-  const InfoText& info = shard.server.info();
-  const Position& position = positions.at(shard.name());
-  return info.text("master_replid2") != position.id ||
-         info.number("second_repl_offset") > position.offset;
+bool Progress::Position::is_continued_by(const RedisSource& server) const {
+  const InfoText& info = server.info();
+  return has_history(info, id) &&
+         (info.text("master_replid2") != id || info.number("second_repl_offset") > offset);
+}
+
+bool Progress::is_history_of(const Shard& shard) const {
+  return std::ranges::any_of(
+      positions, [&](const auto& one) { return has_history(shard.server.info(), one.second.id); });
 }
 
 size_t Progress::listed_key_bytes() const {

@@ -29,6 +29,10 @@ struct Progress {
     uint32_t database = 0;  // that the stream has selected there
     // Keys that must be copied by value, each with the end offset of the first write that it lacks.
     std::map<DatabaseKey, uint64_t> stale{};
+
+    // True if `server` has all writes that were applied from this stream. One that has restarted
+    // from an older file does not.
+    bool is_continued_by(const RedisSource& server) const;
   };
 
   bool by_scan = false;      // the source forbids PSYNC
@@ -49,11 +53,8 @@ struct Progress {
   std::map<std::string, Position> positions;  // by Shard::name(); only when following
   std::set<std::string> users;                // that the migration has created
 
-  // True if `shard` is the server that was followed, or was a replica of that one.
+  // True if `shard` is one of the servers that were followed, or was a replica of one.
   bool is_history_of(const Shard& shard) const;
-  // Like is_history_of(), and `shard` has all writes that were applied here. A server that has
-  // restarted from an older file does not.
-  bool is_continued_by(const Shard& shard) const;
   // About how many bytes the stale and the skipped keys take in encode().
   size_t listed_key_bytes() const;
   void require_comparison();

@@ -174,6 +174,7 @@ StreamApplier::StreamApplier(LiveMigration& migration, Shard& shard, bool of_sev
       has_valkey_json_(has_valkey_json(shard.server)),
       source_(shard.server.options()),
       last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
+  if (of_several) source_.load_ranges(shard.server);
   // The source has accepted these writes, under limits of its own.
   parser_.set_limits({.bulk_bytes_max = std::numeric_limits<int64_t>::max() / 2,
                       .request_bytes_max = std::numeric_limits<size_t>::max() / 2});
@@ -352,13 +353,9 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
 // its expiry. In a Redis Cluster all keys of a write are in one slot.
 bool StreamApplier::is_wanted(const Write& write) {
   if (!is_one_of_several_shards_) return true;
-  const auto keys = source_.keys_of(write.words);
-  if (keys && !keys->empty()) {
-    const std::string& key = keys->front().name;
-    return slots_.contains(key_slot(key)) && migration_.target().wants(key);
-  }
-  if (keys && !migration_.target().is_shard()) return true;
-  migration_.require_comparison(keys ? unknown_keys_text(write.words) : keys.error().text);
+  const auto key = source_.first_key_of(write.words);
+  if (key && *key) return slots_.contains(key_slot(**key)) && migration_.target().wants(**key);
+  migration_.require_comparison(key ? unknown_keys_text(write.words) : key.error().text);
   return false;
 }
 

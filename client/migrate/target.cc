@@ -34,16 +34,24 @@ std::string catch_up_gap_text(const Progress& progress, const Positions& goal, u
   uint64_t behind = 0;
   int64_t stale = 0;
   for (const auto& [name, wanted] : goal) {
-    const auto reached = progress.positions.find(name);
-    if (reached == progress.positions.end()) return kSlotsMovedError;
-    if (reached->second.id != wanted.id)
-      return "it follows another server, or an earlier run of it";
-    behind += wanted.offset - std::min(wanted.offset, reached->second.offset);
-    stale += std::ranges::count_if(reached->second.stale,
+    const Progress::Position& reached = progress.positions.at(name);
+    if (reached.id != wanted.id) return "it follows another server, or an earlier run of it";
+    behind += wanted.offset - std::min(wanted.offset, reached.offset);
+    stale += std::ranges::count_if(reached.stale,
                                    [&](const auto& key) { return key.second <= wanted.offset; });
   }
   if (behind != 0) return fmt::format("it is {} bytes behind", behind);
   return stale == 0 ? "" : fmt::format("it still copies {} keys by value", stale);
+}
+
+// The primary that has taken the place of the one with this name: that with most of its slots, and
+// preferably one that the migration has never followed.
+const Shard& heir_of(const std::string& name, const Shards& shards, const Progress& progress) {
+  const SlotSet slots = SlotSet::parse(name).value_or(SlotSet::all());
+  return *std::ranges::max_element(shards, {}, [&](const Shard& shard) {
+    const size_t inherited = (shard.slots & slots).size();
+    return std::pair(inherited != 0 && !progress.is_history_of(shard), inherited);
+  });
 }
 
 }  // namespace
@@ -177,13 +185,14 @@ Result<> Target::check_source_intact(const Shards& shards, const Progress& progr
   if (!progress.following) return {};
   const auto info = RAFTKV_TRY(keyspace());
   const uint64_t ours = key_count(info);
-  for (const Shard& shard : shards) {
-    // A primary that has just got its slots may have few keys, so the whole source counts then.
-    const bool is_new = !progress.positions.contains(shard.name());
-    const uint64_t theirs = is_new ? expected_keys(shards) : key_count(shard.server.info());
-    if (progress.is_continued_by(shard) || 2 * theirs * (is_new ? 1 : shards.size()) >= ours)
-      continue;
-    return shard.server.error(fmt::format(
+  // Slots may have moved, so a primary is recognized by its history, and not by its name.
+  for (const auto& [name, position] : progress.positions) {
+    const auto continues = [&](const Shard& one) { return position.is_continued_by(one.server); };
+    if (std::ranges::any_of(shards, continues)) continue;
+    const Shard& heir = heir_of(name, shards, progress);
+    const uint64_t theirs = key_count(heir.server.info());
+    if (2 * theirs * progress.positions.size() >= ours) continue;
+    return heir.server.error(fmt::format(
         "may have lost its data: it has restarted or been replaced, and has {} keys. The cluster "
         "keeps its copy, with {} keys.\nTo use that copy as it is: raftkv-cli migrate abort. To "
         "replace it by what the source has now: raftkv-cli migrate with --copy_again.",
@@ -203,6 +212,11 @@ Result<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds 
   for (;;) {
     auto found = running_import();
     if (!found) return found;
+    const auto is_new = [&](const auto& one) {
+      return !found->progress.positions.contains(one.first);
+    };
+    if (found->progress.following && std::ranges::any_of(goal, is_new))
+      return std::unexpected(kSlotsMovedError);
     const std::string missing = catch_up_gap_text(found->progress, goal, rounds);
     if (missing.empty()) return found;
     if (Clock::now() >= deadline) {

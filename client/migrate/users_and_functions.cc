@@ -27,6 +27,27 @@ Definitions parse_function_list(const Reply& listed) {
   return libraries;
 }
 
+// Redis 7.0 lists the rules for single commands in an order that differs between processes.
+// Adjacent rules with the same sign commute, so they are sorted.
+std::string with_sorted_commands(const std::string& rules) {
+  std::istringstream stream(rules);
+  std::vector<std::string> words{std::istream_iterator<std::string>(stream), {}};
+  const auto sign = [](const std::string& word) {
+    const bool names_command = word.size() > 1 && word.find_first_of("@()") == word.npos;
+    return names_command && (word[0] == '+' || word[0] == '-') ? word[0] : '\0';
+  };
+  for (auto first = words.begin(); first != words.end();) {
+    const char own = sign(*first);
+    const auto last = std::find_if(first + 1, words.end(),
+                                   [&](const std::string& word) { return sign(word) != own; });
+    if (own != '\0') std::sort(first, last);
+    first = last;
+  }
+  std::string sorted;
+  for (const std::string& word : words) sorted += " " + word;
+  return sorted;
+}
+
 // Reads a reply to ACL LIST, and leaves out words that have no effect.
 Definitions parse_acl_list(const Reply& listed) {
   Definitions users;
@@ -40,6 +61,7 @@ Definitions parse_acl_list(const Reply& listed) {
       for (size_t at = 0; (at = rules.find(idle)) != std::string::npos;)
         rules.erase(at, idle.size());
     }
+    rules = with_sorted_commands(rules);
   }
   return users;
 }

@@ -106,6 +106,21 @@ Result<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
   return keys;
 }
 
+void KeyReader::load_ranges(RedisSource& server) {
+  const auto commands = server.call({"COMMAND"});
+  if (commands) add_ranges(*commands);
+  has_ranges_ |= commands.has_value();
+}
+
+Result<std::optional<std::string>> KeyReader::first_key_of(
+    const std::vector<std::string>& command) {
+  const auto range = ranges_.find(lowercase(command[0]));
+  if (range != ranges_.end() && range->second.first < std::ssize(command))
+    return command[static_cast<size_t>(range->second.first)];
+  const auto keys = RAFTKV_TRY(keys_of(command));
+  return keys.empty() ? std::nullopt : std::optional(keys.front().name);
+}
+
 std::string_view KeyReader::usual_name(const std::string& name) const {
   return commands_.at(lowercase(name)).usual_name;
 }

@@ -27,6 +27,10 @@ class KeyReader {
   // Empty if the command has no keys, or if the server does not tell them. An error is one of the
   // connection.
   Result<std::vector<KeyArgument>> keys_of(const std::vector<std::string>& command);
+  // Reads the key positions of all commands from `server`, a connection to the same server.
+  void load_ranges(RedisSource& server);
+  // The first of keys_of(). After load_ranges(), most commands need no connection for that.
+  Result<std::optional<std::string>> first_key_of(const std::vector<std::string>& command);
   // The usual name of a command that keys_of() has got: rename-command may have given it another.
   std::string_view usual_name(const std::string& name) const;
   // For such a command: whether the server documents an argument of it that names a database.

@@ -13,6 +13,7 @@ namespace {
 // A line of CLUSTER NODES.
 struct ClusterNode {
   std::optional<Address> address;
+  std::string hostname;
   bool is_self = false;
   bool is_live_primary = false;
   SlotSet slots;
@@ -32,11 +33,9 @@ std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
   const std::vector<std::string_view> fields = split_at(line, ' ');
   if (fields.size() < kFirstSlotField) return std::nullopt;
   ClusterNode node;
-  if (const auto address = parse_address(fields[1].substr(0, fields[1].find('@')))) {
+  if (const auto address = parse_address(fields[1].substr(0, fields[1].find('@'))))
     node.address = *address;
-    const std::vector<std::string_view> names = split_at(fields[1], ',');
-    if (names.size() > 1 && is_host(names[1])) node.address->host = names[1];
-  }
+  if (const auto names = split_at(fields[1], ','); names.size() > 1) node.hostname = names[1];
   const auto has_flag = [flags = split_at(fields[2], ',')](std::string_view flag) {
     return std::ranges::count(flags, flag) != 0;
   };
@@ -88,21 +87,22 @@ Result<std::map<Address, SlotSet>> read_slots(RedisSource& node) {
   return node.error(fmt::format("knows a primary for only {} of {} slots", covered, kSlotCount));
 }
 
-Result<Shards> connect_to_source(const RedisSource::Options& options, bool without_slots_too) {
+// What a primary says about itself.
+Result<ClusterNode> read_own_node(RedisSource& server) {
+  const auto nodes = RAFTKV_TRY(read_nodes(server));
+  const auto self = std::ranges::find_if(nodes, &ClusterNode::is_self);
+  if (self == nodes.end()) return server.error("does not list itself in CLUSTER NODES");
+  return *self;
+}
+
+Result<Shards> open_slot_owners(const RedisSource::Options& options) {
   auto given = RAFTKV_TRY(RedisSource::open(options));
   Shards shards;
   if (given.info().text("cluster_enabled") != "1") {
     shards.push_back({.server = std::move(given)});
     return shards;
   }
-  auto primaries = RAFTKV_TRY(read_slots(given));
-  if (without_slots_too) {
-    const auto nodes = RAFTKV_TRY(read_nodes(given));
-    for (const ClusterNode& node : nodes) {
-      if (node.is_live_primary && node.slots.empty() && node.address)
-        primaries.try_emplace(*node.address);
-    }
-  }
+  const auto primaries = RAFTKV_TRY(read_slots(given));
   for (const auto& [address, slots] : primaries) {
     auto server = RAFTKV_TRY(given.open_peer(address));
     shards.push_back({.server = std::move(server), .in_cluster = true, .slots = slots});
@@ -113,11 +113,29 @@ Result<Shards> connect_to_source(const RedisSource::Options& options, bool witho
 }  // namespace
 
 Result<Shards> open_shards(const RedisSource::Options& options) {
-  return connect_to_source(options, /*without_slots_too=*/true);
+  auto shards = RAFTKV_TRY(open_slot_owners(options));
+  if (!shards.front().in_cluster) return shards;
+  bool is_moving = false;
+  bool by_hostname = false;  // as CLUSTER SLOTS names the owners
+  for (Shard& shard : shards) {
+    const auto self = RAFTKV_TRY(read_own_node(shard.server));
+    is_moving |= !self.migrating.empty();
+    by_hostname |= self.hostname == shard.server.options().address.host;
+  }
+  const auto nodes = RAFTKV_TRY(read_nodes(shards.front().server));
+  for (const ClusterNode& node : nodes) {
+    if (!node.is_live_primary || !node.slots.empty() || !node.address) continue;
+    const std::string& host =
+        by_hostname && !node.hostname.empty() ? node.hostname : node.address->host;
+    auto server = shards.front().server.open_peer({host, node.address->port});
+    if (!server && is_moving) return std::unexpected(server.error());
+    if (server) shards.push_back({.server = *std::move(server), .in_cluster = true, .slots = {}});
+  }
+  return shards;
 }
 
 Result<Shards> open_primaries(const RedisSource::Options& options) {
-  auto shards = RAFTKV_TRY(connect_to_source(options, /*without_slots_too=*/false));
+  auto shards = RAFTKV_TRY(open_slot_owners(options));
   for (const Shard& shard : shards) {
     if (shard.server.info().text("role") == "slave")
       return shard.server.error("is a replica: give its primary");
@@ -129,16 +147,15 @@ Result<Shards> open_primaries(const RedisSource::Options& options) {
 Result<> check_slots_stable(Shards& shards) {
   for (Shard& shard : shards) {
     if (!shard.in_cluster) continue;
-    const auto nodes = RAFTKV_TRY(read_nodes(shard.server));
-    const auto self = std::ranges::find_if(nodes, &ClusterNode::is_self);
+    const auto self = RAFTKV_TRY(read_own_node(shard.server));
     const std::string address = shard.server.options().address.to_string();
-    if (self == nodes.end() || self->slots != shard.slots) {
+    if (self.slots != shard.slots) {
       return shard.server.error(fmt::format(
           "owns other slots than were listed for it. Try again when its nodes agree, which "
           "redis-cli --cluster check {} shows",
           address));
     }
-    if (const SlotSet open = self->migrating & self->slots; !open.empty()) {
+    if (const SlotSet open = self.migrating & self.slots; !open.empty()) {
       return shard.server.error(fmt::format(
           "is moving slot {} to another node. Wait until the resharding has finished. If it was "
           "interrupted, complete it with redis-cli --cluster fix {}",
@@ -146,6 +163,26 @@ Result<> check_slots_stable(Shards& shards) {
     }
   }
   return {};
+}
+
+Result<bool> has_other_slots(Shard& shard) {
+  if (!shard.in_cluster) return false;
+  const auto self = RAFTKV_TRY(read_own_node(shard.server));
+  return self.is_live_primary && self.slots != shard.slots;
+}
+
+Result<uint64_t> count_stray_keys(Shard& shard) {
+  // RaftKV removes such keys by itself, and would walk all keys for each slot.
+  if (!shard.server.info().text("raftkv_version").empty()) return 0;
+  std::vector<std::string> foreign;
+  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
+    if (!shard.slots.contains(slot)) foreign.push_back(std::to_string(slot));
+  }
+  const auto counts =
+      RAFTKV_TRY(shard.server.call_for_each({"CLUSTER", "COUNTKEYSINSLOT"}, foreign));
+  uint64_t keys = 0;
+  for (const Reply& count : counts) keys += static_cast<uint64_t>(count.integer);
+  return keys;
 }
 
 std::vector<std::vector<std::string>> keys_by_shard(const Shards& shards,

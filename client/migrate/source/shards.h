@@ -24,8 +24,8 @@ struct Shard {
 };
 using Shards = std::vector<Shard>;
 
-// Connects to each server that may have keys, even to a primary without slots. `options` may name
-// any node of a cluster.
+// Connects to each server that may have keys, even to a primary without slots. One that can't be
+// reached is left out, unless a slot is being moved. `options` may name any node of a cluster.
 Result<Shards> open_shards(const RedisSource::Options& options);
 // Connects to the primaries that own slots, and calls check_slots_stable(). Refuses a replica: it
 // may lag, and can't be fenced.
@@ -33,6 +33,10 @@ Result<Shards> open_primaries(const RedisSource::Options& options);
 // Fails unless each primary confirms that it owns exactly its slots, and is moving none of them.
 // Only then does it have all keys that clients can read in these slots.
 Result<> check_slots_stable(Shards& shards);
+// True if the server is still a primary, and now owns other slots.
+Result<bool> has_other_slots(Shard& shard);
+// The number of keys that the server has in slots of other primaries.
+Result<uint64_t> count_stray_keys(Shard& shard);
 
 // For each shard, those of `keys` that belong to it.
 std::vector<std::vector<std::string>> keys_by_shard(const Shards& shards,

@@ -3,13 +3,14 @@
 from tests.chaos.migration import NO_PSYNC, checked, cli
 from tests.chaos.migration_resharded import Resharding, fill, fix_as_advised
 from tests.harness.cluster import main, until
+from tests.harness.wire import ConnectionLost
 from tests.integration.operations.migration_test import MigrationTestCase
 
 
 class Resharded(MigrationTestCase):
     def start_resharding(self, config=""):
         """Prepares the move of a slot to a new primary."""
-        self.start_source(config, cluster=True)
+        self.start_source(config + "enable-debug-command yes\n", cluster=True)
         self.keys = fill(self.source)
         new = self.source.add_primary()
         self.source.wait_agreed()
@@ -47,13 +48,20 @@ class Resharded(MigrationTestCase):
         self.fails("--cluster fix", "migrate", "cutover")
         resharding.run("owner assigned")
         self.fails("run it again", "migrate", "cutover")
+        until(lambda: self.cluster.run_cli("migrate", "status").returncode == 1, 20, "the status shows that slots have moved")
         migrate.kill()
         self.migrate().wait_following()
         self.cut_over()
         self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
 
     def test_stray_keys_and_their_expiry_are_left_out(self):
-        self.start_resharding()
+        self.expire_a_stray_key()
+
+    def test_the_expiry_of_a_stray_key_is_left_out_although_the_source_does_not_tell_the_keys_of_commands(self):
+        self.expire_a_stray_key('rename-command COMMAND ""\n')
+
+    def expire_a_stray_key(self, config=""):
+        self.start_resharding(config)
         self.add_stray_keys()
         self.migrate().wait_following().wait_for_text("2 stray keys", times=2)
         move = Resharding(self.source, "{a}", self.source.server_of("{b}"))
@@ -67,10 +75,32 @@ class Resharded(MigrationTestCase):
     def test_stray_keys_are_left_out_without_psync(self):
         self.start_resharding(NO_PSYNC)
         self.add_stray_keys()
-        self.migrate().wait_following()
+        self.migrate().wait_following().wait_for_text("2 stray keys", times=2)
         self.cut_over()
         self.assert_no_stray_key_has_arrived()
         self.assertIn(f"{len(self.keys)} keys", cli(self.cluster, "compare", "--from", self.source.address))
+
+    def test_a_copy_is_kept_if_a_primary_with_other_slots_has_lost_its_data(self):
+        self.start_resharding()
+        self.migrate().wait_following().kill()
+        empty_slot = next(tag for tag in map(str, range(99)) if self.source.server_of(tag) is self.source.server_of("{a}"))
+        move = Resharding(self.source, empty_slot, self.source.server_of("{b}"))
+        move.run("importing")
+        for server in (move.target, move.owner):
+            move.set_slot(server, "NODE", move.target)
+        self.source.wait_agreed()
+        move.owner.pipeline([("FLUSHALL",), ("DEBUG", "CHANGE-REPL-ID")])  # as after a restart
+        self.fails("may have lost its data", "migrate", "--from", self.source.address)
+        self.assertEqual(self.ours.call("DBSIZE"), len(self.keys))
+
+    def test_a_dead_primary_without_slots_and_the_order_of_acl_rules_do_not_matter(self):
+        spare = self.start_resharding().target
+        for server in self.source.servers:
+            checked(server.call("ACL", "SETUSER", "app", "on", "nopass", "~*", *"+get +set +del +incr +ttl +hget +sadd".split()))
+        with self.assertRaises(ConnectionLost):
+            spare.call("SHUTDOWN", "NOSAVE")
+        self.migrate().wait_following()
+        self.cut_over()
 
 
 if __name__ == "__main__":
