@@ -56,10 +56,11 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
 std::optional<Finding> cut_off_finding(const NodeStatus& node, const NodeStatus& informed) {
   const MemberView* member = informed.membership->find(node.id);
   if (member == nullptr || member->active.value_or(true)) return std::nullopt;
-  // A full disk explains it, too. That rule is not in kCauses, because such a node may still
-  // answer, and must then keep its other findings.
+  // A full disk or deleted files explain it, too. These rules are not in kCauses, because such a
+  // node may still answer, and must then keep its other findings.
   for (const Finding& one : informed.findings) {
-    if (one.node == node.id && one.rule == Rule::kDiskFull) return std::nullopt;
+    const bool unwritable = one.rule == Rule::kDiskFull || one.rule == Rule::kLostData;
+    if (one.node == node.id && unwritable) return std::nullopt;
   }
   return Finding{"warning", Rule::kCutOff, member->id,
                  fmt::format("n{} runs, but is cut off from the leader.", member->id),

@@ -76,7 +76,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full: the node refuses writes"
-          description: "Free disk space; the node recovers automatically."
+          description: "Free disk space; the node recovers automatically. It also reports this if its files were deleted: run raftkv-cli doctor."
 
       - alert: RaftkvDiskFillsUp
         expr: predict_linear(raftkv_disk_free_bytes[1h], 6 * 3600) < 0

@@ -208,11 +208,15 @@ std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, con
   const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter(Rule::kLoading)));
   const bool all_load = loading == quorum.answering;
   const Rule disk = quorum.writable < quorum.majority() ? Rule::kDiskFull : Rule::kDiskHangs;
-  const auto at = std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : disk));
+  auto at = std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : disk));
+  if (at == found.end() && disk == Rule::kDiskFull) {
+    at = std::ranges::find_if(found, of_voter(Rule::kLostData));
+  }
   if (at == found.end()) return std::nullopt;
   Finding cause = std::move(*at);
   found.erase(at);
-  if (all_load) cause.advice = "Wait: INFO persistence on that node shows the progress.";
+  if (cause.rule == Rule::kLoading)
+    cause.advice = "Wait: INFO persistence on that node shows the progress.";
   return cause;
 }
 

@@ -38,7 +38,7 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
   if (report.disk_full) {
-    all.push_back(full_disk_finding(id, leads));
+    all.push_back(unwritable_disk_finding(id, report, leads));
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
                    fmt::format("{} has {} left on its disk.", who, human_bytes(report.free_bytes)),
@@ -154,7 +154,15 @@ uint64_t clients_max(const NodeReport& report) {
   return most == report.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
 }
 
-Finding full_disk_finding(uint64_t id, bool leads) {
+Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads) {
+  if (report.files_lost) {
+    return {Severity::kError, Rule::kLostData, id,
+            fmt::format("Files in the data directory of {} were deleted, or its volume is gone{}.",
+                        node_name(id), leads ? ": writes are refused" : ""),
+            "Do not restart it: its data may be only in memory. First save them with raftkv-cli "
+            "export --out dump.rdb. Then see *When files were deleted* in "
+            "docs/operating/recovery.md."};
+  }
   return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
           fmt::format("The disk of {} is full or nearly so{}.", node_name(id),
                       leads ? ": writes are refused" : ""),

@@ -114,7 +114,8 @@ std::optional<Finding> known_cause(const MemberStatus& member) {
   if (was_rolled_back(member)) return rolled_back_finding(member);
   // A node that can't store a new term does not answer its leader, but still sends reports.
   const bool reports = member.report && member.silent_us < kRecentReportUs && !is_down(member);
-  if (reports && member.report->disk_full) return full_disk_finding(member.id, /*leads=*/false);
+  if (reports && member.report->disk_full)
+    return unwritable_disk_finding(member.id, *member.report, /*leads=*/false);
   return std::nullopt;
 }
 

@@ -179,6 +179,7 @@ NodeReport HealthMonitor::build_own_report() {
       .replica_problem = process_.replica_problem,
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
+      .files_lost = process_.files_lost,
       .keys = host_.dataset.databases().size()};
   if (process_.flush.index != 0) {
     report.flush_index = process_.flush.index;

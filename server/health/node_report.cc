@@ -41,6 +41,7 @@ enum NodeReportTag : uint8_t {
   kTlsMissingHost,
   kReplicaProblem,
   kShardLinks,
+  kFilesLost,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -199,6 +200,7 @@ std::string encode_node_report(const NodeReport& report) {
     put_field(message, kReplicaProblem, truncate_report_text(report.replica_problem));
   if (!report.shard_links.empty())
     put_field(message, kShardLinks, encode_shard_links(report.shard_links));
+  if (report.files_lost) put_field(message, kFilesLost, uint8_t{1});
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -221,6 +223,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   };
   report.loading = flag(kStillLoading);
   report.disk_full = flag(kDiskFull);
+  report.files_lost = flag(kFilesLost);
   report.open_to_network = flag(kOpen);
   report.admits_operator = flag(kAdmitsOperator);
   report.repairing = flag(kRepairing);

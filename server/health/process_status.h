@@ -50,6 +50,7 @@ struct ProcessStatus {
   DurationHistogram replies;
   DurationHistogram turns;       // event loop iterations; all clients wait meanwhile
   uint64_t disk_free_bytes = 0;  // free space on the data directory's file system
+  bool files_lost = false;       // files of the log were deleted
   uint64_t sync_us = 0;          // of all syncs of the log together
   uint64_t resident_bytes = 0;   // of the process
   uint64_t usable_bytes = 0;     // memory that it may take

@@ -20,8 +20,8 @@ void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
 
 // The finding for a member that reports that its disk finishes no write; else nullopt.
 std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member);
-// The finding for a member that reports a full disk.
-Finding full_disk_finding(uint64_t id, bool leads);
+// The finding for a member that reports a full disk, or deleted files.
+Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberStatus& member);
 // The finding for an unfinished replacement: a node that is not a member yet runs at the address of

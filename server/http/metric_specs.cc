@@ -182,7 +182,7 @@ constexpr MetricSpec kSpecs[] = {
     {"raft_log_bytes", "raft_log_bytes", kGauge, "Size of the log on the disk."},
     {"raft_clock_skew_ms", "raft_clock_skew_seconds", kGauge,
      "How far the cluster's time is ahead of this node's wall clock.", 1e3},
-    {"raft_disk_full", "disk_full", kGauge, "1 if the disk has no room for writes."},
+    {"raft_disk_full", "disk_full", kGauge, "1 if the disk is full, or the log was deleted."},
     // Digests
     {"raft_digest_checks", "digest_checks_total", kCounter,
      "How often this node's data were compared with the others'."},

@@ -1,11 +1,23 @@
 #include "server/process/node_persistence.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <filesystem>
+#include <memory>
+#include <system_error>
+#include <utility>
 
+#include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
+
+struct NodePersistence::DiskSample {
+  storage::SnapshotId snapshot;  // the newest one when the sample was begun
+  bool snapshot_is_missing = false;
+  std::optional<uint64_t> free_bytes{};
+};
 
 NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
                                  const ReplicaSlot& replica, NodeStorage& storage,
@@ -38,6 +50,61 @@ void NodePersistence::tick(uint64_t now_us) {
   const FlushArchiveInfo flush = flushes_->largest().value_or(FlushArchiveInfo());
   process_.flush = {
       .index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
+  report_disk_state();
+  sample_disk();
+}
+
+void NodePersistence::report_disk_state() {
+  const bool full = storage_.disk_full();
+  if (storage_.log().files_lost()) {
+    if (std::exchange(process_.files_lost, true)) return;
+    events_.report(Severity::kError, "disk",
+                   fmt::format("Files in {} were deleted, or its volume is gone. This node stores "
+                               "no more writes. Do not restart it: run raftkv-cli doctor.",
+                               config_.data_dir));
+  } else if (std::exchange(disk_full_reported_, full) != full) {
+    events_.report(full ? Severity::kError : Severity::kGood, "disk",
+                   full ? fmt::format("the disk of {} is full or nearly so: writes are refused "
+                                      "until there is room again",
+                                      config_.data_dir)
+                        : fmt::format("there is room on the disk of {} again", config_.data_dir));
+  }
+}
+
+// Uses the thread pool, because a network file system may hang.
+void NodePersistence::sample_disk() {
+  if (std::exchange(sampling_disk_, true)) return;
+  const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
+  const auto sample =
+      std::make_shared<DiskSample>(DiskSample{{.term = newest.term, .index = newest.index}});
+  on_pool(
+      loop_,
+      [sample, directory = config_.data_dir, &log = storage_.log()] {
+        const std::string file =
+            directory + "/snapshots/" + storage::snapshot_name(sample->snapshot);
+        std::error_code error;
+        sample->snapshot_is_missing =
+            sample->snapshot.index != 0 && !std::filesystem::exists(file, error) && !error;
+        if (sample->snapshot_is_missing) log.check_files();  // they may have gone with it
+        const std::filesystem::space_info space = std::filesystem::space(directory, error);
+        if (!error) sample->free_bytes = space.available;
+      },
+      [this, sample] {
+        sampling_disk_ = false;
+        if (!process_.stopping) on_disk_sample(*sample);
+      });
+}
+
+void NodePersistence::on_disk_sample(const DiskSample& sample) {
+  SnapshotManager& snapshots = replica_->dataset().snapshots();
+  if (storage_.log().files_lost()) snapshots.on_log_lost(replica_->consensus());
+  if (sample.snapshot_is_missing && sample.snapshot.index == snapshots.status().index) {
+    snapshots.on_newest_file_missing();
+    events_.report(Severity::kWarning, "disk",
+                   fmt::format("The newest snapshot, {}, was deleted.",
+                               storage::snapshot_name(sample.snapshot)));
+  }
+  if (sample.free_bytes) process_.disk_free_bytes = *sample.free_bytes;
 }
 
 DiskStats NodePersistence::disk() const {

@@ -1,5 +1,5 @@
-// Serves the node's storage to commands and to backups, and keeps the state from before a flush so
-// that the flush can be undone. Main thread, without the consensus lock.
+// Serves the node's storage to commands and to backups, watches its disk, and keeps the state from
+// before a flush so that the flush can be undone. Main thread, without the consensus lock.
 #pragma once
 
 #include <uv.h>
@@ -28,7 +28,8 @@ class NodePersistence final : public Persistence {
 
   // Call this once the replica exists, before any other function.
   void start();
-  // Call this twice a second. Forgets idle readers, and updates the age of the flush.
+  // Call this twice a second. Forgets idle readers, updates the age of the flush, and checks the
+  // disk.
   void tick(uint64_t now_us);
   FlushArchiver& flushes() { return *flushes_; }
 
@@ -52,6 +53,11 @@ class NodePersistence final : public Persistence {
   }
 
  private:
+  struct DiskSample;
+
+  void report_disk_state();
+  void sample_disk();
+  void on_disk_sample(const DiskSample& sample);
   uint64_t seconds_since(uint64_t log_time_us) const;
 
   const Config& config_;
@@ -65,6 +71,8 @@ class NodePersistence final : public Persistence {
   std::optional<SnapshotReads> snapshot_reads_;
   std::optional<LogReads> log_reads_;
   std::optional<FlushArchiver> flushes_;
+  bool disk_full_reported_ = false;
+  bool sampling_disk_ = false;  // on the thread pool
 };
 
 }  // namespace raftkv::server

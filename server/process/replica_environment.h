@@ -72,6 +72,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
     storage_.persist(std::move(write));
   }
   bool disk_full() const override { return storage_.disk_full(); }
+  bool files_lost() const override { return storage_.log().files_lost(); }
 
   void leadership_changed(const raft::Status& status) override;
   void membership_changed(const MembershipStatus& membership,

@@ -114,8 +114,6 @@ class Server final : private NodeControl {
   void sample_at_start();
   void sample_process();
   void sample_rates(uint64_t now_us);
-  void report_disk_full();
-  void measure_disk();
 
   ServiceManager service_manager_;
   Config config_;
@@ -160,8 +158,6 @@ class Server final : private NodeControl {
 
   bool always_standby_ = false;
   Counters sampled_;
-  bool disk_full_reported_ = false;
-  bool measuring_disk_ = false;  // the thread pool is measuring the free disk space
 };
 
 }  // namespace raftkv::server

@@ -1,13 +1,8 @@
-// Samples what is too expensive to measure per request: disk, memory, links and rates.
-#include <fmt/format.h>
+// Samples what is too expensive to measure per request: memory, links and rates.
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <filesystem>
-#include <memory>
-#include <optional>
-#include <system_error>
 #include <utility>
 
 #include "base/heap.h"
@@ -15,7 +10,6 @@
 #include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
-#include "server/net/on_pool.h"
 #include "server/process/server.h"
 #include "server/settings/machine_memory.h"
 
@@ -35,8 +29,6 @@ void Server::sample_at_start() {
 }
 
 void Server::sample_process() {
-  report_disk_full();
-  measure_disk();
   process_.sync_us = storage_.writer().stats().sync_us;
   process_.replies = client_ports_.listener().reply_times();
   process_.resident_bytes = resident_bytes();
@@ -60,39 +52,6 @@ void Server::sample_process() {
                               .round_trip_us = link.round_trip_us,
                               .last_error = std::move(link.last_error)});
   }
-}
-
-void Server::report_disk_full() {
-  const bool full = storage_.disk_full();
-  if (full == disk_full_reported_) return;
-  disk_full_reported_ = full;
-  if (full) {
-    events_.report(
-        Severity::kError, "disk",
-        fmt::format("the disk of {} is full or nearly so: writes are refused until there is room "
-                    "again",
-                    config_.data_dir));
-  } else {
-    events_.report(Severity::kGood, "disk",
-                   fmt::format("there is room on the disk of {} again", config_.data_dir));
-  }
-}
-
-// Measures the free disk space in the thread pool, because a network file system may hang.
-void Server::measure_disk() {
-  if (std::exchange(measuring_disk_, true)) return;
-  auto free_bytes = std::make_shared<std::optional<uint64_t>>();
-  on_pool(
-      &loop_,
-      [free_bytes, directory = config_.data_dir] {
-        std::error_code unknown;
-        const auto space = std::filesystem::space(directory, unknown);
-        if (!unknown) *free_bytes = space.available;
-      },
-      [this, free_bytes] {
-        measuring_disk_ = false;
-        if (*free_bytes) process_.disk_free_bytes = **free_bytes;
-      });
 }
 
 void Server::sample_rates(uint64_t now_us) {

@@ -15,6 +15,9 @@ namespace raftkv::server {
 namespace {
 
 constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
+constexpr std::string_view kFilesLostError =
+    "MISCONF files in the data directory of this node were deleted, so writes are refused; do not "
+    "restart it, and run raftkv-cli doctor. The command did not take effect";
 
 std::string request_too_large_error(size_t bytes, size_t limit) {
   return fmt::format(
@@ -238,7 +241,10 @@ bool Admission::redirects(Route route) const {
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.
 std::string_view Admission::node_error(Route route, Needs needs) const {
-  if ((needs & kNeedsDisk) != 0 && replica_.consensus().ports().disk_full()) return kDiskFullError;
+  const ReplicaPorts& ports = replica_.consensus().ports();
+  if ((needs & kNeedsDisk) != 0 && ports.disk_full()) {
+    return ports.files_lost() ? kFilesLostError : kDiskFullError;
+  }
   const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;
   if (needs_loaded && replica_.dataset().loading()) return kLoadingError;
   return {};

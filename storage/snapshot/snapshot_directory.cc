@@ -65,6 +65,13 @@ bool is_leftover(std::string_view name) {
   return parse_snapshot_name(name, id);
 }
 
+// Creates `path` and its missing parents, accessible only to this user.
+void create_private_directories(const fs::path& path) {
+  if (::mkdir(path.c_str(), 0700) == 0 || errno != ENOENT || !path.has_parent_path()) return;
+  create_private_directories(path.parent_path());
+  ::mkdir(path.c_str(), 0700);
+}
+
 }  // namespace
 
 Result<std::unique_ptr<SnapshotDirectory>> SnapshotDirectory::open(const std::string& path) {
@@ -87,6 +94,8 @@ Result<std::unique_ptr<SnapshotDirectory>> SnapshotDirectory::open(const std::st
 
 std::unique_ptr<SnapshotWriter> SnapshotDirectory::write(SnapshotId id,
                                                          SnapshotWriterOptions options) {
+  // If the directory was deleted, this snapshot may be the only way to save the data.
+  if (::access(path_.c_str(), F_OK) != 0) create_private_directories(path_);
   auto sink = std::make_unique<SnapshotOutput>(path_, path_of(id), options.step_bytes);
   return start_snapshot_thread(std::move(sink), std::move(options));
 }

@@ -39,6 +39,8 @@ class ReplicaPorts {
   // True if the disk is full or nearly so, and no new write should be accepted. Called for each
   // write.
   virtual bool disk_full() const { return false; }
+  // True if disk_full() is true because files of the log were deleted. That lasts until a restart.
+  virtual bool files_lost() const { return false; }
   // data::heap_bytes() if no other replica shares the process, and otherwise 0.
   virtual size_t dataset_heap_bytes() const { return 0; }
   // measure_fragmentation() if no other replica shares the process, and otherwise 0.

@@ -43,12 +43,16 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
   status_.index = status_.recorded_index = newest.index;
 }
 
+bool SnapshotManager::is_due_unasked() const {
+  // Without a log, the data directory may be the mount point of a volume that is gone.
+  if (log_lost_) return false;
+  return (trigger_.due(newest_bytes_) || newest_file_is_missing()) && clock_() >= retry_at_us_;
+}
+
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
-  if (job_ != nullptr || !newest_in_log_metadata_ ||
-      !(status_.requested || trigger_.due(newest_bytes_)))
+  if (job_ != nullptr || !newest_in_log_metadata_ || !(status_.requested || is_due_unasked()))
     return false;
-  if (!status_.requested && clock_() < retry_at_us_) return false;
-  return state.applied_index() > newest_.index && state.applied_index() >= lost_snapshot_index_ &&
+  return state.applied_index() > status_.index && state.applied_index() >= lost_snapshot_index_ &&
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);
 }
 
@@ -124,7 +128,7 @@ bool SnapshotManager::stalled() const {
 
 bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
   if (state.applied_index() == 0) return false;
-  if (status_.in_progress || state.applied_index() > newest_.index) {
+  if (status_.in_progress || state.applied_index() > status_.index) {
     status_.requested = true;
   } else {
     status_.saved_wall_us = wall_us;  // backup scripts wait until LASTSAVE changes
@@ -133,12 +137,14 @@ bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
 }
 
 void SnapshotManager::on_job_finished(Consensus& consensus, uint64_t wall_us) {
+  const bool is_recorded = meta_.index == newest_.index;  // it replaces a deleted file
   replace_newest(meta_, wall_us);
   status_.bytes = job_->bytes_written();
   status_.took_us = clock_() - began_us_;
   ++status_.saves;
   job_.reset();
   compact_log(consensus);
+  if (is_recorded) recorded(consensus, newest_.index);
 }
 
 void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
@@ -154,7 +160,7 @@ void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wa
 void SnapshotManager::recorded(Consensus& consensus, raft::Index index) {
   if (newest_in_log_metadata_ || index < newest_.index) return;
   newest_in_log_metadata_ = true;
-  status_.recorded_index = newest_.index;
+  status_.recorded_index = status_.index;
   compact_log(consensus);
   remove_old_files();
 }
@@ -178,6 +184,7 @@ uint64_t SnapshotManager::snapshot_file_bytes(const raft::SnapshotMeta& meta) co
 }
 
 void SnapshotManager::compact_log(Consensus& consensus, bool for_followers) {
+  if (log_lost_) return;
   const raft::Index first = trigger_.first_kept(newest_.index);
   const raft::Index needed = for_followers ? first_index_to_retain(consensus) : first;
   retains_log_ = needed < first;
@@ -230,6 +237,7 @@ void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
 // Removes the snapshot files older than newest_, except previous_snapshot_. A failure is retried
 // after the next snapshot. Newer files have come from other nodes, and are about to be installed.
 void SnapshotManager::remove_old_files() {
+  if (log_lost_ || newest_file_is_missing()) return;
   const auto files = store_.list();
   if (!files) return;
   for (const storage::SnapshotInfo& file : *files) {

@@ -93,6 +93,14 @@ class SnapshotManager {
   // The log's metadata now name the snapshot at `index` as the newest one. Compacts the log again,
   // since more entries may be durable by now.
   void recorded(Consensus& consensus, raft::Index index);
+  // The file of the newest snapshot was deleted. Another one is taken, even of the same state.
+  void on_newest_file_missing() { status_.index = status_.recorded_index = 0; }
+  // Call this periodically once files of the log were deleted. The log can't record snapshots any
+  // more, so they count as recorded when they are written, and the data can still be exported.
+  void on_log_lost(Consensus& consensus) {
+    log_lost_ = true;
+    recorded(consensus, newest_.index);
+  }
 
   // The newest snapshot, whose file can be sent to others. Index 0: there is none.
   const raft::SnapshotMeta& newest() const { return newest_; }
@@ -123,6 +131,8 @@ class SnapshotManager {
     raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
   };
 
+  bool newest_file_is_missing() const { return status_.index != newest_.index; }
+  bool is_due_unasked() const;
   void on_job_finished(Consensus& consensus, uint64_t wall_us);
   void failed(const std::string& why);
   void delete_abandoned_job();
@@ -152,6 +162,7 @@ class SnapshotManager {
   std::map<raft::NodeId, Transfer> transfers_;
   std::vector<raft::Index> reader_next_indexes_;
   bool suspended_ = false;
+  bool log_lost_ = false;
   bool retains_log_ = true;  // the last compaction kept entries for a follower
   raft::Index compact_through_ = 0;
   SnapshotStatus status_;

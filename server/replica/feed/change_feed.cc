@@ -384,7 +384,8 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
   }
   if (link.phase() == LinkPhase::kWaiting) {
     const raft::SnapshotMeta& latest = snapshots.latest_begun();
-    if (latest.index < last_write_index_ || !state_.databases().undo().empty()) {
+    const bool deleted = !snapshots.status().in_progress && snapshots.status().index < latest.index;
+    if (deleted || latest.index < last_write_index_ || !state_.databases().undo().empty()) {
       dataset_.request_snapshot();
       return {};
     }
@@ -394,7 +395,7 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
     recorder_.moving_out().forget_database();
     if (link.is_mover()) mark_offset_for_mover();
   }
-  if (snapshots.newest().index < link.snapshot().index) return {};
+  if (snapshots.status().index < link.snapshot().index) return {};
   auto file = store_.open(link.snapshot());
   if (!file) return std::unexpected(ReplicationObstacle::for_all(file.error().text));
   link.send_file(*std::move(file));

@@ -12,7 +12,9 @@ Result<std::unique_ptr<RocksLogStore>> open_log(const std::string& data_dir,
   RAFTKV_TRY(check_log_is_not_lost(data_dir));
   std::error_code ignored;
   const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);
-  auto store = RocksLogStore::open(data_dir + "/log", options);
+  RocksLogOptions with_identity = options;
+  with_identity.identity_file = data_dir + "/IDENTITY";
+  auto store = RocksLogStore::open(data_dir + "/log", with_identity);
   if (!store) return store;
   // Failing to record in IDENTITY that a log exists (a full disk) is an error only for a new log.
   // For an existing log the next start tries again.

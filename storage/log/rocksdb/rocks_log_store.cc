@@ -1,16 +1,20 @@
 #include "storage/log/rocksdb/rocks_log_store.h"
 
 #include <fmt/format.h>
+#include <glog/logging.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/rate_limiter.h>
+#include <rocksdb/transaction_log.h>
 #include <rocksdb/write_batch.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <mutex>
 #include <optional>
@@ -46,6 +50,19 @@ constexpr char kReplaceNodeAdvice[] =
 
 constexpr char kRestartNodeAdvice[] =
     "; start this node again: it gets its log back from the other voters, if there are any";
+
+// After a loss of files, entries that were already accepted are still written for this long. If all
+// nodes lose their files at once, the leader then has no write in flight, and goes on serving
+// reads.
+constexpr std::chrono::seconds kDrainAfterLoss{2};
+
+// The device and the inode. Nothing if the file does not exist; zeros after any other error.
+using FileId = std::pair<dev_t, ino_t>;
+std::optional<FileId> file_id(const std::string& path) {
+  struct stat metadata = {};
+  if (::stat(path.c_str(), &metadata) == 0) return FileId(metadata.st_dev, metadata.st_ino);
+  return errno == ENOENT || errno == ENOTDIR ? std::nullopt : std::optional(FileId());
+}
 
 rocksdb::Slice slice(const EntryKey& key) {
   return {key.data(), key.size()};
@@ -87,13 +104,18 @@ class RocksLogStore::Impl {
             std::vector<raft::Entry>& out) const;
   LogStoreStats recent_stats() const;
   uint64_t measure_files() const;
-  bool disk_full() const { return space_guard_.is_low_on_space(); }
+  bool disk_full() const { return space_guard_.is_low_on_space() || files_lost(); }
+  void check_files();
+  bool files_lost() const { return writable_until_.load() != kForever; }
   const std::optional<LogDamage>& damage() const { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const {
     return recovered_metadata_ ? recovered_metadata_->snapshots : state_.snapshots();
   }
 
  private:
+  using Time = std::chrono::steady_clock::time_point;
+  static constexpr Time kForever = Time::max();
+
   // The WriteBatch of one group commit, and the store's state after it. That state is adopted only
   // once the batch is durable.
   struct PendingWriteBatch {
@@ -125,6 +147,7 @@ class RocksLogStore::Impl {
 
   void start_first_flush_if_due(size_t bytes);
   void sweep();
+  std::string find_missing_file() const;
 
   const std::string path_;
   const RocksLogOptions options_;
@@ -147,6 +170,8 @@ class RocksLogStore::Impl {
   std::optional<LogMetadata>
       recovered_metadata_;  // the result of recover(), until something is written
   bool recovered_ = false;
+  std::optional<FileId> directory_id_;  // of path_, at recover()
+  std::atomic<Time> writable_until_ = kForever;
 
   // For the writing thread only.
   LogState state_;
@@ -179,6 +204,7 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
                [this] {
                  space_guard_.refresh();
                  bytes_on_disk_ = measure_files();
+                 check_files();
                }),
       listener_(std::make_shared<LogListener>(sweeper_)),
       bytes_until_first_flush_(options_.first_flush_bytes) {}
@@ -312,6 +338,37 @@ void RocksLogStore::Impl::sweep() {
       .PermitUncheckedError();
 }
 
+// Returns a file that a restart would need and not find; empty if there is none.
+std::string RocksLogStore::Impl::find_missing_file() const {
+  // Another file system may have been mounted here, with files of the same names.
+  if (const auto id = file_id(path_); id != directory_id_ && id != FileId()) return path_;
+  const std::string& identity = options_.identity_file;
+  if (!identity.empty() && !file_id(identity)) return identity;
+  const std::shared_lock lock(database_mutex_);
+  if (!database_ || read_only_) return "";
+  std::vector<std::string> names;
+  uint64_t manifest_bytes = 0;
+  database_->db()
+      .GetLiveFiles(names, &manifest_bytes, /*flush_memtable=*/false)
+      .PermitUncheckedError();
+  for (const std::string& name : names) {
+    if (!name.starts_with("/OPTIONS") && !file_id(path_ + name)) return path_ + name;
+  }
+  std::unique_ptr<rocksdb::LogFile> wal;
+  return database_->db().GetCurrentWalFile(&wal).IsPathNotFound() ? path_ + "/*.log" : "";
+}
+
+void RocksLogStore::Impl::check_files() {
+  if (files_lost()) return;
+  // RocksDB may delete a file right after it has listed it, but then it does not list it again.
+  const std::string missing = find_missing_file();
+  if (missing.empty() || missing != find_missing_file()) return;
+  Time forever = kForever;
+  if (writable_until_.compare_exchange_strong(forever, Time::clock::now() + kDrainAfterLoss)) {
+    LOG(ERROR) << missing << " was deleted or replaced";
+  }
+}
+
 // --- recovery ---------------------------------------------------------------------------------
 
 Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
@@ -349,6 +406,7 @@ Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
   last_index_ = extent.last_index;
   may_delete_damaged_log_ = extent.repair_until == 0;
   recovered_ = true;
+  directory_id_ = file_id(path_);
   bytes_on_disk_ = measure_files();
   sweeper_.start();
   sweeper_.request();
@@ -497,6 +555,10 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
   if (!has_room) {
     return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
   }
+  if (must_reopen) check_files();  // somebody may have made room by deleting them
+  if (files_lost() && (must_reopen || Time::clock::now() >= writable_until_.load())) {
+    return make_error(ErrorCode::kDiskFull, fmt::format("files of {} are missing", path_));
+  }
   if (must_reopen) {
     hit_disk_full_ = true;
     RAFTKV_TRY(reopen());
@@ -509,8 +571,9 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
   if (!status.ok()) {
     std::string text = fmt::format("the log in {} can't be written: {}", path_, status.ToString());
     // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
-    // unknown.
-    if (status.IsNoSpace() && !wal_preallocator_->sync_failed()) {
+    // unknown. If files are missing, nothing is retried, but an exit would lose the data in memory.
+    check_files();
+    if (files_lost() || (status.IsNoSpace() && !wal_preallocator_->sync_failed())) {
       hit_disk_full_ = true;
       return make_error(ErrorCode::kDiskFull, std::move(text));
     }
@@ -645,6 +708,12 @@ Result<> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
 }
 bool RocksLogStore::disk_full() const {
   return impl_->disk_full();
+}
+void RocksLogStore::check_files() const {
+  impl_->check_files();
+}
+bool RocksLogStore::files_lost() const {
+  return impl_->files_lost();
 }
 void RocksLogStore::read(raft::Index first, raft::Index last, size_t bytes_limit,
                          std::vector<raft::Entry>& out) const {

@@ -4,6 +4,10 @@
 // On a disk with too little room nothing is written. If RocksDB meets a full disk all the same, it
 // refuses every further write. The store then closes it, and opens it again once there is room.
 // RocksDB's write-ahead log tells what is durable.
+//
+// A file that was deleted while it is open can still be written and synced, but a restart would not
+// find it. So the store checks its files once a second. If one is missing, it behaves as on a disk
+// that stays full, and the process can go on serving the data that it has in memory.
 #pragma once
 
 #include <cstddef>
@@ -41,6 +45,8 @@ struct RocksLogOptions {
   // disk_full() is true once free space is below the reserve plus this, so that entries that were
   // already accepted can still be written.
   uint64_t disk_slack_bytes = uint64_t{128} << 20;
+  // A file outside of the store without which a restart could not use the log. Empty: none.
+  std::string identity_file = {};
   // recover() calls this periodically, with the index it has reached. May be empty.
   std::function<void(raft::Index)> progress = {};
   // Where the files are, for tests of failing disks. Null: on the machine. Must outlive the store.
@@ -67,6 +73,12 @@ class RocksLogStore : public LogStore {
   // written with the next group. A group without any change is not written.
   [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
+
+  // Any thread, after recover(). Looks for missing files now, instead of within a second.
+  void check_files() const;
+  // Any thread. True once a file was found missing. Then disk_full() is true, too, and both stay
+  // so.
+  bool files_lost() const;
 
   // Aborts if an entry is missing or damaged. The next recover() reports the damage.
   void read(raft::Index first, raft::Index last, size_t bytes_limit,

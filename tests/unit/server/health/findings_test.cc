@@ -241,6 +241,15 @@ TEST(Findings, FullDisksExplainWhyThereIsNoLeaderIfNoQuorumHasSpace) {
               StartsWith("The disk of n2 is full or nearly so. There is no leader"));
 }
 
+TEST(Findings, DeletedFilesExplainWhyThereIsNoLeader) {
+  ClusterStatus cluster = cluster_of(1);
+  cluster.leader = 0;
+  cluster.leaderless_us = 7'000'000;
+  cluster.members[0].report = {.disk_full = true, .files_lost = true};
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kLostData)));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Do not restart it"));
+}
+
 TEST(Findings, AFullDiskExplainsWhyANodeIsBehind) {
   ClusterStatus cluster = cluster_of(3);
   cluster.members[2].report->disk_full = true;
@@ -608,6 +617,7 @@ TEST(NodeReport, SurvivesARoundTrip) {
                            .rolled_back = true,
                            .tls_expiring_authority = "CN=ca",
                            .tls_missing_host = "n1",
+                           .files_lost = true,
                            .keys = 27,
                            .errors = 0};
   const std::string note = encode_node_report(cluster);

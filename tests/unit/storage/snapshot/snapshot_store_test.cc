@@ -204,6 +204,7 @@ TEST(SnapshotDirectory, ADirectoryThatCanNotBeWrittenToShowsAsFailure) {
   const TempDir dir;
   const auto store = std::move(*SnapshotDirectory::open(dir / "snapshots"));
   std::filesystem::remove(dir / "snapshots");
+  std::ofstream(dir / "snapshots") << "not a directory";
   const auto writer = store->write(id_of(5, 1), {});
   wait_for_end(*writer);
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);

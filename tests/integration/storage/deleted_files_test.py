@@ -1,0 +1,133 @@
+"""Files are deleted under running nodes, as by a wrong clean-up job. Such a node must stop acknowledging writes, and must
+keep running, so that its data can be exported."""
+
+import os
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+from tests.harness.cluster import ONE_LEADER, Cluster, main, until
+from tests.harness.pages import blocks_of
+from tests.harness.wire import ErrorReply
+
+REFUSAL = "MISCONF files in the data directory of this node were deleted"
+
+
+def delete(node, pattern):
+    paths = list(Path(node.data_dir).glob(pattern))
+    assert paths, f"{node} has no {pattern}"
+    for path in paths:
+        path.unlink()
+
+
+def delete_directory(node):
+    """Renames it first, because the node may create a file in it at any time."""
+    os.rename(node.data_dir, node.data_dir + ".deleted")
+    shutil.rmtree(node.data_dir + ".deleted")
+
+
+def wait_noticed(node):
+    until(lambda: node.raft()["raft_disk_full"] == "1", 5, f"{node} notices the loss")
+
+
+def doctor_says(cluster, text):
+    def said():
+        report = cluster.run_cli("doctor")
+        return report.returncode != 0 and text in (words := " ".join(report.stdout.split())) and words
+
+    return until(said, 10, f"the doctor says '{text}'", 0.1)
+
+
+class DeletedFiles(unittest.TestCase):
+    def assert_has_the_key(self, dump, value):
+        with Cluster(1, [f"--import_rdb={dump}"]) as restored:
+            self.assertEqual(restored.call("GET", "key"), value)
+
+    def test_the_loss_of_any_file_that_a_restart_needs_is_noticed(self):
+        def replace_log_by_a_copy(node):
+            shutil.copytree(log := node.data_dir + "/log", log + ".copy", ignore=shutil.ignore_patterns("*.spare", "*.worn"))
+            os.rename(log, log + ".original")
+            os.rename(log + ".copy", log)
+
+        for lost in ("IDENTITY", "log/*.log", "log/*.sst", "log/MANIFEST-*", "log/CURRENT", replace_log_by_a_copy):
+            with self.subTest(lost), Cluster(1) as cluster:
+                node = cluster.nodes[0]
+                if lost == "log/*.sst":  # a start writes a table file
+                    node.kill()
+                    cluster.start()
+                self.assertEqual(node.call("SET", "key", "kept"), "OK")
+                lost(node) if callable(lost) else delete(node, lost)
+                wait_noticed(node)
+                self.assertIn(REFUSAL, node.call("SET", "key", "refused"))
+                self.assertEqual(node.call("GET", "key"), b"kept")
+
+    def test_the_data_can_be_exported_after_all_nodes_have_lost_their_directories(self):
+        with Cluster(3, ONE_LEADER) as cluster:
+            leader = cluster.wait_leader()
+            self.assertEqual(leader.call("SET", "key", "kept"), "OK")
+            self.assertEqual(leader.call("SAVE"), "OK")  # the export must not rely on this snapshot
+            for node in cluster.nodes:
+                delete_directory(node)
+            for node in cluster.nodes:
+                wait_noticed(node)
+            self.assertFalse(os.path.exists(leader.data_dir), "nothing is written there unless somebody asks")
+            self.assertIn(REFUSAL, leader.call("SET", "key", "refused"))
+            self.assertIn("Do not restart it", doctor_says(cluster, f"Files in the data directory of n{leader.id} were deleted"))
+
+            until(lambda: leader.raft()["raft_snapshot_index"] == "0", 5, "the leader misses its snapshot")
+            (command,) = blocks_of("recovery.md", "When files were deleted")
+            dump = os.path.join(cluster.home, "dump.rdb")
+            exported = cluster.run_cli(*command.replace("dump.rdb", dump).split()[1:])
+            self.assertEqual(exported.returncode, 0, exported)
+            self.assert_has_the_key(dump, b"kept")
+            self.assertEqual(os.stat(leader.data_dir).st_mode & 0o777, 0o700)
+
+            shutil.rmtree(leader.data_dir)
+            until(lambda: leader.raft()["raft_snapshot_index"] == "0", 5, "the leader misses the new snapshot, too")
+            os.remove(dump)
+            subprocess.run(["redis-cli", "-p", str(leader.port), "--rdb", dump], capture_output=True, timeout=60, check=True)
+            self.assert_has_the_key(dump, b"kept")
+            self.assertEqual(leader.terminate(), 0)
+
+    def test_a_write_that_fails_because_of_the_loss_does_not_end_the_node(self):
+        with Cluster(1, ["--disk_stall_ms=1000"]) as cluster:
+            node = cluster.nodes[0]
+            # This fills the memtable, so the next write makes RocksDB create a file.
+            self.assertEqual(node.call("SET", "key", value := b"x" * (33 << 20), timeout=60), "OK")
+            delete_directory(node)
+            until(lambda: isinstance(node.call("SET", "other", value, timeout=60), ErrorReply), 5, "a write is not acknowledged")
+            doctor_says(cluster, "Files in the data directory of n1 were deleted")
+            dump = os.path.join(cluster.home, "dump.rdb")
+            cluster.run_cli("export", "--node", "1", "--out", dump)  # reports the write in flight as missing
+            self.assert_has_the_key(dump, value)
+
+    def test_a_node_without_files_neither_leads_nor_counts_for_the_quorum(self):
+        with Cluster(3) as cluster:
+            lost = cluster.wait_leader(agreed=True)
+            delete_directory(lost)
+            wait_noticed(lost)
+            until(lambda: cluster.wait_leader() is not lost, 10, "another node leads")
+
+            def has_stopped_storing():
+                with cluster.wait_leader().connect() as leader:
+                    return leader.pipeline([("SET", "key", "value"), ("WAIT", 2, 500)]) == ["OK", 1]
+
+            until(has_stopped_storing, 5, f"{lost} acknowledges no more writes")
+            self.assertNotIn("network", doctor_says(cluster, f"Files in the data directory of n{lost.id} were deleted"))
+
+    def test_a_deleted_snapshot_is_taken_again(self):
+        with Cluster(1, ["--log_tail_bytes=0"]) as cluster:
+            node = cluster.nodes[0]
+            for value in ("first", "second"):
+                self.assertEqual(node.call("SET", "key", value), "OK")
+                self.assertEqual(node.call("SAVE"), "OK")
+                shutil.rmtree(snapshots := Path(node.data_dir, "snapshots"))
+                until(lambda snapshots=snapshots: list(snapshots.glob("*.rdb")), 5, "another snapshot")
+            node.kill()
+            cluster.start()
+            self.assertEqual(node.call("GET", "key"), b"second")
+
+
+if __name__ == "__main__":
+    main()
