@@ -68,9 +68,13 @@ std::string describe_late_backup(const BackupStatus& backup) {
 void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
   // A node without a leader gets no reports.
   if (cluster.leader == 0) return;
+  // The archiver's reports are writes, so a leader that refuses writes gets none either.
+  const bool gets_reports = std::ranges::none_of(cluster.members, [&](const MemberStatus& member) {
+    return member.id == cluster.leader && member.report && member.report->disk_full;
+  });
   for (const BackupStatus& backup : cluster.backups.all) {
-    if (!backup.is_failing()) continue;
     const bool late = backup.is_late();
+    if (!backup.is_failing() || (late && !gets_reports)) continue;
     all.push_back(
         {Severity::kWarning, Rule::kBackup, 0,
          late ? describe_late_backup(backup)

@@ -16,7 +16,6 @@ constexpr uint64_t kFragmentedBytesMin = uint64_t{64} << 20;
 constexpr uint64_t kLagEntriesMax = 100'000;
 // A follower that has lagged for longer than this is reported, even if it lacks only a few entries.
 constexpr uint64_t kBehindSecondsMax = 10;
-constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
 // A disk is reported as slow above this p99 fsync latency. A suitable disk needs a tenth of it.
 constexpr uint64_t kSlowSyncUs = 20'000;
 // Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes, or
@@ -35,14 +34,29 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
   return limit != 0 && value > limit / 10 * 9;
 }
 
+std::string disk_contents_text(const NodeReport& report) {
+  return report.disk_contents.empty() ? "" : fmt::format(" It holds {}.", report.disk_contents);
+}
+
+std::string advice_on_freeing_space(const NodeReport& report) {
+  return fmt::format(
+      "Enlarge the disk or delete other files, but none in log or snapshots.{} See *A disk is "
+      "full* in docs/operating/troubleshooting.md.",
+      report.flush_index == 0 ? ""
+                              : " The node keeps the state before a flush; CONFIG SET "
+                                "flush_keep_s 0 gives that up.");
+}
+
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
   if (report.disk_full) {
     all.push_back(unwritable_disk_finding(id, report, leads));
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
-                   fmt::format("{} has {} left on its disk.", who, human_bytes(report.free_bytes)),
-                   "Free some disk space before writes are refused."});
+                   fmt::format("{} has {} left on its disk, and needs {} to accept writes.{}", who,
+                               human_bytes(report.free_bytes), human_bytes(report.needed_bytes),
+                               disk_contents_text(report)),
+                   advice_on_freeing_space(report)});
   }
   if (report.sync_minute_p99_us > kSlowSyncUs) {
     all.push_back(
@@ -164,9 +178,11 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
             "docs/operating/recovery.md."};
   }
   return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
-          fmt::format("The disk of {} is full or nearly so{}.", node_name(id),
-                      leads ? ": writes are refused" : ""),
-          "Free some disk space; the node then resumes by itself."};
+          fmt::format("The disk of {} is full or nearly so{}.{}", node_name(id),
+                      leads ? ": writes are refused" : "", disk_contents_text(report)),
+          fmt::format("The node resumes by itself once {} are free; now {} are. {}",
+                      human_bytes(report.needed_bytes), human_bytes(report.free_bytes),
+                      advice_on_freeing_space(report))};
 }
 
 void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,

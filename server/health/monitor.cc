@@ -180,6 +180,8 @@ NodeReport HealthMonitor::build_own_report() {
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
       .files_lost = process_.files_lost,
+      .needed_bytes = process_.disk_needed_bytes,
+      .disk_contents = process_.disk_contents,
       .keys = host_.dataset.databases().size()};
   if (process_.flush.index != 0) {
     report.flush_index = process_.flush.index;

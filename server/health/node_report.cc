@@ -42,6 +42,7 @@ enum NodeReportTag : uint8_t {
   kReplicaProblem,
   kShardLinks,
   kFilesLost,
+  kDiskContents,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -76,6 +77,7 @@ constexpr uint64_t NodeReport::* kReportNumbers[] = {
     &NodeReport::leader_priority,
     &NodeReport::hangs_for_us,
     &NodeReport::fragmented_bytes,
+    &NodeReport::needed_bytes,
 };
 
 std::string encode_followers(const std::vector<NodeReport::Follower>& followers) {
@@ -201,6 +203,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.shard_links.empty())
     put_field(message, kShardLinks, encode_shard_links(report.shard_links));
   if (report.files_lost) put_field(message, kFilesLost, uint8_t{1});
+  if (!report.disk_contents.empty())
+    put_field(message, kDiskContents, truncate_report_text(report.disk_contents));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -250,6 +254,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kReplicaProblem, kTextMax, report.replica_problem);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
+  fields->get(kDiskContents, kTextMax, report.disk_contents);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   report.settings = decode_settings(settings);

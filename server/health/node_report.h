@@ -89,6 +89,8 @@ struct NodeReport {
   uint64_t hangs_for_us = 0;
   uint64_t fragmented_bytes = 0;  // free, but in pages that are partly used
   bool files_lost = false;        // files of its log were deleted; disk_full is true, too
+  uint64_t needed_bytes = 0;      // with this much free disk space, it accepts writes
+  std::string disk_contents{};    // what fills its disk; empty if that has enough room
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};        // in all databases
   std::optional<uint64_t> errors{};      // error replies per second, without redirects

@@ -44,17 +44,22 @@ struct EnrollmentStatus {
   std::string advice{};
 };
 
+// With less free disk space than this, the operator is warned, and told what fills the disk.
+inline constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
+
 struct ProcessStatus {
   bool stopping = false;
   // Latency from request to reply, sampled for one request at a time per connection.
   DurationHistogram replies;
-  DurationHistogram turns;       // event loop iterations; all clients wait meanwhile
-  uint64_t disk_free_bytes = 0;  // free space on the data directory's file system
-  bool files_lost = false;       // files of the log were deleted
-  uint64_t sync_us = 0;          // of all syncs of the log together
-  uint64_t resident_bytes = 0;   // of the process
-  uint64_t usable_bytes = 0;     // memory that it may take
-  uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
+  DurationHistogram turns;         // event loop iterations; all clients wait meanwhile
+  uint64_t disk_free_bytes = 0;    // free space on the data directory's file system
+  uint64_t disk_needed_bytes = 0;  // with this much free space, writes are accepted
+  std::string disk_contents{};     // what fills the disk; empty above kLowDiskBytes
+  bool files_lost = false;         // files of the log were deleted
+  uint64_t sync_us = 0;            // of all syncs of the log together
+  uint64_t resident_bytes = 0;     // of the process
+  uint64_t usable_bytes = 0;       // memory that it may take
+  uint64_t differed_s = 0;         // Unix time at which its data were found to differ, 0: never
   uint64_t clients_max_by_fd_limit = 0;  // clients that the open-file limit allows
   std::string machine{};                 // the same for all nodes on one machine
   bool open_to_network = false;          // no password keeps other machines out

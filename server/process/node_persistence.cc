@@ -1,22 +1,70 @@
 #include "server/process/node_persistence.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <filesystem>
+#include <functional>
+#include <map>
 #include <memory>
+#include <set>
 #include <system_error>
 #include <utility>
+#include <vector>
 
+#include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
 
 namespace raftkv::server {
+namespace {
+
+// The allocated size of the files below `directory`, by their first path component.
+std::map<std::string, uint64_t> bytes_by_entry(const std::filesystem::path& directory) {
+  constexpr size_t kFilesMax = 10'000;
+  std::map<std::string, uint64_t> bytes;
+  std::set<ino_t> counted;  // the state before a flush has a hard link to a snapshot
+  std::string entry;
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator
+           it(directory, std::filesystem::directory_options::skip_permission_denied, error),
+       end;
+       !error && it != end && counted.size() < kFilesMax; it.increment(error)) {
+    if (it.depth() == 0) entry = it->path().filename();
+    struct stat file{};
+    if (::lstat(it->path().c_str(), &file) != 0 || !counted.insert(file.st_ino).second) continue;
+    bytes[entry] += static_cast<uint64_t>(file.st_blocks) * 512;
+  }
+  return bytes;
+}
+
+// "2.10G outside the data directory, 557.00M in log, 1.00M in snapshots"
+std::string describe_disk_contents(const std::string& directory, uint64_t used_bytes) {
+  constexpr size_t kPartsMax = 4;
+  constexpr uint64_t kPartBytesMin = uint64_t{1} << 20;
+  std::multimap<uint64_t, std::string, std::greater<>> largest;
+  for (const auto& [name, bytes] : bytes_by_entry(directory)) {
+    largest.emplace(bytes, "in " + name);
+    used_bytes -= std::min(used_bytes, bytes);
+  }
+  largest.emplace(used_bytes, "outside the data directory");
+  std::vector<std::string> parts;
+  for (const auto& [bytes, place] : largest) {
+    if (bytes < kPartBytesMin || parts.size() == kPartsMax) break;
+    parts.push_back(human_bytes(bytes) + " " + place);
+  }
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+}  // namespace
 
 struct NodePersistence::DiskSample {
   storage::SnapshotId snapshot;  // the newest one when the sample was begun
   bool snapshot_is_missing = false;
   std::optional<uint64_t> free_bytes{};
+  std::string contents{};
 };
 
 NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
@@ -87,7 +135,10 @@ void NodePersistence::sample_disk() {
             sample->snapshot.index != 0 && !std::filesystem::exists(file, error) && !error;
         if (sample->snapshot_is_missing) log.check_files();  // they may have gone with it
         const std::filesystem::space_info space = std::filesystem::space(directory, error);
-        if (!error) sample->free_bytes = space.available;
+        if (error) return;
+        sample->free_bytes = space.available;
+        if (space.available >= kLowDiskBytes) return;
+        sample->contents = describe_disk_contents(directory, space.capacity - space.free);
       },
       [this, sample] {
         sampling_disk_ = false;
@@ -104,7 +155,13 @@ void NodePersistence::on_disk_sample(const DiskSample& sample) {
                    fmt::format("The newest snapshot, {}, was deleted.",
                                storage::snapshot_name(sample.snapshot)));
   }
-  if (sample.free_bytes) process_.disk_free_bytes = *sample.free_bytes;
+  if (!sample.free_bytes) return;
+  process_.disk_free_bytes = *sample.free_bytes;
+  process_.disk_needed_bytes = storage_.log().free_bytes_needed();
+  process_.disk_contents = sample.contents;
+  // Until the newest snapshot is loaded, it may turn out to be damaged, and older files be needed.
+  if (replica_->dataset().awaits_snapshot()) return;
+  snapshots.set_disk_space(replica_->state(), *sample.free_bytes, process_.disk_needed_bytes);
 }
 
 DiskStats NodePersistence::disk() const {

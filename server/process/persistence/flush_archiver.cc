@@ -83,7 +83,7 @@ struct FlushArchiver::ArchiveJob {
   const storage::SnapshotId base;
   raft::Index next = base.index + 1;
   std::optional<storage::ArchiveWriter> writer{};
-  std::string failure{};
+  std::optional<Error> failure{};
 };
 
 FlushArchiver::FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log,
@@ -110,12 +110,27 @@ void FlushArchiver::on_flush(const Flush& flush) {
   const auto has_it = [&](const FlushArchiveInfo& kept) { return kept.last_index >= flush.index; };
   if (keep_us_ == 0 || flush.keys == 0 || std::ranges::any_of(archives_, has_it)) return;
   if (would_starve_snapshot(flush)) return;
-  if (!pending_ || flush.keys > pending_->keys || has_expired(*pending_)) {
-    pending_ = {.index = flush.index, .keys = flush.keys, .time_us = flush.time_us};
-  }
-  pending_->last_index = flush.index;
-  pending_->last_time_us = flush.time_us;
+  add_pending({.index = flush.index,
+               .keys = flush.keys,
+               .time_us = flush.time_us,
+               .last_index = flush.index,
+               .last_time_us = flush.time_us});
   replica_.dataset().snapshots().set_suspended(true);
+}
+
+// `flushes` must be later than those in pending_.
+void FlushArchiver::add_pending(const FlushArchiveInfo& flushes) {
+  if (!pending_ || flushes.keys > pending_->keys || has_expired(*pending_)) pending_ = flushes;
+  pending_->last_index = flushes.last_index;
+  pending_->last_time_us = flushes.last_time_us;
+}
+
+void FlushArchiver::refuse_snapshot() {
+  replica_.dataset().snapshots().refuse(
+      replica_.state(),
+      "the disk has no room to keep the state before a flush; free some space, or give that "
+      "state up with CONFIG SET flush_keep_s 0");
+  callbacks_.wake();  // SAVE may be waiting
 }
 
 // True if `flush` is not to be archived, because flushes at least as large have delayed the due
@@ -167,6 +182,10 @@ bool FlushArchiver::advance(const std::string& cluster_id) {
   }
   if (pending_) {
     if (!snapshots.is_wanted(replica_.state())) return false;
+    if (is_worth_keeping(*pending_) && !snapshots.has_room_to_copy_log(pending_->last_index)) {
+      refuse_snapshot();
+      return false;
+    }
     count_snapshot_delay();
     if (is_worth_keeping(*pending_)) begin_copy(cluster_id);
     pending_.reset();
@@ -188,13 +207,11 @@ void FlushArchiver::begin_copy(const std::string& cluster_id) {
 
 void FlushArchiver::continue_copy() {
   ArchiveJob& copy = *copy_;
-  if (!copy.failure.empty() || copy.is_complete()) return end_copy();
-  // On a full disk the copy is abandoned: it holds up the snapshot, without which the log can't be
-  // compacted, so the node would refuse writes permanently.
-  if (replica_.consensus().ports().disk_full()) copy.failure = "the disk is full";
-  if (replica_.consensus().first_index() > copy.next)
-    copy.failure = "a snapshot has replaced the log";
-  if (!copy.failure.empty()) return end_copy();
+  if (copy.failure || copy.is_complete()) return end_copy();
+  if (replica_.consensus().first_index() > copy.next) {
+    copy.failure = Error{ErrorCode::kCancelled, "a snapshot has replaced the log"};
+    return end_copy();
+  }
   const raft::Index last = std::min(copy.flushes.last_index, last_readable_index(replica_));
   if (last < copy.next) return;
   std::vector<raft::Entry> entries;
@@ -207,7 +224,7 @@ void FlushArchiver::run_step(std::function<Result<>(ArchiveJob&)> step) {
   on_pool(
       loop_,
       [copy = copy_, step = std::move(step)] {
-        if (const Result<> done = step(*copy); !done) copy->failure = done.error().text;
+        if (const Result<> done = step(*copy); !done) copy->failure = done.error();
       },
       [this] {
         step_in_flight_ = false;
@@ -217,12 +234,16 @@ void FlushArchiver::run_step(std::function<Result<>(ArchiveJob&)> step) {
 
 void FlushArchiver::end_copy() {
   const std::shared_ptr<ArchiveJob> copy = std::exchange(copy_, nullptr);
-  if (!copy->failure.empty()) {
+  if (copy->failure) {
     remove(copy->path);
+    if (copy->failure->code == ErrorCode::kDiskFull) {
+      if (const auto later = std::exchange(pending_, copy->flushes)) add_pending(*later);
+      return refuse_snapshot();
+    }
     return callbacks_.report(
         Severity::kWarning,
         fmt::format("This node can't keep the state before the flush at index {}: {}.",
-                    copy->flushes.index, copy->failure));
+                    copy->flushes.index, copy->failure->text));
   }
   archives_.push_back(copy->flushes);
   if (archives_.size() <= kArchivesMax) return;

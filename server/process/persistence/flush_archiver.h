@@ -5,7 +5,7 @@
 // done before a snapshot is due. That snapshot then waits until an archive is complete: a hard link
 // to the newest snapshot, and a copy of the log up to the last flush. After a crash in between, the
 // replay finds the flush again. Simply not compacting the log would need no copy, but the log would
-// grow with all later writes.
+// grow with all later writes. If the disk has no room for the copy, the snapshot fails.
 //
 // Loop thread only. The disk is written on the thread pool.
 #pragma once
@@ -87,6 +87,8 @@ class FlushArchiver {
   std::string path_of(const FlushArchiveInfo& flushes) const;
   bool has_expired(const FlushArchiveInfo& flushes) const;
   bool is_worth_keeping(const FlushArchiveInfo& flushes) const;
+  void add_pending(const FlushArchiveInfo& flushes);
+  void refuse_snapshot();
   void begin_copy(const std::string& cluster_id);
   void continue_copy();
   void end_copy();

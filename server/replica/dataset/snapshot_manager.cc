@@ -23,6 +23,12 @@ constexpr uint64_t kRetainedLogPerSnapshotSize = 2;
 // But a large one must be finished before the log has grown too much.
 constexpr uint64_t kTargetWriteSeconds = 60;
 constexpr uint64_t kWriteRateMin = uint64_t{16} << 20;
+// A snapshot is taken to free space only if it replaces this much log, which is freed in files of
+// that size, and at least this fraction of its own size. That bounds the cost for each write.
+constexpr uint64_t kFreedLogBytesMin = uint64_t{32} << 20;
+constexpr uint64_t kSnapshotPerFreedLogMax = 8;
+// What must remain free beside a new file, for the log to record it.
+constexpr uint64_t kSpareBytes = uint64_t{8} << 20;
 
 storage::SnapshotId to_snapshot_id(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
@@ -46,7 +52,37 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
 bool SnapshotManager::is_due_unasked() const {
   // Without a log, the data directory may be the mount point of a volume that is gone.
   if (log_lost_) return false;
-  return (trigger_.due(newest_bytes_) || newest_file_is_missing()) && clock_() >= retry_at_us_;
+  return (trigger_.due(newest_bytes_) || is_due_for_space() || newest_file_is_missing()) &&
+         clock_() >= retry_at_us_;
+}
+
+bool SnapshotManager::is_due_for_space() const {
+  const bool only_on_request = options_.limits.log_bytes == 0 && options_.limits.log_entries == 0;
+  return space_ != Space::kAmple && next_snapshot_fits_ && !only_on_request &&
+         trigger_.bytes_since() >=
+             std::max(kFreedLogBytesMin, newest_bytes_ / kSnapshotPerFreedLogMax);
+}
+
+void SnapshotManager::set_disk_space(const StateMachine& state, uint64_t free_bytes,
+                                     uint64_t needed_bytes) {
+  // Each is an upper bound for the next snapshot, except with unusual data.
+  const uint64_t next_bytes =
+      std::min<uint64_t>(state.databases().memory_used(), newest_bytes_ + trigger_.bytes_since());
+  free_bytes_ = free_bytes;
+  next_snapshot_fits_ = free_bytes >= next_bytes + kSpareBytes;
+  // The margins are for the writes that arrive until the space is freed.
+  Space space = Space::kAmple;
+  if (free_bytes < 2 * needed_bytes + next_bytes) space = Space::kShort;
+  if (free_bytes < needed_bytes + needed_bytes / 8) space = Space::kNearlyFull;
+  if (std::exchange(space_, space) != Space::kAmple || space == Space::kAmple) return;
+  retains_log_ = true;  // its tail
+  if (newest_in_log_metadata_) remove_old_files();
+}
+
+bool SnapshotManager::has_room_to_copy_log(raft::Index last) const {
+  const uint64_t log_bytes = trigger_.bytes_since();
+  const uint64_t copy_bytes = log_bytes - std::min(log_bytes, trigger_.bytes_applied_after(last));
+  return free_bytes_ >= copy_bytes + newest_bytes_ + kSpareBytes;
 }
 
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
@@ -168,12 +204,21 @@ void SnapshotManager::recorded(Consensus& consensus, raft::Index index) {
 void SnapshotManager::failed(const std::string& why) {
   status_.in_progress = false;
   status_.took_us = clock_() - began_us_;
-  status_.error = why;
-  status_.failed_index = meta_.index;
-  ++status_.failures;
   abandoned_ = true;
+  record_failure(meta_.index, why);
   delete_abandoned_job();
   trigger_.failed();
+}
+
+void SnapshotManager::refuse(const StateMachine& state, const std::string& why) {
+  status_.requested = false;
+  record_failure(state.applied_index(), why);
+}
+
+void SnapshotManager::record_failure(raft::Index index, const std::string& why) {
+  status_.error = why;
+  status_.failed_index = index;
+  ++status_.failures;
   retry_at_us_ = clock_() + options_.limits.retry_us;
 }
 
@@ -185,8 +230,10 @@ uint64_t SnapshotManager::snapshot_file_bytes(const raft::SnapshotMeta& meta) co
 
 void SnapshotManager::compact_log(Consensus& consensus, bool for_followers) {
   if (log_lost_) return;
-  const raft::Index first = trigger_.first_kept(newest_.index);
-  const raft::Index needed = for_followers ? first_index_to_retain(consensus) : first;
+  const raft::Index first = first_index_of_tail();
+  raft::Index needed = first_index_to_retain(consensus);
+  // Even on a full disk, followers and backups that are only a little behind may catch up.
+  if (!for_followers) needed = std::max(needed, trigger_.first_kept(newest_.index));
   retains_log_ = needed < first;
   const raft::Index never_kept = std::min(newest_.index, compact_through_);
   consensus.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
@@ -197,9 +244,16 @@ void SnapshotManager::compact_retained_log(Consensus& consensus, bool disk_full)
   if (!retains_log_ || newest_.index == 0) return;
   // A compaction records its snapshot, and the log must not record an older one than the lost one.
   if (newest_.index < lost_snapshot_index_) return;
-  if (disk_full || first_index_to_retain(consensus) >= trigger_.first_kept(newest_.index)) {
+  if (disk_full || space_ == Space::kNearlyFull) {
     compact_log(consensus, /*for_followers=*/false);
+  } else if (first_index_to_retain(consensus) >= first_index_of_tail()) {
+    compact_log(consensus);
   }
+}
+
+// The first entry that is kept although no follower is known to need it.
+raft::Index SnapshotManager::first_index_of_tail() const {
+  return space_ == Space::kAmple ? trigger_.first_kept(newest_.index) : newest_.index + 1;
 }
 
 // The first entry that is kept for followers: for those that answer, and are behind the newest
@@ -234,14 +288,16 @@ void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
   if (index != 0) transfers_[to].installed = index;
 }
 
-// Removes the snapshot files older than newest_, except previous_snapshot_. A failure is retried
-// after the next snapshot. Newer files have come from other nodes, and are about to be installed.
+// Removes the snapshot files older than newest_, except previous_snapshot_ if space is ample. A
+// failure is retried after the next snapshot. Newer files have come from other nodes, and are about
+// to be installed.
 void SnapshotManager::remove_old_files() {
   if (log_lost_ || newest_file_is_missing()) return;
   const auto files = store_.list();
   if (!files) return;
   for (const storage::SnapshotInfo& file : *files) {
-    if (file.id >= to_snapshot_id(newest_) || file.id == previous_snapshot_) continue;
+    if (file.id >= to_snapshot_id(newest_)) continue;
+    if (file.id == previous_snapshot_ && space_ == Space::kAmple) continue;
     if (auto removed = store_.remove(file.id); !removed) status_.error = removed.error().text;
   }
 }

@@ -3,8 +3,10 @@
 // paper, section 7).
 //
 // The newest file and the one before it are kept. If the newest one turns out to be damaged at a
-// start, the older one and the log after it may still be complete. Single-threaded: the replica's
-// thread.
+// start, the older one and the log after it may still be complete.
+//
+// When disk space runs short, a snapshot is taken early, and the older file and the log's tail are
+// given up. Single-threaded: the replica's thread.
 #pragma once
 
 #include <algorithm>
@@ -76,13 +78,15 @@ class SnapshotManager {
   size_t held_bytes() const { return job_ != nullptr && !abandoned_ ? job_->held_bytes() : 0; }
   // While this is set, the file is written as fast as the disk allows.
   void set_urgent(bool urgent) {
-    if (job_ != nullptr) job_->set_urgent(urgent);
+    if (job_ != nullptr) job_->set_urgent(urgent || space_ != Space::kAmple);
   }
 
   // Asks for a snapshot of the current state, or of a later one if a snapshot is in progress. If
   // the newest one has the current state, it counts as saved now. False if nothing was ever
   // applied.
   bool request(const StateMachine& state, uint64_t wall_us);
+  // Fails the snapshot that is wanted, before it begins. It is retried like any that has failed.
+  void refuse(const StateMachine& state, const std::string& why);
   // Abandons the snapshot in progress, if any, because the dataset is about to be replaced.
   void abandon();
   // Abandons the snapshot in progress, and joins its writer thread.
@@ -122,6 +126,12 @@ class SnapshotManager {
     compact_through_ = std::max(compact_through_, index);
   }
 
+  // Call this periodically. The host refuses writes unless about `needed_bytes` are free.
+  void set_disk_space(const StateMachine& state, uint64_t free_bytes, uint64_t needed_bytes);
+  // True if the disk has room for a copy of the log from the newest snapshot through `last`, and
+  // for the snapshot that waits for that copy.
+  bool has_room_to_copy_log(raft::Index last) const;
+
   const SnapshotStatus& status() const { return status_; }
 
  private:
@@ -131,16 +141,25 @@ class SnapshotManager {
     raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
   };
 
+  enum class Space : uint8_t {
+    kAmple,
+    kShort,       // soon the next snapshot would not fit without stopping the writes
+    kNearlyFull,  // the host refuses writes, or is about to
+  };
+
   bool newest_file_is_missing() const { return status_.index != newest_.index; }
   bool is_due_unasked() const;
+  bool is_due_for_space() const;
   void on_job_finished(Consensus& consensus, uint64_t wall_us);
   void failed(const std::string& why);
+  void record_failure(raft::Index index, const std::string& why);
   void delete_abandoned_job();
   void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
   void remove_old_files();
   uint64_t snapshot_file_bytes(const raft::SnapshotMeta& meta) const;
   // Compacts the log up to the newest snapshot, except its tail and what followers need.
   void compact_log(Consensus& consensus, bool for_followers = true);
+  raft::Index first_index_of_tail() const;
   raft::Index first_index_to_retain(const Consensus& consensus) const;
 
   SnapshotManagerOptions options_;
@@ -163,6 +182,9 @@ class SnapshotManager {
   std::vector<raft::Index> reader_next_indexes_;
   bool suspended_ = false;
   bool log_lost_ = false;
+  Space space_ = Space::kAmple;
+  uint64_t free_bytes_ = UINT64_MAX;
+  bool next_snapshot_fits_ = true;
   bool retains_log_ = true;  // the last compaction kept entries for a follower
   raft::Index compact_through_ = 0;
   SnapshotStatus status_;

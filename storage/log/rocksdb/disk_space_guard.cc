@@ -48,9 +48,7 @@ bool DiskSpaceGuard::allows_compaction() const {
 void DiskSpaceGuard::refresh() {
   const uint64_t free = free_bytes();
   free_.store(free, std::memory_order_relaxed);
-  const uint64_t low = limits_.reserve_bytes + limits_.slack_bytes;
-  // Once is_low_on_space() is true, it becomes false only when there is clearly more room.
-  const uint64_t enough = is_low_on_space() ? low + limits_.slack_bytes / 4 : low;
+  const uint64_t enough = is_low_on_space() ? enough_bytes() : low_bytes();
   low_on_space_.store(free < enough, std::memory_order_relaxed);
 }
 

@@ -105,6 +105,7 @@ class RocksLogStore::Impl {
   LogStoreStats recent_stats() const;
   uint64_t measure_files() const;
   bool disk_full() const { return space_guard_.is_low_on_space() || files_lost(); }
+  const DiskSpaceGuard& space_guard() const { return space_guard_; }
   void check_files();
   bool files_lost() const { return writable_until_.load() != kForever; }
   const std::optional<LogDamage>& damage() const { return damage_; }
@@ -708,6 +709,9 @@ Result<> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
 }
 bool RocksLogStore::disk_full() const {
   return impl_->disk_full();
+}
+uint64_t RocksLogStore::free_bytes_needed() const {
+  return impl_->space_guard().enough_bytes();
 }
 void RocksLogStore::check_files() const {
   impl_->check_files();

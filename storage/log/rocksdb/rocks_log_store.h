@@ -73,6 +73,8 @@ class RocksLogStore : public LogStore {
   // written with the next group. A group without any change is not written.
   [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
+  // With this much free space, disk_full() is false.
+  uint64_t free_bytes_needed() const;
 
   // Any thread, after recover(). Looks for missing files now, instead of within a second.
   void check_files() const;

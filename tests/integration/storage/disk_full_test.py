@@ -4,10 +4,12 @@ acknowledged write may be missing. Each node has a small file system of its own,
 import glob
 import os
 import re
+import shutil
 import subprocess
 import threading
 import unittest
 
+from tests.harness.archiver import offline
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.load import read_all
 from tests.harness.wire import ConnectionLost, ErrorReply
@@ -77,6 +79,10 @@ def take_the_room(node, leave=0):
     raise AssertionError(f"the disk of {node} can't be made smaller")
 
 
+def free_bytes(node):
+    return shutil.disk_usage(node.data_dir).free
+
+
 def table_files(node):
     return set(glob.glob(os.path.join(node.data_dir, "log", "*.sst")))
 
@@ -133,6 +139,56 @@ class BigWriter(threading.Thread):
 
 def says_full(node):
     return node.info("persistence")["aof_last_write_status"] == "err"
+
+
+def overwrite(node, mebibytes):
+    """Makes the log grow, but not the data."""
+    value = os.urandom(1 << 20)
+    with node.connect() as connection:
+        for _ in range(mebibytes):
+            reply = connection.call("SET", "overwritten", value)
+            assert reply == "OK", reply
+
+
+def doctor(cluster):
+    return " ".join(cluster.run_cli("doctor").stdout.split())
+
+
+class FreeingSpace(unittest.TestCase):
+    def test_a_node_frees_its_log_and_its_older_snapshot_before_it_refuses_writes(self):
+        with SmallDisks(1, ONE_LEADER, disk_bytes=2 << 30) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(node.call("SAVE"), "OK")
+            overwrite(node, 130)
+            last = int(node.raft()["raft_last_index"])
+            take_the_room(node, leave=600 << 20)
+            until(lambda: not 0 < int(node.raft()["raft_first_index"]) <= last, 10, "the whole log is compacted")
+            until(lambda: len(os.listdir(node.data_dir + "/snapshots")) == 1, 10, "the older snapshot is deleted")
+            self.assertNotIn("writes are refused", node.log_tail(1000))
+
+    def test_a_node_whose_own_log_has_filled_the_disk_resumes_by_itself(self):
+        with SmallDisks(1, ONE_LEADER, disk_bytes=2 << 30) as cluster:
+            node = cluster.nodes[0]
+            overwrite(node, 200)
+            take_the_room(node, leave=345 << 20)
+            until(lambda: int(node.raft()["raft_snapshot_index"]) != 0, 10, "a snapshot")
+            until(lambda: free_bytes(node) >= 384 << 20 and node.call("SET", "key", "value") == "OK", 20, "writes go on")
+
+    def test_the_state_before_a_flush_is_not_given_up_for_space(self):
+        with SmallDisks(1, ONE_LEADER, disk_bytes=2 << 30) as cluster:
+            node = cluster.nodes[0]
+            overwrite(node, 60)
+            self.assertEqual(node.call("FLUSHALL"), "OK")
+            flush = node.raft()["raft_last_index"]
+            take_the_room(node, leave=20 << 20)
+            until(lambda: "writes are refused. It holds" in doctor(cluster), 10, "the doctor says what fills the disk", 0.1)
+            self.assertRegex(doctor(cluster), r"It holds [\d.]+M in log.* once 384.00M are free.* CONFIG SET flush_keep_s 0")
+            self.assertIn("no room to keep the state before a flush", node.call("SAVE"))
+
+            self.assertTrue(resize(node, cluster.disk_bytes))
+            until(lambda: node.call("SAVE") == "OK", 10, "a snapshot")
+            undo = os.path.join(cluster.home, "undo.rdb")
+            self.assertEqual(offline("restore", node.data_dir, "--before_index", flush, "--out", undo)["keys"], 1)
 
 
 class DiskFull(unittest.TestCase):
@@ -283,7 +339,8 @@ class DiskFull(unittest.TestCase):
 
     def test_a_disk_fills_up_in_the_middle_of_a_table_file(self):
         """RocksDB's flush fails after it has accepted the writes. From then on it refuses all writes."""
-        with SmallDisks(3, ["--digest_interval_s=1", "--follower_reads=stale", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
+        no_snapshots = "--snapshot_log_bytes=0"  # they would free space
+        with SmallDisks(3, ["--digest_interval_s=1", "--follower_reads=stale", no_snapshots, *ONE_LEADER], disk_bytes=1 << 30) as cluster:
             written = {}
             self.write(cluster, written, "before")
             pids = [node.process.pid for node in cluster.nodes]

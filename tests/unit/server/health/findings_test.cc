@@ -250,6 +250,14 @@ TEST(Findings, DeletedFilesExplainWhyThereIsNoLeader) {
   EXPECT_THAT(first(cluster).advice, StartsWith("Do not restart it"));
 }
 
+TEST(Findings, TheFullDiskOfTheLeaderExplainsWhyABackupSeemsLate) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.backups.all = {{.location = "/backups", .max_age_s = 60, .age_s = 600}};
+  EXPECT_EQ(first(cluster).rule, Rule::kBackup);
+  cluster.members[0].report->disk_full = true;
+  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kDiskFull)));
+}
+
 TEST(Findings, AFullDiskExplainsWhyANodeIsBehind) {
   ClusterStatus cluster = cluster_of(3);
   cluster.members[2].report->disk_full = true;
@@ -618,6 +626,8 @@ TEST(NodeReport, SurvivesARoundTrip) {
                            .tls_expiring_authority = "CN=ca",
                            .tls_missing_host = "n1",
                            .files_lost = true,
+                           .needed_bytes = 28,
+                           .disk_contents = "1.00G in log",
                            .keys = 27,
                            .errors = 0};
   const std::string note = encode_node_report(cluster);

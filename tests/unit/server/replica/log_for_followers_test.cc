@@ -139,6 +139,28 @@ TEST(LogForFollowers, IsNotKeptOnAFullDisk) {
   EXPECT_TRUE(is_cut_to_its_tail(leader));
 }
 
+TEST(LogForFollowers, IsKeptForABackupUntilTheDiskIsNearlyFull) {
+  constexpr uint64_t kNeededBytes = uint64_t{400} << 20;
+  OneNode leader(options(), 3);
+  server::SnapshotManager& snapshots = leader.replica().dataset().snapshots();
+  const auto set_free = [&](uint64_t bytes) {
+    snapshots.set_disk_space(leader.replica().state(), bytes, kNeededBytes);
+    leader.settle();
+  };
+  snapshots.keep_for_readers({5});
+  write_some(leader, 100);
+  set_free(kNeededBytes * 3 / 2);
+  EXPECT_EQ(first_index(leader), 5u);
+  EXPECT_EQ(leader.snapshot_files().list()->size(), 1u);
+  const raft::Index in_the_tail = leader.replica().snapshot_status().index - kTail + 1;
+  snapshots.keep_for_readers({5, in_the_tail});
+  set_free(kNeededBytes);
+  EXPECT_EQ(first_index(leader), in_the_tail);
+  snapshots.keep_for_readers({});
+  leader.settle();
+  EXPECT_EQ(first_index(leader), leader.replica().snapshot_status().index + 1);
+}
+
 TEST(LogForFollowers, IsNotKeptWhenAnotherSnapshotIsTheShorterWay) {
   server::ReplicaOptions narrow = options();
   narrow.snapshots.limits.tail_bytes = 1'000'000;
