@@ -72,6 +72,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
     storage_.persist(std::move(write));
   }
   bool disk_full() const override { return storage_.disk_full(); }
+  bool has_room_for_users() const override { return storage_.log().takes_small_writes(); }
   bool files_lost() const override { return storage_.log().files_lost(); }
 
   void leadership_changed(const raft::Status& status) override;

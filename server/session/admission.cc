@@ -121,7 +121,8 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
-  } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
+  } else if (const std::string_view lack = node_error(
+                 verdict.route, verdict.needs, spec.operation == StateOperation::kChangeUsers);
              !lack.empty()) {
     verdict.error = transient_error(spec, lack);
   } else if (bytes > replica_.options().command_bytes_max) {
@@ -240,9 +241,10 @@ bool Admission::redirects(Route route) const {
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.
-std::string_view Admission::node_error(Route route, Needs needs) const {
+std::string_view Admission::node_error(Route route, Needs needs, bool changes_users) const {
   const ReplicaPorts& ports = replica_.consensus().ports();
-  if ((needs & kNeedsDisk) != 0 && ports.disk_full()) {
+  if ((needs & kNeedsDisk) != 0 && ports.disk_full() &&
+      !(changes_users && ports.has_room_for_users())) {
     return ports.files_lost() ? kFilesLostError : kDiskFullError;
   }
   const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;

@@ -84,7 +84,7 @@ class Admission {
   void check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const;
   bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
-  std::string_view node_error(Route route, Needs needs) const;
+  std::string_view node_error(Route route, Needs needs, bool changes_users = false) const;
   bool lacks_memory() const;
   bool is_duplicate(const CommandSpec& spec, Args args) const;
 

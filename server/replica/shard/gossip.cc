@@ -19,6 +19,17 @@ std::string begin_message(SideMessageType type) {
   return std::string(1, static_cast<char>(type));
 }
 
+// A larger change of the shared state, such as a library, waits until the disk has room.
+constexpr size_t kBytesOnFullDiskMax = size_t{32} << 10;
+
+size_t total_bytes(const std::vector<std::vector<std::string>>& commands) {
+  size_t bytes = 0;
+  for (const std::vector<std::string>& command : commands) {
+    for (const std::string& word : command) bytes += word.size();
+  }
+  return bytes;
+}
+
 }  // namespace
 
 void Gossip::follow_term() {
@@ -91,12 +102,16 @@ void Gossip::on_shared_state(std::string_view bytes) {
 // --- into the log --------------------------------------------------------------------------------
 
 void Gossip::write() {
-  if (!is_active() || !executor_.may_write() || consensus_.ports().disk_full()) return;
+  if (!is_active() || !executor_.may_write()) return;
+  const bool disk_full = consensus_.ports().disk_full();
+  if (disk_full && !consensus_.ports().has_room_for_users()) return;
   follow_term();
   if (const auto state = std::exchange(shared_state_, {});
       state && state->version() > shard_.record().shared_version) {
-    write_commands(state->commands_from(SharedState(state_)));
+    const auto commands = state->commands_from(SharedState(state_));
+    if (!disk_full || total_bytes(commands) <= kBytesOnFullDiskMax) write_commands(commands);
   }
+  if (disk_full) return;
   if (learned_ && !shard_.must_delay(*learned_, consensus_.log_now_ms() - state_.unix_epoch())) {
     Topology merged = shard_.topology();
     if (learned_->deployment == merged.deployment) merged.merge(*learned_);

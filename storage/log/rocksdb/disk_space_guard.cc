@@ -41,6 +41,10 @@ bool DiskSpaceGuard::allows(size_t bytes) {
   return free_.load(std::memory_order_relaxed) >= floor + written_since_refresh_;
 }
 
+bool DiskSpaceGuard::has_room_for_small_write() const {
+  return free_.load(std::memory_order_relaxed) >= limits_.reserve_bytes / 2 + kRefreshAfterBytes;
+}
+
 bool DiskSpaceGuard::allows_compaction() const {
   return free_bytes() >= kCompactionFreeBytesMin;
 }

@@ -36,6 +36,8 @@ class DiskSpaceGuard {
   void refresh();
   // True if free space is so low that no new entries should be accepted. Any thread.
   bool is_low_on_space() const { return low_on_space_.load(std::memory_order_relaxed); }
+  // True if allows() would accept a small write, by the cached value. Any thread.
+  bool has_room_for_small_write() const;
   // is_low_on_space() becomes true below low_bytes(), and false again at enough_bytes().
   uint64_t low_bytes() const { return limits_.reserve_bytes + limits_.slack_bytes; }
   uint64_t enough_bytes() const { return low_bytes() + limits_.slack_bytes / 4; }

@@ -710,6 +710,9 @@ Result<> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
 bool RocksLogStore::disk_full() const {
   return impl_->disk_full();
 }
+bool RocksLogStore::takes_small_writes() const {
+  return impl_->space_guard().has_room_for_small_write() && !files_lost();
+}
 uint64_t RocksLogStore::free_bytes_needed() const {
   return impl_->space_guard().enough_bytes();
 }

@@ -73,6 +73,8 @@ class RocksLogStore : public LogStore {
   // written with the next group. A group without any change is not written.
   [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
+  // Any thread. True if a write of a few kilobytes would not have to wait, even if disk_full().
+  bool takes_small_writes() const;
   // With this much free space, disk_full() is false.
   uint64_t free_bytes_needed() const;
 

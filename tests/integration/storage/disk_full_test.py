@@ -238,6 +238,7 @@ class DiskFull(unittest.TestCase):
             self.write(cluster, written, "before")
             take_the_room(node, leave=100 << 20)  # too little for a vote or an entry
             until(lambda: says_full(node), 10, f"{node} notices that its disk is full")
+            self.assertEqual(node.call("ACL", "SETUSER", "other").code, "MISCONF")
             dump = os.path.join(cluster.home, "dump.rdb")
             exported = cluster.run_cli("export", "--out", dump)
             self.assertEqual(exported.returncode, 0, exported)
@@ -245,6 +246,23 @@ class DiskFull(unittest.TestCase):
             self.check(node, written)
             with Cluster(1, [f"--import_rdb={dump}", *ONE_LEADER]) as restored:
                 self.check(restored, written)
+
+    def test_a_user_can_be_revoked_in_all_shards_while_writes_are_refused(self):
+        with SmallDisks(1, ["--shard=1", *ONE_LEADER]) as first:
+            second = SmallDisks(1, ["--shard=2", *ONE_LEADER])
+            second.probe = ("RAFT.SHARD", "STATE")
+            shutil.copyfile(first.secret_file, second.secret_file)
+            with second:
+                created = first.run_cli("shards", "create", first.node_list, second.node_list)
+                self.assertEqual(created.returncode, 0, created)
+                nodes = first.nodes + second.nodes
+                until(lambda: first.call("ACL", "SETUSER", "leaked", "on", ">secret") == "OK", 10, "the user exists")
+                for node in nodes:
+                    take_the_room(node, leave=300 << 20)
+                    until(lambda node=node: says_full(node), 10, f"{node} notices that its disk is full")
+                self.assertEqual(second.call("ACL", "DELUSER", "leaked"), 1)
+                for node in nodes:
+                    self.assertEqual(node.call("AUTH", "leaked", "secret").code, "WRONGPASS")
 
     def test_one_full_disk_stops_nobody(self):
         with SmallDisks(3) as cluster:
