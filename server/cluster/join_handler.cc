@@ -66,7 +66,7 @@ Response admit(const JoinHandler& self, const NodeDescription& asker) {
   }
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
-  added.promote = true;
+  added.promote = !asker.stays_learner;
   added.mark = new_member_mark(self.status.term, self.status.last);
   if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
     return make_result(self, JoinVerdict::kWait, std::move(conflict));

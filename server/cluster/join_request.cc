@@ -46,6 +46,7 @@ NodeDescription parse_node_description(WireReader& in) {
   description.peers_digest = in.varint("the digest of the peers");
   description.import_digest = parse_join_string(in, "the digest of the file");
   description.chosen_cluster_id = parse_join_string(in, "the chosen cluster");
+  description.stays_learner = in.byte("the role") != 0;
   return description;
 }
 
@@ -62,6 +63,7 @@ std::string encode_join_request(const NodeDescription& description) {
   put_varint(out, description.peers_digest);
   put_text(out, description.import_digest);
   put_text(out, description.chosen_cluster_id);
+  put_byte(out, static_cast<uint8_t>(description.stays_learner));
   return out;
 }
 

@@ -30,6 +30,7 @@ struct NodeDescription {
   // Of an empty node: the cluster that it asks to be added to, which is the only one that its
   // peers named in the last round. Empty: it only asks who is there.
   std::string chosen_cluster_id{};
+  bool stays_learner = false;  // the leader must not promote it automatically
 
   friend bool operator==(const NodeDescription&, const NodeDescription&) = default;
 };

@@ -73,7 +73,8 @@ Joiner::Joiner(Options options, storage::Identity identity)
                        .incarnation = identity_.incarnation,
                        .cluster_id = identity_.cluster_id,
                        .import_digest = identity_.has_cluster() ? identity_.import_digest
-                                                                : options_.import_digest} {
+                                                                : options_.import_digest,
+                       .stays_learner = options_.stays_learner} {
   own_description_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
 }
 
@@ -84,7 +85,7 @@ void Joiner::on_cluster_seen(const std::string& cluster_id) {
 }
 
 const std::vector<Address>& Joiner::begin_round(std::string no_founding) {
-  founding_obstacle_ = std::move(no_founding);
+  founding_obstacle_ = options_.stays_learner ? "--no_promote is set" : std::move(no_founding);
   const bool may_found =
       founding_obstacle_.empty() && known_cluster_.empty() && !identity_.has_cluster();
   own_description_.peers_digest = may_found ? peer_list_digest(options_.peers) : 0;

@@ -31,6 +31,7 @@ class Joiner {
     Member addresses;             // at which the others reach this node
     std::vector<Address> peers;   // not empty, and none twice
     std::string import_digest{};  // of the --import_rdb file that a new cluster begins with
+    bool stays_learner = false;
   };
   // `identity` must be durable.
   Joiner(Options options, storage::Identity identity);

@@ -54,7 +54,8 @@ void Enrollment::start(Result<std::string> import_digest) {
   joiner_.emplace(Joiner::Options{.name = config_.node_name,
                                   .addresses = config_.announced,
                                   .peers = config_.peers,
-                                  .import_digest = import_digest_.value_or("")},
+                                  .import_digest = import_digest_.value_or(""),
+                                  .stays_learner = config_.no_promote},
                   directory_.identity());
   if (!directory_.identity().has_cluster()) {
     process_.enrollment = {

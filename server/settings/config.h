@@ -54,6 +54,7 @@ struct Config {
   std::string node_name;     // empty: none. With a name, `members` is empty
   std::vector<Address> peers;
   std::string bootstrap;  // see name_settings.h
+  bool no_promote = false;
   Member announced;  // the addresses to listen on, with the host of --announce if that is given
   std::string listen_host;
   uint16_t listen_port = 0;

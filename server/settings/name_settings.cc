@@ -53,6 +53,10 @@ Result<> set_name(Config& config) {
   config.announced = {config.node_id, config.listen_host, config.listen_port, config.peer_host,
                       config.peer_port};
   if (!config.named()) {
+    if (config.no_promote) {
+      return wrong(
+          "--no_promote needs --node_name; with --join, use raftkv-cli members add --no_promote");
+    }
     if (texts.peers.empty() && texts.announce.empty() && config.bootstrap.empty()) return {};
     return wrong("--peers, --announce and --bootstrap need --node_name");
   }

@@ -121,6 +121,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "Lets the nodes in `--peers` found a cluster if all are empty. A Unix time in "
                 "seconds: until then. An absolute path: while that file exists; a node that has a "
                 "cluster deletes it. Empty: never."},
+    {.name = "no_promote",
+     .kind = Kind::kSwitch,
+     .default_value = "false",
+     .field = FIELD(no_promote),
+     .meaning = "With `--node_name`: an empty node joins as a learner, and stays one until "
+                "`raftkv-cli members promote`: see [standby](../operating/standby.md)."},
     {.name = "listen",
      .kind = Kind::kText,
      .default_value = "",

@@ -213,6 +213,21 @@ class NamedNodes(unittest.TestCase):
             self.assertEqual(cluster.run(cluster.nodes)[f"kv-{old.id}"], 4)
             self.assertIn("IDENTITY", os.listdir(os.path.join(old.data_dir, "removed-1")))
 
+    def test_a_node_with_no_promote_stays_a_learner_until_it_is_promoted(self):
+        with Named(5) as cluster:
+            *voters, learner, later = cluster.nodes
+            cluster.run(voters)
+            learner.flags.append("--no_promote")
+            learner.start()
+            until(lambda: learner.raft_if_up().get("raft_membership") == "learner", 30, f"{learner} joins")
+            cluster.wait_caught_up(learner)
+            # By the time that a later node votes, the leader would have promoted the first one, too.
+            later.start()
+            until(lambda: later.raft_if_up().get("raft_membership") == "voter", 30, f"{later} votes")
+            self.assertEqual(learner.raft()["raft_membership"], "learner")
+            self.assertEqual(cluster.run_cli("members", "promote", "--id", learner.raft()["raft_node_id"]).returncode, 0)
+            cluster.run(cluster.nodes)
+
     def test_host_names_may_resolve_late(self):
         if subprocess.run([*UNSHARE, "mount", "--bind", "/etc/hosts", "/etc/hosts"], capture_output=True).returncode:
             self.skipTest("this user can't make a mount namespace")
