@@ -89,7 +89,9 @@ void add(std::vector<Finding>& all, Finding finding) {
   if (known == all.end()) return all.push_back(std::move(finding));
   if (cause_rank(finding) <= cause_rank(*known)) return;
   // The leader's text also says how many nodes are left.
-  if (known->rule == Rule::kSilent) finding.what += " " + known->what;
+  if (known->rule == Rule::kSilent) {
+    finding.what += (finding.what.ends_with('.') ? " " : ". ") + known->what;
+  }
   *known = std::move(finding);
 }
 

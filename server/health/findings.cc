@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/plural.h"
 #include "server/health/rules.h"
 
 namespace raftkv::server {
@@ -244,14 +245,35 @@ std::string failure_tolerance_text(size_t spare) {
   return fmt::format("{} more may be taken down.", node_count_text(spare, true));
 }
 
+// ", and 2 of 3 learners; n4 is 12 log entries behind", of the learner that lacks the fewest.
+std::string learners_text(const ClusterStatus& cluster) {
+  size_t learners = 0;
+  size_t answering = 0;
+  const MemberStatus* best = nullptr;
+  for (const MemberStatus& member : cluster.members) {
+    if (member.role != MemberRole::kLearner) continue;
+    ++learners;
+    if (!member.answers) continue;
+    ++answering;
+    if (member.behind && (best == nullptr || *member.behind < *best->behind)) best = &member;
+  }
+  if (learners == 0) return "";
+  std::string text = fmt::format(", and {} of {}", answering, plural(learners, "learner"));
+  if (best == nullptr) return text;
+  return text + fmt::format("; {} {}", node_name(best->id),
+                            *best->behind == 0 ? "has the whole log"
+                                               : "is " + member_lag_text(*best) + " behind");
+}
+
 // Summarizes a cluster that has a leader and a quorum.
 std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, size_t spare) {
   if (cluster.members.size() == 1) {
     return fmt::format("{} serves alone, and may not be taken down.", node_name(cluster.self));
   }
-  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(cluster.leader),
+  return fmt::format("{} leads, {} of {} {} answer{}. {}", node_name(cluster.leader),
                      quorum.answering, quorum.voters,
                      quorum.voters == cluster.members.size() ? "nodes" : "voters",
+                     learners_text(cluster),
                      quorum.answering < quorum.voters
                          ? failure_tolerance_text(spare)
                          : fmt::format("{} may be taken down.", node_count_text(spare, true)));

@@ -154,14 +154,13 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
              "nothing uses it. See *New certificates* in docs/operating/security.md."});
 }
 
-// "1204 log entries and 42 s": what is 0 or not known is left out.
+}  // namespace
+
 std::string member_lag_text(const MemberStatus& member) {
   std::string time = member.behind_s == 0 ? "" : duration_text(member.behind_s * 1'000'000);
   if (member.behind.value_or(0) == 0) return time;
   return fmt::format("{} log entries{}{}", *member.behind, time.empty() ? "" : " and ", time);
 }
-
-}  // namespace
 
 uint64_t clients_max(const NodeReport& report) {
   const auto most = report.settings.find("maxclients");

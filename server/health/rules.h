@@ -35,6 +35,8 @@ bool has_lost_data(const MemberStatus& member);
 // The finding for a member that does not answer, if known_cause() has none.
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member);
 
+// "1204 log entries and 42 s": what is 0 or not known is left out.
+std::string member_lag_text(const MemberStatus& member);
 // Returns the node's maxclients; 0 if that is not known.
 uint64_t clients_max(const NodeReport& report);
 

@@ -177,8 +177,18 @@ TEST(Findings, LearnersDoNotCount) {
   EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
   silence(cluster, {4});
   EXPECT_EQ(first(cluster).what,
-            "n4, a learner, has not answered for 12 s. n1 leads, 3 of 3 voters answer. One may be "
-            "taken down.");
+            "n4, a learner, has not answered for 12 s. n1 leads, 3 of 3 voters answer, and 0 of "
+            "1 learner. One may be taken down.");
+}
+
+TEST(Findings, TheSummaryNamesTheLearnerThatLacksTheLeast) {
+  ClusterStatus cluster = cluster_of(5);
+  cluster.members[3].role = cluster.members[4].role = MemberRole::kLearner;
+  cluster.members[3].behind = 30;
+  cluster.members[4].behind = 12;
+  EXPECT_EQ(first(cluster).what,
+            "All is well: n1 leads, 3 of 3 voters answer, and 2 of 2 learners; n5 is 12 log "
+            "entries behind. One may be taken down.");
 }
 
 TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
