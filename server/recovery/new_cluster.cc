@@ -1,11 +1,15 @@
 #include "server/recovery/new_cluster.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ctime>
 #include <filesystem>
 #include <system_error>
 #include <utility>
+#include <variant>
+#include <vector>
 
 #include "raft/codec.h"
 #include "raft/membership_history.h"
@@ -14,7 +18,9 @@
 #include "server/peer/known_peers.h"
 #include "server/recovery/difference_record.h"
 #include "server/recovery/salvage_directory.h"
+#include "server/replica/format/digest_codec.h"
 #include "server/replica/group/used_ids.h"
+#include "storage/archive/archive.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {
@@ -63,6 +69,40 @@ Result<> rename_cluster(const std::string& data_dir, const storage::Identity& id
   return storage::rewrite_identity(data_dir, identity);
 }
 
+// The log's clock is ahead of the Unix time by this much, if it was ever reset.
+data::TimeMs unix_epoch_of(const std::string& data_dir, const LogToKeep& source) {
+  constexpr size_t kReadBytes = size_t{16} << 20;
+  data::TimeMs epoch = 0;
+  for (const raft::SnapshotMeta& meta : source.log->snapshots()) {
+    const auto header = storage::read_snapshot_header(
+        data_dir + "/snapshots/" +
+        storage::snapshot_name({.term = meta.term, .index = meta.index}));
+    if (!header) continue;
+    epoch = header->unix_epoch;
+    break;
+  }
+  for (raft::Index next = source.recovered.first_index; next <= source.recovered.last_index;) {
+    std::vector<raft::Entry> entries;
+    source.log->read(next, source.recovered.last_index, kReadBytes, entries);
+    next += entries.size();
+    for (const raft::Entry& entry : entries) {
+      if (entry.kind != raft::EntryKind::kInternal || !entry.payload) continue;
+      const InternalEntry what = decode_internal_entry(*entry.payload);
+      if (const auto* reset = std::get_if<ClockReset>(&what)) epoch = reset->unix_epoch;
+    }
+  }
+  return epoch;
+}
+
+// As raftkv-cli restore --until reads it.
+std::string last_entry_time_text(const std::string& data_dir, const LogToKeep& source) {
+  if (source.recovered.last_time_us == 0) return "unknown";
+  const int64_t unix_ms =
+      static_cast<int64_t>(source.recovered.last_time_us / 1000) - unix_epoch_of(data_dir, source);
+  return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(std::time_t{unix_ms / 1000}),
+                     unix_ms % 1000);
+}
+
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
                    const std::string& old_id, const std::string& new_id, const Member& self) {
   const raft::RecoveredState& recovered = source.recovered;
@@ -71,8 +111,10 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
   std::string text = fmt::format(
       "node {}, {}\n"
       "  old cluster id  {}\n"
-      "  last log index  {} (term {})\n",
-      options.node_id, options.data_dir, old_id, recovered.last_index, recovered.last_term());
+      "  last log index  {} (term {})\n"
+      "  last entry at   {}\n",
+      options.node_id, options.data_dir, old_id, recovered.last_index, recovered.last_term(),
+      last_entry_time_text(options.data_dir, source));
   if (source.damage.empty()) {
     text += fmt::format(
         "  known committed {}: later entries are kept, but may never have been acknowledged\n",
