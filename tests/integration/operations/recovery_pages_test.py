@@ -37,8 +37,9 @@ def read_as_admin(address, key):
 class Site:
     """The machines 10.0.0.1 to 10.0.0.3 of production.md, and a writer. The password of each user is its name."""
 
-    def __init__(self, stack, nodes=3):
-        self.cluster = Cluster(nodes, spare=1, password="first")
+    def __init__(self, stack, nodes=3, spare=1, settings=""):
+        self.cluster = Cluster(nodes, spare=spare, password="first")
+        self.settings = settings  # for all nodes
         self.home = Path(self.cluster.home)
         self.machines = {f"10.0.0.{node.id}": node for node in self.cluster.nodes}
         self.archive = self.home / "archive"
@@ -64,7 +65,7 @@ class Site:
         node.log_path = node.home / "server.log"
         node.arguments = lambda: [SERVER, f"--config={node.settings}", *PATIENCE]
         text = Path(ROOT, "packaging/raftkv.conf").read_text()
-        node.settings.write_text(text)
+        node.settings.write_text(text + self.settings)
         self.set(node, f"node_id = {node.id}\ncluster = {self.cluster.members}\nstandalone_listen = {HOST}:{node.single_port}\n")
         node.settings.write_text(filled(node.settings.read_text(), self.examples(node)))
 
