@@ -64,6 +64,12 @@ class LogListener : public rocksdb::EventListener {
                          rocksdb::Status* error) override {
     if (error->IsNoSpace()) background_full_ = true;
   }
+  // RocksDB resumes by itself after ENOSPC, whatever max_bgerror_resume_count says. In release
+  // 7.8 a later flush may then wait for the failed one forever. The store reopens it instead.
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*error*/,
+                            bool* auto_recovery) override {
+    *auto_recovery = false;
+  }
 
  private:
   LogSweeper& sweeper_;
