@@ -47,7 +47,7 @@ raftkv_test(unit/client LINK raftkv_fake_node)
 raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
 
 raftkv_test(contract LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
-raftkv_test(steps LINK raftkv_server raftkv_memory_stores)
+raftkv_test(steps LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)

@@ -155,6 +155,11 @@ class DiskNode final : public server::ReplicaPorts {
     return until([this] { return !replica_->dataset().awaits_snapshot(); }, "loading the snapshot");
   }
 
+  // From now on the node handles one failure as the server does: it repeats a snapshot, a transfer,
+  // or a write that has found the disk full. After any other failure of the log it calls `give_up`.
+  void allow_one_failure(std::function<void()> give_up) { give_up_ = std::move(give_up); }
+  bool has_retried() const { return retried_; }
+
   // Sends the leader's entries up to index `to`, each of them committed at once.
   void follow(raft::Index to) {
     for (raft::Index index = last() + 1; index <= to; ++index) tell({history_.at(index)});
@@ -165,11 +170,14 @@ class DiskNode final : public server::ReplicaPorts {
   // Takes a snapshot, and waits until it is recorded and older ones are removed. Meanwhile the next
   // entry arrives, if the leader has one.
   void take_snapshot() {
-    const uint64_t saves = replica_->snapshot_status().saves;
+    const server::SnapshotStatus& status = replica_->snapshot_status();
+    const uint64_t failures = status.failures;
+    const uint64_t ended = status.saves + failures;
     EXPECT_TRUE(replica_->dataset().request_snapshot());
     replica_->end_turn();  // begins the snapshot; its file may be complete already
     follow(std::min(last() + 1, History::kLast));
-    until([this, saves] { return replica_->snapshot_status().saves > saves; }, "the snapshot");
+    until([&] { return status.saves + status.failures > ended; }, "the snapshot");
+    if (status.failures > failures && may_retry(status.error)) return take_snapshot();
     settle();
     EXPECT_EQ(replica_->snapshot_status().recorded_index, replica_->snapshot_status().index);
   }
@@ -179,6 +187,7 @@ class DiskNode final : public server::ReplicaPorts {
   bool receive_snapshot() {
     const auto installed = receive_file(history_.file);
     if (!installed) return false;
+    if (!*installed && may_retry("the transfer has failed")) return receive_snapshot();
     EXPECT_EQ(*installed, server::SnapshotResult(history_.meta.index));
     settle();
     return true;
@@ -193,19 +202,12 @@ class DiskNode final : public server::ReplicaPorts {
     tell({}, history_.term());  // the node learns of the sender's term first
     auto sink = service_.offered(2, offer);
     if (!sink) return std::nullopt;
-    std::optional<uint64_t> there;
-    (*sink)->open([&](auto result) {
-      EXPECT_TRUE(result) << result.error();
-      there = result.value_or(offer.size);
-    });
-    until([&] { return there.has_value(); }, "opening the file that is received");
-    resumed_at_ = *there;
-    const uint64_t step = offer.size / 3 + 1;
-    for (uint64_t offset = *there; offset < offer.size; offset += step) {
-      const std::string bytes = file.substr(offset, step);
-      wait("writing", [&](auto done) { (*sink)->append(bytes, done); });
+    if (!fill(**sink, file)) {
+      bool aborted = false;
+      (*sink)->abort(/*keep=*/false, [&] { aborted = true; });
+      until([&] { return aborted; }, "discarding the file");
+      return server::SnapshotResult(std::unexpect);
     }
-    wait("finishing", [&](auto done) { (*sink)->finish(done); });
     meanwhile();
     std::optional<server::SnapshotResult> installed;
     service_.received(2, offer, std::move(*sink), [&](auto result) { installed = result; });
@@ -277,7 +279,11 @@ class DiskNode final : public server::ReplicaPorts {
         raft::DiskWrite persist = std::move(writing_.front());
         writing_.pop_front();
         const raft::DiskWrite* const batch[] = {&persist};
-        const auto written = store_->write(batch);
+        auto written = store_->write(batch);
+        if (!written && give_up_) {
+          if (written.error().code != ErrorCode::kDiskFull) give_up_();
+          if (may_retry(written.error().text)) written = store_->write(batch);
+        }
         ASSERT_TRUE(written) << written.error().text;
         replica_->persisted(std::move(persist));
       }
@@ -289,14 +295,33 @@ class DiskNode final : public server::ReplicaPorts {
     EXPECT_TRUE(met) << what << " takes too long";
     return met;
   }
+  // Runs one operation of a sink. False if it fails.
   template <typename Begin>
-  void wait(const char* what, Begin begin) {
-    bool over = false;
-    begin([&](Result<> result) {
-      EXPECT_TRUE(result) << what << ": " << result.error();
-      over = true;
-    });
-    until([&] { return over; }, what);
+  bool wait(const char* what, Begin begin) {
+    std::optional<bool> succeeded;
+    begin([&](const auto& result) { succeeded = result.has_value(); });
+    return until([&] { return succeeded.has_value(); }, what) && *succeeded;
+  }
+  // Writes the part of `file` that the sink does not have yet.
+  bool fill(server::SnapshotSink& sink, const std::string& file) {
+    const auto open = [&](auto done) {
+      sink.open([this, done](const auto& there) {
+        resumed_at_ = there.value_or(0);
+        done(there);
+      });
+    };
+    if (!wait("opening", open)) return false;
+    const uint64_t step = file.size() / 3 + 1;
+    for (uint64_t offset = resumed_at_; offset < file.size(); offset += step) {
+      const std::string bytes = file.substr(offset, step);
+      if (!wait("writing", [&](auto done) { sink.append(bytes, done); })) return false;
+    }
+    return wait("finishing", [&](auto done) { sink.finish(done); });
+  }
+  bool may_retry(const std::string& error) {
+    const bool allowed = give_up_ && !std::exchange(retried_, true);
+    EXPECT_TRUE(allowed) << error;
+    return allowed;
   }
 
   const History& history_;
@@ -314,6 +339,8 @@ class DiskNode final : public server::ReplicaPorts {
   std::vector<raft::SnapshotMeta> recorded_;
   raft::Index started_at_ = 0;
   uint64_t resumed_at_ = 0;
+  std::function<void()> give_up_;
+  bool retried_ = false;
 };
 
 }  // namespace raftkv::test

@@ -1,25 +1,20 @@
 // A process takes or installs a snapshot, and is killed before each single step that changes its
-// files. The next start must have the old snapshot or the new one, complete and recorded, and the
-// log after it. No acknowledged entry may be lost. Then the interrupted work must succeed when it
-// is repeated.
+// files, or that step fails. The next start must have the old snapshot or the new one, complete and
+// recorded, and the log after it. No acknowledged entry may be lost. Then the interrupted work must
+// succeed when it is repeated.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
-#include <functional>
 #include <optional>
 #include <set>
-#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "tests/steps/disk_node.h"
-#include "tests/steps/stepper.h"
+#include "tests/steps/every_step.h"
 
 namespace raftkv {
 namespace {
@@ -27,40 +22,14 @@ namespace {
 namespace fs = std::filesystem;
 
 using test::DiskNode;
+using test::Fault;
+using test::Folder;
 using test::History;
 using test::Life;
 using test::StepAt;
 using testing::Contains;
 using testing::HasSubstr;
 using testing::IsSubsetOf;
-
-// The tests try every step, or every so many steps. With a sanitizer each life takes many times as
-// long, and the files that a killed process leaves do not depend on sanitizers. So one step in ten
-// is enough.
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-constexpr uint64_t kStride = 10;
-#else
-constexpr uint64_t kStride = 1;
-#endif
-
-// In memory if there is room: syncs are fast there, and a killed process leaves the same files.
-class Folder {
- public:
-  Folder() {
-    std::string pattern = fs::is_directory("/dev/shm") ? "/dev/shm/" : testing::TempDir();
-    pattern += "snapshot_steps_XXXXXX";
-    if (::mkdtemp(pattern.data()) == nullptr) std::abort();
-    path_ = pattern;
-  }
-  ~Folder() { fs::remove_all(path_); }
-  Folder(const Folder&) = delete;
-  Folder& operator=(const Folder&) = delete;
-
-  const std::string& path() const { return path_; }
-
- private:
-  std::string path_;
-};
 
 const History& history() {
   static const History made;
@@ -104,45 +73,19 @@ const Task kReceive{"receive", receive, {9, History::kSnapshot}};
 // --- the process that dies ---------------------------------------------------------------------
 
 constexpr char kChildTask[] = "RAFTKV_STEPS_CHILD_TASK";
-constexpr char kChildDirectory[] = "RAFTKV_STEPS_CHILD_DIRECTORY";
-constexpr int kFinished = 50;
 
-// The tests below run this in a process of its own. "Disabled" hides it from a run of all tests. It
-// ends without destructors and exit handlers, because a leak check can't run in a traced process.
+// The tests below run this in a process of its own. "Disabled" hides it from a run of all tests.
 TEST(SnapshotStepsChild, DISABLED_DiesAtAStep) {
   const char* task = std::getenv(kChildTask);
   if (task == nullptr) GTEST_SKIP() << "not started as a child";
-  DiskNode node(history(), std::getenv(kChildDirectory),
+  DiskNode node(history(), std::getenv(test::kChildDirectory),
                 [](raft::Index match) { test::say(std::to_string(match) + "\n"); });
   if (node.start()) {
+    node.allow_one_failure([] { test::end_child(test::kGaveUp); });
     test::count_steps_from_here();
     (task == std::string(kTake.name) ? kTake : kReceive).run(node);
   }
-  std::fflush(nullptr);
-  ::_exit(HasFailure() ? 1 : kFinished);
-}
-
-Life run_child(const Task& task, const std::string& directory, const std::optional<StepAt>& last) {
-  ::setenv(kChildTask, task.name, 1);
-  ::setenv(kChildDirectory, directory.c_str(), 1);
-  ::unsetenv("GTEST_FILTER");
-  ::unsetenv("GTEST_OUTPUT");
-  auto life = test::Stepper(directory, last)
-                  .run({"steps_test", "--gtest_filter=SnapshotStepsChild.*",
-                        "--gtest_also_run_disabled_tests", "--gtest_brief=1"});
-  EXPECT_TRUE(life) << life.error();
-  if (!life) return {};
-  if (!life->killed) {
-    EXPECT_EQ(life->exit_code, kFinished) << "the child failed";
-  }
-  return *life;
-}
-
-raft::Index acknowledged(const Life& life) {
-  raft::Index highest = 0;
-  std::istringstream matches(life.said);
-  for (raft::Index match = 0; matches >> match;) highest = std::max(highest, match);
-  return highest;
+  test::end_child(node.has_retried() ? test::kFinishedAfterRetry : test::kFinished);
 }
 
 // --- the lives after it ------------------------------------------------------------------------
@@ -212,7 +155,10 @@ uint64_t expect_intact(const Task& task, const std::string& directory, const Lif
     DiskNode node(history(), directory);
     first = start_again(node);
   }
-  EXPECT_THAT(task.starts, Contains(first.started_at));
+  // A snapshot that has failed is taken again one entry later.
+  if (life.exit_code != test::kFinishedAfterRetry || first.started_at != task.starts.back() + 1) {
+    EXPECT_THAT(task.starts, Contains(first.started_at));
+  }
   EXPECT_GE(first.last, std::max<raft::Index>(acknowledged(life), 12));
   {
     DiskNode node(history(), directory);
@@ -233,38 +179,25 @@ struct Deaths {
   std::set<uint64_t> resumed_at;   // the offsets at which the next lives continued a transfer
 };
 
-std::string lines(const std::vector<std::string>& steps) {
-  std::string text;
-  for (const std::string& step : steps) text += "\n  " + step;
-  return text;
+// A snapshot whose file was not written, synced or named must not count as durable.
+void expect_failure_is_noticed(const Life& life, const StepAt& at) {
+  const bool only_frees_space = at.name.starts_with("unlink ") || at.name.starts_with("ftruncate ");
+  if (at.fault == Fault::kShortWrite || !at.name.contains("/snapshots/") || only_frees_space)
+    return;
+  EXPECT_EQ(life.exit_code, test::kFinishedAfterRetry);
 }
 
-Deaths die_at_every_step(const Task& task) {
+Deaths die_at_every_step(const Task& task, Fault fault = Fault::kKill) {
   Deaths deaths;
   const Folder original;
   make_original(original.path());
-  const auto live = [&](const std::optional<StepAt>& last) {
-    const Folder folder;
-    fs::copy(original.path(), folder.path(), fs::copy_options::recursive);
-    const Life life = run_child(task, folder.path(), last);
-    if (!testing::Test::HasFailure()) {
-      deaths.resumed_at.insert(expect_intact(task, folder.path(), life));
-    }
-    EXPECT_FALSE(testing::Test::HasFailure())
-        << "this life ended before "
-        << (last ? last->name + ", number " + std::to_string(last->occurrence) : "nothing")
-        << ", after:" << lines(life.steps);
-    return life.steps;
-  };
-  deaths.steps = live(std::nullopt);
-  EXPECT_LT(deaths.steps.size(), 1000);
-  for (size_t i = 0; i < deaths.steps.size() && !testing::Test::HasFailure(); i += kStride) {
-    const auto here = deaths.steps.begin() + static_cast<std::ptrdiff_t>(i);
-    const long before = std::count(deaths.steps.begin(), here, *here);
-    // In this life one of the log's threads may not get to this step. Then the process is not
-    // killed.
-    live(StepAt{.name = *here, .occurrence = before + 1});
-  }
+  ::setenv(kChildTask, task.name, 1);
+  deaths.steps = test::at_every_step(
+      fault, "SnapshotStepsChild.*", original,
+      [&](const std::string& directory, const Life& life, const std::optional<StepAt>& at) {
+        if (life.failed) expect_failure_is_noticed(life, *at);
+        deaths.resumed_at.insert(expect_intact(task, directory, life));
+      });
   return deaths;
 }
 
@@ -284,9 +217,9 @@ TEST(SnapshotSteps, AKillAtAnyStepOfTakingASnapshotLeavesTheOldOneOrTheNewOne) {
 
 TEST(SnapshotSteps, AKillAtAnyStepOfInstallingASnapshotLeavesTheOldOneOrTheNewOne) {
   const auto [steps, resumed_at] = die_at_every_step(kReceive);
-  if (kStride == 1) {
+  if (test::kStride == 1) {
     // Transfers begin at 0, after each of the two first parts, and at the end.
-    EXPECT_THAT(resumed_at, testing::SizeIs(4)) << lines(steps);
+    EXPECT_THAT(resumed_at, testing::SizeIs(4)) << test::lines(steps);
   }
   EXPECT_THAT(steps, Contains(HasSubstr("openat /snapshots/incoming-")));
   EXPECT_THAT(steps, Contains(HasSubstr("pwrite64 /snapshots/incoming-")).Times(3));
@@ -296,6 +229,18 @@ TEST(SnapshotSteps, AKillAtAnyStepOfInstallingASnapshotLeavesTheOldOneOrTheNewOn
   EXPECT_THAT(steps, Contains(HasSubstr("fdatasync /log/")));
   EXPECT_THAT(steps, Contains("unlink /snapshots/snapshot-5-1.rdb"));
 }
+
+using SnapshotFailures = testing::TestWithParam<Fault>;
+
+TEST_P(SnapshotFailures, AtAnyStepOfTakingASnapshotLeaveTheOldOneOrTheNewOne) {
+  die_at_every_step(kTake, GetParam());
+}
+
+TEST_P(SnapshotFailures, AtAnyStepOfInstallingASnapshotLeaveTheOldOneOrTheNewOne) {
+  die_at_every_step(kReceive, GetParam());
+}
+
+INSTANTIATE_TEST_SUITE_P(Steps, SnapshotFailures, test::failures(), test::failure_name);
 
 // While a follower receives a damaged snapshot, it gets the log after all, and takes a snapshot of
 // its own at the same index.

@@ -1,13 +1,15 @@
 // Runs a process until it is about to do a given step on the files below a folder, and kills it
-// (SIGKILL) right before that step. A step is a system call, of any thread or library, that changes
-// files or makes a change durable. A step is identified by its name and path, and by how often the
-// same step was done before. Its number among all steps would depend on what other threads do.
+// (SIGKILL) right before that step, or makes that one step fail. A step is a system call, of any
+// thread or library, that changes files or makes a change durable. A step is identified by its name
+// and path, and by how often the same step was done before. Its number among all steps would depend
+// on what other threads do.
 //
 // The process decides from where on steps count: after count_steps_from_here() the kernel stops it
 // at every such call (seccomp), and the parent, which traces the process (ptrace), looks at the
 // call.
 #pragma once
 
+#include <elf.h>
 #include <fcntl.h>
 #include <linux/audit.h>
 #include <linux/filter.h>
@@ -17,6 +19,7 @@
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <sys/user.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -83,6 +86,7 @@ inline constexpr char kSayDescriptor[] = "RAFTKV_STEPPER_SAY";
 
 // From here on the steps of all threads count. Ends the process if the kernel refuses the filter.
 inline void count_steps_from_here() {
+  ::alarm(120);  // a fault may make it hang, and the parent must say which one
   std::vector<sock_filter> filter;
   filter.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)));
   for (const StepCall& call : kStepCalls) {
@@ -111,14 +115,23 @@ inline void say(const std::string& text) {
 
 // --- in its parent -----------------------------------------------------------------------------
 
-// The step with this name that comes as the n-th, from 1.
+enum class Fault : uint8_t {
+  kKill,
+  kIoError,     // EIO
+  kNoSpace,     // ENOSPC
+  kShortWrite,  // only for write and pwrite64: half of the bytes are written
+};
+
+// The step with this name that comes as the n-th, from 1, and what happens there.
 struct StepAt {
   std::string name;
   long occurrence = 1;
+  Fault fault = Fault::kKill;
 };
 
 struct Life {
   bool killed = false;
+  bool failed = false;             // a step was made to fail
   int exit_code = -1;              // -1: killed, by the stepper or by another signal
   std::vector<std::string> steps;  // that were done, such as "fdatasync /path"
   std::string said;
@@ -126,8 +139,8 @@ struct Life {
 
 class Stepper {
  public:
-  // Steps count if their file is below `root`. The process is killed right before the step `last`;
-  // without one it runs to its own end.
+  // Steps count if their file is below `root`. The step `last` gets its fault; without one the
+  // process runs undisturbed.
   Stepper(std::string root, std::optional<StepAt> last)
       : root_(std::move(root)), last_(std::move(last)) {}
 
@@ -217,6 +230,8 @@ class Stepper {
         std::ranges::find(kStepCalls, static_cast<long>(info.seccomp.nr), &StepCall::number);
     if (call == std::end(kStepCalls)) return {};
     if (call->flags >= 0 && (info.seccomp.args[call->flags] & (O_CREAT | O_TRUNC)) == 0) return {};
+    // Without flags this call does no I/O. RocksDB makes it to see whether the kernel has it.
+    if (call->number == SYS_sync_file_range && info.seccomp.args[3] == 0) return {};
     const std::string file = file_of(thread, *call, info.seccomp.args);
     if (!file.starts_with(root_) || life_.killed) return {};
     std::string name = std::string(call->name) + " " + without_numbers(file.substr(root_.size()));
@@ -225,9 +240,46 @@ class Stepper {
       life_.steps.push_back(std::move(name));
       return {};
     }
+    if (last_->fault != Fault::kKill) {
+      life_.failed = true;
+      life_.steps.push_back(std::move(name));
+      if (inject(thread, last_->fault) || errno == ESRCH) return {};
+      return failed("changing a system call (PTRACE_SETREGSET)");
+    }
     life_.killed = true;
     ::kill(child_, SIGKILL);
     return {};
+  }
+
+  // Changes the call at which `thread` is stopped. The kernel skips a call whose number is -1, and
+  // returns what is in the register for the result.
+  static bool inject(pid_t thread, Fault fault) {
+    user_regs_struct registers{};
+    iovec all{&registers, sizeof registers};
+    if (::ptrace(PTRACE_GETREGSET, thread, NT_PRSTATUS, &all) != 0) return false;
+#ifdef __aarch64__
+    auto& result = registers.regs[0];
+    auto& size = registers.regs[2];
+    const auto skip = [thread] {
+      int none = -1;
+      iovec number{&none, sizeof none};
+      return ::ptrace(PTRACE_SETREGSET, thread, NT_ARM_SYSTEM_CALL, &number) == 0;
+    };
+#else
+    auto& result = registers.rax;
+    auto& size = registers.rdx;
+    const auto skip = [&registers] {
+      registers.orig_rax = ~0ULL;
+      return true;
+    };
+#endif
+    if (fault == Fault::kShortWrite) {
+      size = (size + 1) / 2;
+    } else {
+      result = -static_cast<uint64_t>(fault == Fault::kIoError ? EIO : ENOSPC);
+      if (!skip()) return false;
+    }
+    return ::ptrace(PTRACE_SETREGSET, thread, NT_PRSTATUS, &all) == 0;
   }
 
   // RocksDB numbers its files in the order in which its threads create them, which differs.
