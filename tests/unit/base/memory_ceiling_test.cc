@@ -83,6 +83,18 @@ TEST(MemoryCeiling, StopsWithoutALimitIfTheSystemHasNoMemory) {
   EXPECT_TRUE(heap_reserve::take_shortage());
 }
 
+// QEMU's user mode accepts such a limit, but ignores it.
+bool can_limit_address_space() {
+  rlimit before{};
+  rlimit after{};
+  getrlimit(RLIMIT_AS, &before);
+  const rlimit lower{before.rlim_cur - 1, before.rlim_max};
+  setrlimit(RLIMIT_AS, &lower);
+  getrlimit(RLIMIT_AS, &after);
+  setrlimit(RLIMIT_AS, &before);
+  return after.rlim_cur == lower.rlim_cur;
+}
+
 // Exits with 0 if the shortage is reported before an allocation throws.
 [[noreturn]] void allocate_until_shortage() {
   heap_reserve::fill();
@@ -100,6 +112,7 @@ TEST(MemoryCeilingDeathTest, OutsideOfAGuardTheReserveGivesTimeToFreeMemory) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   GTEST_SKIP() << "a sanitizer ends the process instead of returning null";
 #endif
+  if (!can_limit_address_space()) GTEST_SKIP() << "RLIMIT_AS has no effect here";
   EXPECT_EXIT(allocate_until_shortage(), testing::ExitedWithCode(0), "");
 }
 
