@@ -290,10 +290,11 @@ Result<storage::Chain> Destination::read_chain(CheckInput& input) {
 
 void Destination::remove_old_files(CheckOutcome& outcome) {
   const storage::LogPosition base = outcome.chain->base;
-  if (!plan_.keep || std::exchange(pruned_for_, base.index) == base.index) return;
+  if (!plan_.keep || pruned_for_ == base.index) return;
   const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
   if (const auto removed = keeper_.remove_before(base.time_us - std::min(base.time_us, keep_us))) {
     outcome.removed_files = *removed;
+    pruned_for_ = base.index;
   } else if (outcome.problem.empty()) {
     outcome.problem = removed.error().text;
   }
@@ -326,8 +327,14 @@ void Destination::report(CheckOutcome& outcome) {
     return;
   }
   const std::string time = outcome.chain ? std::to_string(outcome.chain->end.time_us) : "-1";
-  const auto reply =
-      send_backup_command(*leader, {"DONE", where, time, as_recorded_problem(outcome.problem)});
+  std::vector<std::string> done = {"DONE", where, time, as_recorded_problem(outcome.problem)};
+  if (outcome.chain && outcome.chain->window) {
+    const auto [oldest_us, continuous_us, gaps] = *outcome.chain->window;
+    const auto keep_s = static_cast<uint64_t>(plan_.keep.value_or(0s).count());
+    for (const uint64_t number : {oldest_us, continuous_us, gaps, keep_s})
+      done.push_back(std::to_string(number));
+  }
+  const auto reply = send_backup_command(*leader, std::move(done));
   if (failed(reply)) return;
   outcome.failed_us = static_cast<uint64_t>(reply->integer);
   if (plan_.follow && outcome.chain && !outcome.chain->broken) {

@@ -122,7 +122,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "a backup of {{ with $labels.shard }}shard {{ . }} of {{ end }}{{ $labels.job }} is too old, or does not restore"
+          summary: "a backup of {{ with $labels.shard }}shard {{ . }} of {{ end }}{{ $labels.job }} is too old, has lost files, or does not work"
           description: "raftkv-cli doctor says which, and why. If it was ended on purpose: raftkv-cli backup end."
 
       - alert: RaftkvBackupIsNotVerified

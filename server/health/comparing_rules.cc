@@ -65,7 +65,42 @@ std::string describe_late_backup(const BackupStatus& backup) {
   return fmt::format("{} The last error was: {}.", text, backup.problem);
 }
 
+Finding describe_failing_backup(const BackupStatus& backup) {
+  const auto warning = [&](std::string what, std::string_view advice) -> Finding {
+    return {Severity::kWarning, Rule::kBackup, 0, std::move(what),
+            fmt::format("{} If this backup was ended on purpose: raftkv-cli backup end --to {}",
+                        advice, backup.location)};
+  };
+  constexpr std::string_view kReadOutput =
+      "Check that raftkv-cli backup runs, and read its output: journalctl -u raftkv-backup.";
+  if (backup.is_late()) return warning(describe_late_backup(backup), kReadOutput);
+  if (!backup.failure.empty()) {
+    return warning(
+        fmt::format("The backup at {} has failed its verification: {}.", backup.location,
+                    backup.failure),
+        "Let raftkv-cli backup take a new snapshot, then run raftkv-cli backup verify again.");
+  }
+  if (!backup.lost_age_s) {
+    return warning(fmt::format("The backup at {} has reported errors for {}. The last one was: {}.",
+                               backup.location, duration_text(backup.problem_age_s * 1'000'000),
+                               backup.problem),
+                   kReadOutput);
+  }
+  return {Severity::kWarning, Rule::kBackup, 0,
+          fmt::format("The backup at {} has lost files within its retention period: some moments "
+                      "up to {} ago can no longer be restored.",
+                      backup.location, duration_text(*backup.lost_age_s * 1'000'000)),
+          fmt::format("raftkv-cli backup list {0} shows what remains. Check for an expiry rule or "
+                      "a cleanup job that deletes files there, "
+                      "and put the files back if you can. To accept the loss, run raftkv-cli "
+                      "backup end --to {0}; the next "
+                      "backup registers the location again.",
+                      backup.location)};
+}
+
 void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  // Backups that may get older than this are periodic, so gaps between them are normal.
+  constexpr uint64_t kContinuousMaxAgeS = 3600;
   // A node without a leader gets no reports.
   if (cluster.leader == 0) return;
   // The archiver's reports are writes, so a leader that refuses writes gets none either.
@@ -73,19 +108,18 @@ void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
     return member.id == cluster.leader && member.report && member.report->disk_full;
   });
   for (const BackupStatus& backup : cluster.backups.all) {
-    const bool late = backup.is_late();
-    if (!backup.is_failing() || (late && !gets_reports)) continue;
-    all.push_back(
-        {Severity::kWarning, Rule::kBackup, 0,
-         late ? describe_late_backup(backup)
-              : fmt::format("The backup at {} has failed its verification: {}.", backup.location,
-                            backup.failure),
-         fmt::format("{} If this backup was ended on purpose: raftkv-cli backup end --to {}",
-                     late ? "Check that raftkv-cli backup runs, and read its output: journalctl -u "
-                            "raftkv-backup."
-                          : "Let raftkv-cli backup take a new snapshot, then run raftkv-cli backup "
-                            "verify again.",
-                     backup.location)});
+    if (backup.is_late() && !gets_reports) continue;
+    if (backup.is_failing()) {
+      all.push_back(describe_failing_backup(backup));
+    } else if (backup.gaps != 0 && backup.continuous_s && backup.max_age_s != 0 &&
+               backup.max_age_s < kContinuousMaxAgeS) {
+      all.push_back(
+          {Severity::kNote, Rule::kBackup, 0,
+           fmt::format("The backup at {} reaches back {}, but has {}. The newest ended {} ago.",
+                       backup.location, duration_text(backup.window_s.value_or(0) * 1'000'000),
+                       plural(backup.gaps, "gap"), duration_text(*backup.continuous_s * 1'000'000)),
+           "raftkv-cli backup list shows the periods that can be restored."});
+    }
   }
 }
 

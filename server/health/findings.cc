@@ -265,6 +265,12 @@ std::string learners_text(const ClusterStatus& cluster) {
                                                : "is " + member_lag_text(*best) + " behind");
 }
 
+std::string restore_window_text(const ClusterStatus& cluster) {
+  const BackupStatus* backup = cluster.backups.longest();
+  if (backup == nullptr) return "";
+  return fmt::format(" The backup reaches back {}.", duration_text(*backup->window_s * 1'000'000));
+}
+
 // Summarizes a cluster that has a leader and a quorum.
 std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, size_t spare) {
   if (cluster.members.size() == 1) {
@@ -366,11 +372,12 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
     all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0,
-                             "All is well: " + summary_text(cluster, quorum, spare)});
+                             "All is well: " + summary_text(cluster, quorum, spare) +
+                                 restore_window_text(cluster)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
     // A warning may stay for months, so the summary ("One may be taken down") is appended to it. An
     // error gets none, because no node should be taken down then.
-    all.front().what += " " + summary_text(cluster, quorum, spare);
+    all.front().what += " " + summary_text(cluster, quorum, spare) + restore_window_text(cluster);
   }
   return all;
 }

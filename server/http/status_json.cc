@@ -176,6 +176,8 @@ std::string status_json(const Host& host, const HealthMonitor& monitor, const Ev
                {"members", std::move(members)},
                {"samples", json_of(monitor.history(), since_s)},
                {"events", json_of(events, since_us)}};
+  if (const BackupStatus* backup = cluster.backups.longest())
+    json.update({{"backup_window_s", *backup->window_s}, {"backup_gaps", backup->gaps}});
   if (cluster.shard.phase != ShardPhase::kSingle)
     json.update({{"shard", cluster.shard.number}, {"shards", shards_json(cluster, forwarded_by)}});
   return serialize_status_json(json);

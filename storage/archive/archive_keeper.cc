@@ -94,6 +94,7 @@ Result<Chain> ArchiveKeeper::check(raft::Index written) {
   chain.broken = chain.base.index == 0 || chain.end.index < newest_ || open_damaged;
   // A broken chain is reported without delay.
   RAFTKV_TRY(chain.broken ? Result<>() : check_older_files(chain.base.index));
+  if (!chain.broken) chain.window = find_window();
   chain.damage = std::exchange(damage_, {});
   return chain;
 }
@@ -146,6 +147,38 @@ Result<> ArchiveKeeper::check_older_files(raft::Index base) {
     RAFTKV_TRY(read({&one, 1}));
   }
   return {};
+}
+
+// Goes by the names of the files that it has not read.
+std::optional<RestoreWindow> ArchiveKeeper::find_window() {
+  std::vector<const ArchivedSnapshot*> starts;  // of the periods without a gap
+  raft::Index reached = 0;
+  auto segment = archive_.segments.begin();
+  for (const ArchivedSnapshot& snapshot : archive_.snapshots) {
+    if (const KnownFile& file = known(snapshot.path); file.read_at && file.end.index == 0) continue;
+    if (starts.empty() || snapshot.id.index > reached + 1) starts.push_back(&snapshot);
+    reached = std::max(reached, snapshot.id.index);
+    for (; segment != archive_.segments.end() && segment->first <= reached + 1; ++segment) {
+      const KnownFile& file = known(segment->path);
+      reached = std::max(reached, file.read_at || segment->open ? file.end.index : segment->last);
+    }
+  }
+  if (starts.empty()) return std::nullopt;
+  const auto oldest_us = time_of(*starts.front());
+  const auto continuous_us = time_of(*starts.back());
+  if (!oldest_us || !continuous_us) return std::nullopt;
+  return RestoreWindow{*oldest_us, *continuous_us, starts.size() - 1};
+}
+
+std::optional<uint64_t> ArchiveKeeper::time_of(const ArchivedSnapshot& snapshot) {
+  KnownFile& file = known(snapshot.path);
+  if (file.end.index != 0) return file.end.time_us;
+  if (file.header_time_us != 0) return file.header_time_us;
+  const auto header = archive_.files->read_header(snapshot.path);
+  if (header) return file.header_time_us = header->meta.time_us;
+  // The next check reads the whole file, and sets it aside if it is damaged.
+  file.changed = true;
+  return std::nullopt;
 }
 
 Result<> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {

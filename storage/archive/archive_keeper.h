@@ -23,12 +23,20 @@ struct LogPosition {
   uint64_t time_us = 0;  // on the log's clock
 };
 
+// How far back an archive reaches. Times are on the log's clock.
+struct RestoreWindow {
+  uint64_t oldest_us = 0;      // the oldest moment that can be restored
+  uint64_t continuous_us = 0;  // every moment from this one on can be restored
+  uint64_t gaps = 0;           // between the two
+};
+
 // The newest intact snapshot, and the intact entries that follow it without a gap.
 struct Chain {
   LogPosition base;
   LogPosition end;
-  bool broken = true;                 // it lacks a snapshot, or entries that the archive has had
-  std::vector<std::string> damage{};  // what this check has found, a sentence for each file
+  bool broken = true;  // it lacks a snapshot, or entries that the archive has had
+  std::optional<RestoreWindow> window{};  // nothing if it is broken, or a header can't be read
+  std::vector<std::string> damage{};      // what this check has found, a sentence for each file
 };
 
 class ArchiveKeeper {
@@ -66,7 +74,8 @@ class ArchiveKeeper {
     std::string stamp{};  // empty until a listing has shown the file
     bool changed = false;
     std::optional<Clock::time_point> read_at{};
-    LogPosition end{};  // of the intact part, when it was read
+    LogPosition end{};            // of the intact part, when it was read
+    uint64_t header_time_us = 0;  // of a snapshot; 0: unknown
   };
 
   KnownFile& known(const std::string& path);
@@ -76,6 +85,8 @@ class ArchiveKeeper {
   Result<> check_marker();
   Result<> find_base(Chain& chain);
   Result<> check_older_files(raft::Index base);
+  std::optional<RestoreWindow> find_window();
+  std::optional<uint64_t> time_of(const ArchivedSnapshot& snapshot);
   Result<> read(const ArchivedSnapshot& snapshot);
   Result<> read(std::span<const Segment* const> segments);
   void set_aside(const std::string& path, const Error& error, std::string intact_name);

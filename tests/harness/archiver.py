@@ -53,9 +53,9 @@ def backup_age(cluster):
 
 
 def backup_warning(cluster):
-    """What the doctor says about backups, in one line; empty if nothing. A warning must show in its exit code."""
+    """The doctor's warnings about backups, in one line; empty if nothing. A warning must show in its exit code."""
     done = cluster.run_cli("doctor", "--json")
-    found = [one for one in json.loads(done.stdout)["findings"] if one["rule"] == "backup"]
+    found = [one for one in json.loads(done.stdout)["findings"] if one["rule"] == "backup" and one["severity"] != "note"]
     assert not found or done.returncode == 1, done
     return " ".join(f"{one['what']} {one['advice']}" for one in found)
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/command/args/args.h"
 #include "server/command/connection/access.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
@@ -48,6 +49,16 @@ std::string validate_backup_record(Args args) {
   return "";
 }
 
+std::string validate_backup_done(Args args) {
+  constexpr size_t kWindowAt = 5;
+  const Args window = args.subspan(kWindowAt);
+  if (!window.empty() && window.size() != 4) return wrong_number_of_arguments("raft.backup|done");
+  if (std::ranges::any_of(
+          window, [](std::string_view word) { return parse_integer(word).value_or(-1) < 0; }))
+    return kNotAnInteger;
+  return validate_backup_record<1, -1>(args.first(kWindowAt));
+}
+
 constexpr CommandFlags kBackupRecordFlags =
     kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kHiddenWrite;
 
@@ -55,9 +66,17 @@ constexpr ArgDoc kBackupLogArguments[] = {{.name = "index", .type = "integer"},
                                           {.name = "bytes", .type = "integer"}};
 constexpr ArgDoc kBackupExpectArguments[] = {{.name = "location", .type = "string"},
                                              {.name = "max-age-seconds", .type = "integer"}};
+constexpr ArgDoc kBackupWindowArguments[] = {{.name = "oldest-us", .type = "integer"},
+                                             {.name = "continuous-us", .type = "integer"},
+                                             {.name = "gaps", .type = "integer"},
+                                             {.name = "keep-seconds", .type = "integer"}};
 constexpr ArgDoc kBackupDoneArguments[] = {{.name = "location", .type = "string"},
                                            {.name = "time-us", .type = "integer"},
-                                           {.name = "problem", .type = "string"}};
+                                           {.name = "problem", .type = "string"},
+                                           {.name = "window",
+                                            .type = "block",
+                                            .flags = ArgDoc::kOptional,
+                                            .children = kBackupWindowArguments}};
 constexpr ArgDoc kBackupVerifiedArguments[] = {{.name = "location", .type = "string"},
                                                {.name = "elapsed-ms", .type = "integer"},
                                                {.name = "time-us", .type = "integer"},
@@ -104,18 +123,18 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .validate = validate_backup_record<1>,
      .audited = true},
     {.name = "done",
-     .arity = 5,
+     .arity = -5,
      .flags = kBackupRecordFlags,
      .keys = {},
      .operation = StateOperation::kRecordBackup,
      .group = "raft",
-     .summary = "Records the newest moment that a backup can restore.",
+     .summary = "Records the moments that a backup can restore.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupDoneArguments,
      .remark = "The time is that of a log entry; 0: none; -1: unchanged. Returns the time since "
                "which verifications have failed, or 0.",
-     .validate = validate_backup_record<1, -1>},
+     .validate = validate_backup_done},
     {.name = "verified",
      .arity = 6,
      .flags = kBackupRecordFlags,

@@ -174,13 +174,17 @@ void write_raft_backups(const BackupsStatus& backups, InfoText& text) {
   text.field("raft_backup_age_seconds", age(backups.newest(&BackupStatus::age_s)));
   text.field("raft_backup_verified_age_seconds",
              age(backups.newest(&BackupStatus::verified_age_s)));
+  const BackupStatus* longest = backups.longest();
+  text.field("raft_backup_window_seconds", longest ? age(longest->window_s) : -1);
+  text.field("raft_backup_gaps", longest ? longest->gaps : 0);
   text.field("raft_backups_expected", std::ranges::count_if(backups.all, &BackupStatus::max_age_s));
   text.field("raft_backups_failing", std::ranges::count_if(backups.all, &BackupStatus::is_failing));
   for (size_t i = 0; const BackupStatus& backup : backups.all) {
-    text.field(fmt::format("raft_backup{}", i++),
-               fmt::format("age={},max_age={},verified_age={},failing={:d},location={}",
-                           age(backup.age_s), backup.max_age_s, age(backup.verified_age_s),
-                           backup.is_failing(), backup.location));
+    text.field(
+        fmt::format("raft_backup{}", i++),
+        fmt::format("age={},max_age={},verified_age={},window={},gaps={},failing={:d},location={}",
+                    age(backup.age_s), backup.max_age_s, age(backup.verified_age_s),
+                    age(backup.window_s), backup.gaps, backup.is_failing(), backup.location));
   }
 }
 

@@ -264,6 +264,8 @@ const show = (hasNews) => {
   $("cluster").title = status.cluster_id;
   $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
   $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
+  if (status.backup_window_s !== undefined) $("backup").append(`, reaches back ${since(status.backup_window_s)}`);
+  if (status.backup_gaps) $("backup").append(status.backup_gaps === 1 ? " with a gap" : ` with ${status.backup_gaps} gaps`);
   $("backup").title = status.backup_verified_age_s === null ? "never verified" : `verified ${since(status.backup_verified_age_s)} ago`;
   $("shards-card").hidden = !status.shards?.length;
   $("shards").replaceChildren(...(status.shards ?? []).map(shardRow));

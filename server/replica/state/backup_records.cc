@@ -42,8 +42,7 @@ void BackupRecords::run(StateOperation operation, DataContext& context, uint64_t
     record.max_age_s = backup_number(args[3]);
     return context.reply.ok();
   }
-  if (parse_integer(args[3]) >= 0) record.restorable_us = std::min(backup_number(args[3]), now_us);
-  record.problem = args[4];
+  add_report(record, args, now_us);
   context.reply.integer(static_cast<int64_t>(record.failed_us));
 }
 
@@ -55,6 +54,38 @@ BackupRecords::Record& BackupRecords::record_of(const std::string& location) {
     }));
   }
   return records_[location];
+}
+
+// The cluster compares each report with the one before, so it also notices a loss that happens
+// while no archiver runs.
+void BackupRecords::add_report(Record& record, Args args, uint64_t now_us) {
+  const auto time_at = [&](size_t i) { return std::min(backup_number(args[i]), now_us); };
+  const Record before = record;
+  record.problem = args[4];
+  if (record.problem.empty() || before.problem.empty())
+    record.problem_us = record.problem.empty() ? 0 : now_us;
+  if (parse_integer(args[3]) >= 0) record.restorable_us = time_at(3);
+  uint64_t lost_us = record.restorable_us < before.restorable_us ? before.restorable_us : 0;
+  if (args.size() > 5) {
+    record.oldest_us = time_at(5);
+    record.continuous_us = time_at(6);
+    record.gaps = backup_number(args[7]);
+    // A backup by hand does not end the retention period of the scheduled one.
+    if (const uint64_t keep_s = backup_number(args[8])) record.keep_s = keep_s;
+    if (before.oldest_us != 0 && record.oldest_us > before.oldest_us)
+      lost_us = std::max(lost_us, record.oldest_us);
+    // A gap after the previous end is the time for which no archiver ran. It was never restorable.
+    const bool has_new_gap =
+        record.gaps > before.gaps || record.continuous_us > before.continuous_us;
+    if (before.oldest_us != 0 && has_new_gap && record.continuous_us <= before.restorable_us)
+      lost_us = std::max(lost_us, record.continuous_us);
+  }
+  if (lost_us != 0 && (now_us - lost_us) / kUsPerSecond < record.keep_s)
+    record.lost_us = std::max(record.lost_us, lost_us);
+  // The files are back, or the archiver has copied the entries again.
+  if (args.size() > 5 && record.continuous_us < record.lost_us &&
+      record.lost_us <= record.restorable_us)
+    record.lost_us = 0;
 }
 
 void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us) {
@@ -86,12 +117,19 @@ BackupsStatus BackupRecords::status(uint64_t now_us) const {
   };
   BackupsStatus status{.first_unix_s = first_unix_s_};
   for (const auto& [location, record] : records_) {
+    const auto lost_age_s = age_s(record.lost_us);
+    const bool restores = record.restorable_us != 0;
     status.all.push_back({.location = location,
                           .max_age_s = record.max_age_s,
                           .age_s = age_s(record.restorable_us),
                           .verified_age_s = age_s(record.verified_us),
                           .problem = record.problem,
-                          .failure = record.failure});
+                          .failure = record.failure,
+                          .problem_age_s = age_s(record.problem_us).value_or(0),
+                          .window_s = restores ? age_s(record.oldest_us) : std::nullopt,
+                          .continuous_s = restores ? age_s(record.continuous_us) : std::nullopt,
+                          .gaps = record.gaps,
+                          .lost_age_s = lost_age_s < record.keep_s ? lost_age_s : std::nullopt});
   }
   return status;
 }
@@ -105,10 +143,7 @@ std::string BackupRecords::encode() const {
       put_varint(bytes, text->size());
       bytes += *text;
     }
-    for (const uint64_t number : {record.max_age_s, record.restorable_us, record.reported_us,
-                                  record.verified_us, record.failed_us}) {
-      put_varint(bytes, number);
-    }
+    for (const auto number : kNumbers) put_varint(bytes, record.*number);
   }
   return bytes;
 }
@@ -123,10 +158,7 @@ std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
     for (std::string* text : {&location, &record.problem, &record.failure}) {
       *text = reader.take(reader.varint("a length"), "a text");
     }
-    for (uint64_t* number : {&record.max_age_s, &record.restorable_us, &record.reported_us,
-                             &record.verified_us, &record.failed_us}) {
-      *number = reader.varint("a time");
-    }
+    for (const auto number : kNumbers) record.*number = reader.varint("a number");
     decoded.records_[location] = std::move(record);
   }
   if (reader.failed() || decoded.records_.size() > kLocationsMax) return std::nullopt;

@@ -39,12 +39,26 @@ class BackupRecords final : public storage::SnapshotPart {
     uint64_t restorable_us = 0;  // the newest moment that can be restored
     uint64_t reported_us = 0;    // the last command of the archiver
     uint64_t verified_us = 0;
-    uint64_t failed_us = 0;  // the first failed verification since the last good one
+    uint64_t failed_us = 0;   // the first failed verification since the last good one
+    uint64_t problem_us = 0;  // the first of the consecutive reports with a problem
+    uint64_t keep_s = 0;      // the retention period; 0: none was given
+    // See storage::RestoreWindow.
+    uint64_t oldest_us = 0;
+    uint64_t continuous_us = 0;
+    uint64_t gaps = 0;
+    uint64_t lost_us = 0;  // the newest moment that was restorable and is not any more
     std::string problem;
     std::string failure;
   };
 
+  // In the order of the encoding.
+  static constexpr uint64_t Record::* kNumbers[] = {
+      &Record::max_age_s,     &Record::restorable_us, &Record::reported_us, &Record::verified_us,
+      &Record::failed_us,     &Record::problem_us,    &Record::keep_s,      &Record::oldest_us,
+      &Record::continuous_us, &Record::gaps,          &Record::lost_us};
+
   Record& record_of(const std::string& location);
+  static void add_report(Record& record, Args args, uint64_t now_us);
   static void add_verification(Record& record, Args args, uint64_t now_us);
   std::string encode() const;
 

@@ -15,12 +15,13 @@ import sys
 import threading
 import time
 
-from tests.harness.archiver import Archiver, archive_in, offline, online, wrong_restores
+from tests.harness.archiver import Archiver, archive_in, backup_warning, offline, online, wrong_restores
 from tests.harness.cluster import Cluster, main, until
 from tests.integration.storage.backup_test import Case, write
 
 CASES = int(os.environ.get("RAFTKV_DAMAGE_CASES", 6))
 SEED = int(os.environ.get("RAFTKV_DAMAGE_SEED", 1))
+KEEP_S = 20
 CLUSTERS = 6  # most of a case is waiting
 
 
@@ -34,7 +35,7 @@ class Victim:
     def __init__(self, cluster, directory, foreign, seed):
         self.cluster, self.node, self.directory, self.foreign = cluster, cluster.nodes[0], directory, foreign
         self.random = random.Random(seed)
-        self.archiver = Archiver(cluster, directory, "--interval", "1s", "--keep", "20s")
+        self.archiver = Archiver(cluster, directory, "--interval", "1s", "--keep", f"{KEEP_S}s")
         self.digests = {}
         self.stopping = threading.Event()
         self.story = []
@@ -103,7 +104,10 @@ class Victim:
             return (self.claimed_time() or 0) > began - 1 and offline("backup", "list", self.directory)["ok"] and self.verify()
 
         until(green, 90, "the archive is mended", 0.5)
-        assert self.node.raft()["raft_backups_failing"] == "0"
+        # Mending does not bring lost moments back. They are reported until they leave the retention period.
+        warning = backup_warning(self.cluster)
+        assert not warning or "has lost files" in warning, warning
+        until(lambda: self.node.raft()["raft_backups_failing"] == "0", KEEP_S + 5, "the loss is older than --keep", 0.5)
 
     def run_case(self):
         check = self.random.choice(("running archiver", "next archiver", "verify"))
