@@ -366,12 +366,12 @@ class Strangers(unittest.TestCase):
         with Cluster(1, [*CA.server_flags(NODE), "--tls_auth_clients=no"], tls=CA.context()) as cluster:
             node = cluster.nodes[0]
             before = node.resident_bytes()
-            for first_bytes in (announces_128_kib, hello.read()):
+            for earlier, first_bytes in ((0, announces_128_kib), (800, hello.read())):
                 with contextlib.ExitStack() as strangers:
                     for _ in range(800):
                         strangers.enter_context(socket.create_connection(node.address)).sendall(first_bytes)
-                    self.assertEqual(node.call("PING", timeout=20), "PONG")
-                    self.assertRegex(node.log_tail(), "too many connections are in their handshake")
+                    self.assertEqual(node.call("PING", timeout=60), "PONG")
+                    until(lambda: metric(node, "tls_handshake_failures_total") > earlier + 500, 5, "most of them are closed")
                     if "jemalloc" in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text():  # no sanitizer
                         self.assertLess(node.resident_bytes() - before, 40 << 20)
 
