@@ -169,12 +169,13 @@ uint64_t clients_max(const NodeReport& report) {
 
 Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads) {
   if (report.files_lost) {
-    return {Severity::kError, Rule::kLostData, id,
-            fmt::format("Files in the data directory of {} were deleted, or its volume is gone{}.",
-                        node_name(id), leads ? ": writes are refused" : ""),
-            "Do not restart it: its data may be only in memory. First save them with raftkv-cli "
-            "export --out dump.rdb. Then see *When files were deleted* in "
-            "docs/operating/recovery.md."};
+    return {
+        Severity::kError, Rule::kLostData, id,
+        fmt::format("Files in the data directory of {} were deleted, or its volume is gone{}.",
+                    node_name(id), leads ? ": writes are refused" : ""),
+        "Do not restart it: its data may be only in memory. First save the data with raftkv-cli "
+        "export --out dump.rdb. Then see *When files were deleted* in "
+        "docs/operating/recovery.md."};
   }
   return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
           fmt::format("The disk of {} is full or nearly so{}.{}", node_name(id),

@@ -49,7 +49,7 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
   status_.index = status_.recorded_index = newest.index;
 }
 
-bool SnapshotManager::is_due_unasked() const {
+bool SnapshotManager::is_automatic_snapshot_due() const {
   // Without a log, the data directory may be the mount point of a volume that is gone.
   if (log_lost_) return false;
   return (trigger_.due(newest_bytes_) || is_due_for_space() || newest_file_is_missing()) &&
@@ -86,7 +86,8 @@ bool SnapshotManager::has_room_to_copy_log(raft::Index last) const {
 }
 
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
-  if (job_ != nullptr || !newest_in_log_metadata_ || !(status_.requested || is_due_unasked()))
+  if (job_ != nullptr || !newest_in_log_metadata_ ||
+      !(status_.requested || is_automatic_snapshot_due()))
     return false;
   return state.applied_index() > status_.index && state.applied_index() >= lost_snapshot_index_ &&
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);

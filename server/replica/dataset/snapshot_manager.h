@@ -148,7 +148,7 @@ class SnapshotManager {
   };
 
   bool newest_file_is_missing() const { return status_.index != newest_.index; }
-  bool is_due_unasked() const;
+  bool is_automatic_snapshot_due() const;
   bool is_due_for_space() const;
   void on_job_finished(Consensus& consensus, uint64_t wall_us);
   void failed(const std::string& why);
