@@ -23,7 +23,7 @@ check() {
   local expected="$1" model="$ROOT/tests/model/$2.pml" found=incomplete
   local macros=("${@:3}")
   spin "${macros[@]/#/-D}" -a "$model"
-  gcc -w -DSAFETY -o pan pan.c
+  gcc -O1 -w -DSAFETY -o pan pan.c
   ./pan -m100000 >report
   if grep -q 'assertion violated' report; then
     found=reached
@@ -45,3 +45,20 @@ check reached logins NEVER=revoked_login_changes_users ANSWER_WITHOUT_ROUND
 check reached logins NEVER=revoked_login_changes_users TAKE_ANY_ANSWER
 check reached logins NEVER=revoked_login_survives_catching_up KEEP_LOGINS_AT_JOIN
 check reached logins NEVER=left_shard_changes_users TRUST_LEFT_SHARD
+
+check safe definitions
+check reached definitions NEVER=ok_without_shard_1
+check reached definitions ANSWER_UNSETTLED
+
+check safe identity
+check reached identity NEVER=copy_serves
+check reached identity NEVER=replacement_is_undone
+check reached identity NEVER=slot_has_moved
+check reached identity NEVER=replaced_group_serves_on IDENTITY_BY_CLUSTER_ID
+check reached identity NEVER=running_shard_is_evicted GUARD_IN_CLI
+check reached identity NEVER=two_owners TRUST_UNLISTED
+check reached identity NEVER=two_owners TRUST_RELAYS
+check reached identity NEVER=slot_is_taken_from_its_owner TRUST_CLIENTS
+check reached identity NEVER=two_owners TRUST_OUTDATED_MAPS
+check reached identity NEVER=handoff_to_group_without_keys HANDOFF_BY_NUMBER
+check reached identity NEVER=two_owners PLAN_BEFORE_GRANT
