@@ -40,6 +40,20 @@ class Recover(FilesTestCase):
         self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
         self.assertEqual(contents(self.deployment), self.data)
 
+    def test_one_command_restores_all_shards_of_a_machine(self):
+        self.cli("backup", "--to", self.archive)
+        restore = ("restore", "--from", self.archive, "--shard=all")
+        preview = self.recover(0, *restore, "--dry_run")
+        self.assertEqual((preview.count("time="), preview.count("systemctl")), (2, 0))
+        for shard in self.shards.values():
+            shard.kill_all()
+        self.assertIn("is for a single shard", self.recover(2, *restore, "--before_index=5"))
+        self.assertEqual(self.recover(0, *restore).count("systemctl enable"), 2)
+        for shard in self.shards.values():
+            shard.start()
+        self.deployment.create()
+        self.assertEqual(contents(self.deployment), self.data)
+
     def test_the_file_of_another_shard_replaces_no_data(self):
         self.cli("export", "--out", f"{self.folder}/dump.rdb")
         self.shards[2].kill_all()
