@@ -18,6 +18,7 @@ struct ClaimOptions {
   std::optional<uint64_t> count;  // RETRYCOUNT
   bool force = false;             // also entries that are not pending
   bool only_ids = false;          // JUSTID: it does not count as a delivery
+  bool activates = true;          // it sets the consumer's active-time
 };
 
 struct Claim {
@@ -63,6 +64,7 @@ Claim read_claim(ArgReader& in, const DataContext& context) {
       claim.last_id = read_id(in);
     } else if (context.clock.imported && in.option("SEEN", 1)) {
       claim.seen_ms = context.from_unix(in.integer());
+      options.activates = false;
     } else if (context.clock.imported && in.option("ACTIVE", 1)) {
       claim.active_ms = context.from_unix(in.integer());
     } else if (!in.flag("FORCE", options.force) && !in.flag("JUSTID", options.only_ids)) {
@@ -106,7 +108,8 @@ void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, S
   const uint64_t count =
       options.count.value_or(options.only_ids ? before : one_more_delivery(before));
   // Set active-time for the first entry only: it rewrites the consumer's name, which may be long.
-  if (outcome.claimed.empty()) groups.set_active(group, outcome.consumer, context.clock.now);
+  if (outcome.claimed.empty() && options.activates)
+    groups.set_active(group, outcome.consumer, context.clock.now);
   groups.deliver(group, id, {outcome.consumer, options.time_ms, count});
   outcome.claimed.push_back(id);
 }
