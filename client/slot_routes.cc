@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/slots.h"
+#include "base/shard/slots.h"
 
 namespace raftkv::client {
 namespace {

@@ -45,6 +45,8 @@ DEFINE_string(restore_out, "", "The RDB file that --restore writes.");
 DEFINE_string(restore_until, "", "The time whose state --restore writes.");
 DEFINE_uint64(restore_before_index, 0, "The first log entry that --restore leaves out.");
 DEFINE_uint32(restore_shard, 0, "The only shard that --restore and --list_backup look at.");
+DEFINE_string(restore_slots, "",
+              "The slots that --restore collects for --restore_shard from all archives.");
 DEFINE_string(restore_deployment, "", "The id of the deployment whose shards --restore writes.");
 DEFINE_bool(print_json, false, "Lets --list_backup and --restore print one JSON object.");
 DEFINE_bool(print_commands_md, false,
@@ -176,6 +178,7 @@ int main(int argc, char** argv) {
                                         .until = FLAGS_restore_until,
                                         .before_index = FLAGS_restore_before_index,
                                         .shard = FLAGS_restore_shard,
+                                        .slots = FLAGS_restore_slots,
                                         .deployment = FLAGS_restore_deployment,
                                         .json = FLAGS_print_json});
   }

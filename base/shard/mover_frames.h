@@ -17,4 +17,7 @@ inline constexpr std::string_view kWrites = "WRITES";
 // A command among those. Its argument is a replication offset, up to which all writes have come.
 inline constexpr std::string_view kOffset = "OFFSET";
 
+// The progress text of the target's last batch, after which the mover hands the slots off.
+inline constexpr std::string_view kFinalBatch = "final";
+
 }  // namespace raftkv::mover_frame

@@ -6,7 +6,7 @@
 #include <thread>
 #include <tuple>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "client/admin/fastest_first.h"
 
 namespace raftkv::client {

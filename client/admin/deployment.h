@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/admin/node_status.h"
 
 namespace raftkv::client {

@@ -133,13 +133,21 @@ void merge_founders(std::vector<Finding>& all) {
 std::vector<Finding> findings_of_shard(const ProbedShard& shard, std::string& summary) {
   const NodeStatus& first = shard.status.nodes.front();
   const auto diagnosis = diagnose(shard.status);
+  if (!diagnosis && shard.slots.empty() && shard.number > 1 && first.known_error == nullptr) {
+    return {{"error", Rule::kUnreachable, 0,
+             fmt::format("No node answers ({}: {}). The shard has no slots.",
+                         first.address.to_string(), first.error),
+             fmt::format("Start its nodes. If they are lost: raftkv-cli shards remove {} --force",
+                         shard.number)}};
+  }
   if (!diagnosis) {
     return {{"error", Rule::kUnreachable, 0,
              fmt::format("No node answers ({}: {}), so its {} slots may not be served.",
                          first.address.to_string(), first.error, shard.slots.size()),
              std::string(first.known_error != nullptr
                              ? first.known_error->advice
-                             : "Start its nodes. If their data are lost, "
+                             : "Start its nodes. If they have new addresses, run raftkv-cli shards "
+                               "create with an address of each shard. If their data are lost, "
                                "docs/operating/recovery.md says how to replace the shard.")}};
   }
   summary +=
@@ -212,6 +220,12 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   const NodeStatus* informed = best_informed_node(status);
   if (informed == nullptr) return std::nullopt;
   std::vector<Finding> all = informed->findings;
+  // What a shard passes on from another one is a moment old, and that shard is asked itself.
+  for (Finding& one : all) {
+    if (one.rule == Rule::kShardUnhealthy)
+      one = {"good", Rule::kWell, 0, "Its own nodes are well.", ""};
+  }
+  std::ranges::stable_sort(all, {}, severity_rank);
   recognize_partition(status, all);
   if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
   for (const NodeStatus& node : status.nodes) {

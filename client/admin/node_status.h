@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "client/address.h"
 #include "client/admin/event.h"
 #include "client/admin/finding.h"

@@ -65,6 +65,11 @@ uint64_t gained_time_ms(const ProbedShard& shard) {
   return leader == nullptr ? 0 : leader->shard.gained_time_ms;
 }
 
+// The archive of a cluster that only has a shard's addresses would look like the newest backup.
+bool may_archive(const ProbedShard& shard, const std::vector<ProbedShard>& all) {
+  return all.size() == 1 || check_stands_for_shard(shard).has_value();
+}
+
 // Stops the archivers that `shards` make obsolete, and forgets those that have ended.
 void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
                       const std::vector<ProbedShard>& shards) {
@@ -72,7 +77,9 @@ void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
     const auto shard = std::ranges::find(shards, number, &ProbedShard::number);
     if (archiver.is_stopped()) continue;
     if (shard == shards.end() && number != 0) archiver.notify("it was removed; its archive stays");
-    if (shard == shards.end() || !archiver.is_for(*shard, shards.size() > 1)) archiver.stop();
+    if (shard == shards.end() || !archiver.is_for(*shard, shards.size() > 1) ||
+        !may_archive(*shard, shards))
+      archiver.stop();
   }
   std::erase_if(archivers, [](const auto& one) {
     return one.second.is_stopped() && one.second.ends_by(Clock::now() + kNodeTimeout);
@@ -114,6 +121,7 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
     for (const ProbedShard& shard : shards) {
       if (backups.contains(shard.number) && (shard.slots - archived[shard.number]).empty())
         continue;
+      if (!may_archive(shard, shards)) continue;
       archivers.try_emplace(shard.number, plan, shard, shards.size() > 1);
       archived[shard.number] = shard.slots;
       gained[shard.number] = gained_time_ms(shard);
@@ -169,10 +177,12 @@ std::string follow_shards(const BackupPlan& plan, int64_t only) {
       one.second.notify(one.second.outcome().error().text + "; trying again");
       return true;
     });
-    for (const ProbedShard& shard : shards)
-      archivers.try_emplace(shard.number, plan, shard, shards.size() > 1);
+    for (const ProbedShard& shard : shards) {
+      if (may_archive(shard, shards))
+        archivers.try_emplace(shard.number, plan, shard, shards.size() > 1);
+    }
     // The error of a single archiver ends the process at once.
-    if (archivers.size() > 1 || !archivers.begin()->second.ends_by(next))
+    if (shards.size() > 1 || !archivers.begin()->second.ends_by(next))
       std::this_thread::sleep_until(next);
   }
 }

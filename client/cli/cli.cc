@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/flags/local_node.h"
 #include "client/cli/flags/password.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/admin/deployment.h"
 #include "client/cluster_client.h"
 

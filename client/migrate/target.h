@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/cluster_client.h"
 #include "client/migrate/progress.h"
 #include "client/migrate/source/shards.h"

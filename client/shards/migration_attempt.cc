@@ -49,7 +49,7 @@ Result<> MigrationAttempt::run(MoveOutcome& outcome) {
   RAFTKV_TRY(begin_import(token));
   BatchWriter writer(target_.nodes(), std::chrono::seconds(options_.patience_s), token);
   Result<> done = copy_and_hand_off(writer, outcome);
-  hopeless_ |= writer.is_out_of_memory();
+  hopeless_ |= writer.is_out_of_room();
   return done;
 }
 
@@ -61,6 +61,7 @@ Result<> MigrationAttempt::begin_import(const std::string& token) {
   // That has ended an earlier import of these slots, whose keys must go first.
   if (done) done = target_.wait_for_trim([this] { show_("waits until foreign keys are deleted"); });
   if (!done) return done;
+  grant_ = target_.record().self().grant;
   const Result<Reply> begun = target_.client().command(
       {"RAFT.SHARD", "IMPORT", token, slots_.text(), std::to_string(epoch_)}, Retry::kSafe);
   if (begun) return {};
@@ -139,7 +140,7 @@ Result<bool> MigrationAttempt::try_handoff(Connection& leader, const SlotLink& l
   if (!paused || !*paused) return paused;
   RAFTKV_TRY(copier.finish_at(static_cast<uint64_t>(reply.integer)));
   return ask({"RAFT.SHARD", "HANDOFF", slots_.text(), std::to_string(epoch_),
-              std::to_string(target_.number()), link.replication_id(),
+              std::to_string(target_.number()), std::to_string(grant_.token), link.replication_id(),
               std::to_string(copier.offset())});
 }
 

@@ -59,7 +59,8 @@ class MigrationAttempt {
   const SlotSet slots_;
   const MoverOptions& options_;
   const std::function<void(const std::string&)> show_;
-  Address leader_;  // of the source
+  Address leader_;      // of the source
+  ShardGrant grant_{};  // of the group that has the import
   uint64_t epoch_ = 0;
   bool hopeless_ = false;
 };

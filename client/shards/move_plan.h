@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 
 namespace raftkv::client {
 

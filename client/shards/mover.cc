@@ -7,6 +7,9 @@
 #include <random>
 #include <thread>
 
+#include "base/shard/replacement.h"
+#include "client/shards/grants.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -42,6 +45,11 @@ Result<> Mover::check(const MovePlan& plan) {
     incoming_bytes[move.to] += source.report().used_memory /
                                std::max<int64_t>(source.record().owned().size(), 1) *
                                static_cast<int64_t>(move.slots.size());
+    if (may && target.report().refuses_imports) {
+      may = target.error(
+          "has a node with too little free disk space to import slots; enlarge its disk, and see "
+          "raftkv-cli doctor");
+    }
     if (may && !options_.force) may = check_room(target, incoming_bytes[move.to]);
     if (!may) return may;
   }
@@ -91,10 +99,17 @@ Result<MoveOutcome> Mover::move(const SlotMove& move) {
   MoveOutcome outcome;
   if (auto done = hand_over(move, **source, **target, outcome); !done)
     return std::unexpected(move_text(move) + ": " + done.error().text);
-  // Gossip does the same. But this way the run ends only when the slots are served.
+  // The target takes the slots only from the source's gossip.
+  const auto has_heard = [&](const ShardReport& report) {
+    return (move.slots & report.record.importing).empty();
+  };
   Result<> done = refresh_patiently(**source);
   if (done) done = refresh_patiently(**target);
-  if (done) done = (*target)->learn((*source)->record().topology);
+  if (done) {
+    done = (*target)->wait_until(
+        has_heard, std::chrono::seconds(options_.patience_s),
+        "has not heard of that yet; check that the two shards reach each other's peer ports");
+  }
   if (!done) {
     return std::unexpected(move_text(move) + ": they are handed off, and will be served, but " +
                            done.error().text);
@@ -116,6 +131,8 @@ Result<> Mover::hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& 
     if (auto known = refresh_patiently(source); !known)
       return std::unexpected(done.error().text + "; and " + known.error().text);
     if ((move.slots - source.record().topology.slots.slots_of(move.to)).empty()) return {};
+    if (!is_listed(target.record(), source.record().topology))
+      return target.error("has been replaced or removed meanwhile");
     if (attempt.epoch() != 0 && !has_epoch(source, move.slots, attempt.epoch()))
       return std::unexpected("raftkv-cli shards abort, or another mover, has ended the migration");
     const bool gives_up = attempt.is_hopeless() || attempts == kMigrationAttemptsMax;
@@ -170,7 +187,14 @@ Result<> Mover::abort_import(ShardAdmin& target) {
       done = without_value(raised);
   }
   if (done) done = target.learn(source.record().topology);
-  return done ? target.refresh() : done;
+  if (!done) return done;
+  return target.wait_until(
+      [&record](const ShardReport& now) {
+        return now.record.import_epoch != record.import_epoch ||
+               now.record.importing != record.importing;
+      },
+      target.timeout(),
+      "has not heard of a handoff; check that the shards reach each other's peer ports");
 }
 
 Result<SlotSet> Mover::abort_all() {
@@ -208,14 +232,27 @@ Result<> Mover::retire(uint32_t number) {
     RAFTKV_TRY(shard.call({"RAFT.SHARD", "LEAVE"}));
     RAFTKV_TRY(shard.refresh());
     topology.merge(shard.record().topology);
-  } else if (ShardInfo& lost = topology.shards.at(number); !lost.left) {
-    RAFTKV_TRY(deployment_.end_all_migrations());
-    if (!deployment_.topology().slots.slots_of(number).empty())
-      return std::unexpected("the shard has got slots meanwhile; run the command again");
-    ++lost.generation;
-    lost.left = true;
+    deployment_.shards().erase(found);
+  } else if (topology.is_live(number)) {
+    return revoke(number);
   }
   return deployment_.teach(topology);
+}
+
+// The first grant only ends all handoffs to the lost group. When each shard has accepted it, none
+// has given that group a slot, and the second one can mark it as left.
+Result<> Mover::revoke(uint32_t number) {
+  std::vector<ShardAdmin*> others;
+  for (auto& [other, shard] : deployment_.shards()) {
+    if (other != number) others.push_back(RAFTKV_TRY(deployment_.serving(other)));
+  }
+  Topology topology = deployment_.topology();
+  for (const bool left : {false, true}) {
+    list_with_new_grant(topology, number, {.left = left, .nodes = topology.find(number)->nodes});
+    RAFTKV_TRY(verify_grants(topology, {}, others));
+    RAFTKV_TRY(commit_grants(topology, {}, others));
+  }
+  return {};
 }
 
 }  // namespace raftkv::client

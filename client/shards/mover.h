@@ -35,6 +35,7 @@ class Mover {
  private:
   Result<> check_room(ShardAdmin& target, int64_t bytes) const;
   Result<> check_no_other_mover(const SlotSet& own);
+  Result<> revoke(uint32_t number);
   Result<> abort_import(ShardAdmin& target);
   Result<> prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own);
   Result<> refresh_patiently(ShardAdmin& shard) const;

@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/shard/replacement.h"
 #include "client/admin/fastest_first.h"
 #include "client/admin/known_error.h"
 
@@ -124,7 +125,6 @@ Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
   all.topology_ = first->record().topology;
   if (!first->is_connected()) {
     // Only its addresses are used: a restored shard may know handoffs that never were committed.
-    all.topology_.slots = {};
     for (auto& [number, shard] : all.topology_.shards) shard.revision = 0;
   }
   const uint32_t number = first->number();
@@ -152,11 +152,19 @@ Result<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
 
 void DeploymentAdmin::discover() {
   for (bool found = true; found;) {
+    std::vector<const ShardRecord*> records;
     for (const auto& [number, shard] : shards_) {
-      if (shard && shard->is_connected() &&
-          shard->record().topology.deployment == topology_.deployment) {
-        topology_.merge(shard->record().topology);
-      }
+      if (!shard || !shard->is_connected() ||
+          shard->record().topology.deployment != topology_.deployment)
+        continue;
+      records.push_back(&shard->record());
+      topology_.merge({.shards = shard->record().topology.shards});
+    }
+    // The slot map of a replaced group that does not know it yet must not reach the others.
+    topology_.slots = {};
+    for (const ShardRecord* record : records) {
+      if (topology_.find(record->number)->grant == record->self().grant)
+        topology_.merge(record->topology);
     }
     found = false;
     for (const uint32_t number : topology_.live_shards()) {
@@ -188,10 +196,12 @@ Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
   const ShardPhase phase = shard->report().phase;
   // The only shard may have been recovered: it then has a new id, and nobody to tell of it.
   const bool listed = topology_.find(number) == nullptr || topology_.live_shards().size() == 1 ||
-                      topology_.find(number)->cluster_id == shard->report().self.cluster_id;
-  if (listed && (phase == ShardPhase::kServing || phase == ShardPhase::kSingle)) return &*shard;
-  return shard->error(
-      fmt::format("does not serve: it is {}", listed ? name_of(phase) : "another cluster by now"));
+                      is_listed(shard->record(), topology_);
+  const bool alone = phase == ShardPhase::kSingle && topology_.live_shards().size() <= 1;
+  if (listed && (phase == ShardPhase::kServing || alone)) return &*shard;
+  return shard->error(fmt::format(
+      "does not serve: it is {}",
+      listed || phase != ShardPhase::kServing ? name_of(phase) : "another cluster by now"));
 }
 
 Result<> DeploymentAdmin::teach(const Topology& topology) {
@@ -200,15 +210,6 @@ Result<> DeploymentAdmin::teach(const Topology& topology) {
     RAFTKV_TRY(shard->learn(topology));
   }
   return {};
-}
-
-Result<> DeploymentAdmin::end_all_migrations() {
-  RAFTKV_TRY(refresh());
-  for (auto& [number, shard] : shards_) {
-    if (!serving(number) || !shard->is_connected() || shard->record().owned().empty()) continue;
-    RAFTKV_TRY(shard->call({"RAFT.SHARD", "MIGRATE", shard->record().owned().text()}));
-  }
-  return refresh();
 }
 
 // --- texts ---------------------------------------------------------------------------------------

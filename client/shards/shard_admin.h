@@ -74,11 +74,8 @@ class DeploymentAdmin {
 
   // Reads the reports of the shards that could be asked again. Returns the first error.
   Result<> refresh();
-  // Sends `topology` to all shards that could be asked and are connected, shard 1 first.
+  // Sends `topology` to all listed shards that could be asked, shard 1 first.
   Result<> teach(const Topology& topology);
-  // Raises the epochs of all shards that serve, and refreshes. The log of a lost shard can't tell
-  // what it imports, so only this keeps a mover from handing slots off to its number.
-  Result<> end_all_migrations();
 
  private:
   explicit DeploymentAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}

@@ -1,12 +1,17 @@
 #include "client/shards/shard_joins.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
+#include <ctime>
+#include <map>
 #include <utility>
 
 #include "base/plural.h"
+#include "base/shard/replacement.h"
+#include "client/shards/grants.h"
+#include "client/shards/readiness.h"
 
 namespace raftkv::client {
 namespace {
@@ -14,9 +19,6 @@ namespace {
 using Clusters = std::vector<ShardAdmin>;
 
 constexpr size_t kDeploymentIdDigits = 40;
-// A replaced Raft group may have raised epochs that no other shard has heard of, but never this
-// far.
-constexpr uint64_t kReplacedEpochStep = uint64_t{1} << 32;
 
 bool has_joined(const ShardAdmin& cluster) {
   const ShardPhase phase = cluster.report().phase;
@@ -28,24 +30,26 @@ bool is_restored(const ShardAdmin& cluster) {
 }
 
 bool lists(const Topology& topology, const ShardAdmin& cluster) {
-  const ShardInfo* listed = topology.find(cluster.number());
-  return listed != nullptr && !listed->left &&
-         listed->cluster_id == cluster.report().self.cluster_id;
+  return cluster.is_connected() && is_listed(cluster.record(), topology);
 }
 
-// True if an interrupted run has listed the cluster. A cluster that has been a shard before, and
-// has lost its data but not its id, has a higher revision.
-bool awaits(const Topology& topology, const ShardAdmin& cluster) {
-  return lists(topology, cluster) && topology.find(cluster.number())->revision == 0;
+// True if an interrupted run has listed a cluster under this number, and no shard has heard from
+// it.
+bool awaits(const Topology& topology, uint32_t number) {
+  return topology.is_live(number) && topology.find(number)->revision == 0;
 }
 
-// The term is left out, so the shard raises its revision as soon as it has joined.
 void list_cluster(Topology& topology, const ShardAdmin& cluster) {
-  const ShardInfo* before = topology.find(cluster.number());
-  ShardInfo info = cluster.report().self;
-  info.term = 0;
-  info.generation = before != nullptr ? before->generation + 1 : 0;
-  topology.shards[cluster.number()] = std::move(info);
+  list_with_new_grant(topology, cluster.number(), cluster.report().self);
+}
+
+// The clusters that have joined, or those that have not.
+std::vector<ShardAdmin*> select(Clusters& clusters, bool joined) {
+  std::vector<ShardAdmin*> selected;
+  for (ShardAdmin& cluster : clusters) {
+    if (has_joined(cluster) == joined) selected.push_back(&cluster);
+  }
+  return selected;
 }
 
 Result<> sort_by_number(Clusters& clusters) {
@@ -84,31 +88,22 @@ Result<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
   return {};
 }
 
+// A shard with a higher version could neither roll back nor hand its slots off.
+Result<> check_same_version(const ShardAdmin& cluster, const ShardAdmin& model) {
+  const int64_t version = model.report().cluster_version;
+  if (cluster.report().cluster_version == version) return {};
+  return cluster.error(
+      fmt::format("has cluster version {}, and shard {} has {}. Run raftkv-cli upgrade finish "
+                  "first, or create it with max_cluster_version = {}",
+                  cluster.report().cluster_version, model.number(), version, version));
+}
+
 Result<> check_empty(const ShardAdmin& cluster) {
   if (cluster.report().keys == 0) return {};
   return cluster.error(
       fmt::format("has {}, and a new shard must be empty. A cluster with data grows as shard 1: by "
                   "raftkv-cli shards add, and then shards rebalance",
                   plural(cluster.report().keys, "key")));
-}
-
-// Each node counts for itself. One that is down has no clients.
-Result<> check_clients_ready(const ShardAdmin& single) {
-  int64_t calls = 0;
-  int64_t clients = 0;
-  for (const Address& address : single.nodes()) {
-    ClusterClient node({address}, {.command_timeout = std::min(single.timeout(), kNodeTimeout)});
-    const auto report = read_shard_report(node);
-    calls += report ? report->cross_slot_calls : 0;
-    clients += report ? report->plain_clients : 0;
-  }
-  if (calls == 0 && clients == 0) return {};
-  return std::unexpected(fmt::format(
-      "a second shard would break programs that use this cluster. Since its nodes have started, "
-      "at least {} calls would have failed (CROSSSLOT), and {} clients are at a standalone or "
-      "Sentinel port. With shards, a program needs a cluster client, and the keys of a command "
-      "need one hash tag. When the programs are ready, give --force",
-      calls, clients));
 }
 
 // --- joining -------------------------------------------------------------------------------------
@@ -149,6 +144,65 @@ std::string note_on_other_users(Clusters& clusters, ShardAdmin& model) {
         cluster.number(), model.number());
   }
   return "";
+}
+
+ReplacementPlan make_plan(const Topology& granted, const std::vector<ShardAdmin*>& survivors,
+                          const std::vector<ShardAdmin*>& candidates) {
+  std::vector<ShardRecord> records;
+  for (const ShardAdmin* survivor : survivors) records.push_back(survivor->record());
+  std::map<uint32_t, ShardRecord> replacements;
+  for (const ShardAdmin* candidate : candidates)
+    replacements[candidate->number()] = candidate->record();
+  return plan_replacement(granted, records, replacements);
+}
+
+// Gossip goes only to the logged addresses. So if those of all shards have changed, none finds
+// another. Shard 1 comes first, because the others confirm a login only once they reach it.
+Result<> exchange_addresses(const std::vector<ShardAdmin*>& shards) {
+  Topology known = shards.front()->record().topology;
+  for (const ShardAdmin* shard : shards) known.merge(shard->record().topology);
+  for (ShardAdmin* shard : shards) {
+    const auto has_same_nodes = [&shard](const auto& entry) {
+      const ShardInfo* ours = shard->record().topology.find(entry.first);
+      return ours == nullptr || ours->nodes == entry.second.nodes;
+    };
+    if (!std::ranges::all_of(known.shards, has_same_nodes)) RAFTKV_TRY(shard->learn(known));
+  }
+  return {};
+}
+
+// --- what a cluster's data are worth -------------------------------------------------------------
+
+std::string moment_text(int64_t unix_ms) {
+  const std::time_t seconds = unix_ms / 1000;
+  std::tm local{};
+  ::localtime_r(&seconds, &local);
+  return fmt::format("{:%F %T %z}", local);
+}
+
+// One line for each group of the slots that the cluster gets: to which moment they go back.
+std::string describe_data(const ShardAdmin& cluster, const SlotMap& planned) {
+  const ShardRecord& record = cluster.record();
+  const SlotCoverage coverage = coverage_of(record, cluster.number(), planned);
+  SlotSet rest = planned.slots_of(cluster.number());
+  std::string text =
+      fmt::format("Shard {} gets {}.\n", cluster.number(), plural(rest.size(), "slot"));
+  const auto describe = [&](const SlotSet& slots, std::string_view fate) {
+    if (!(slots & rest).empty()) text += fmt::format("  {}: {}\n", (slots & rest).text(), fate);
+    rest = rest - slots;
+  };
+  describe(coverage.missing, "not in its data; all their keys are lost");
+  // These keys stay, because they may be the only copy.
+  describe(coverage.partial,
+           "its data are from the middle of their move; keys may be missing or outdated, and a "
+           "large value may lack its end and its TTL");
+  for (const auto& [slots, unix_ms] : record.restored)
+    describe(slots, "back to " + moment_text(unix_ms));
+  if (record.replaced)
+    describe(rest, "back to before these nodes were replaced; all writes since then are lost");
+  describe(rest, record.data_time_ms != 0 ? "back to " + moment_text(record.data_time_ms)
+                                          : "back to the last log entry of its surviving node");
+  return text;
 }
 
 // --- create --------------------------------------------------------------------------------------
@@ -199,7 +253,7 @@ Result<SlotMap> restored_slots(const Clusters& clusters) {
   return slots;
 }
 
-Result<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
+Result<std::string> make_ordinary(ShardAdmin& cluster, JoinOptions options) {
   if (cluster.report().phase == ShardPhase::kSingle) return "The cluster serves all slots.";
   if (!is_restored(cluster)) return cluster.error("needs other shards: give an address of each");
   if (!cluster.record().importing.empty()) {
@@ -208,7 +262,7 @@ Result<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
         "the shard's own keys");
   }
   const SlotSet lacking = SlotSet::all() - cluster.record().owned();
-  if (!force && !lacking.empty()) {
+  if (!options.force && !lacking.empty()) {
     return cluster.error(fmt::format(
         "lacks the keys of the slots {}. Give an address of each restored shard; or --force, to "
         "make this one an ordinary cluster for good",
@@ -217,66 +271,160 @@ Result<std::string> make_ordinary(ShardAdmin& cluster, bool force) {
   Topology topology{.deployment = random_id(kDeploymentIdDigits)};
   topology.shards[1] = cluster.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
-  RAFTKV_TRY(join_as(1, cluster, topology, 0));
+  if (!options.dry_run) RAFTKV_TRY(join_as(1, cluster, topology, 0));
   return fmt::format(
-      "The restored shard is an ordinary cluster now. Slots whose keys it lacks: {}.",
+      "The restored shard {}. Slots whose keys it lacks: {}.",
+      options.dry_run ? "would become an ordinary cluster" : "is an ordinary cluster now",
       slots_text(lacking));
 }
 
-// Joins the shard whose users, libraries and settings the others get. A new deployment id keeps
-// restored shards apart from their originals, which may still run.
-Result<ShardAdmin*> found_deployment(Clusters& clusters, bool force) {
+// A new deployment id keeps restored shards apart from their originals, which may still run.
+Result<std::string> found_deployment(Clusters& clusters, JoinOptions options) {
   if (clusters[0].number() != 1) {
     return std::unexpected("shard 1 is missing: one of the clusters needs the setting shard = 1");
   }
   const bool restores = std::ranges::any_of(clusters, is_restored);
+  // The others get its users, libraries and settings.
   ShardAdmin& source = *std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
     return is_restored(cluster) ? cluster.record().shared_version + 1 : 0;
   });
   const auto slots =
-      RAFTKV_TRY(restores ? restored_slots(clusters) : equal_shares(clusters, force));
+      RAFTKV_TRY(restores ? restored_slots(clusters) : equal_shares(clusters, options.force));
   Topology topology{.deployment = random_id(kDeploymentIdDigits), .slots = slots};
+  std::string report;
   for (ShardAdmin& cluster : clusters) {
     RAFTKV_TRY(check_compatible(cluster, source));
+    RAFTKV_TRY(check_same_version(cluster, source));
     list_cluster(topology, cluster);
+    if (restores) report += describe_data(cluster, slots);
   }
+  if (options.dry_run)
+    return fmt::format("{}The deployment would have {} shards.", report, clusters.size());
   RAFTKV_TRY(join_as(source.number(), source, topology, 0));
-  return &source;
+  RAFTKV_TRY(join_all(clusters, topology, source.record().shared_version));
+  return fmt::format("{}The deployment has {} shards.{}", report, clusters.size(),
+                     note_on_other_users(clusters, source));
+}
+
+// The first run may have used the grants of the clusters that have not joined, so they get new
+// ones.
+Result<std::string> complete_deployment(Clusters& clusters, JoinOptions options) {
+  const std::vector<ShardAdmin*> joined = select(clusters, true);
+  const std::vector<ShardAdmin*> candidates = select(clusters, false);
+  Topology topology = joined.front()->record().topology;
+  for (const ShardAdmin* shard : joined) {
+    if (shard->record().topology.deployment == topology.deployment)
+      topology.merge(shard->record().topology);
+  }
+  for (const ShardAdmin& cluster : clusters) {
+    const bool expected =
+        awaits(topology, cluster.number()) &&
+        topology.find(cluster.number())->cluster_id == cluster.report().self.cluster_id;
+    if (has_joined(cluster) ? lists(topology, cluster) : expected) continue;
+    return cluster.error(fmt::format(
+        "is not in the deployment that shard {} has joined. raftkv-cli shards add adds an empty "
+        "cluster, and shards replace one that stands for a lost shard",
+        joined.front()->number()));
+  }
+  const size_t count = topology.live_shards().size();
+  if (!candidates.empty() && clusters.size() != count)
+    return std::unexpected(
+        fmt::format("the deployment has {} shards; give an address of each", count));
+  if (!options.dry_run) RAFTKV_TRY(exchange_addresses(joined));
+  for (const ShardAdmin* candidate : candidates) list_cluster(topology, *candidate);
+  RAFTKV_TRY(verify_grants(topology, candidates, joined));
+  if (options.dry_run) return fmt::format("The deployment would have {} shards.", count);
+  if (!candidates.empty()) RAFTKV_TRY(commit_grants(topology, candidates, joined));
+  const ReplacementPlan plan = make_plan(topology, joined, candidates);
+  RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
+  return fmt::format("The deployment has {} shards.{}", count,
+                     note_on_other_users(clusters, *joined.front()));
+}
+
+// --- add -----------------------------------------------------------------------------------------
+
+// The value has warnings for the user.
+Result<std::string> check_new_shard(ShardAdmin& cluster, ShardAdmin& first,
+                                    const Topology& topology, bool force) {
+  if (cluster.number() == 1)
+    return cluster.error("needs a number of its own: start it with the setting shard = 2 or more");
+  if (has_joined(cluster)) return cluster.error("belongs to another deployment");
+  if (topology.is_live(cluster.number()) &&
+      (!awaits(topology, cluster.number()) || !topology.slots.slots_of(cluster.number()).empty())) {
+    return cluster.error(
+        "has a number that is taken. Change its setting `shard`; or, if that shard is lost, run "
+        "raftkv-cli shards replace");
+  }
+  RAFTKV_TRY(check_empty(cluster));
+  RAFTKV_TRY(check_compatible(cluster, first));
+  RAFTKV_TRY(check_same_version(cluster, first));
+  if (!force && cluster.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(cluster, first));
+  return first.record().is_alone() ? check_programs_ready(first, force) : "";
+}
+
+// Returns the topology that lists the cluster.
+Result<Topology> grant_number(ShardAdmin& cluster, ShardAdmin& first, Topology topology) {
+  if (!lists(topology, first) ||
+      first.record().self().cluster_id != first.report().self.cluster_id) {
+    topology = {.deployment = random_id(kDeploymentIdDigits)};
+    list_cluster(topology, first);
+    topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
+    RAFTKV_TRY(join_as(1, first, topology, 0));
+  }
+  // While it was alone, it has not recorded changes of its members.
+  topology.shards.at(1).nodes = first.report().self.nodes;
+  list_cluster(topology, cluster);
+  // The other shards hear of the grant from shard 1, which refuses a number that is taken
+  // meanwhile.
+  RAFTKV_TRY(commit_grants(topology, std::vector{&cluster}, std::vector{&first}));
+  return topology;
 }
 
 // --- replace -------------------------------------------------------------------------------------
 
-// Only the other shards know which slots a lost one had, so all of them must answer. Returns the
-// one with the newest shared state.
-Result<ShardAdmin*> newest_survivor(DeploymentAdmin& deployment, const std::set<uint32_t>& lost) {
-  ShardAdmin* newest = nullptr;
+// Only the other shards know which slots a lost one had, so all of them must answer.
+Result<std::vector<ShardAdmin*>> find_survivors(DeploymentAdmin& deployment,
+                                                const std::vector<ShardAdmin*>& candidates) {
+  std::vector<ShardAdmin*> survivors;
   for (auto& [number, shard] : deployment.shards()) {
     const bool runs = shard && has_joined(*shard) && lists(deployment.topology(), *shard);
-    if (lost.contains(number)) {
+    if (std::ranges::count(candidates, number, &ShardAdmin::number) != 0) {
+      // The survivors would refuse, too, but only after waiting for its silence.
       if (runs) return shard->error("still serves. To replace it anyway, stop its nodes first");
     } else if (!runs) {
       return std::unexpected(
           (shard ? shard->error("does not serve").error() : shard.error()).text +
           ". All other shards must answer; if that one is lost, too, replace both at once");
-    } else if (newest == nullptr ||
-               shard->record().shared_version > newest->record().shared_version) {
-      newest = &*shard;
+    } else {
+      survivors.push_back(&*shard);
     }
   }
-  if (newest != nullptr && newest->record().shared_version != 0) return newest;
+  if (std::ranges::any_of(survivors,
+                          [](const ShardAdmin* one) { return one->record().shared_version != 0; }))
+    return survivors;
   return std::unexpected(
       "no other shard serves. Give --nodes an address of one. If all were lost, restore all, and "
       "run raftkv-cli shards create");
 }
 
+Result<> check_newest_states(const ShardAdmin& cluster, const SlotMap& planned) {
+  const SlotSet unsearched = coverage_of(cluster.record(), cluster.number(), planned).unsearched;
+  if (unsearched.empty()) return {};
+  return cluster.error(fmt::format(
+      "has data from before the shard got the slots {}. The archive of their former owner may have "
+      "their keys. Stop these nodes, delete their data directories, and start them from the file "
+      "of raftkv-cli restore LOCATION --shard {} --slots {} --out FILE. Or give --force, to do "
+      "without those keys",
+      slots_text(unsearched), cluster.number(), planned.slots_of(cluster.number()).text()));
+}
+
 Result<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardAdmin& survivor) {
-  const ShardInfo* listed = topology.find(cluster.number());
-  if (listed == nullptr || listed->left)
+  if (!topology.is_live(cluster.number()))
     return cluster.error("has a number that the deployment lacks; raftkv-cli shards add adds it");
-  if (has_joined(cluster) ||
-      (is_restored(cluster) && cluster.record().topology.deployment != topology.deployment)) {
-    return cluster.error("belongs to another deployment, or is no longer listed in this one");
-  }
+  // Slots that were restored from a backup of the time before any shards name no deployment.
+  if (const std::string& own = cluster.record().topology.deployment;
+      is_restored(cluster) && !own.empty() && own != topology.deployment)
+    return cluster.error("belongs to another deployment");
   if (!is_restored(cluster) && cluster.report().keys != 0) {
     return cluster.error(
         "has keys, but was not restored from a shard. If its backup is older than the shards, stop "
@@ -288,64 +436,31 @@ Result<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardA
 
 }  // namespace
 
-Result<std::string> create_deployment(Clusters clusters, bool force) {
+Result<std::string> create_deployment(Clusters clusters, JoinOptions options) {
   RAFTKV_TRY(sort_by_number(clusters));
-  const auto joined = std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
-    return has_joined(cluster) ? cluster.record().shared_version + 1 : 0;
-  });
-  if (clusters.size() == 1 && !has_joined(*joined)) return make_ordinary(clusters[0], force);
-  const auto source =
-      RAFTKV_TRY(has_joined(*joined) ? &*joined : found_deployment(clusters, force));
-  const ShardRecord record = source->record();
-  for (const ShardAdmin& cluster : clusters) {
-    if (has_joined(cluster) ? cluster.record().topology.deployment == record.topology.deployment
-                            : awaits(record.topology, cluster)) {
-      continue;
-    }
-    return cluster.error(fmt::format(
-        "is not in the deployment that shard {} has joined. raftkv-cli shards add adds an empty "
-        "cluster, and shards replace one that stands for a lost shard",
-        record.number));
-  }
-  const uint64_t version = std::max(record.shared_version, record.required_version);
-  RAFTKV_TRY(join_all(clusters, record.topology, version));
-  return fmt::format("The deployment has {} shards.{}", record.topology.live_shards().size(),
-                     note_on_other_users(clusters, *source));
+  if (std::ranges::any_of(clusters, has_joined)) return complete_deployment(clusters, options);
+  return clusters.size() == 1 ? make_ordinary(clusters[0], options)
+                              : found_deployment(clusters, options);
 }
 
-Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, bool force) {
+Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster,
+                              JoinOptions options) {
   const auto found = deployment.serving(1);
   if (!found)
     return std::unexpected(found.error().text + ". Give --nodes an address of the deployment");
   ShardAdmin& first = **found;
   const uint32_t number = cluster.number();
   Topology topology = deployment.topology();
-  const bool repeats = has_joined(cluster) ? lists(topology, cluster) : awaits(topology, cluster);
-  if (number == 1 && !repeats)
-    return cluster.error("needs a number of its own: start it with the setting shard = 2 or more");
-  if (!repeats) {
-    if (has_joined(cluster)) return cluster.error("belongs to another deployment");
-    if (const ShardInfo* taken = topology.find(number); taken != nullptr && !taken->left) {
-      return cluster.error(
-          "has a number that is taken. Change its setting `shard`; or, if that shard is lost, run "
-          "raftkv-cli shards replace");
-    }
-    Result<> may = check_empty(cluster);
-    if (may) may = check_compatible(cluster, first);
-    const bool has_left = cluster.report().phase == ShardPhase::kLeft;
-    if (may && !force && !has_left) may = check_nothing_overwritten(cluster, first);
-    if (may && !force && first.record().is_alone()) may = check_clients_ready(first);
-    if (may && !lists(topology, first)) {
-      topology = {.deployment = random_id(kDeploymentIdDigits)};
-      list_cluster(topology, first);
-      topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
-      may = join_as(1, first, topology, 0);
-    }
-    list_cluster(topology, cluster);
-    // Shard 1 refuses the number if another cluster has got it meanwhile.
-    if (may) may = first.learn(topology);
-    if (may) may = first.refresh();
-    if (!may) return std::unexpected(may.error());
+  const bool repeats = has_joined(cluster) && lists(topology, cluster);
+  const auto warnings =
+      RAFTKV_TRY(repeats ? "" : check_new_shard(cluster, first, topology, options.force));
+  if (options.dry_run)
+    return fmt::format("{}Shard {} {}.", warnings, number,
+                       repeats ? "has joined already" : "would be added");
+  if (repeats) {
+    RAFTKV_TRY(exchange_addresses({&first, &cluster}));
+  } else {
+    topology = RAFTKV_TRY(grant_number(cluster, first, std::move(topology)));
   }
   Clusters joining;
   joining.push_back(std::move(cluster));
@@ -356,56 +471,47 @@ Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, b
         all.error().text, number));
   }
   const size_t slots = topology.slots.slots_of(number).size();
-  return fmt::format("Shard {} serves, and has {} slots.{}{}", number, slots,
+  return fmt::format("{}Shard {} serves, and has {} slots.{}{}", warnings, number, slots,
                      slots == 0 ? " Next: raftkv-cli shards rebalance" : "",
                      note_on_other_users(joining, first));
 }
 
-Result<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters) {
+Result<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters,
+                                   JoinOptions options) {
   RAFTKV_TRY(sort_by_number(clusters));
-  std::set<uint32_t> lost;
-  for (const ShardAdmin& cluster : clusters) {
-    if (!has_joined(cluster) || !lists(deployment.topology(), cluster))
-      lost.insert(cluster.number());
+  Topology granted = deployment.topology();
+  for (const ShardAdmin* joined : select(clusters, true)) {
+    if (lists(granted, *joined)) continue;
+    return joined->error(
+        "belongs to another deployment, or has yet to hear that it was replaced; check that it "
+        "reaches the peer ports of the other shards");
   }
-  const auto survivor = RAFTKV_TRY(newest_survivor(deployment, lost));
-  Topology topology = deployment.topology();
-  for (ShardAdmin& cluster : clusters) {
-    if (!lost.contains(cluster.number())) continue;
-    RAFTKV_TRY(check_replacement(cluster, topology, *survivor));
-    if (!awaits(topology, cluster)) list_cluster(topology, cluster);
+  const std::vector<ShardAdmin*> candidates = select(clusters, false);
+  const auto survivors = RAFTKV_TRY(find_survivors(deployment, candidates));
+  for (ShardAdmin* candidate : candidates) {
+    RAFTKV_TRY(check_replacement(*candidate, granted, *survivors.front()));
+    list_cluster(granted, *candidate);
   }
-  // From now on the others ignore the old groups. So the maps that are read next are final.
-  RAFTKV_TRY(deployment.teach(topology));
-  RAFTKV_TRY(lost.empty() ? Result<>() : deployment.end_all_migrations());
-  topology.merge(deployment.topology());
-  // A salvaged log may end with a handoff that was undone, so the others win a tie.
-  for (const ShardAdmin& cluster : clusters) {
-    if (is_restored(cluster)) topology.slots.merge(cluster.record().topology.slots);
+  RAFTKV_TRY(verify_grants(granted, candidates, survivors));
+  ReplacementPlan plan = make_plan(granted, survivors, candidates);
+  for (const ShardAdmin* candidate : candidates) {
+    if (!options.force) RAFTKV_TRY(check_newest_states(*candidate, plan.topology.slots));
+  }
+  if (!options.dry_run) {
+    RAFTKV_TRY(commit_grants(granted, candidates, survivors));
+    // The survivors ignore the old groups from now on, so only this plan is final.
+    plan = make_plan(granted, survivors, candidates);
   }
   std::string report;
-  for (const ShardAdmin& cluster : clusters) {
-    if (!lost.contains(cluster.number())) continue;
-    const SlotSet slots = topology.slots.slots_of(cluster.number());
-    SlotOwner owner = topology.slots.newest(slots);
-    owner.shard = cluster.number();
-    owner.epoch += kReplacedEpochStep;
-    topology.slots.assign(slots, owner);
-    // These keys stay, because they may be the only copy.
-    const SlotSet partial = slots & cluster.record().importing;
-    const SlotSet lacking =
-        is_restored(cluster) ? slots - cluster.record().owned() - partial : slots;
-    report += fmt::format("Shard {} is replaced. Its slots: {}; of those not in its data: {}.\n",
-                          cluster.number(), slots_text(slots), slots_text(lacking));
-    if (partial.empty()) continue;
-    report += fmt::format(
-        "Its data are from the middle of a move of the slots {}. Their keys may be missing or "
-        "outdated, and a large value may lack its end and its TTL.\n",
-        slots_text(partial));
-  }
-  RAFTKV_TRY(deployment.teach(topology));
-  RAFTKV_TRY(join_all(clusters, topology, survivor->record().shared_version));
-  return report + "All shards serve.";
+  for (const ShardAdmin* candidate : candidates)
+    report += describe_data(*candidate, plan.topology.slots);
+  if (candidates.empty()) report = "These clusters have joined already, so nothing is replaced.\n";
+  if (options.dry_run) return report + "Nothing was changed.";
+  RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
+  return report +
+         "All shards serve. Keep the old nodes stopped: one that reaches no other shard would "
+         "still serve its clients. Next: raftkv-cli backup" +
+         note_on_other_users(clusters, *survivors.front());
 }
 
 }  // namespace raftkv::client

@@ -27,6 +27,7 @@ Result<ShardReport> read_shard_report(ClusterClient& shard) {
                      .keys = fields["keys"].integer,
                      .used_memory = fields["used_memory"].integer,
                      .maxmemory = fields["maxmemory"].integer,
+                     .refuses_imports = fields["refuses_imports"].integer != 0,
                      .time_ms = fields["time_ms"].integer,
                      .cluster_version = fields["cluster_version"].integer,
                      .cross_slot_calls = fields["cross_slot_calls"].integer,

@@ -13,7 +13,6 @@ namespace {
 
 // The progress texts of the batches. After the second one the target holds early clients.
 constexpr char kCopyingProgress[] = "copying";
-constexpr char kFinalProgress[] = "final";
 
 constexpr size_t kWritesReadBytes = size_t{64} << 10;
 constexpr uint64_t kCatchUpBytesMax = uint64_t{4} << 20;
@@ -59,7 +58,7 @@ Result<> SlotCopier::finish_at(uint64_t offset) {
   while (offset_ < offset) {
     RAFTKV_TRY(apply_some());
   }
-  writer_.send(kFinalProgress);
+  writer_.send(std::string(mover_frame::kFinalBatch));
   return writer_.drain();
 }
 

@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/connection.h"
 #include "client/transfer/spool.h"
 

@@ -100,9 +100,10 @@ bool BatchWriter::may_have_hit_a_limit() const {
   return error_ && (error_->starts_with("OOM ") || error_->starts_with("ERR "));
 }
 
-bool BatchWriter::is_out_of_memory() const {
+bool BatchWriter::is_out_of_room() const {
   const std::lock_guard lock(mutex_);
-  return error_ && error_->starts_with("OOM ");
+  return error_ && (error_->starts_with("OOM ") || error_->starts_with("NOSPACE ") ||
+                    error_->starts_with("MISCONF "));
 }
 
 bool BatchWriter::was_taken_over() const {

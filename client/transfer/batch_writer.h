@@ -47,7 +47,7 @@ class BatchWriter {
   Result<> status() const;
   // True if the cluster has stopped the batch as a whole: OOM, or ERR as at its time limit.
   bool may_have_hit_a_limit() const;
-  bool is_out_of_memory() const;
+  bool is_out_of_room() const;
   // True if the error is that the token has lost its validity.
   bool was_taken_over() const;
 

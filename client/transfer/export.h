@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "client/admin/snapshot.h"
 
 namespace raftkv::client {

@@ -176,6 +176,14 @@ groups:
           summary: "shard {{ $labels.shard }} of {{ $labels.job }} does not answer another shard, so its slots may be unavailable"
           description: "It has no leader, was restored, or can't be reached at its peer ports. Run raftkv-cli doctor."
 
+      - alert: RaftkvShardHasNoBackup
+        expr: max by (job, shard) (label_replace(raftkv_shard_backup_missing, "shard", "$1", "other", "(.*)")) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "shard {{ $labels.shard }} of {{ $labels.job }} owns slots, and lacks the backup that other shards have"
+          description: "A restore would fail. Check that raftkv-cli backup reaches this shard: journalctl -u raftkv-backup."
+
       - alert: RaftkvShardHasNotJoined
         expr: max by (job, shard, phase) (raftkv_shard_phase{phase=~"waiting|detached|joining"} and on (job, instance) raftkv_raft_is_leader == 1)
         for: 5m

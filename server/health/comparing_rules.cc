@@ -203,13 +203,23 @@ void compare_releases(const MemberStatuses& members, std::vector<Finding>& all) 
   }
 }
 
-void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) {
+void diagnose_upgrade(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  const VersionStatus& versions = cluster.versions;
   std::vector<uint64_t> newer;
   std::vector<uint64_t> others;
   for (const auto& [id, supported] : versions.supported) {
     (supported > versions.cluster ? newer : others).push_back(id);
   }
   if (versions.cluster == 0 || newer.empty()) return;
+  for (const ShardLink& link : other_shards(cluster)) {
+    if (link.current() != nullptr && link.summary->supported_version > versions.cluster) continue;
+    return all.push_back(
+        {Severity::kNote, Rule::kUpgrade, 0,
+         fmt::format("An upgrade is unfinished: shard {} has cluster version {}, and not all nodes "
+                     "of shard {} are known to support a newer one.",
+                     cluster.shard.number, versions.cluster, link.shard),
+         "Start the new release on all nodes of all shards. Then: raftkv-cli upgrade finish"});
+  }
   all.push_back(
       {Severity::kNote, Rule::kUpgrade, 0,
        fmt::format("An upgrade is unfinished: the cluster has version {}, and {} could use a newer "
@@ -421,7 +431,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   diagnose_cluster_time(cluster, members, all);
   compare_settings(members, all);
   diagnose_voters(cluster, all);
-  diagnose_upgrade(cluster.versions, all);
+  diagnose_upgrade(cluster, all);
   compare_releases(members, all);
   diagnose_flushes(members, all);
   diagnose_backup(cluster, all);

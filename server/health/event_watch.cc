@@ -188,8 +188,10 @@ void EventWatch::on_shards(const ClusterStatus& cluster) {
     report_(now.phase == ShardPhase::kDetached ? Severity::kError : Severity::kNote, "shards",
             shard_phase_text(now));
   }
-  for (const NodeReport::ShardLink& link : cluster.shard_links) {
-    if (link.silent_us >= kSilentShardUs) {
+  // Without a leader this node hears no shard, whether or not that runs.
+  if (cluster.leader == 0) return;
+  for (const ShardLink& link : other_shards(cluster)) {
+    if (link.is_silent()) {
       if (silent_shards_.insert(link.shard).second)
         report_(Severity::kWarning, "shards", fmt::format("Shard {} does not answer.", link.shard));
     } else if (link.heard && silent_shards_.erase(link.shard) != 0) {

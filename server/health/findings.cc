@@ -266,9 +266,9 @@ std::string learners_text(const ClusterStatus& cluster) {
 }
 
 std::string restore_window_text(const ClusterStatus& cluster) {
-  const BackupStatus* backup = cluster.backups.longest();
-  if (backup == nullptr) return "";
-  return fmt::format(" The backup reaches back {}.", duration_text(*backup->window_s * 1'000'000));
+  const std::optional<uint64_t> window_s = backup_of_all_shards(cluster).window_s;
+  if (!window_s) return "";
+  return fmt::format(" The backup reaches back {}.", duration_text(*window_s * 1'000'000));
 }
 
 // Summarizes a cluster that has a leader and a quorum.
@@ -350,10 +350,17 @@ std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
   return std::nullopt;
 }
 
-}  // namespace
+// The findings that do not depend on the summaries of other shards.
+struct OwnFindings {
+  std::vector<Finding> all{};
+  size_t spare = 0;  // how many nodes of this shard may be taken down
+  bool is_member = true;
+  bool serves = false;  // this node knows a leader and a quorum
+};
 
-std::vector<Finding> findings(const ClusterStatus& cluster) {
-  if (auto alone = diagnose_not_a_member(cluster)) return {std::move(*alone)};
+OwnFindings diagnose_own_shard(const ClusterStatus& cluster) {
+  if (auto alone = diagnose_not_a_member(cluster))
+    return {.all = {std::move(*alone)}, .is_member = false};
   std::vector<Finding> all;
   if (auto writes = diagnose_stalled_writes(cluster)) all.push_back(std::move(*writes));
   for (const MemberStatus& member : cluster.members) diagnose_member(cluster, member, all);
@@ -369,17 +376,51 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
     all.insert(all.begin(), missing.begin(), missing.end());
   }
   if (lack) all.insert(all.begin(), *lack);
+  return {.all = std::move(all), .spare = spare, .serves = !lack};
+}
+
+// Shards may share machines, so the one that can spare the fewest nodes counts.
+std::string cluster_summary_text(const ClusterStatus& cluster, size_t spare) {
+  std::string limit;
+  for (const ShardLink& link : other_shards(cluster)) {
+    const ShardSummary* theirs = link.current();
+    if (theirs != nullptr && theirs->spare_nodes >= spare) continue;
+    spare = theirs != nullptr ? theirs->spare_nodes : 0;
+    limit = theirs != nullptr ? fmt::format(" Shard {} has the fewest nodes to spare.", link.shard)
+                              : fmt::format(" The state of shard {} is not known.", link.shard);
+  }
+  return summary_text(cluster, Quorum(cluster), spare) + limit + restore_window_text(cluster);
+}
+
+}  // namespace
+
+std::vector<Finding> findings(const ClusterStatus& cluster) {
+  OwnFindings own = diagnose_own_shard(cluster);
+  std::vector<Finding> all = std::move(own.all);
+  if (!own.is_member) return all;
+  diagnose_other_shards(cluster, all);
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
+  const std::string summary = cluster_summary_text(cluster, own.spare);
   if (all.empty() || all.front().severity < Severity::kWarning) {
-    all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0,
-                             "All is well: " + summary_text(cluster, quorum, spare) +
-                                 restore_window_text(cluster)});
-  } else if (!lack && all.front().severity == Severity::kWarning) {
+    all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0, "All is well: " + summary});
+  } else if (own.serves && all.front().severity == Severity::kWarning) {
     // A warning may stay for months, so the summary ("One may be taken down") is appended to it. An
     // error gets none, because no node should be taken down then.
-    all.front().what += " " + summary_text(cluster, quorum, spare) + restore_window_text(cluster);
+    all.front().what += " " + summary;
   }
   return all;
+}
+
+ShardSummary summarize_shard(const ClusterStatus& cluster) {
+  const OwnFindings own = diagnose_own_shard(cluster);
+  ShardSummary summary = measure_shard(cluster);
+  const auto worst = std::ranges::max_element(own.all, {}, &Finding::severity);
+  if (worst != own.all.end() && worst->severity >= Severity::kWarning) {
+    summary.severity = worst->severity;
+    summary.problem = worst->what;
+  }
+  summary.spare_nodes = summary.severity == Severity::kError ? 0 : own.spare;
+  return summary;
 }
 
 }  // namespace raftkv::server

@@ -12,6 +12,7 @@
 #include "server/health/node_report.h"
 #include "server/health/process_status.h"
 #include "server/stats/finding.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 
@@ -29,9 +30,6 @@ struct MemberStatus {
   int64_t clock_us = 0;                // how far its clock is ahead of this node's
   std::optional<NodeReport> report{};  // its newest report about itself
 };
-
-// Another shard counts as silent after this time, which is longer than its failover.
-inline constexpr uint64_t kSilentShardUs = 5'000'000;
 
 // The cluster as one node sees it.
 struct ClusterStatus {
@@ -51,12 +49,24 @@ struct ClusterStatus {
   BackupsStatus backups{};
   std::string import_source{};  // empty unless the cluster is in import mode
   ShardStatus shard{};
-  std::vector<NodeReport::ShardLink> shard_links{};  // from the leader's report; else empty
+  std::vector<ShardLink> shard_links{};  // this shard first; empty until a leader has reported
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all
 // is well. Unless it is an error, it also names the leader, and says whether a node may be taken
 // down. Where the cause of a problem is known, its symptoms have no findings of their own.
 std::vector<Finding> findings(const ClusterStatus& cluster);
+
+// What the leader tells the other shards, and its followers. The findings that other shards have
+// reported are left out.
+ShardSummary summarize_shard(const ClusterStatus& cluster);
+
+// The backup of all shards that own slots: the age of the oldest and the shortest window. Nothing
+// if one of them has no backup, or has not reported.
+struct BackupOfAllShards {
+  std::optional<uint64_t> age_s{};
+  std::optional<uint64_t> window_s{};
+};
+BackupOfAllShards backup_of_all_shards(const ClusterStatus& cluster);
 
 }  // namespace raftkv::server

@@ -112,6 +112,7 @@ HealthMonitor::HealthMonitor(Host& host, const ProcessStatus& process, std::stri
 void HealthMonitor::tick(uint64_t now_us) {
   update_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
   if (now_us_ == 0) leader_last_known_us_ = disk_progress_us_ = now_us;
+  const uint64_t elapsed_us = now_us_ == 0 ? 0 : now_us - now_us_;
   now_us_ = now_us;
   update_caught_up();
   const uint64_t second = host_.node.wall_us() / 1'000'000;
@@ -119,8 +120,8 @@ void HealthMonitor::tick(uint64_t now_us) {
   if (!again) own_ = build_own_report();
   update_followers();
   update_unreachable();
-  update_shard_links();
   update_disk_wait();
+  update_shard_links(elapsed_us);
   broadcast_report();
   if (again) return;
   // Keeps the samples in order for the status page's charts, even if the wall clock was set back.
@@ -254,25 +255,54 @@ void HealthMonitor::update_unreachable() {
   }
 }
 
-void HealthMonitor::update_shard_links() {
-  own_.shard_links.clear();
-  const auto before = std::exchange(awaited_versions_, {});
+// What was known stays, and ages, while there is no leader or a new one has yet to hear a shard.
+void HealthMonitor::update_shard_links(uint64_t elapsed_us) {
   ShardStatus shard = host_.dataset.shard();
-  if (shard.contacts.empty()) return;
+  std::vector<ShardLink> links = {{.shard = shard.number}};
+  for (const uint32_t number : shard.record.topology.live_shards()) {
+    if (number != shard.number) links.push_back({.shard = number});
+  }
+  const bool leads = own_.leader != 0 && own_.leader == host_.cluster.self_id();
+  if (!leads) awaited_versions_.clear();
+  const NodeReport* leader = report_of(own_.leader);
+  const std::vector<ShardLink> reported = leads ? measure_shard_links(std::move(shard))
+                                          : leader != nullptr ? leader->shard_links
+                                                              : std::vector<ShardLink>();
+  for (ShardLink& link : links) {
+    const ShardLink* news = link_to(link.shard, reported);
+    const ShardLink* before = link_to(link.shard, shard_links_);
+    if (news != nullptr) link = *news;
+    if (before == nullptr || (news != nullptr && (news->heard || !leads))) continue;
+    link.silent_us = std::max(link.silent_us, before->silent_us + elapsed_us);
+    link.summary = before->summary;
+  }
+  shard_links_ = std::move(links);
+  if (leads) {
+    shard_links_.front().silent_us = 0;
+    shard_links_.front().summary = summarize_shard(cluster());
+  }
+  own_.shard_links = leads ? shard_links_ : std::vector<ShardLink>();
+}
+
+std::vector<ShardLink> HealthMonitor::measure_shard_links(ShardStatus shard) {
+  const auto before = std::exchange(awaited_versions_, {});
   shard.contacts.push_back({.shard = shard.number, .shared_version = shard.record.shared_version});
   const uint64_t newest =
       std::ranges::max(shard.contacts, {}, &ShardContact::shared_version).shared_version;
+  std::vector<ShardLink> links;
   for (const ShardContact& contact : shard.contacts) {
     // Times one version, because a shard may always lag a little while the changes go on.
     const auto known = before.find(contact.shard);
     const bool lacks = known != before.end() && contact.shared_version < known->second.version;
     const AwaitedVersion awaited = lacks ? known->second : AwaitedVersion{newest, now_us_};
     awaited_versions_[contact.shard] = awaited;
-    own_.shard_links.push_back({.shard = contact.shard,
-                                .heard = contact.shared_version != 0,
-                                .silent_us = contact.silent_us,
-                                .outdated_us = now_us_ - awaited.since_us});
+    links.push_back({.shard = contact.shard,
+                     .heard = contact.shared_version != 0,
+                     .silent_us = contact.silent_us,
+                     .outdated_us = now_us_ - awaited.since_us,
+                     .summary = contact.summary});
   }
+  return links;
 }
 
 void HealthMonitor::update_disk_wait() {
@@ -456,7 +486,7 @@ ClusterStatus HealthMonitor::cluster() const {
   result.backups = host_.persistence.backups();
   result.import_source = host_.dataset.import_source();
   result.shard = host_.dataset.shard();
-  if (const NodeReport* leader = report_of(status.leader)) result.shard_links = leader->shard_links;
+  result.shard_links = shard_links_;
   for (const Member& member : host_.cluster.members()) {
     result.members.push_back(member_status(member, status));
   }

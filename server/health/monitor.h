@@ -56,7 +56,8 @@ class HealthMonitor {
   void update_members(uint64_t since_us);
   void update_followers();
   void update_unreachable();
-  void update_shard_links();
+  void update_shard_links(uint64_t elapsed_us);
+  std::vector<ShardLink> measure_shard_links(ShardStatus shard);
   void update_disk_wait();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
@@ -83,6 +84,7 @@ class HealthMonitor {
   // By member: since when the member has been reachable for the leader, but not for this node.
   std::map<uint64_t, uint64_t> unreachable_since_us_;
   std::map<uint32_t, AwaitedVersion> awaited_versions_;  // by shard
+  std::vector<ShardLink> shard_links_;                   // ClusterStatus::shard_links
   uint64_t measured_unix_second_ = 0;                    // the Unix time of the last measurement
   bool caught_up_ = false;
   uint64_t catch_up_index_ = 0;  // the commit index that caught_up() waits for; 0: not known

@@ -3,6 +3,7 @@
 #include "base/wire.h"
 #include "server/peer/tagged_fields.h"
 #include "server/replica/format/side_message.h"
+#include "server/replica/format/summary_codec.h"
 
 namespace raftkv::server {
 
@@ -100,28 +101,29 @@ std::vector<NodeReport::Follower> decode_followers(std::string_view bytes) {
   return followers;
 }
 
-std::string encode_shard_links(const std::vector<NodeReport::ShardLink>& links) {
+std::string encode_shard_links(const std::vector<ShardLink>& links) {
   std::string bytes;
-  for (const NodeReport::ShardLink& link : links) {
-    put_fixed(bytes, link.shard);
-    put_fixed(bytes, uint32_t{link.heard});
-    put_fixed(bytes, link.silent_us);
-    put_fixed(bytes, link.outdated_us);
+  for (const ShardLink& link : links) {
+    put_varint(bytes, link.shard);
+    put_byte(bytes, link.heard ? 1 : 0);
+    put_varint(bytes, link.silent_us);
+    put_varint(bytes, link.outdated_us);
+    put_text(bytes, encode_summary(link.summary));
   }
   return bytes;
 }
 
-std::vector<NodeReport::ShardLink> decode_shard_links(std::string_view bytes) {
-  std::vector<NodeReport::ShardLink> links;
-  constexpr size_t kBytes = 3 * sizeof(uint64_t);
-  for (; bytes.size() >= kBytes; bytes.remove_prefix(kBytes)) {
-    NodeReport::ShardLink& link = links.emplace_back();
-    link.shard = load_fixed<uint32_t>(bytes.data());
-    link.heard = load_fixed<uint32_t>(bytes.data() + sizeof(uint32_t)) != 0;
-    link.silent_us = load_fixed<uint64_t>(bytes.data() + sizeof(uint64_t));
-    link.outdated_us = load_fixed<uint64_t>(bytes.data() + 2 * sizeof(uint64_t));
+std::vector<ShardLink> decode_shard_links(std::string_view bytes) {
+  std::vector<ShardLink> links;
+  WireReader in(bytes);
+  while (!in.rest().empty()) {
+    links.push_back({.shard = static_cast<uint32_t>(in.varint("shard")),
+                     .heard = in.byte("flag") != 0,
+                     .silent_us = in.varint("silence"),
+                     .outdated_us = in.varint("lag"),
+                     .summary = decode_summary(in.text("summary"))});
   }
-  return links;
+  return in.failed() ? std::vector<ShardLink>() : links;
 }
 
 std::string encode_ids(const std::vector<uint64_t>& ids) {
@@ -243,7 +245,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kUnreachablePeers, kFollowersBytesMax, unreachable_peers);
   report.unreachable_peers = decode_ids(unreachable_peers);
   std::string shard_links;
-  fields->get(kShardLinks, kFollowersBytesMax, shard_links);
+  fields->get(kShardLinks, UINT16_MAX, shard_links);
   report.shard_links = decode_shard_links(shard_links);
   fields->get(kMachine, kTextMax, report.machine);
   fields->get(kSnapshotError, kTextMax, report.snapshot_error);

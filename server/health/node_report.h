@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/stats/shard_link.h"
+
 namespace raftkv::server {
 
 struct NodeReport {
@@ -17,14 +19,6 @@ struct NodeReport {
     uint64_t id = 0;
     uint64_t behind = 0;  // entries
     friend bool operator==(const Follower&, const Follower&) = default;
-  };
-  // What a leader knows of a shard that has not left. That may be its own, which is never silent.
-  struct ShardLink {
-    uint32_t shard = 0;
-    bool heard = false;  // by this leader, and with the shared state
-    uint64_t silent_us = 0;
-    uint64_t outdated_us = 0;  // for how long it has lacked a change of the shared state
-    friend bool operator==(const ShardLink&, const ShardLink&) = default;
   };
   // By name, as CONFIG GET shows them.
   using Settings = std::map<std::string, std::string, std::less<>>;
@@ -94,7 +88,7 @@ struct NodeReport {
   // These are empty if the sender's release does not have them, because 0 would mislead.
   std::optional<uint64_t> keys{};        // in all databases
   std::optional<uint64_t> errors{};      // error replies per second, without redirects
-  std::vector<ShardLink> shard_links{};  // on the leader of one of several shards
+  std::vector<ShardLink> shard_links{};  // on the leader; its own shard comes first
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

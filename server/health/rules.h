@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,13 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
 // Adds the findings about this shard and the others. There are none if it is the only one.
 void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
+// Adds the findings that follow from the summaries of the other shards.
+void diagnose_other_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
+
+// The links to the other shards; empty unless this one serves beside them.
+std::span<const ShardLink> other_shards(const ClusterStatus& cluster);
+// The summary of this shard, without what follows from its findings.
+ShardSummary measure_shard(const ClusterStatus& cluster);
 
 // The finding for a member that reports that its disk finishes no write; else nullopt.
 std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member);

@@ -26,15 +26,28 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   const std::string what = shard_phase_text(shard);
   switch (shard.phase) {
     case ShardPhase::kWaiting:
+      if (shard.number == 1) {
+        return Finding{
+            Severity::kError, Rule::kShardWaiting, 0,
+            "Other shards expect their shard 1 at this address, but this is another "
+            "cluster. It serves no keys.",
+            "If this is an independent cluster, stop the shards that have its address. Otherwise "
+            "check data_dir, and that its disk is mounted. Only if the data of shard 1 "
+            "are lost, see *Replacing a lost shard* in docs/operating/shards.md."};
+      }
       return Finding{
           Severity::kWarning, Rule::kShardWaiting, 0, what,
           "Run raftkv-cli shards add with its address; shards create if all shards "
           "are new, or shards replace if it replaces a lost shard (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
-                     "If all shards were restored, run raftkv-cli shards create. If the others "
-                     "run, use shards replace. If another cluster has replaced this one, stop its "
-                     "nodes (docs/operating/shards.md)."};
+                     shard.record.replaced
+                         ? "Stop its nodes. If the replacement was a mistake, keep their data and "
+                           "see *Undoing a replacement* in docs/operating/shards.md."
+                         : "If all shards were restored, run raftkv-cli shards create. If only "
+                           "this one was lost, "
+                           "use shards replace (docs/operating/shards.md). For a test of the "
+                           "backup, see docs/operating/restore-drill.md."};
     case ShardPhase::kJoining:
       return Finding{
           Severity::kError, Rule::kShardJoining, 0, what,
@@ -49,7 +62,7 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   }
 }
 
-Finding silent_shard_finding(const ShardStatus& shard, const NodeReport::ShardLink& link) {
+Finding silent_shard_finding(const ShardStatus& shard, const ShardLink& link) {
   const size_t slots = shard.record.topology.slots.slots_of(link.shard).size();
   std::string what = fmt::format("Shard {} has not answered shard {} for {}.", link.shard,
                                  shard.number, duration_text(link.silent_us));
@@ -65,7 +78,7 @@ Finding silent_shard_finding(const ShardStatus& shard, const NodeReport::ShardLi
                       link.shard)};
 }
 
-Finding outdated_shard_finding(const NodeReport::ShardLink& link) {
+Finding outdated_shard_finding(const ShardLink& link) {
   return {Severity::kWarning, Rule::kShardOutdated, 0,
           fmt::format("Shard {} has lacked a change of users, functions or cluster-wide settings "
                       "for {}. A deleted user may still work there.",
@@ -87,17 +100,136 @@ Finding slot_import_finding(const ShardStatus& shard) {
           "shards abort. After five minutes the shards abort the import themselves."};
 }
 
+// The age of a backup bounds the loss only for the slots that the shard had at that time.
+void diagnose_backup_after_move(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  constexpr uint64_t kGraceS = 60;
+  const ShardRecord& record = cluster.shard.record;
+  const auto gained_s =
+      static_cast<uint64_t>(record.topology.slots.newest(record.owned()).handoff_ms / 1000);
+  if (gained_s == 0 || cluster.now_s < gained_s + kGraceS) return;
+  for (const BackupStatus& backup : cluster.backups.all) {
+    // Both times are rounded to seconds.
+    if (backup.max_age_s == 0 || backup.is_late() || *backup.age_s <= cluster.now_s - gained_s + 1)
+      continue;
+    all.push_back(
+        {Severity::kWarning, Rule::kBackup, 0,
+         fmt::format("Shard {} got slots {} ago, after its newest backup at {}.", record.number,
+                     duration_text((cluster.now_s - gained_s) * 1'000'000), backup.location),
+         fmt::format("Back up all shards: raftkv-cli backup --to {}", backup.location)});
+  }
+}
+
+// One finding stands for all unhealthy shards, because they often have the same problem.
+void relay_worst_problem(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  const ShardLink* worst = nullptr;
+  size_t unhealthy = 0;
+  for (const ShardLink& link : other_shards(cluster)) {
+    if (link.current() == nullptr || link.summary->severity == Severity::kGood) continue;
+    ++unhealthy;
+    if (worst == nullptr || link.summary->severity > worst->summary->severity) worst = &link;
+  }
+  // The others may only repeat that a shard is silent.
+  const auto covers_it = [worst](const Finding& own) {
+    return own.rule == Rule::kShardSilent && own.severity >= worst->summary->severity;
+  };
+  if (worst == nullptr || std::ranges::any_of(all, covers_it)) return;
+  std::string what = fmt::format("Shard {} reports: {}", worst->shard, worst->summary->problem);
+  if (unhealthy > 1) what += fmt::format(" {} shards report problems.", unhealthy);
+  all.push_back({worst->summary->severity, Rule::kShardUnhealthy, 0, std::move(what),
+                 "raftkv-cli doctor lists the findings of all shards, with advice."});
+}
+
+// A shard that was added or replaced has no record of the backups that the others expect.
+void diagnose_missing_backups(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  for (const ShardLink& link : cluster.shard_links) {
+    const SlotSet slots = cluster.shard.record.topology.slots.slots_of(link.shard);
+    const std::string* location =
+        link.current() != nullptr ? missing_backup(*link.summary, cluster.shard_links) : nullptr;
+    if (location == nullptr || slots.empty()) continue;
+    all.push_back(
+        {Severity::kWarning, Rule::kShardBackup, 0,
+         fmt::format(
+             "Shard {} has no backup at {}, unlike other shards. A restore would lack its {}.",
+             link.shard, *location, plural(slots.size(), "slot")),
+         fmt::format("Run raftkv-cli backup --to {0}. If a backup service runs, read its output: "
+                     "it may be unable to reach this shard. If this backup was ended on purpose: "
+                     "raftkv-cli backup end --to {0}",
+                     *location)});
+  }
+}
+
 }  // namespace
+
+std::span<const ShardLink> other_shards(const ClusterStatus& cluster) {
+  if (cluster.shard.phase != ShardPhase::kServing || cluster.shard_links.empty()) return {};
+  return std::span(cluster.shard_links).subspan(1);
+}
+
+void diagnose_other_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  if (cluster.leader == 0 || other_shards(cluster).empty()) return;
+  relay_worst_problem(cluster, all);
+  diagnose_missing_backups(cluster, all);
+}
+
+ShardSummary measure_shard(const ClusterStatus& cluster) {
+  // A move may write this much between two reports.
+  constexpr uint64_t kImportReserveBytes = uint64_t{512} << 20;
+  const BackupStatus* longest = cluster.backups.longest();
+  ShardSummary summary{.cluster_version = cluster.versions.cluster,
+                       .supported_version = cluster.versions.own,
+                       .backup_age_s = cluster.backups.newest(&BackupStatus::age_s),
+                       .backup_window_s = longest != nullptr ? longest->window_s : std::nullopt};
+  for (const auto& [id, supported] : cluster.versions.supported)
+    summary.supported_version = std::min<uint64_t>(summary.supported_version, supported);
+  for (const BackupStatus& backup : cluster.backups.all) {
+    if (backup.max_age_s != 0 &&
+        summary.backup_locations.size() < ShardSummary::kBackupLocationsMax)
+      summary.backup_locations.push_back(backup.location.substr(0, ShardSummary::kTextBytesMax));
+  }
+  for (const MemberStatus& member : cluster.members) {
+    if (!member.answers) summary.unavailable[member.id] = NodeHealth::kFailed;
+    if (!member.answers || !member.report) continue;
+    const NodeReport& report = *member.report;
+    if (report.loading) summary.unavailable[member.id] = NodeHealth::kLoading;
+    summary.commands += report.commands;
+    summary.refuses_imports |=
+        report.disk_full ||
+        (report.free_bytes != 0 && report.free_bytes < report.needed_bytes + kImportReserveBytes);
+    if (member.id != cluster.leader) continue;
+    summary.keys = report.keys.value_or(0);
+    summary.memory_bytes = report.memory_bytes;
+    summary.memory_max_bytes = report.memory_max_bytes;
+  }
+  return summary;
+}
+
+BackupOfAllShards backup_of_all_shards(const ClusterStatus& cluster) {
+  const SlotMap& slots = cluster.shard.record.topology.slots;
+  std::vector<ShardSummary> owners;
+  if (other_shards(cluster).empty() || !slots.slots_of(cluster.shard.number).empty())
+    owners.push_back(measure_shard(cluster));
+  for (const ShardLink& link : other_shards(cluster)) {
+    if (!slots.slots_of(link.shard).empty())
+      owners.push_back(link.current() != nullptr ? *link.summary : ShardSummary());
+  }
+  if (owners.empty()) return {};
+  // An empty optional is less than any value.
+  const auto [newest, oldest] = std::ranges::minmax(owners, {}, &ShardSummary::backup_age_s);
+  return {.age_s = newest.backup_age_s ? oldest.backup_age_s : std::nullopt,
+          .window_s = std::ranges::min(owners, {}, &ShardSummary::backup_window_s).backup_window_s};
+}
 
 void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
   const ShardStatus& shard = cluster.shard;
   // Without a leader this node can't tell whether its state is the latest.
-  if (shard.phase == ShardPhase::kSingle || cluster.leader == 0) return;
+  if (cluster.leader == 0) return;
+  diagnose_backup_after_move(cluster, all);
+  if (shard.phase == ShardPhase::kSingle) return;
   if (auto phase = diagnose_phase(shard); phase && !is_catching_up(cluster))
     all.push_back(std::move(*phase));
   if (shard.phase != ShardPhase::kServing && shard.phase != ShardPhase::kJoining) return;
-  for (const NodeReport::ShardLink& link : cluster.shard_links) {
-    if (link.silent_us >= kSilentShardUs) {
+  for (const ShardLink& link : cluster.shard_links) {
+    if (link.is_silent() && link.shard != shard.number) {
       all.push_back(silent_shard_finding(shard, link));
     } else if (link.outdated_us >= kSharedStateLagUs && shard.phase == ShardPhase::kServing) {
       all.push_back(outdated_shard_finding(link));
@@ -123,7 +255,8 @@ std::string shard_phase_text(const ShardStatus& shard) {
     case ShardPhase::kWaiting:
       return of_shard("has not joined the other shards yet, and serves no keys");
     case ShardPhase::kDetached:
-      return of_shard("was restored or replaced, and serves no keys");
+      return of_shard(shard.record.replaced ? "was replaced or removed, and serves no keys"
+                                            : "was restored, and serves no keys");
     case ShardPhase::kJoining:
       return of_shard(
           "waits for the users, functions and settings of the others, and serves no keys");

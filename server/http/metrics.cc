@@ -8,6 +8,7 @@
 
 #include "server/command/core/version.h"
 #include "server/command/info/info.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 
@@ -131,6 +132,32 @@ void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.value(kFailures, "", static_cast<double>(tls.failures));
 }
 
+// Each node has these for all shards, so one scrape shows the health of the whole deployment.
+void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> links,
+                        MetricsText& text) {
+  const auto gauge = [&](std::string_view name, std::string_view help, auto value_of) {
+    text.begin(name, "gauge", help);
+    for (const ShardLink& link : links) {
+      const double value = link.current() != nullptr ? value_of(link.shard, *link.summary) : 0;
+      text.value(name, label("other", std::to_string(link.shard)), value);
+    }
+  };
+  gauge("shard_healthy", "1 if a shard is heard, and has neither a warning nor an error.",
+        [](uint32_t, const ShardSummary& summary) {
+          return summary.severity == Severity::kGood ? 1. : 0.;
+        });
+  gauge("shard_spare_nodes", "How many nodes of a shard may be taken down.",
+        [](uint32_t, const ShardSummary& summary) {
+          return static_cast<double>(summary.spare_nodes);
+        });
+  gauge("shard_backup_missing",
+        "1 if a shard owns slots, and lacks a backup that other shards have.",
+        [&](uint32_t number, const ShardSummary& summary) {
+          const bool owns_slots = !shard.record.topology.slots.slots_of(number).empty();
+          return owns_slots && missing_backup(summary, links) != nullptr ? 1. : 0.;
+        });
+}
+
 void write_shard(const ShardStatus& shard, MetricsText& text) {
   if (shard.phase == ShardPhase::kSingle) return;
   text.begin("shard_phase", "gauge", "The phase of this shard, as a label.");
@@ -185,6 +212,8 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
   MetricsText text(shard_label(shard));
   write_role(host.cluster.raft_status(), 0, text);
   write_shard(shard, text);
+  if (shard.phase == ShardPhase::kServing)
+    write_shard_health(shard, host.cluster.shard_links(), text);
   text.single_gauge("disk_free_bytes", "Free space on the disk of the data directory.",
                     static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);

@@ -10,6 +10,7 @@
 
 #include "server/command/core/host.h"
 #include "server/health/process_status.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 

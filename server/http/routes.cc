@@ -12,6 +12,7 @@
 #include "server/http/page_files.h"
 #include "server/http/status_json.h"
 #include "server/net/loopback_name.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 

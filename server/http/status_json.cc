@@ -65,6 +65,24 @@ std::string status_page_url(const ShardNode& node, const MemberStatus& self,
   return status_page_url(*http, node.client_host, forwarded_by);
 }
 
+std::string_view health_text(const ShardSummary* summary, uint64_t id) {
+  if (summary == nullptr) return "unknown";
+  const auto found = summary->unavailable.find(id);
+  if (found == summary->unavailable.end()) return "online";
+  return found->second == NodeHealth::kLoading ? "loading" : "failed";
+}
+
+Json json_of(const ShardSummary& summary) {
+  return {{"severity", severity_name(summary.severity)},
+          {"problem", summary.problem},
+          {"spare_nodes", summary.spare_nodes},
+          {"keys", summary.keys},
+          {"memory_bytes", summary.memory_bytes},
+          {"memory_max_bytes", summary.memory_max_bytes},
+          {"commands", summary.commands},
+          {"cluster_version", summary.cluster_version}};
+}
+
 // Empty if this is the only shard, or if it has not joined.
 Json shards_json(const ClusterStatus& cluster, const std::string& forwarded_by) {
   Json array = Json::array();
@@ -77,22 +95,28 @@ Json shards_json(const ClusterStatus& cluster, const std::string& forwarded_by) 
   const Topology& topology = cluster.shard.record.topology;
   for (const uint32_t number : topology.live_shards()) {
     const ShardInfo& shard = *topology.find(number);
+    // Without a leader this node hears no shard.
+    const ShardLink* link = cluster.leader != 0 ? link_to(number, cluster.shard_links) : nullptr;
+    const ShardSummary* summary = link != nullptr ? link->current() : nullptr;
     Json nodes = Json::array();
     for (const ShardNode& node : shard.nodes) {
       nodes.push_back({{"id", node.id},
+                       {"health", health_text(summary, node.id)},
                        {"address", format_host_port(node.client_host, node.client_port)},
                        {"page", status_page_url(node, *self, forwarded_by)}});
     }
-    const auto link = std::ranges::find(cluster.shard_links, number, &NodeReport::ShardLink::shard);
-    const bool known = link != cluster.shard_links.end();
     const SlotSet slots = topology.slots.slots_of(number);
-    array.push_back({{"number", number},
-                     {"slots", slots.size()},
-                     {"ranges", slots.text()},
-                     {"leader", number == cluster.shard.number ? cluster.leader : shard.leader},
-                     {"answers", known ? Json(link->silent_us < kSilentShardUs) : Json()},
-                     {"silent_s", known ? link->silent_us / 1'000'000 : 0},
-                     {"nodes", std::move(nodes)}});
+    Json& row = array.emplace_back(
+        Json{{"number", number},
+             {"slots", slots.size()},
+             {"ranges", slots.text()},
+             {"leader", number == cluster.shard.number ? cluster.leader : shard.leader},
+             {"answers", link != nullptr && (link->summary || link->is_silent())
+                             ? Json(!link->is_silent())
+                             : Json()},
+             {"silent_s", link != nullptr ? link->silent_us / 1'000'000 : 0},
+             {"nodes", std::move(nodes)}});
+    if (summary != nullptr) row.update(json_of(*summary));
   }
   return array;
 }
@@ -162,6 +186,7 @@ std::string status_json(const Host& host, const HealthMonitor& monitor, const Ev
   for (const MemberStatus& member : cluster.members) {
     members.push_back(json_of(member, forwarded_by));
   }
+  const BackupOfAllShards backup = backup_of_all_shards(cluster);
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
   Json json = {{"self", cluster.self},
                {"cluster_id", host.cluster.cluster_id()},
@@ -169,15 +194,16 @@ std::string status_json(const Host& host, const HealthMonitor& monitor, const Ev
                {"time_ms", host.node.wall_us() / 1000},
                {"leader", cluster.leader},
                {"term", host.cluster.raft_status().term},
-               {"backup_age_s", number_or_null(cluster.backups.newest(&BackupStatus::age_s))},
+               {"backup_age_s", number_or_null(backup.age_s)},
                {"backup_verified_age_s",
                 number_or_null(cluster.backups.newest(&BackupStatus::verified_age_s))},
                {"findings", std::move(found)},
                {"members", std::move(members)},
                {"samples", json_of(monitor.history(), since_s)},
                {"events", json_of(events, since_us)}};
-  if (const BackupStatus* backup = cluster.backups.longest())
-    json.update({{"backup_window_s", *backup->window_s}, {"backup_gaps", backup->gaps}});
+  if (const BackupStatus* longest = cluster.backups.longest();
+      longest != nullptr && backup.window_s)
+    json.update({{"backup_window_s", *backup.window_s}, {"backup_gaps", longest->gaps}});
   if (cluster.shard.phase != ShardPhase::kSingle)
     json.update({{"shard", cluster.shard.number}, {"shards", shards_json(cluster, forwarded_by)}});
   return serialize_status_json(json);

@@ -216,6 +216,7 @@ void Server::tick() {
   status_.monitor().tick(now_us);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);
   const ClusterStatus cluster = status_.monitor().cluster();
+  replica_->gossip().set_links(cluster.shard_links);
   watch_.on_members(cluster);
   if (status_.monitor().caught_up()) watch_.on_shards(cluster);
   yield_to_preferred_leader(cluster, now_us);

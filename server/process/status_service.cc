@@ -8,6 +8,7 @@
 #include "server/http/metrics.h"
 #include "server/net/sockets.h"
 #include "server/process/loop/system_clocks.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 namespace {

@@ -118,8 +118,11 @@ class DumpReader {
 
   std::string load_aux_field(std::string_view name, std::string_view value) {
     if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName) &&
-        !name.ends_with(ShardState::kName))
+        !name.ends_with(ShardState::kName)) {
+      // The header only tells the time of a shard's data, and a file of Redis has none.
+      std::ignore = header_.take(name, value);
       return "";
+    }
     const auto taken = fields_.take(name, value);
     return taken ? "" : taken.error().text;
   }
@@ -135,7 +138,10 @@ class DumpReader {
     auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
     if (!shard) return "the record of its shard: " + shard.error().text;
     if (shard->is_alone()) return "";
+    if (const auto header = header_.finish(); header && shard->data_time_ms == 0)
+      shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
     shard->detached = true;
+    shard->replaced = false;
     dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases));
     return "";
   }
@@ -144,6 +150,7 @@ class DumpReader {
   const bool keeps_keys_;
   Dump& dump_;
   storage::SnapshotHeaderReader fields_;
+  storage::SnapshotHeaderReader header_;
 };
 
 }  // namespace

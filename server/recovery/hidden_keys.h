@@ -2,7 +2,7 @@
 // are stale, or half copied, and would come back to life.
 #pragma once
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {

@@ -118,11 +118,16 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
 void Replica::on_shard_message(std::string_view envelope) {
   consensus_.begin_turn();
   const std::optional<ShardPeers::Received> received = shard_peers_.open(envelope);
-  if (!received) return;
+  if (!received) {
+    if (state_.shard().record().is_alone() && shard_peers_.is_gossip_for_foreign_shard_1(envelope))
+      gossip_.dispute();
+    return;
+  }
   const auto type = static_cast<SideMessageType>(received->message.front());
   const std::string_view body = received->message.substr(1);
-  // A topology may be what lists its sender.
+  // These two also come from groups that the topology does not list.
   if (type == SideMessageType::kTopology) return gossip_.on_topology(*received, body);
+  if (type == SideMessageType::kOffer) return grants_.on_offer(*received, body);
   if (!received->listed) return;
   switch (type) {
     case SideMessageType::kBusFragment:
@@ -131,7 +136,7 @@ void Replica::on_shard_message(std::string_view envelope) {
     case SideMessageType::kSharedStateRequest:
       return gossip_.on_shared_state_request(received->from);
     case SideMessageType::kSharedState:
-      return gossip_.on_shared_state(body);
+      return gossip_.on_shared_state(received->from, body);
     case SideMessageType::kSharedChange:
       return shared_changes_.on_request(received->from, body);
     case SideMessageType::kSharedChangeReply:

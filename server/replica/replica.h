@@ -24,6 +24,7 @@
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
 #include "server/replica/shard/gossip.h"
+#include "server/replica/shard/grants.h"
 #include "server/replica/shard/login_confirmation.h"
 #include "server/replica/shard/shared_changes.h"
 
@@ -111,7 +112,9 @@ class Replica {
   const Executor& executor() const { return executor_; }
   DigestChecks& digests() { return digests_; }
   const DigestChecks& digests() const { return digests_; }
+  Gossip& gossip() { return gossip_; }
   const Gossip& gossip() const { return gossip_; }
+  Grants& grants() { return grants_; }
   SharedChanges& shared_changes() { return shared_changes_; }
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }
@@ -174,6 +177,7 @@ class Replica {
   Applier applier_;
   ReplayLag replay_lag_;
   Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_};
+  Grants grants_{consensus_, state_, shard_peers_, gossip_};
   SharedChanges shared_changes_{shard_peers_, state_.shard(), options_.raft.id,
                                 options_.raft.random_seed};
   LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};

@@ -1,5 +1,7 @@
 #include "server/replica/replica_views.h"
 
+#include "server/stats/shard_status.h"
+
 namespace raftkv::server {
 
 MemoryStats ReplicaDatasetView::memory() const {

@@ -12,6 +12,7 @@
 #include "server/command/core/command_services.h"
 #include "server/command/core/dataset_view.h"
 #include "server/replica/replica.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 
@@ -29,6 +30,7 @@ class ReplicaClusterState : public ClusterState {
   MembershipStatus membership() const override { return replica_->members().status(); }
   VersionStatus versions() const override { return replica_->versions().status(); }
   int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }
+  std::span<const ShardLink> shard_links() const override { return replica_->gossip().links(); }
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);
   }

@@ -20,6 +20,7 @@ bool Replica::end_turn() {
   sync_role_with_core();
   members_.broadcast_memory_limit();
   resume_script();
+  state_.shard().set_disputed(gossip_.is_disputed());
   release_lost_slots();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
@@ -92,15 +93,16 @@ void Replica::resume_script() {
 
 // Ends what clients and external replicas have begun with slots that this shard no longer serves.
 void Replica::release_lost_slots() {
-  const ShardState& shard = state_.shard();
+  ShardState& shard = state_.shard();
   if (std::exchange(slot_losses_, shard.losses()) == shard.losses()) [[likely]]
     return;
   // The deletions of the trim must not reach the new owner through the mover.
   feed_.stop();
   pause_.hold_for_handoff(0);
   observers_.slots_lost();
+  const SlotSet lost = shard.take_lost_slots();
   pub_sub_.subscriptions().end_shard_channels(
-      [&shard](std::string_view channel) { return !shard.serves(key_slot(channel)); });
+      [&lost](std::string_view channel) { return lost.contains(key_slot(channel)); });
 }
 
 // Runs the leader's periodic work.

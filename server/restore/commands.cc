@@ -46,6 +46,10 @@ Json json_of(const RestoredFile& file) {
                {"compared_index", file.compared_index},
                {"warnings", file.warnings}};
   if (file.shard != 0) json["shard"] = file.shard;
+  for (const auto& [slots, unix_ms] : file.slots) {
+    json["slots"].push_back({{"slots", slots.text()},
+                             {"time", unix_ms == 0 ? Json() : Json(time_text(unix_ms * 1000))}});
+  }
   if (file.gained_time_ms != 0) json["gained_time_ms"] = file.gained_time_ms;
   return json;
 }
@@ -163,6 +167,12 @@ int run_restore(const RestoreArguments& call) {
     return report_error("restore", call.json, "give --out, and not both --until and --before_index",
                         kExitUsage);
   }
+  if (const auto slots = SlotSet::parse(call.slots); !slots)
+    return report_error("restore", call.json, "--slots: " + slots.error().text, kExitUsage);
+  if (!call.slots.empty() && (call.shard == 0 || call.before_index != 0)) {
+    return report_error("restore", call.json, "--slots needs --shard, and excludes --before_index",
+                        kExitUsage);
+  }
   std::optional<int64_t> until_us;
   if (!call.until.empty()) {
     const auto parsed = parse_time(call.until);
@@ -184,6 +194,10 @@ int run_restore(const RestoreArguments& call) {
       fmt::print(stderr, "warning: the file has only the keys of shard {}\n", file.shard);
     fmt::print("{}: keys={} index={} time=\"{}\"\n", file.path, file.keys, file.index,
                time_text(file.unix_us));
+    for (const auto& [slots, unix_ms] : file.slots) {
+      fmt::print("  slots {}: {}\n", slots.text(),
+                 unix_ms == 0 ? "in no archive" : time_text(unix_ms * 1000));
+    }
   }
   return 0;
 }

@@ -12,6 +12,8 @@
 
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_job.h"
 
 namespace raftkv::server {
@@ -58,6 +60,18 @@ Result<std::unique_ptr<OfflineState>> RestoreOutput::take_back() {
   auto state = load_state(staged_, "");
   ::unlink(staged_.path.c_str());
   return state;
+}
+
+Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
+  auto file = RAFTKV_TRY(storage::RdbFile::open(staged_.path));
+  storage::RdbReader reader(file, {.own = true});
+  reader.set_unix_epoch(databases.unix_epoch());
+  for (;;) {
+    const auto item = RAFTKV_TRY(reader.next());
+    if (item == storage::RdbReader::Item::kEnd) return {};
+    if (item == storage::RdbReader::Item::kKey && !storage::store_key(reader, databases))
+      return Failure(fmt::format("the key {} comes twice", storage::printable_key(reader.key())));
+  }
 }
 
 Result<> RestoreOutput::publish(const std::string& path) {

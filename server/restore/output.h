@@ -25,6 +25,8 @@ class RestoreOutput {
   Result<> stage(std::unique_ptr<OfflineState> state, const std::string& cluster_id);
   // Loads the staged file and removes it.
   Result<std::unique_ptr<OfflineState>> take_back();
+  // Adds the keys of the staged file to `databases`, which must have none of them.
+  Result<> copy_keys_to(data::Databases& databases) const;
   // Moves the staged file to `path`, in the directory of the constructor's.
   Result<> publish(const std::string& path);
 

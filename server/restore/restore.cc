@@ -7,6 +7,7 @@
 #include <list>
 #include <map>
 #include <set>
+#include <span>
 
 #include "server/recovery/hidden_keys.h"
 #include "server/restore/output.h"
@@ -77,11 +78,26 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
   return choices;
 }
 
+// `choices` are of one shard. If they are of one deployment, only the newest grant counts.
+void drop_replaced(std::vector<ArchiveChoice>& choices) {
+  if (choices.empty() || choices.front().shard.number == 0) return;
+  Topology known = choices.front().shard.topology;
+  for (const ArchiveChoice& choice : choices) {
+    if (choice.shard.deployment() != known.deployment) return;
+    known.merge(choice.shard.topology);
+  }
+  const auto is_replaced = [&known](const ArchiveChoice& choice) {
+    return known.find(choice.shard.number)->cluster_id != choice.shard.history->cluster_id();
+  };
+  if (!std::ranges::all_of(choices, is_replaced)) std::erase_if(choices, is_replaced);
+}
+
 // Returns the archive of one cluster, or those of all shards of one deployment. Chooses only if the
 // time leaves no doubt: the newest archive may be of an empty cluster that was started after the
 // disaster.
 Result<std::vector<ArchiveChoice>> choose_archives(std::vector<ArchiveChoice> choices,
                                                    const RestoreArguments& call) {
+  if (call.shard != 0 && call.until.empty() && call.before_index == 0) drop_replaced(choices);
   // The flag that picks these archives and no others.
   const auto flag_for = [&call](const ArchiveChoice& choice) {
     return call.shard == 0 && choice.shard.number != 0 ? "--deployment " + choice.shard.deployment()
@@ -119,20 +135,24 @@ struct StagedFile {
                   std::optional<int64_t> until_us) {
     const auto target = find_target(history, call, until_us);
     if (!target) return Failure(target.error());
-    auto replayed = replay_to(history, *target);
+    return stage(RAFTKV_TRY(load(history, *target)));
+  }
+
+  Result<std::unique_ptr<OfflineState>> load(const History& history, raft::Index target) {
+    auto replayed = replay_to(history, target);
     if (!replayed) return Failure(replayed.error());
     const StateMachine& machine = replayed->state->machine;
     epoch_us = machine.unix_epoch() * 1000;
     cluster_id = history.cluster_id();
     file.archive = history.path();
-    file.index = *target;
+    file.index = target;
     file.log_time_us = machine.log_time_us();
     file.unix_us = static_cast<int64_t>(file.log_time_us) - epoch_us;
     file.digest = machine.digest();
     file.compared_index = replayed->compared_index;
     file.warnings = replayed->warnings;
     record = machine.shard().record();
-    return stage(std::move(replayed->state));
+    return std::move(replayed->state);
   }
 
   // Writes the file again if `divided` has other slots, or knows of other shards.
@@ -255,6 +275,106 @@ class ShardRestore {
   std::vector<std::string> warnings_;
 };
 
+// Restores one shard with given slots. Each slot has its newest state in any archive, which may be
+// that of a former owner.
+class SlotRestore {
+ public:
+  SlotRestore(const RestoreArguments& call, std::optional<int64_t> until_us)
+      : call_(call), until_us_(until_us), wanted_(*SlotSet::parse(call.slots)) {}
+
+  RestoredFiles run(const std::vector<History>& all, StagedFile& result) {
+    RestoreArguments all_shards = call_;
+    all_shards.shard = 0;
+    auto archives =
+        RAFTKV_TRY(choose_archives(list_choices(all, all_shards, until_us_), all_shards));
+    // A cluster that has grown since its backup has become shard 1 of a deployment that is not
+    // known here.
+    if (ArchivedShard& only = archives.front().shard; only.number == 0) {
+      only.number = 1;
+      only.topology.shards[1] = {.cluster_id = only.history->cluster_id(), .nodes = {ShardNode()}};
+    }
+    std::vector<SlotSource> sources = RAFTKV_TRY(find_sources(archives));
+    // The others are written to files first, so that only the result must fit into memory.
+    std::ranges::stable_partition(sources, [this](const SlotSource& source) {
+      return source.archive->number != call_.shard;
+    });
+    std::list<StagedFile> parts;
+    for (const SlotSource& source : std::span(sources).first(sources.size() - 1)) {
+      StagedFile& part = parts.emplace_back(call_.out);
+      RAFTKV_TRY(part.output.open());
+      auto state = RAFTKV_TRY(load(source, part));
+      RAFTKV_TRY(part.stage(std::move(state)));
+    }
+    auto state = RAFTKV_TRY(load(sources.back(), result));
+    std::ignore = drop_hidden_keys(result.record, state->machine.databases());
+    for (const StagedFile& part : parts)
+      RAFTKV_TRY(part.output.copy_keys_to(state->machine.databases()));
+    result.record = final_record(archives);
+    result.file.slots = result.record.restored;
+    result.file.warnings = warnings_;
+    RAFTKV_TRY(result.stage(std::move(state)));
+    RAFTKV_TRY(result.output.publish(call_.out));
+    return std::vector{result.file};
+  }
+
+ private:
+  Result<std::vector<SlotSource>> find_sources(const std::vector<ArchiveChoice>& archives) {
+    std::vector<std::pair<const ArchivedShard*, raft::Index>> ends;
+    for (const ArchiveChoice& archive : archives) {
+      const History& history = *archive.shard.history;
+      // An archive that ends before that time may still have the newest state of a slot.
+      const bool ends_before =
+          until_us_ && !archive.periods.empty() && archive.periods.back().last.unix_us < *until_us_;
+      const auto end = find_target(history, call_, ends_before ? std::nullopt : until_us_);
+      if (end) ends.emplace_back(&archive.shard, *end);
+      if (!end && (archive.covers || !until_us_)) return Failure(end.error());
+    }
+    if (std::ranges::none_of(archives, [this](const ArchiveChoice& one) {
+          return one.shard.topology.find(call_.shard) != nullptr;
+        }))
+      warnings_.push_back(
+          fmt::format("no archive knows of a shard {}; check --shard", call_.shard));
+    std::vector<SlotSource> sources = find_slot_sources(ends, wanted_);
+    if (sources.empty()) return Failure(call_.from + " has none of these slots");
+    return sources;
+  }
+
+  // Leaves `file` with a record that owns only the slots of `source`.
+  Result<std::unique_ptr<OfflineState>> load(const SlotSource& source, StagedFile& file) {
+    auto state = RAFTKV_TRY(file.load(*source.archive->history, source.index));
+    std::ranges::copy(file.file.warnings, std::back_inserter(warnings_));
+    restored_.push_back({source.slots, file.file.unix_us / 1000});
+    file.record = {.number = source.archive->number, .topology = source.archive->topology};
+    file.record.topology.slots = {};
+    file.record.topology.slots.assign(source.slots, {.shard = file.record.number});
+    return state;
+  }
+
+  // The slots have the lowest epoch, so they claim nothing from the shards that run.
+  ShardRecord final_record(const std::vector<ArchiveChoice>& archives) const {
+    ShardRecord record{.number = call_.shard, .detached = true, .restored = restored_};
+    Topology& known = record.topology = archives.front().shard.topology;
+    for (const ArchiveChoice& archive : archives) known.merge(archive.shard.topology);
+    // The shard may be newer than all archives.
+    known.shards.try_emplace(call_.shard, *known.find(1)).first->second.left = false;
+    SlotSet found;
+    for (const RestoredSlots& part : restored_) {
+      found = found | part.slots;
+      record.data_time_ms = std::max(record.data_time_ms, part.unix_ms);
+    }
+    known.slots.assign(record.owned() - found, {});
+    known.slots.assign(found, {.shard = call_.shard, .epoch = 1});
+    if (found != wanted_) record.restored.push_back({.slots = wanted_ - found});
+    return record;
+  }
+
+  const RestoreArguments& call_;
+  const std::optional<int64_t> until_us_;
+  const SlotSet wanted_;
+  std::vector<RestoredSlots> restored_;
+  std::vector<std::string> warnings_;
+};
+
 }  // namespace
 
 RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t> until_us) {
@@ -262,6 +382,7 @@ RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t>
   if (auto opened = single.output.open(); !opened) return Failure(opened.error());
   const auto all = History::open_all(call.from);
   if (!all) return Failure(all.error());
+  if (!call.slots.empty()) return SlotRestore(call, until_us).run(*all, single);
   const History* history = &all->front();
   if (all->size() > 1 || call.shard > 1 || !call.deployment.empty()) {
     const auto chosen = choose_archives(list_choices(*all, call, until_us), call);

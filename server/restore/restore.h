@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/shard/topology.h"
 #include "server/restore/commands.h"
 #include "storage/data/keyspace.h"
 
@@ -24,6 +25,7 @@ struct RestoredFile {
   data::Keyspace::Digest digest{};  // of the replayed state, with its hidden keys
   uint64_t compared_index = 0;      // see OfflineReplayResult
   std::vector<std::string> warnings{};
+  std::vector<RestoredSlots> slots{};  // only with RestoreArguments::slots
 };
 
 // One file, or one for each shard. These have each slot exactly once, and no hidden key. The error

@@ -10,7 +10,7 @@
 namespace raftkv::server {
 namespace {
 
-// Calls visit(entry, operation, call) for each RAFT.SHARD JOIN, LEARN and LEAVE after `index`,
+// Calls visit(entry, operation, call) for each write of RAFT.SHARD after `index`,
 // until it returns false. Damage ends the walk; a replay reports it.
 template <typename Visit>
 void walk_topology_changes(const History& history, raft::Index index, Visit visit) {
@@ -20,11 +20,8 @@ void walk_topology_changes(const History& history, raft::Index index, Visit visi
         if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return goes_on;
         for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
           const StateOperation operation = spec.operation;
-          if (goes_on && (operation == StateOperation::kJoinShard ||
-                          operation == StateOperation::kLearnTopology ||
-                          operation == StateOperation::kLeaveDeployment)) {
+          if (goes_on && spec.concerns_shards())
             goes_on = visit(entry, operation, parse_shard_call(operation, args));
-          }
         });
         return goes_on;
       });
@@ -50,7 +47,104 @@ ShardRecord without_outdated_claims(ShardRecord record, const Topology& known,
   return record;
 }
 
+// The slots whose keys a state has, with their epochs. `record` may be from before its JOIN.
+SlotMap held_slots(const ArchivedShard& archive, const ShardRecord& record) {
+  SlotMap held;
+  if (record.number == 0) {
+    // A replacement of shard 1 was an ordinary cluster before, too, but never had these slots.
+    if (archive.number == 1 && archive.topology.find(1)->grant.generation == 0)
+      held.assign(SlotSet::all(), {.shard = 1});
+  } else if (record.topology.deployment == archive.deployment() &&
+             (!record.detached || record.replaced) &&
+             record.self().cluster_id == archive.history->cluster_id()) {
+    held = record.topology.slots;
+    held.assign(SlotSet::all() - record.owned(), {});
+  }
+  return held;
+}
+
+// A period in which a shard owned some slots. A later one has a higher epoch.
+struct Tenure {
+  SlotSource source;
+  uint64_t epoch = 0;
+};
+
+// The tenures between `base` and the entry `last`. Nothing is replayed, and no key is stored.
+std::vector<Tenure> find_tenures(const ArchivedShard& archive,
+                                 const storage::ArchivedSnapshot& base, raft::Index last) {
+  const History& history = *archive.history;
+  ShardRecord record;
+  if (!base.path.empty()) {
+    if (!history.fetch(base)) return {};
+    auto stored = storage::read_shard_record(base.path);
+    if (!stored) return {};
+    record = *std::move(stored);
+  }
+  last = std::min(last, history.last_contiguous_index(base.id.index));
+  std::vector<Tenure> tenures;
+  SlotMap held = held_slots(archive, record);
+  const auto end_tenures = [&](const SlotSet& ended, raft::Index index) {
+    for (const auto& [range, owner] : held.ranges()) {
+      const SlotSet slots = SlotSet(range) & ended;
+      if (owner.shard != 0 && !slots.empty())
+        tenures.push_back({{&archive, index, slots}, owner.epoch});
+    }
+  };
+  walk_topology_changes(
+      history, base.id.index,
+      [&](const raft::Entry& entry, StateOperation operation, const ShardCall& call) {
+        if (entry.index > last) return false;
+        if (operation == StateOperation::kJoinShard) {
+          record = {.number = call.shard, .topology = call.topology};
+        } else if (operation == StateOperation::kLearnTopology) {
+          record.topology.merge(call.topology);
+        } else if (operation == StateOperation::kHandOffSlots) {
+          record.topology.slots.assign(call.slots, {.shard = call.shard, .epoch = call.epoch + 1});
+        } else {
+          return true;
+        }
+        SlotMap next = held_slots(archive, record);
+        end_tenures(next.slots_of(0), entry.index - 1);
+        held = std::move(next);
+        return true;
+      });
+  end_tenures(SlotSet::all(), last);
+  return tenures;
+}
+
 }  // namespace
+
+std::vector<SlotSource> find_slot_sources(
+    const std::vector<std::pair<const ArchivedShard*, raft::Index>>& archives,
+    const SlotSet& wanted) {
+  std::vector<Tenure> tenures;
+  for (const auto& [archive, last] : archives) {
+    // An older snapshot can only have an older state of the slots that a newer one has.
+    SlotSet open = wanted;
+    for (const storage::ArchivedSnapshot& base : std::views::reverse(archive->history->bases())) {
+      if (base.id.index > last || open.empty()) continue;
+      for (Tenure& tenure : find_tenures(*archive, base, last)) {
+        open = open - tenure.source.slots;
+        tenures.push_back(std::move(tenure));
+      }
+    }
+  }
+  std::ranges::sort(tenures, std::ranges::greater(),
+                    [](const Tenure& one) { return std::pair(one.epoch, one.source.index); });
+  std::vector<SlotSource> sources;
+  SlotSet open = wanted;
+  for (const auto& [source, epoch] : tenures) {
+    const SlotSet slots = source.slots & open;
+    if (slots.empty()) continue;
+    open = open - slots;
+    auto same = std::ranges::find_if(sources, [&source](const SlotSource& one) {
+      return one.archive == source.archive && one.index == source.index;
+    });
+    if (same == sources.end()) same = sources.insert(same, {source.archive, source.index});
+    same->slots = same->slots | slots;
+  }
+  return sources;
+}
 
 ArchivedShard identify_shard(const History& history) {
   ArchivedShard shard{.history = &history};
@@ -70,7 +164,9 @@ ArchivedShard identify_shard(const History& history) {
             shard.topology = call.topology;
           } else if (operation == StateOperation::kLearnTopology) {
             shard.topology.merge(call.topology);
-          } else {
+          } else if (operation == StateOperation::kGrantShards) {
+            shard.topology.merge({.shards = call.topology.shards});
+          } else if (operation == StateOperation::kLeaveDeployment) {
             ShardInfo& self = shard.topology.shards[shard.number];
             self.left = true;
             self.revision = UINT64_MAX;  // it is the last one
@@ -109,8 +205,7 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
     }
     if (!has_joined(states[i])) continue;
     const ShardInfo& listed = *known.find(record.number);
-    if (listed.left || listed.generation != record.topology.find(record.number)->generation)
-      continue;
+    if (listed.left || listed.grant != record.self().grant) continue;
     indices.push_back(i);
     present.push_back(record);
   }

@@ -5,9 +5,10 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "server/restore/history.h"
 
 namespace raftkv::server {
@@ -43,6 +44,19 @@ struct SlotDivision {
 
 // Gives each slot to at most one of the states. If two serve it, the higher epoch wins.
 SlotDivision divide_slots(const std::vector<ReplayedShard>& states);
+
+// The newest archived state of some slots.
+struct SlotSource {
+  const ArchivedShard* archive = nullptr;
+  raft::Index index = 0;  // the last entry after which its shard owned them
+  SlotSet slots{};
+};
+
+// Finds the newest state of each of `wanted` in the archives of one deployment, up to the given
+// entry of each. Slots that no archive has are left out.
+std::vector<SlotSource> find_slot_sources(
+    const std::vector<std::pair<const ArchivedShard*, raft::Index>>& archives,
+    const SlotSet& wanted);
 
 // The Unix time at which the shard began to serve `slots` with at least `epoch`, after this state.
 std::optional<int64_t> time_of_takeover(const ReplayedShard& state, const SlotSet& slots,

@@ -6,6 +6,7 @@
 #include "server/command/connection/tracking.h"
 #include "server/sentinel/sentinel_replies.h"
 #include "server/session/admission.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 namespace {

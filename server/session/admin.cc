@@ -319,6 +319,8 @@ BegunAdmin begin_upgrade(Replica& replica, Args) {
     return admin_error("TRYAGAIN this leader has just begun");
   const auto version = replica.versions().common();
   if (!version) return admin_error(version.error().text);
+  if (std::string error = replica.gossip().upgrade_obstacle(*version); !error.empty())
+    return admin_error(std::move(error));
   if (*version <= replica.state().cluster_version()) return nullptr;
   return propose_barrier(replica, Upgrade{.version = *version});
 }
@@ -413,7 +415,7 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   return fmt::format("ERR node {} leads now, not node {}", leader, target_);
 }
 
-// --- RAFT.SHARD PAUSE ---------------------------------------------------------------------------
+// --- RAFT.SHARD OFFER, VERIFY, PAUSE ------------------------------------------------------------
 
 namespace {
 
@@ -445,6 +447,21 @@ class HandoffPause final : public PendingOperation {
 };
 
 }  // namespace
+
+BegunAdmin begin_offer(Replica& replica, Args args) {
+  if (!replica.executor().is_ready_leader() || !replica.executor().idle())
+    return admin_error("TRYAGAIN this leader has just begun, or is busy");
+  const ShardCall call = parse_offer(args);
+  std::string error = replica.grants().offer(call.shard, call.topology);
+  return error.empty() ? BegunAdmin(nullptr) : admin_error(std::move(error));
+}
+
+BegunAdmin verify_grants(Replica& replica, Args args) {
+  if (!replica.executor().is_ready_leader() || !replica.executor().idle())
+    return admin_error("TRYAGAIN this leader has just begun, or is busy");
+  std::string error = replica.grants().obstacle(parse_offer(args).topology);
+  return error.empty() ? BegunAdmin(nullptr) : admin_error(std::move(error));
+}
 
 BegunAdmin begin_handoff_pause(Replica& replica, Args args) {
   // Two shards that import from each other would each wait for the other's pause to end.

@@ -65,5 +65,7 @@ BegunAdmin begin_transfer(Replica& replica, Args args);
 BegunAdmin begin_clock_reset(Replica& replica, Args args);
 BegunAdmin begin_upgrade(Replica& replica, Args args);
 BegunAdmin begin_handoff_pause(Replica& replica, Args args);
+BegunAdmin begin_offer(Replica& replica, Args args);
+BegunAdmin verify_grants(Replica& replica, Args args);
 
 }  // namespace raftkv::server

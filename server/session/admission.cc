@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/shard/mover_frames.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -18,6 +19,15 @@ constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset
 constexpr std::string_view kFilesLostError =
     "MISCONF files in the data directory of this node were deleted, so writes are refused; do not "
     "restart it, and run raftkv-cli doctor. The command did not take effect";
+constexpr std::string_view kImportDiskError =
+    "NOSPACE a node of this shard has too little free disk space to import slots; enlarge its "
+    "disk, and see raftkv-cli doctor";
+
+// These entries are tiny, and may be needed to deal with a full disk.
+bool may_use_disk_reserve(const CommandSpec& spec) {
+  return spec.operation == StateOperation::kChangeUsers ||
+         (spec.concerns_shards() && spec.operation != StateOperation::kImportSlots);
+}
 
 std::string request_too_large_error(size_t bytes, size_t limit) {
   return fmt::format(
@@ -97,7 +107,8 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = transient_error(spec, busy_error(*replica_.executor().scripts().running()));
     return verdict;
   }
-  if (replica_.state().shard().checks_slots() || (spec.may_cross_slots && samples_slots(spec))) {
+  if (replica_.state().shard().checks_slots() ||
+      (spec.may_cross_slots && replica_.counter().samples_slots(spec))) {
     check_slots(spec, args, verdict);
     if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
   }
@@ -121,10 +132,12 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
-  } else if (const std::string_view lack = node_error(
-                 verdict.route, verdict.needs, spec.operation == StateOperation::kChangeUsers);
+  } else if (const std::string_view lack =
+                 node_error(verdict.route, verdict.needs, may_use_disk_reserve(spec));
              !lack.empty()) {
     verdict.error = transient_error(spec, lack);
+  } else if (spec.operation == StateOperation::kApplyImport && lacks_disk_for_import()) {
+    verdict.error = kImportDiskError;
   } else if (bytes > replica_.options().command_bytes_max) {
     verdict.error = request_too_large_error(bytes, replica_.options().command_bytes_max);
   }
@@ -132,9 +145,9 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
 }
 
 Verdict Admission::admit_queued(const ClientState& client, Needs needs,
-                                std::optional<uint16_t> slot) const {
+                                std::optional<uint16_t> slot, bool may_be_retry) const {
   Verdict verdict;
-  if (slot) check_slot(*slot, /*may_be_retry=*/false, verdict);
+  if (slot) check_slot(*slot, may_be_retry, verdict);
   if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
   verdict.needs = needs;
   verdict.route = route(client, needs);
@@ -146,15 +159,6 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
     verdict.error = exec_abort(lack);
   }
   return verdict;
-}
-
-// To check each call would make a short MGET a tenth slower. The interval is prime, so that it does
-// not always hit the same step of a client's loop.
-bool Admission::samples_slots(const CommandSpec& spec) const {
-  constexpr uint64_t kFirstCalls = 1000;
-  constexpr uint64_t kInterval = 61;
-  const uint64_t calls = replica_.counter().of(spec).calls;
-  return calls < kFirstCalls || calls % kInterval == 0;
 }
 
 // Redirects early, and on followers, too. The check that counts is that of the item, because a slot
@@ -197,7 +201,7 @@ bool Admission::expects_handoff() const {
   constexpr uint64_t kElectionTimeouts = 5;
   const ImportState& import = replica_.state().import();
   const auto idle_ms = static_cast<uint64_t>(import.idle_ms(replica_.consensus().log_now_ms()));
-  return replica_.is_leader() && import.progress() == kFinalBatch &&
+  return replica_.is_leader() && import.progress() == mover_frame::kFinalBatch &&
          idle_ms < kElectionTimeouts * replica_.options().raft.election_timeout_us / 1000;
 }
 
@@ -241,10 +245,10 @@ bool Admission::redirects(Route route) const {
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.
-std::string_view Admission::node_error(Route route, Needs needs, bool changes_users) const {
+std::string_view Admission::node_error(Route route, Needs needs, bool may_use_reserve) const {
   const ReplicaPorts& ports = replica_.consensus().ports();
   if ((needs & kNeedsDisk) != 0 && ports.disk_full() &&
-      !(changes_users && ports.has_room_for_users())) {
+      !(may_use_reserve && ports.has_room_for_users())) {
     return ports.files_lost() ? kFilesLostError : kDiskFullError;
   }
   const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;
@@ -257,6 +261,12 @@ std::string_view Admission::node_error(Route route, Needs needs, bool changes_us
 bool Admission::lacks_memory() const {
   const Executor& executor = replica_.executor();
   return executor.evictions().lacks_memory() && executor.is_ready_leader() && executor.idle();
+}
+
+// A move stops well before the shard would have to refuse its own clients' writes.
+bool Admission::lacks_disk_for_import() const {
+  const ShardSummary* own = replica_.gossip().own_summary();
+  return replica_.state().shard().imports_slots() && own != nullptr && own->refuses_imports;
 }
 
 // A retry of RAFT.ONCE gets its first reply, even if there is no memory to execute it now.

@@ -67,16 +67,15 @@ class Admission {
   // Checks a command that is to run now, or to be queued after the client's MULTI.
   Verdict admit(const ClientState& client, Args args) const;
   // Checks an EXEC whose commands were admitted when they were queued. `needs`: of all commands
-  // together. `slot`: of their first key, if they have any.
-  Verdict admit_queued(const ClientState& client, Needs needs, std::optional<uint16_t> slot) const;
+  // together. `slot`: of their first key, if they have any. `may_be_retry`: one is a RAFT.ONCE.
+  Verdict admit_queued(const ClientState& client, Needs needs, std::optional<uint16_t> slot,
+                       bool may_be_retry) const;
   // True if this leader has imported all keys of some slots a moment ago. The source may redirect
   // their clients here before this shard knows of the handoff. Not all clients would follow a
   // redirect back, or retry after TRYAGAIN, so their commands wait.
   bool expects_handoff() const;
   // True if a script has run for longer than busy-reply-threshold.
   bool busy() const;
-  // With one shard: whether this call is in the sample that Stats::cross_slot_calls counts in.
-  bool samples_slots(const CommandSpec& spec) const;
 
  private:
   Route route(const ClientState& client, Needs needs) const;
@@ -84,8 +83,9 @@ class Admission {
   void check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const;
   bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
-  std::string_view node_error(Route route, Needs needs, bool changes_users = false) const;
+  std::string_view node_error(Route route, Needs needs, bool may_use_reserve = false) const;
   bool lacks_memory() const;
+  bool lacks_disk_for_import() const;
   bool is_duplicate(const CommandSpec& spec, Args args) const;
 
   Replica& replica_;

@@ -59,8 +59,11 @@ Execution Dispatcher::execute(Args args) {
       return execute(std::vector<std::string_view>(words->begin(), words->end()));
     }
   }
-  if (replica.state().shard().checks_slots() && changes_shared_state(spec)) [[unlikely]] {
+  if (changes_shared_state(spec)) [[unlikely]] {
     if (const std::optional<Execution> shared = share_change(spec, args)) return *shared;
+  }
+  if (changes_topology(spec)) [[unlikely]] {
+    if (const std::optional<Execution> held = guard_topology(spec, args)) return *held;
   }
   if (context_.multi.active() && !(spec.flags & kNotQueuedInMulti)) {
     return transaction_.queue(verdict, args);
@@ -130,6 +133,10 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
 std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const ShardState& shard = replica.state().shard();
+  if (!shard.checks_slots()) {
+    replica.stats().cross_slot_calls += context_.multi.active() ? 1 : 0;
+    return std::nullopt;
+  }
   // To join a restored shard needs a login, so the operator must be able to set a password before.
   if (!shard.shares_state() && context_.client.login.user_id == acl::kOperatorId)
     return std::nullopt;
@@ -141,16 +148,40 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
   // MONITOR shows the change where its client is, and not again at shard 1.
   const bool shown = std::exchange(context_.shown_to_monitors, true) || context_.client.forwarded;
   if (!shown && replica.monitors().any()) context_.show_to_monitors(spec, args);
-  // So programs that load their functions at each start can start while shard 1 is down. Shard 1
-  // waits only for shards that serve, so the others may have an old state.
+  // So programs that load their functions at each start can start while shard 1 is down. That needs
+  // the knowledge that all shards have this state. After a forwarded change, its sender checks
+  // that.
   const auto reply = reply_if_unchanged(replica.state(), spec, args);
-  if (reply && shard.phase() == ShardPhase::kServing) {
+  if (reply && shard.phase() == ShardPhase::kServing &&
+      (shard.record().definitions_settled || context_.client.forwarded)) {
     context_.begin_session_command(spec);
     context_.replies.add_text(*reply, {replica.executor().linearizable_read_gate()});
     return Execution::kDone;
   }
   if (context_.client.forwarded) return std::nullopt;
   return handlers_.run(spec, args);
+}
+
+// Delays or refuses a change of the topology. Returns nothing if it may run.
+std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  const ShardState& shard = replica.state().shard();
+  // A shard that is joining confirms no login, and must be able to leave.
+  bool needs_login = shard.shares_state() && (shard.phase() != ShardPhase::kJoining ||
+                                              spec.operation != StateOperation::kLeaveDeployment);
+  if (spec.operation == StateOperation::kGrantShards) {
+    if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
+    const Topology proposed = parse_shard_call(spec.operation, args).topology;
+    if (const std::string error = replica.grants().obstacle(proposed); !error.empty())
+      return context_.refuse(error, &spec);
+    needs_login &= replica.grants().needs_confirmed_login(proposed);
+  }
+  if (!needs_login) return std::nullopt;
+  if (login_wait_ == nullptr) login_wait_ = std::make_unique<LoginWait>(replica, context_.client);
+  if (!login_wait_->over(replica)) return context_.wait.begin(WaitReason::kAdmin, *login_wait_);
+  context_.wait.end();
+  const std::string error = std::exchange(login_wait_, nullptr)->outcome();
+  return error.empty() ? std::nullopt : std::optional(context_.refuse(error, &spec));
 }
 
 // --- commands that run ---------------------------------------------------------------------------

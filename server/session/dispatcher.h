@@ -2,10 +2,12 @@
 // transaction, or run according to its kind of handler. Loop thread only.
 #pragma once
 
+#include <memory>
 #include <optional>
 
 #include "server/session/admission.h"
 #include "server/session/data_commands.h"
+#include "server/session/login_wait.h"
 #include "server/session/session_context.h"
 #include "server/session/session_handlers.h"
 #include "server/session/transaction.h"
@@ -30,6 +32,7 @@ class Dispatcher {
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
   std::optional<Execution> share_change(const CommandSpec& spec, Args args);
+  std::optional<Execution> guard_topology(const CommandSpec& spec, Args args);
 
   Execution run(const Verdict& verdict, Args args);
   Execution run_monitored(const Verdict& verdict, Args args);
@@ -46,6 +49,7 @@ class Dispatcher {
   DataCommands& data_commands_;
   Transaction& transaction_;
   SessionHandlers& handlers_;
+  std::unique_ptr<LoginWait> login_wait_;
 };
 
 }  // namespace raftkv::server

@@ -115,6 +115,10 @@ Execution SessionHandlers::dispatch(const CommandSpec& spec, Args args) {
       return run_admin_command(spec, args, begin_upgrade);
     case kPauseForHandoff:
       return run_admin_command(spec, args, begin_handoff_pause);
+    case kOfferShard:
+      return run_admin_command(spec, args, begin_offer);
+    case kVerifyGrants:
+      return run_admin_command(spec, args, verify_grants);
     case kNone:
       break;
   }
@@ -153,7 +157,8 @@ Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args,
     auto change = begin(context_.replica, args);
     if (!change) return context_.refuse(change.error().text, &spec);
     operation_ = std::move(*change);
-    context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
+    if (spec.audited)
+      context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
   }
   if (operation_ != nullptr) return await_operation(spec, WaitReason::kAdmin);
   context_.begin_session_command(spec);  // there is nothing to change

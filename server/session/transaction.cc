@@ -20,6 +20,10 @@ bool changes_connection(const CommandSpec& spec) {
          (!(spec.flags & kOvertakes) || (spec.flags & kSelectsDatabase) != 0);
 }
 
+bool wraps_command(const CommandSpec& spec) {
+  return spec.wrapped_at != nullptr;
+}
+
 bool changes_subscriptions(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (spec.flags & kAllowSubscribed) != 0;
 }
@@ -109,11 +113,12 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   }
   // Only the leader knows whether watched keys have changed, even if no command needs the leader.
   const Needs needs = queued.needs() | (watches_.empty() ? 0 : kNeedsLeader);
-  Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.first_slot());
+  Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.first_slot(),
+                                                    queued.any(wraps_command));
   if (verdict.awaits_handoff) return context_.wait.begin(WaitReason::kHandoff);
   if (replica.state().shard().checks_slots()) {
     if (queued.crosses_slots()) verdict.error = kCrossSlotError;
-  } else if (Admission(replica).samples_slots(spec) && queued.crosses_slots()) {
+  } else if (replica.counter().samples_slots(spec) && queued.crosses_slots()) {
     ++replica.stats().cross_slot_calls;
   }
   if (queued.failed()) {

@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "base/topology.h"
 #include "raft/types.h"
 
 namespace raftkv::server {
@@ -35,10 +34,6 @@ struct Member {
 
   friend bool operator==(const Member&, const Member&) = default;
 };
-
-inline ShardNode shard_node_of(const Member& member) {
-  return {member.id, member.client_host, member.client_port, member.peer_host, member.peer_port};
-}
 
 // How this node belongs to the group.
 enum class MembershipState : uint8_t {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_header.h"
 

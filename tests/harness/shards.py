@@ -20,6 +20,12 @@ def shard_state(cluster):
     return dict(zip(values[::2], values[1::2]))
 
 
+def grant_token(cluster):
+    """Of the grant with which the cluster has joined."""
+    state = shard_state(cluster)
+    return next(line.split()[3] for line in state["record"].splitlines() if line.startswith(f"shard {state['number']} "))
+
+
 class Deployment:
     """Starts `shards` clusters of `nodes` nodes, and joins them with equal shares of the slots. Use it as a context
     manager. `options` are those of Cluster."""

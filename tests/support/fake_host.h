@@ -19,6 +19,7 @@
 #include "server/command/inspection/command_timing.h"
 #include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::test {
 
@@ -74,6 +75,7 @@ class FakeHost : public server::ClusterState,
   uint64_t log_time_us() const override { return log_time_us_field; }
   uint64_t snapshot_index() const override { return snapshot_field; }
   bool loading() const override { return loading_field; }
+  server::ShardStatus shard() const override { return {}; }
   server::Subscriptions& subscriptions() override { return subscriptions_field; }
   server::Tracking& tracking() override { return tracking_field; }
 

@@ -254,6 +254,7 @@ class OneNode final : public server::ReplicaPorts {
     writing_.push_back(std::move(persist));
   }
   bool disk_full() const override { return disk_full_; }
+  bool has_room_for_users() const override { return has_reserve_; }
   size_t dataset_heap_bytes() const override { return alone_in_process ? data::heap_bytes() : 0; }
   bool alone_in_process = false;
   size_t measure_fragmented_bytes() override { return fragmented_bytes; }
@@ -262,7 +263,10 @@ class OneNode final : public server::ReplicaPorts {
     heap_bytes_at_load = data::heap_bytes();
   }
   std::optional<size_t> heap_bytes_at_load;
-  void fill_disk(bool full) { disk_full_ = full; }
+  void fill_disk(bool full, bool has_reserve = false) {
+    disk_full_ = full;
+    has_reserve_ = has_reserve;
+  }
   std::string why_rejected_by_members() const override { return refusal; }
   std::string refusal;
   raft::MonotonicUs now_monotonic_us() override { return monotonic_us_; }
@@ -308,6 +312,7 @@ class OneNode final : public server::ReplicaPorts {
   bool followers_store_ = true;
   bool disk_works_ = true;
   bool disk_full_ = false;
+  bool has_reserve_ = false;
   // The clocks of the other nodes are right.
   static constexpr uint64_t kEpochUs = 1'767'225'599'000'000;
   uint64_t monotonic_us_ = 1'000'000;

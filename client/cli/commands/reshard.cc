@@ -86,7 +86,8 @@ class ReshardCommand : public CliCommand {
       if (!json) reporter.result(line);
     }
     if (auto settled = dry_run_ ? Result<>() : mover.settle(); !settled)
-      return std::unexpected("the slots have moved, but " + settled.error().text);
+      return std::unexpected((slots != 0 ? "the slots have moved, but " : "") +
+                             settled.error().text);
     return finish(mover, slots);
   }
 

@@ -104,16 +104,21 @@ class RestoreCommand : public CliCommand {
                "restore the writes up to this time: '2026-12-26 14:02:11', local or with a zone");
     flags.number("before_index", &before_index_, 2, INT64_MAX,
                  "restore the writes before this log entry instead");
+    flags.text("slots", &slots_,
+               "with --shard: take each of these slots, such as 0-99,200, from the archive that "
+               "has its newest state");
     flags.text("deployment", &deployment_,
                "if the location has the shards of several deployments: the id of one");
   }
   bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    std::vector<std::string> arguments = {
-        "--restore=" + (from_.empty() ? "." : from_), "--restore_out=" + out_,
-        fmt::format("--restore_before_index={}", before_index_),
-        fmt::format("--restore_shard={}", common.shard), "--restore_deployment=" + deployment_};
+    std::vector<std::string> arguments = {"--restore=" + (from_.empty() ? "." : from_),
+                                          "--restore_out=" + out_,
+                                          fmt::format("--restore_before_index={}", before_index_),
+                                          fmt::format("--restore_shard={}", common.shard),
+                                          "--restore_slots=" + slots_,
+                                          "--restore_deployment=" + deployment_};
     // An empty --until, as from an unset shell variable, is passed as " ", which the server
     // refuses.
     if (until_ != kNewest)
@@ -126,6 +131,7 @@ class RestoreCommand : public CliCommand {
   std::string out_;
   std::string until_ = kNewest;
   int64_t before_index_ = 0;
+  std::string slots_;
   std::string deployment_;
 };
 

@@ -123,14 +123,17 @@ class ShardsJoinCommand : public CliCommand {
       flags.arguments("address", &addresses_, "host:port of one node of each cluster");
     }
     if (kind_ == Kind::kReplace) {
-      flags.toggle("yes_i_accept_data_loss", &force_,
+      flags.toggle("yes_i_accept_data_loss", &accepts_loss_,
                    "the writes that these clusters lack are lost for good");
-    } else {
-      flags.toggle("force", &force_,
-                   kind_ == Kind::kAdd
-                       ? "although programs would break, or the new shard has users or libraries"
-                       : "although users or libraries would be overwritten, or slots are missing");
     }
+    flags.toggle("force", &options_.force,
+                 kind_ == Kind::kAdd
+                     ? "although programs would break, or the new shard has users or libraries"
+                 : kind_ == Kind::kCreate
+                     ? "although users or libraries would be overwritten, or slots are missing"
+                     : "although another shard's archive may have keys that these clusters lack");
+    flags.toggle("dry_run", &options_.dry_run,
+                 "check and show what would be done, and change nothing");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -138,9 +141,9 @@ class ShardsJoinCommand : public CliCommand {
     const auto finish = [&](const Result<std::string>& outcome, int failure) {
       return print_shards_outcome(console, common, outcome, failure);
     };
-    if (kind_ == Kind::kReplace && !force_) {
+    if (kind_ == Kind::kReplace && !accepts_loss_ && !options_.dry_run) {
       return finish(std::unexpected("the writes that these clusters lack will be lost for good. "
-                                    "If the old nodes can't come back, give "
+                                    "--dry_run shows which. Stop the old nodes; then give "
                                     "--yes_i_accept_data_loss"),
                     kExitUsage);
     }
@@ -156,18 +159,19 @@ class ShardsJoinCommand : public CliCommand {
       clusters.push_back(*std::move(cluster));
     }
     if (kind_ == Kind::kCreate)
-      return finish(create_deployment(std::move(clusters), force_), kExitFailed);
+      return finish(create_deployment(std::move(clusters), options_), kExitFailed);
     auto deployment = DeploymentAdmin::open(nodes, timeout);
     if (!deployment) return finish(std::unexpected(deployment.error()), kExitFailed);
-    return finish(kind_ == Kind::kAdd ? add_shard(*deployment, std::move(clusters[0]), force_)
-                                      : replace_shards(*deployment, std::move(clusters)),
+    return finish(kind_ == Kind::kAdd ? add_shard(*deployment, std::move(clusters[0]), options_)
+                                      : replace_shards(*deployment, std::move(clusters), options_),
                   kExitFailed);
   }
 
  private:
   const Kind kind_;
   std::vector<std::string> addresses_;
-  bool force_ = false;
+  JoinOptions options_;
+  bool accepts_loss_ = false;
 };
 
 }  // namespace
@@ -178,13 +182,15 @@ CliCommandSpecs shards_commands() {
        "Exits with 1 if a shard does not serve.", make_command<ShardsListCommand>},
       {"shards create", "join empty or restored clusters as shards",
        "Each has its number from its setting `shard`, or from its restored data. One restored\n"
-       "shard alone becomes an ordinary cluster. Repeating the command is safe.",
+       "shard alone becomes an ordinary cluster. Repeating the command is safe, and tells the\n"
+       "shards each other's present addresses.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kCreate>},
       {"shards add", "add an empty cluster as a shard",
        "Start it first, with a free number as its setting `shard`, and with the same secret. It\n"
        "gets slots by shards rebalance. Repeating the command is safe.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kAdd>},
       {"shards replace", "replace lost shards with restored or empty clusters",
+       "Stop the old nodes first: until they reach another shard, they serve their clients.\n"
        "--nodes names a surviving shard. All survivors must answer. Repeating the command\n"
        "is safe.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kReplace>},

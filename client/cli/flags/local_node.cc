@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/settings_text.h"
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "client/address.h"
 
 namespace raftkv::client {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/migrate/source/redis_source.h"
 
 namespace raftkv::client {

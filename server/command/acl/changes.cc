@@ -21,18 +21,17 @@ const UserSet& users_before_change(const Users& users) {
   return users.executed().changes == 0 ? users.initial() : users.executed();
 }
 
-uint64_t existing_or_new_user_id(const UserSet& base, std::string_view name) {
+uint64_t existing_or_new_user_id(const UserSet& base, std::string_view name, uint64_t new_id) {
   const UserRef known = base.find(name);
-  return known != nullptr ? known->id() : base.changes + 1;
+  return known != nullptr ? known->id() : new_id;
 }
 
-Changed set_user(const UserSet& base, std::string_view name, Args rules) {
+Changed set_user(const UserSet& base, std::string_view name, Args rules, uint64_t new_id) {
   if (has_blanks(name)) {
     return std::unexpected("ERR Usernames can't contain spaces or null characters");
   }
   const UserRef known = base.find(name);
-  User user =
-      known != nullptr ? *known : User(std::string(name), existing_or_new_user_id(base, name));
+  User user = known != nullptr ? *known : User(std::string(name), new_id);
   if (const auto applied = user.apply(rules); !applied) {
     const auto& [rule, reason] = applied.error();
     if (rule.empty()) return std::unexpected("ERR " + reason);
@@ -55,11 +54,11 @@ Changed delete_users(const UserSet& base, Args names) {
   return changed;
 }
 
-Changed load_users(const UserSet& base, const Settings& settings) {
+Changed load_users(const UserSet& base, const Settings& settings, uint64_t new_id) {
   const auto text = settings.read_acl_file();
   if (!text) return std::unexpected("ERR " + text.error().text);
   const auto loaded = parse_acl_file(
-      *text, [&](std::string_view name) { return existing_or_new_user_id(base, name); });
+      *text, [&](std::string_view name) { return existing_or_new_user_id(base, name, new_id); });
   if (!loaded) {
     return std::unexpected(fmt::format(
         "ERR aclfile, {}. WARNING: ACL errors detected, no change to the previously active ACL "
@@ -81,13 +80,15 @@ bool is_secret_of_user_change(Args, size_t index) {
   return index > 1;
 }
 
-std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
-                                     resp::ReplyWriter& reply) {
+std::vector<std::string> plan_change(const Users& users, const Settings& settings,
+                                     uint64_t shared_version, Args args, resp::ReplyWriter& reply) {
   const UserSet& base = users_before_change(users);
+  // Each shard counts its own changes, so after a replacement of shard 1 that count may be lower.
+  const uint64_t new_id = shared_version != 0 ? shared_version << 32 : base.changes + 1;
   const bool deletes = same_word(args[1], "deluser");
   Changed changed = deletes            ? delete_users(base, args.subspan(2))
-                    : args.size() == 2 ? load_users(base, settings)
-                                       : set_user(base, args[2], args.subspan(3));
+                    : args.size() == 2 ? load_users(base, settings, new_id)
+                                       : set_user(base, args[2], args.subspan(3), new_id);
   if (!changed) {
     reply.error(changed.error().text);
     return {};

@@ -20,8 +20,9 @@ bool is_secret_of_user_change(Args args, size_t index);
 
 // Computes the result of ACL SETUSER, DELUSER or LOAD and writes the reply. Returns the command to
 // log, which is empty after an error or if no user changes.
-std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
-                                     resp::ReplyWriter& reply);
+// `shared_version`: see ShardRecord.
+std::vector<std::string> plan_change(const Users& users, const Settings& settings,
+                                     uint64_t shared_version, Args args, resp::ReplyWriter& reply);
 // Applies a logged command that plan_change() has made. Returns the users that it deletes.
 std::vector<UserRef> apply_change(Users& users, Args logged, data::UndoLog& undo);
 

@@ -27,7 +27,7 @@ void time(LocalContext& context) {
 void role_of_leader(const ClusterView& view, resp::ReplyWriter& reply) {
   std::vector<const ClusterViewNode*> replicas;
   for (const ClusterViewNode& node : view.nodes) {
-    if (!node.self && node.reachable) replicas.push_back(&node);
+    if (!node.self && node.is_reachable()) replicas.push_back(&node);
   }
   reply.array(3);
   reply.bulk("master");

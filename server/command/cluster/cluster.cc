@@ -11,6 +11,7 @@
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 namespace {
@@ -209,11 +210,11 @@ void cluster_replicas(LocalContext& context) {
   });
 }
 
-// Replies 1 if this node leads and has not heard from the named member lately; else 0. Unlike in
-// Redis, members do not report failures to each other.
+// Replies 1 if the named member's leader has not heard from it lately; else 0. Unlike in Redis, no
+// other member reports failures.
 void cluster_count_failure_reports(LocalContext& context) {
   with_named_node(context, [&](const ClusterView&, const ClusterViewNode& node) {
-    context.reply.integer(node.reachable ? 0 : 1);
+    context.reply.integer(node.is_reachable() ? 0 : 1);
   });
 }
 
@@ -347,7 +348,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .summary = "Describes the members, one a line.",
        .since = "3.0.0",
        .complexity = "O(N) where N is the number of members",
-       .remark = "Only the leader knows who is silent (`fail?`).",
+       .remark = "`fail`: its leader does not hear it. `fail?`: its whole shard is silent.",
        .tips = "nondeterministic_output"},
       {.name = "links",
        .arity = 2,

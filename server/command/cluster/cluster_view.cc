@@ -3,8 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/command/core/local_text.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 namespace {
@@ -14,8 +16,16 @@ const raft::PeerStatus* find_peer(const raft::Status& status, uint64_t id) {
   return found == status.peers.end() ? nullptr : &*found;
 }
 
+NodeHealth reported_health(const ShardLink* link, uint64_t id) {
+  if (link == nullptr) return NodeHealth::kOnline;
+  if (link->is_silent()) return NodeHealth::kUnknown;
+  if (!link->summary) return NodeHealth::kOnline;
+  const auto found = link->summary->unavailable.find(id);
+  return found == link->summary->unavailable.end() ? NodeHealth::kOnline : found->second;
+}
+
 ClusterViewNode view_member(const Member& member, const Host& host, const raft::Status& status,
-                            const ClientState& client) {
+                            const ClientState& client, const ShardLink* own = nullptr) {
   ClusterViewNode node;
   node.id = member.id;
   node.name = cluster_node_name(host.cluster.cluster_id(), member.id);
@@ -27,10 +37,12 @@ ClusterViewNode view_member(const Member& member, const Host& host, const raft::
   if (node.self && is_wildcard_host(node.host)) {
     node.host = split_address(client.local_address).host;
   }
+  // A report of an earlier leader may call the present one failed.
+  if (status.leader != 0 && !node.leader) node.health = reported_health(own, member.id);
   if (node.self) {
     node.offset = host.dataset.applied_index();
   } else if (const raft::PeerStatus* peer = find_peer(status, member.id)) {
-    node.reachable = peer->active;
+    if (!peer->active) node.health = NodeHealth::kFailed;
     node.offset = peer->match;
     const uint64_t wall_us = host.node.wall_us();
     node.last_reply_wall_ms = (wall_us - std::min(wall_us, peer->silent_us)) / 1000;
@@ -55,11 +67,11 @@ void put_master_first(std::vector<ClusterViewNode>& nodes) {
   nodes.front().master = true;
 }
 
-ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots, bool silent) {
+ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots, const ShardLink* link) {
   ClusterView view;
   view.slots = slots;
   view.term = shard.term;
-  view.has_leader = !silent;
+  view.has_leader = link == nullptr || !link->is_silent();
   for (const ShardNode& listed : shard.nodes) {
     ClusterViewNode& node = view.nodes.emplace_back();
     node.id = listed.id;
@@ -68,10 +80,15 @@ ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots, bool 
     node.port = listed.client_port;
     node.peer_port = listed.peer_port;
     node.leader = listed.id == shard.leader;
-    node.reachable = !(silent && node.leader);
+    if (!node.leader || !view.has_leader) node.health = reported_health(link, listed.id);
   }
   put_master_first(view.nodes);
   return view;
+}
+
+// Clients read from each replica in CLUSTER SLOTS. One of a silent shard may be its new leader.
+bool is_listed_in_slots(const ClusterViewNode& node) {
+  return node.master || node.health == NodeHealth::kOnline || node.health == NodeHealth::kUnknown;
 }
 
 void reply_slot_owner(const ClusterViewNode& node, resp::ReplyWriter& reply) {
@@ -97,13 +114,16 @@ void reply_shard_node(const ClusterViewNode& node, resp::ReplyWriter& reply) {
   reply.bulk("replication-offset");
   reply.integer(static_cast<int64_t>(node.offset));
   reply.bulk("health");
-  reply.bulk(node.reachable ? "online" : "fail");
+  reply.bulk(!node.is_reachable()                  ? "fail"
+             : node.health == NodeHealth::kLoading ? "loading"
+                                                   : "online");
 }
 
 std::string node_flags(const ClusterViewNode& node) {
   std::string flags = node.self ? "myself," : "";
   flags += node.master ? "master" : "slave";
-  if (!node.reachable) flags += ",fail?";
+  if (node.health == NodeHealth::kFailed) flags += ",fail";
+  if (node.health == NodeHealth::kUnknown) flags += ",fail?";
   return flags;
 }
 
@@ -127,8 +147,11 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
   ClusterView view;
   view.term = status.term;
   view.commit = status.commit;
+  // The first link is that of this shard.
+  const std::span<const ShardLink> links = host.cluster.shard_links();
+  const ShardLink* own = links.empty() || links.front().is_silent() ? nullptr : &links.front();
   for (const Member& member : host.cluster.members()) {
-    view.nodes.push_back(view_member(member, host, status, client));
+    view.nodes.push_back(view_member(member, host, status, client, own));
   }
   if (view.nodes.empty()) {
     view.nodes.push_back(view_member(self_as_member(host.cluster, client), host, status, client));
@@ -152,11 +175,8 @@ std::vector<ClusterView> view_shards(const Host& host, const ClientState& client
     if (number == status.number) {
       shards.push_back(own);
     } else if (!shard.left) {
-      // Only a leader hears from other shards. A failover takes far less time than this.
-      constexpr uint64_t kSilentUs = 5'000'000;
-      const auto contact = std::ranges::find(status.contacts, number, &ShardContact::shard);
-      const bool silent = contact != status.contacts.end() && contact->silent_us >= kSilentUs;
-      shards.push_back(view_other_shard(shard, topology.slots.slots_of(number), silent));
+      shards.push_back(view_other_shard(shard, topology.slots.slots_of(number),
+                                        link_to(number, host.cluster.shard_links())));
     }
   }
   return shards;
@@ -174,10 +194,11 @@ void reply_slots(std::span<const ClusterView> shards, resp::ReplyWriter& reply) 
   std::ranges::sort(ranges, {}, [](const auto& one) { return one.first.first; });
   reply.array(ranges.size());
   for (const auto& [range, view] : ranges) {
-    reply.array(2 + view->nodes.size());
+    auto listed = view->nodes | std::views::filter(is_listed_in_slots);
+    reply.array(2 + static_cast<size_t>(std::ranges::distance(listed)));
     reply.integer(range.first);
     reply.integer(range.last);
-    for (const ClusterViewNode& node : view->nodes) reply_slot_owner(node, reply);
+    for (const ClusterViewNode& node : listed) reply_slot_owner(node, reply);
   }
 }
 
@@ -203,7 +224,7 @@ std::string node_text(const ClusterView& view, const ClusterViewNode& node) {
   std::string text = fmt::format("{} {}@{} {} {} 0 {} {} {}", node.name, client_address(node),
                                  node.peer_port, node_flags(node), node.master ? "-" : master,
                                  node.self ? 0 : node.last_reply_wall_ms, view.term,
-                                 node.reachable ? "connected" : "disconnected");
+                                 node.is_reachable() ? "connected" : "disconnected");
   if (node.master && !view.slots.empty()) text += ' ' + view.slots.text(' ');
   return text;
 }

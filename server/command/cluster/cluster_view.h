@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/shard/slots.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/core/host.h"
 
@@ -26,10 +27,12 @@ struct ClusterViewNode {
   bool leader = false;
   bool master = false;  // it is shown as the owner of the slots
   bool self = false;
-  bool reachable = true;  // false: the leader has not heard from it for an election timeout
-  uint64_t offset = 0;    // last log index it is known to have
+  NodeHealth health = NodeHealth::kOnline;
+  uint64_t offset = 0;  // last log index it is known to have
   uint64_t last_reply_wall_ms =
       0;  // wall clock of its last answer to the leader, 0 if that is not known
+
+  bool is_reachable() const { return health <= NodeHealth::kLoading; }
 };
 
 // One shard.

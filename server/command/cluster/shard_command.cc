@@ -70,7 +70,8 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
     call.shard = in.shard();
     call.topology = in.topology();
     call.shared_version = version();
-  } else if (operation == StateOperation::kLearnTopology) {
+  } else if (operation == StateOperation::kLearnTopology ||
+             operation == StateOperation::kGrantShards) {
     call.topology = in.topology();
   } else if (operation == StateOperation::kMigrateSlots) {
     call.slots = in.slots();
@@ -82,12 +83,28 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
     call.slots = in.slots();
     call.epoch = epoch();
     call.shard = in.shard();
+    call.grant_token = in.number("grant token", 0, UINT64_MAX);
     call.replication_id = in.word();
     call.offset = in.number("offset", 0, INT64_MAX);
   } else if (operation == StateOperation::kSetSharedVersion) {
     call.shared_version = version();
+    call.definitions_version = version();
+    call.definitions_settled = in.number("flag", 0, 1) == 1;
   }
   return call;
+}
+
+ShardCall read_offer(Args args, ShardArgs& in) {
+  ShardCall call;
+  if (args.size() == 4) call.shard = in.shard();
+  call.topology = in.topology();
+  return call;
+}
+
+std::string validate_offer(Args args) {
+  ShardArgs in(args);
+  read_offer(args, in);
+  return in.error();
 }
 
 template <StateOperation kOperation>
@@ -113,12 +130,16 @@ constexpr ArgDoc kSlotEpochArg = {.name = "epoch", .type = "integer"};
 constexpr ArgDoc kSharedVersionArg = {.name = "shared-version", .type = "integer"};
 constexpr ArgDoc kShardJoinArguments[] = {
     {.name = "number", .type = "integer"}, kTopologyArg, kSharedVersionArg};
+constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg,
+                                             {.name = "definitions-version", .type = "integer"},
+                                             {.name = "settled", .type = "integer"}};
 constexpr ArgDoc kShardImportArguments[] = {
     {.name = "token", .type = "string"}, kSlotsArg, kSlotEpochArg};
 constexpr ArgDoc kShardPauseArguments[] = {{.name = "milliseconds", .type = "integer"}};
 constexpr ArgDoc kShardHandoffArguments[] = {kSlotsArg,
                                              kSlotEpochArg,
                                              {.name = "target", .type = "integer"},
+                                             {.name = "grant-token", .type = "integer"},
                                              {.name = "replication-id", .type = "string"},
                                              {.name = "offset", .type = "integer"}};
 
@@ -127,8 +148,7 @@ constexpr CommandFlags kShardFlags = kAdmin | kNoScript | kNoMulti;
 template <StateOperation kOperation>
 constexpr CommandSpec shard_write(const char* name, std::span<const ArgDoc> arguments,
                                   const char* summary, const char* remark) {
-  const bool by_leader =
-      kOperation == StateOperation::kEndTrim || kOperation == StateOperation::kSetSharedVersion;
+  const bool by_leader = kOperation >= StateOperation::kEndTrim;
   return {.name = name,
           .arity = 2 + static_cast<int>(arguments.size()),
           .flags = kShardFlags | kStateMachine | kHiddenWrite,
@@ -162,9 +182,38 @@ std::span<const CommandSpec> shard_subcommands() {
                               "Makes this cluster a shard of a deployment.",
                               "RaftKV's own. With a version other than 0, it serves only when it "
                               "has that version of the users, libraries and settings."),
-      shard_write<kLearnTopology>("learn", {&kTopologyArg, 1},
-                                  "Merges another shard's topology into that of this shard.",
-                                  "RaftKV's own. `TRYAGAIN`: it can't take over slots yet."),
+      {.name = "offer",
+       .arity = 4,
+       .flags = kShardFlags | kLeaderOnly,
+       .keys = {},
+       .session = SessionOperation::kOfferShard,
+       .group = "raft",
+       .summary = "Asks the shards of a topology to grant this cluster its number.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of nodes",
+       .arguments = std::span(kShardJoinArguments).first(2),
+       .remark = "RaftKV's own. The request goes to the peer ports, and may be lost.",
+       .validate = validate_offer},
+      {.name = "verify",
+       .arity = 3,
+       .flags = kShardFlags | kLeaderOnly,
+       .keys = {},
+       .session = SessionOperation::kVerifyGrants,
+       .group = "raft",
+       .summary = "Checks whether this shard would accept the new grants of a topology.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of slots",
+       .arguments = {&kTopologyArg, 1},
+       .remark = "RaftKV's own. `INUSE`: a shard still hears the present holder of a number. "
+                 "`NOOFFER`: no offer of the new holder has arrived.",
+       .validate = validate_offer},
+      shard_write<kGrantShards>(
+          "grant", {&kTopologyArg, 1},
+          "Gives shard numbers to the clusters that a topology lists with new grants.",
+          "RaftKV's own. It has the errors of `VERIFY`."),
+      shard_write<kLearnTopology>(
+          "learn", {&kTopologyArg, 1}, "Merges another shard's topology into that of this shard.",
+          "RaftKV's own. It changes no grant, and neither gives nor takes a slot."),
       shard_write<kMigrateSlots>("migrate", {&kSlotsArg, 1},
                                  "Raises the epoch of slots, and returns it.",
                                  "RaftKV's own. This ends all earlier migrations of these slots."),
@@ -193,9 +242,12 @@ std::span<const CommandSpec> shard_subcommands() {
           "leave", {}, "Takes a shard without slots out of its deployment.", "RaftKV's own."),
       shard_write<kEndTrim>("trimmed", {}, "Records that the keys of foreign slots are deleted.",
                             "RaftKV's own. Only a leader writes it, into its log."),
-      shard_write<kSetSharedVersion>("adopted", {&kSharedVersionArg, 1},
+      shard_write<kSetSharedVersion>("adopted", kShardAdoptedArguments,
                                      "Records the version of the users, libraries and settings.",
                                      "RaftKV's own. Only a leader writes it, into its log."),
+      shard_write<kRecordReplacement>("replaced", {},
+                                      "Records that another cluster has this shard's number.",
+                                      "RaftKV's own. Only a leader writes it, into its log."),
       {.name = "help",
        .arity = 2,
        .flags = kLoading | kStale,
@@ -214,6 +266,11 @@ std::span<const CommandSpec> shard_subcommands() {
 ShardCall parse_shard_call(StateOperation operation, Args args) {
   ShardArgs in(args);
   return read_shard_call(operation, in);
+}
+
+ShardCall parse_offer(Args args) {
+  ShardArgs in(args);
+  return read_offer(args, in);
 }
 
 uint64_t handoff_pause_us(Args args) {

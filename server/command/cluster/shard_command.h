@@ -7,21 +7,22 @@
 #include <string>
 #include <string_view>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server {
 
 inline constexpr std::string_view kCrossSlotError =
     "CROSSSLOT Keys in request don't hash to the same slot";
-// The progress text of the batch after which the mover hands the slots off.
-inline constexpr std::string_view kFinalBatch = "final";
 
 // The arguments of a validated call. Each subcommand has only some of them.
 struct ShardCall {
   uint32_t shard = 0;  // JOIN: this one. HANDOFF: the target
   Topology topology{};
   uint64_t shared_version = 0;
+  uint64_t definitions_version = 0;
+  bool definitions_settled = false;
+  uint64_t grant_token = 0;  // HANDOFF: of the target
   SlotSet slots{};
   uint64_t epoch = 0;
   std::string_view token{};
@@ -29,6 +30,8 @@ struct ShardCall {
   uint64_t offset = 0;
 };
 ShardCall parse_shard_call(StateOperation operation, Args args);
+// The arguments of a validated OFFER or VERIFY.
+ShardCall parse_offer(Args args);
 // The duration of a validated RAFT.SHARD PAUSE.
 uint64_t handoff_pause_us(Args args);
 
@@ -37,6 +40,12 @@ inline bool changes_shared_state(const CommandSpec& spec) {
   return spec.operation == StateOperation::kChangeSettings ||
          spec.operation == StateOperation::kChangeUsers ||
          (spec.concerns_libraries() && spec.is_write());
+}
+// True for the commands that change which shards exist or which slots they own, or that prepare
+// such a change. JOIN is not among them: it has no effect on the others without their grant.
+inline bool changes_topology(const CommandSpec& spec) {
+  return spec.operation > StateOperation::kJoinShard ||
+         spec.session == SessionOperation::kPauseForHandoff;
 }
 inline constexpr std::string_view kSharedChangeInMultiError =
     "ERR all shards share users, functions and cluster-wide settings, so a transaction can't "

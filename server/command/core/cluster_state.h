@@ -4,11 +4,13 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "raft/node.h"
 #include "server/stats/member.h"
+#include "server/stats/shard_link.h"
 
 namespace raftkv::server {
 
@@ -48,6 +50,9 @@ class ClusterState {
   virtual VersionStatus versions() const { return {}; }
   // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
   virtual int64_t clock_skew_us() const { return 0; }
+  // The health of all shards, this one first, as this node has last heard it from a leader.
+  // Valid until the end of the turn.
+  virtual std::span<const ShardLink> shard_links() const { return {}; }
 
   // Nothing if the node does not count messages.
   virtual std::optional<PeerTraffic> peer_traffic() const { return std::nullopt; }

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "resp/reply_writer.h"
 #include "server/command/core/key_events.h"
 #include "server/command/core/key_spec.h"
@@ -113,6 +113,8 @@ enum class SessionOperation : uint8_t {
   kResetClock,
   kFinishUpgrade,
   kPauseForHandoff,
+  kOfferShard,
+  kVerifyGrants,
 };
 
 // True if the session can also run it inside of a transaction or a script.
@@ -243,13 +245,16 @@ enum class StateOperation : uint8_t {
   // All from here on are subcommands of RAFT.SHARD.
   kShowShard,
   kJoinShard,
+  kGrantShards,
   kLearnTopology,
   kMigrateSlots,
   kImportSlots,
   kHandOffSlots,
   kLeaveDeployment,
+  // Only a leader writes the rest, into its log.
   kEndTrim,
   kSetSharedVersion,
+  kRecordReplacement,
 };
 
 // What external replicas get for a write (docs/internals/external-replicas.md). The first form is

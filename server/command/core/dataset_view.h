@@ -4,9 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
-#include <vector>
 
-#include "base/topology.h"
 #include "server/command/core/key_events.h"
 #include "storage/data/databases.h"
 
@@ -36,21 +34,7 @@ struct ScriptStats {
   size_t bytes = 0;  // of all of them
 };
 
-// What a leader has last heard from another shard.
-struct ShardContact {
-  uint32_t shard = 0;
-  uint64_t silent_us = 0;  // at most since it leads
-  uint64_t shared_version = 0;
-};
-
-// This shard, as far as this node has executed or applied the log.
-struct ShardStatus {
-  ShardPhase phase = ShardPhase::kSingle;
-  uint32_t number = 1;
-  ShardRecord record{};
-  uint64_t import_idle_ms = 0;           // since the last batch, while it imports slots
-  std::vector<ShardContact> contacts{};  // only a leader has them
-};
+struct ShardStatus;  // server/stats/shard_status.h
 
 // Main thread only.
 class DatasetView {
@@ -70,7 +54,7 @@ class DatasetView {
 
   // The server that the cluster imports from (RAFT.IMPORT); empty unless it is in import mode.
   virtual std::string import_source() const { return {}; }
-  virtual ShardStatus shard() const { return {}; }
+  virtual ShardStatus shard() const = 0;
   // notify-keyspace-events
   virtual EventClasses notified_events() const { return {}; }
 };

@@ -6,6 +6,7 @@
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 namespace {
@@ -105,10 +106,14 @@ const char* membership_state_text(MembershipState self) {
   return "unknown";
 }
 
-// Writes nothing if there is only one shard.
 void write_shard(const ShardStatus& shard, InfoText& text) {
-  if (shard.phase == ShardPhase::kSingle) return;
   const ShardRecord& record = shard.record;
+  // The last shard has got the slots of the others, so this also matters for its backup.
+  if (record.number != 0) {
+    text.field("raft_shard_gained_time_ms",
+               record.topology.slots.newest(record.owned()).handoff_ms);
+  }
+  if (shard.phase == ShardPhase::kSingle) return;
   text.field("raft_shard", shard.number);
   text.field("raft_shard_phase", name_of(shard.phase));
   text.field("raft_shard_deployment", record.topology.deployment);
@@ -116,7 +121,6 @@ void write_shard(const ShardStatus& shard, InfoText& text) {
   text.field("raft_shard_importing_slots", record.importing.size());
   text.field("raft_shard_trimming", record.trimming ? 1 : 0);
   text.field("raft_shard_shared_version", record.shared_version);
-  text.field("raft_shard_gained_time_ms", record.topology.slots.newest(record.owned()).handoff_ms);
   text.field("raft_shard_machine", machine_id());  // raftkv-cli doctor adds up maxmemory by it
   if (shard.phase == ShardPhase::kWaiting || shard.phase == ShardPhase::kDetached) return;
   for (const uint32_t number : record.topology.live_shards()) {

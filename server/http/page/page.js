@@ -179,6 +179,7 @@ const memberRow = (member) => {
 const shardRow = (shard) => {
   // Only a leader hears the other shards. Without one, nothing is known about them.
   const row = element("li", { true: "", false: "silent", null: "unknown" }[shard.answers], "");
+  if (shard.severity) row.dataset.severity = shard.severity;
   const name = element("span", "name", `shard ${shard.number}`);
   if (shard.number === status.shard) name.append(element("span", "role leads", "shown here"));
   const slots = element("span", "slots", `${count(shard.slots)} slot${shard.slots === 1 ? "" : "s"} `);
@@ -187,12 +188,21 @@ const shardRow = (shard) => {
   const nodes = element("span", "nodes", "");
   if (shard.answers === false) nodes.append(element("span", "bad", `silent for ${since(shard.silent_s)}`));
   for (const node of shard.nodes) {
-    const label = `n${node.id}${node.id === shard.leader && shard.answers ? " leads" : ""}`;
+    const state = { failed: " is down", loading: " is loading" }[node.health];
+    const label = `n${node.id}${state ?? (node.id === shard.leader && shard.answers ? " leads" : "")}`;
     const made = node.page ? link(node.page, label) : element("span", "", label);
+    if (state) made.classList.add("bad");
     made.title = node.address;
     nodes.append(made);
   }
-  row.append(name, slots, nodes);
+  row.append(name, slots);
+  if (shard.severity) {
+    const limit = shard.memory_max_bytes > 0 ? ` of ${bytes(shard.memory_max_bytes)}` : "";
+    const load = `${count(shard.keys)} keys, ${bytes(shard.memory_bytes)}${limit}, ${count(shard.commands)} commands/s`;
+    row.append(element("span", "load", load));
+  }
+  row.append(nodes);
+  if (shard.problem) row.append(element("small", "problem", shard.problem));
   return row;
 };
 

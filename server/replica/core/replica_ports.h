@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mutex.h"
+#include "base/shard/topology.h"
 #include "raft/node.h"
 #include "server/command/core/command.h"
 #include "server/command/core/host.h"
@@ -39,8 +40,8 @@ class ReplicaPorts {
   // True if the disk is full or nearly so, and no new write should be accepted. Called for each
   // write.
   virtual bool disk_full() const { return false; }
-  // While disk_full(): true if the disk's reserve still has room for a change of users. A password
-  // must remain revocable, because its abuse may be what has filled the disk.
+  // While disk_full(): true if the disk's reserve still has room for a change of users or of the
+  // topology. A password must remain revocable, because its abuse may be what has filled the disk.
   virtual bool has_room_for_users() const { return false; }
   // True if disk_full() is true because files of the log were deleted. That lasts until a restart.
   virtual bool files_lost() const { return false; }

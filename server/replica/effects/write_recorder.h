@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/memory_ceiling.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "server/command/core/command.h"
 #include "server/replica/effects/key_propagator.h"
 #include "server/replica/effects/recording.h"

@@ -170,7 +170,8 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   depend_on_all();
   const size_t begin = reply.buffer().text().size();
   const std::vector<std::string> planned =
-      acl::plan_change(state_.users(), requester_->host.settings, args, reply);
+      acl::plan_change(state_.users(), requester_->host.settings,
+                       state_.shard().record().shared_version, args, reply);
   if (planned.empty()) {
     const std::string_view text = std::string_view(reply.buffer().text()).substr(begin);
     state_.counter().count_call(spec, text);

@@ -76,7 +76,19 @@ std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
     script_.got_oom_error = true;
     return std::string(kOutOfMemoryError);
   }
-  return item_.checks_slots() ? validate_slots(*spec, args) : "";
+  if (item_.checks_slots()) return validate_slots(*spec, args);
+  if (state_.counter().samples_slots(*script_.spec)) count_if_shards_would_break(*spec, args);
+  return "";
+}
+
+// raftkv-cli warns of these calls before it adds a shard. A key outside of the slot of the script's
+// declared keys may be at another shard then.
+void ScriptRunner::count_if_shards_would_break(const CommandSpec& spec, Args args) {
+  const std::optional<uint16_t> slot = first_key_slot(spec, args);
+  if (crosses_slots(spec, args) || error_with_shards(spec, args) != nullptr ||
+      (slot && slot != first_key_slot(*script_.spec, script_.args))) {
+    ++state_.counter().stats().cross_slot_calls;
+  }
 }
 
 std::string ScriptRunner::validate_slots(const CommandSpec& spec, Args args) {

@@ -85,11 +85,12 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
   resp::ReplyBuffer outcome;
   resp::ReplyWriter writer(outcome, resp::Protocol::kResp3);
   const uint64_t writes = state_.replay_inputs().writes;
-  if (const std::string error = state_.wrong_shard_error(once.command); !error.empty()) {
-    writer.error(error);
-  } else if (state_.would_execute_once(once)) {
+  if (!state_.has_foreign_key(once.command) && state_.would_execute_once(once)) {
     run_script({.spec = once.command.spec, .args = once.command.args, .inside_raft_once = true},
                writer);
+  } else if (state_.shard().record().number != 0) {
+    // This counts only if the number is new or was refused before; a retry gets its first reply.
+    outcome.text() = StateMachine::kRefusalMark + state_.wrong_shard_reply(once.command);
   }
   const std::string text = outcome.str();
   // An OOM error is not cached as the RAFT.ONCE reply, or each retry would get it again.
@@ -227,7 +228,10 @@ bool ScriptRunner::apply_flags(const EvalCall& call, bool no_writes, bool allow_
 
 // These flags count only if there are several shards. False after an error reply.
 bool ScriptRunner::apply_cluster_flags(bool no_cluster, bool cross_slot, resp::ReplyWriter& reply) {
-  if (!item_.checks_slots()) return true;
+  if (!item_.checks_slots()) {
+    state_.counter().stats().cross_slot_calls += no_cluster ? 1 : 0;
+    return true;
+  }
   if (no_cluster) reply.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
   script_.one_slot = !cross_slot;
   script_.slot = first_key_slot(*script_.spec, script_.args);

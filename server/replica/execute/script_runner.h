@@ -91,6 +91,7 @@ class ScriptRunner final : private lua::ScriptHost {
     consensus_.ports().log_script_message(level, text);
   }
   std::string validate_call(const CommandSpec* spec, Args args);
+  void count_if_shards_would_break(const CommandSpec& spec, Args args);
   std::string validate_slots(const CommandSpec& spec, Args args);
   void show(const CommandSpec& spec, Args args);
   void call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);

@@ -5,6 +5,7 @@
 #include "server/command/connection/access.h"
 #include "server/command/core/local_text.h"
 #include "server/replica/execute/item.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 
@@ -59,7 +60,15 @@ void Item::run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWrit
       (phase == ShardPhase::kJoining || phase == ShardPhase::kServing)) {
     return reply.ok();  // a retry
   }
-  run_write(spec, args, 0, reply, caller);
+  const ShardRecord& record = state_.shard().record();
+  if (spec.operation == StateOperation::kLearnTopology &&
+      call.topology.deployment == record.topology.deployment) {
+    const std::string accepted = record.merged_with(call.topology, 0).encode();
+    const std::string_view logged[] = {args[0], args[1], accepted};
+    run_write(spec, logged, 0, reply, caller);
+  } else {
+    run_write(spec, args, 0, reply, caller);
+  }
   // A topology is too long for the audit trail.
   const size_t shown = call.topology.deployment.empty() ? args.size() : 2;
   if (wrote()) audit(acl::Audit::describe(requester_->client, args.first(shown)));
@@ -74,20 +83,12 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
   }
   if (shard.record().number == 0) return "";  // the state machine refuses the call
   if (!shard.is_connected()) return shard.down_error();
-  if (operation == StateOperation::kLearnTopology) {
-    if (call.topology.deployment != shard.topology().deployment) return "";
-    for (const auto& [number, theirs] : call.topology.shards) {
-      const ShardInfo* ours = shard.topology().find(number);
-      if (ours == nullptr || ours->generation != theirs.generation) continue;
-      if (ours->cluster_id != theirs.cluster_id)
-        return fmt::format("ERR shard {} is the cluster {} already", number, ours->cluster_id);
-    }
-    return shard.must_delay(call.topology, clock_.now - state_.unix_epoch())
-               ? "TRYAGAIN this shard waits for its clock, or its trim, before it takes over slots"
-               : "";
+  // A shard that has yet to reach the others must be able to learn their addresses, to replace
+  // them, or to leave.
+  if (operation == StateOperation::kLearnTopology || operation == StateOperation::kGrantShards ||
+      operation == StateOperation::kLeaveDeployment) {
+    return "";
   }
-  // A shard that can't reach the others must be able to leave them.
-  if (operation == StateOperation::kLeaveDeployment) return "";
   if (std::string error = shard.down_error(); !error.empty()) return error;
   if (operation == StateOperation::kHandOffSlots) {
     if (state_.import().active()) return "ERR a shard can't hand slots off while it imports";
@@ -119,7 +120,8 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const acl::UserSet& users = state_.users().executed();
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
-  reply.map(13);
+  const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
+  reply.map(14);
   number_field(reply, "number", shard.number());
   text_field("phase", name_of(shard.phase()));
   text_field("record", shard.record().encode());
@@ -128,6 +130,8 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "keys", state_.databases().size());
   number_field(reply, "used_memory", memory_.used());
   number_field(reply, "maxmemory", memory_.limits().smallest());
+  number_field(reply, "refuses_imports",
+               own != nullptr && own->summary && own->summary->refuses_imports ? 1 : 0);
   number_field(reply, "time_ms", static_cast<uint64_t>(clock_.now - state_.unix_epoch()));
   number_field(reply, "cluster_version", state_.cluster_version());
   number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);

@@ -19,7 +19,7 @@
 #include <string_view>
 #include <thread>
 
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "server/replica/effects/recording.h"
 #include "storage/snapshot/snapshot_store.h"
 

@@ -30,6 +30,7 @@ enum class SideMessageType : uint8_t {
   kSharedChangeReply = 44,
   kSharedVersionRequest = 45,  // these two: shard/login_confirmation.h
   kSharedVersion = 46,
+  kOffer = 47,  // shard/grants.h
 };
 
 }  // namespace raftkv::server

@@ -4,8 +4,37 @@
 #include <utility>
 
 #include "base/wire.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
+namespace {
+
+// Its views point into the bytes.
+struct Envelope {
+  explicit Envelope(std::string_view bytes) {
+    WireReader in(bytes);
+    deployment = in.text("deployment");
+    to = in.varint("receiver");
+    from = ShardPeer::of(in.varint("sender"));
+    grant = {in.varint("generation"), in.varint("token")};
+    cluster_id = in.text("cluster id");
+    message = in.rest();
+  }
+  // False if the envelope is damaged.
+  bool is_for(ShardPeer node) const {
+    return !message.empty() && to == node.id() && from.shard != node.shard && from.shard != 0 &&
+           from.shard <= kShardsMax;
+  }
+
+  std::string_view deployment;
+  uint64_t to = 0;
+  ShardPeer from;
+  ShardGrant grant;
+  std::string_view cluster_id;
+  std::string_view message;
+};
+
+}  // namespace
 
 const std::vector<Member>& ShardPeers::all() const {
   if (std::exchange(all_revision_, shard_.revision()) == shard_.revision()) return all_;
@@ -26,35 +55,55 @@ void ShardPeers::send(ShardPeer to, std::string_view message) {
   if (node != nullptr) send(to.shard, *node, message);
 }
 
-// The envelope names its receiver, because another node may have the address by now.
 void ShardPeers::send(uint32_t shard, const ShardNode& node, std::string_view message) {
-  if (!shard_.is_connected()) return;
-  const ShardInfo& self = *shard_.topology().find(shard_.number());
+  if (shard_.is_connected()) send(shard_.number(), shard_.topology(), shard, node, message);
+}
+
+void ShardPeers::send_as(uint32_t number, const Topology& topology, std::string_view message) {
+  for (const uint32_t shard : topology.live_shards()) {
+    if (shard == number) continue;
+    for (const ShardNode& node : topology.find(shard)->nodes)
+      send(number, topology, shard, node, message);
+  }
+}
+
+// The envelope names its receiver, because another node may have the address by now.
+void ShardPeers::send(uint32_t number, const Topology& topology, uint32_t shard,
+                      const ShardNode& node, std::string_view message) {
+  const ShardInfo& self = *topology.find(number);
   std::string envelope;
-  put_text(envelope, shard_.topology().deployment);
+  put_text(envelope, topology.deployment);
   put_varint(envelope, ShardPeer{shard, node.id}.id());
-  put_varint(envelope, ShardPeer{shard_.number(), consensus_.id()}.id());
-  put_varint(envelope, self.generation);
+  put_varint(envelope, ShardPeer{number, consensus_.id()}.id());
+  put_varint(envelope, self.grant.generation);
+  put_varint(envelope, self.grant.token);
   put_text(envelope, self.cluster_id);
   envelope += message;
   consensus_.ports().send_to_shard(node, std::move(envelope));
 }
 
-std::optional<ShardPeers::Received> ShardPeers::open(std::string_view envelope) const {
-  WireReader in(envelope);
-  const std::string_view deployment = in.text("deployment");
-  const uint64_t to = in.varint("receiver");
-  const ShardPeer from = ShardPeer::of(in.varint("sender"));
-  const uint64_t generation = in.varint("generation");
-  const std::string_view cluster_id = in.text("cluster id");
-  if (in.rest().empty() || !shard_.is_connected() || deployment != shard_.topology().deployment ||
-      to != ShardPeer{shard_.number(), consensus_.id()}.id() || from.shard == shard_.number()) {
+std::optional<ShardPeers::Received> ShardPeers::open(std::string_view bytes) const {
+  const Envelope envelope(bytes);
+  if (!envelope.is_for({shard_.number(), consensus_.id()}) || !shard_.is_connected() ||
+      envelope.deployment != shard_.topology().deployment) {
     return std::nullopt;
   }
-  const ShardInfo* sender = shard_.topology().find(from.shard);
-  const bool listed =
-      sender != nullptr && sender->generation == generation && sender->cluster_id == cluster_id;
-  return Received{.from = from, .listed = listed, .message = in.rest()};
+  const ShardInfo* sender = shard_.topology().find(envelope.from.shard);
+  const bool listed = sender != nullptr && sender->grant == envelope.grant &&
+                      sender->cluster_id == envelope.cluster_id;
+  return Received{envelope.from, envelope.grant, listed, envelope.message};
+}
+
+bool ShardPeers::is_gossip_for_foreign_shard_1(std::string_view bytes) const {
+  const Envelope envelope(bytes);
+  if (!envelope.is_for({1, ShardPeer::of(envelope.to).node}) ||
+      envelope.deployment == shard_.topology().deployment ||
+      !envelope.message.starts_with(static_cast<char>(SideMessageType::kTopology))) {
+    return false;
+  }
+  const auto topology = Topology::decode(WireReader(envelope.message.substr(1)).text("topology"));
+  // A shard that was removed by force does not know that, but it has no slots.
+  return topology && !topology->slots.slots_of(envelope.from.shard).empty();
 }
 
 }  // namespace raftkv::server

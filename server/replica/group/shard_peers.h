@@ -38,18 +38,27 @@ class ShardPeers {
   // `message` begins with its SideMessageType. It is dropped if the topology lacks the node.
   void send(ShardPeer to, std::string_view message);
   void send(uint32_t shard, const ShardNode& node, std::string_view message);
+  // Sends `message` to all nodes of the other shards of `topology`, as the group that it lists
+  // under `number`. This cluster need not have joined.
+  void send_as(uint32_t number, const Topology& topology, std::string_view message);
 
   struct Received {
     ShardPeer from;
+    ShardGrant grant;
     // False if the topology has another Raft group under the sender's number, or none. One of the
     // two sides is behind then.
     bool listed = false;
     std::string_view message;  // not empty; points into the envelope
   };
   // Nothing if the envelope is damaged, or not for this node of this deployment.
-  std::optional<Received> open(std::string_view envelope) const;
+  std::optional<Received> open(std::string_view bytes) const;
+  // True if a shard of another deployment, which owns slots, expects its shard 1 at this address.
+  bool is_gossip_for_foreign_shard_1(std::string_view bytes) const;
 
  private:
+  void send(uint32_t number, const Topology& topology, uint32_t shard, const ShardNode& node,
+            std::string_view message);
+
   Consensus& consensus_;
   const ShardState& shard_;
   mutable std::vector<Member> all_;

@@ -1,10 +1,13 @@
 #include "server/replica/shard/gossip.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
+#include "server/replica/format/summary_codec.h"
 
 namespace raftkv::server {
 namespace {
@@ -30,21 +33,45 @@ size_t total_bytes(const std::vector<std::vector<std::string>>& commands) {
   return bytes;
 }
 
+ShardGrant own_grant(const ShardRecord& record) {
+  return record.number != 0 ? record.self().grant : ShardGrant();
+}
+
 }  // namespace
 
-void Gossip::follow_term() {
-  if (std::exchange(term_, consensus_.leading_term()) == consensus_.leading_term()) return;
-  began_us_ = consensus_.monotonic_us();
-  contacts_ = {};
-  learned_.reset();
-  shared_state_.reset();
-  abandoned_.reset();
-  send_us_ = report_us_ = request_us_ = 0;
+// What a replaced group has sent must not enter the log after the grant to its successor.
+void Gossip::forget_outdated() {
+  if (std::exchange(term_, consensus_.leading_term()) != consensus_.leading_term()) {
+    began_us_ = consensus_.monotonic_us();
+    contacts_ = {};
+    highest_grant_ = {};
+    abandoned_.reset();
+    send_us_ = report_us_ = request_us_ = 0;
+  }
+  for (const auto& [number, shard] : shard_.topology().shards) {
+    Contact& contact = contacts_.at(number);
+    if (contact.grant != shard.grant)
+      contact = {.heard_us = contact.heard_us, .grant = shard.grant};
+  }
 }
 
 bool Gossip::is_silent(uint32_t shard) const {
   const raft::MonotonicUs heard_us = contacts_.at(shard).heard_us;
   return heard_us == 0 || consensus_.monotonic_us() - heard_us >= kShardSilenceUs;
+}
+
+uint64_t Gossip::silent_us(uint32_t shard) const {
+  return consensus_.monotonic_us() - std::max(contacts_.at(shard).heard_us, began_us_);
+}
+
+// Bit n is set if shard n was heard within kSilentShardUs.
+uint64_t Gossip::heard_shards() const {
+  uint64_t bits = 0;
+  for (uint32_t shard = 1; shard <= kShardsMax; ++shard) {
+    if (contacts_.at(shard).heard_us != 0 && silent_us(shard) < kSilentShardUs)
+      bits |= uint64_t{1} << shard;
+  }
+  return bits;
 }
 
 // --- receiving -----------------------------------------------------------------------------------
@@ -55,75 +82,141 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   const uint64_t shared_version = in.varint("shared version");
   const uint64_t abandoned_epoch = in.varint("abandoned epoch");
   const auto abandoned_slots = SlotSet::parse(in.text("abandoned slots"));
+  const uint64_t heard_shards = in.varint("heard shards");
+  const std::string_view summary = in.text("summary");
   if (in.failed() || !theirs || !theirs->validate() || !abandoned_slots || !is_active()) return;
   const auto [number, id] = received.from;
   const ShardInfo* sender = theirs->find(number);
   if (sender == nullptr || sender->find(id) == nullptr) return;
   const ShardNode node = *sender->find(id);
-  const ShardInfo* known = shard_.topology().find(number);
-  if (!received.listed && known != nullptr && known->generation >= sender->generation) {
-    // Another Raft group has replaced the sender, which stops serving when it learns that.
-    if (is_committed() && known->generation > sender->generation)
-      peers_.send(number, node, topology_message());
-    return;
-  }
-  follow_term();
+  forget_outdated();
+  if (!received.listed) return on_unlisted_topology(received, node, *theirs);
   const uint64_t own_version = shard_.record().shared_version;
   Contact& contact = contacts_.at(number);
   contact.due |= is_silent(number) || shared_version < own_version;
   contact.heard_us = consensus_.monotonic_us();
+  // A shard that has left is only kept informed. It may have users that were lost when shard 1 was
+  // replaced.
+  if (!shard_.topology().is_live(number)) return;
+  disputed_until_us_ = 0;
   contact.shared_version = shared_version;
-  // A shard that has left may have changes that were lost when shard 1 was replaced.
-  const bool has_newer = shared_version > own_version && !sender->left && !(known && known->left);
-  if (has_newer && !shared_state_ && consensus_.monotonic_us() >= request_us_) {
+  contact.heard_shards = heard_shards;
+  contact.summary = decode_summary(summary);
+  if (shared_version > own_version && !sender->left && consensus_.monotonic_us() >= request_us_) {
     request_us_ = consensus_.monotonic_us() + kGossipIntervalUs;
     peers_.send(number, node, begin_message(SideMessageType::kSharedStateRequest));
   }
   if (abandoned_epoch != 0) abandoned_ = {*abandoned_slots, abandoned_epoch};
-  if (learned_) theirs->merge(*learned_);
-  learned_ = *std::move(theirs);
+  if (const ShardInfo* self = theirs->find(shard_.number()))
+    highest_grant_ = std::max(highest_grant_, self->grant);
+  if (contact.topology) theirs->merge(*contact.topology);
+  contact.topology = *std::move(theirs);
+  has_news_ = true;
+}
+
+// A group that lists itself is never believed: only a listed shard can introduce it.
+void Gossip::on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
+                                  const Topology& theirs) {
+  const uint32_t number = received.from.shard;
+  const ShardInfo* known = shard_.topology().find(number);
+  const ShardInfo* self = theirs.find(shard_.number());
+  if (known == nullptr || self == nullptr) return;
+  if (received.grant < known->grant) {
+    // The sender was replaced, and stops serving when it learns that.
+    if (is_committed()) peers_.send(number, node, topology_message());
+  } else if (!known->left && self->grant > shard_.record().self().grant && hears_no_shard()) {
+    // All shards that this group knows may have been replaced, too.
+    dispute();
+  }
+}
+
+bool Gossip::hears_no_shard() const {
+  return std::ranges::all_of(shard_.topology().live_shards(), [this](uint32_t number) {
+    return number == shard_.number() || silent_us(number) >= kSilentShardUs;
+  });
+}
+
+void Gossip::dispute() {
+  disputed_until_us_ = consensus_.monotonic_us() + kSilentShardUs;
+  disputed_grant_ = own_grant(shard_.record());
+}
+
+// A JOIN ends it, too.
+bool Gossip::dispute_has_ended() {
+  if (consensus_.monotonic_us() >= disputed_until_us_ ||
+      disputed_grant_ != own_grant(shard_.record()))
+    disputed_until_us_ = 0;
+  return disputed_until_us_ == 0;
 }
 
 void Gossip::on_shared_state_request(ShardPeer from) {
   if (!is_active()) return;
-  follow_term();
+  forget_outdated();
   contacts_.at(from.shard).shared_state_wanted_by = from.node;
 }
 
-void Gossip::on_shared_state(std::string_view bytes) {
-  auto state = SharedState::decode(bytes);
-  if (!state || !is_active()) return;
-  follow_term();
-  if (!shared_state_ || state->version() > shared_state_->version())
-    shared_state_ = std::move(state);
+void Gossip::on_shared_state(ShardPeer from, std::string_view bytes) {
+  if (!is_active() || !shard_.topology().is_live(from.shard)) return;
+  forget_outdated();
+  contacts_.at(from.shard).shared_state = SharedState::decode(bytes);
+  has_news_ = true;
   request_us_ = 0;
 }
 
 // --- into the log --------------------------------------------------------------------------------
 
+// A full disk has a reserve for these small entries: without them slots might stay unserved, a
+// replaced group would go on serving, and a revoked password would stay valid.
 void Gossip::write() {
   if (!is_active() || !executor_.may_write()) return;
   const bool disk_full = consensus_.ports().disk_full();
   if (disk_full && !consensus_.ports().has_room_for_users()) return;
-  follow_term();
-  if (const auto state = std::exchange(shared_state_, {});
-      state && state->version() > shard_.record().shared_version) {
-    const auto commands = state->commands_from(SharedState(state_));
-    if (!disk_full || total_bytes(commands) <= kBytesOnFullDiskMax) write_commands(commands);
-  }
-  if (disk_full) return;
-  if (learned_ && !shard_.must_delay(*learned_, consensus_.log_now_ms() - state_.unix_epoch())) {
-    Topology merged = shard_.topology();
-    if (learned_->deployment == merged.deployment) merged.merge(*learned_);
-    learned_.reset();
-    if (merged != shard_.topology()) write_commands({{"RAFT.SHARD", "LEARN", merged.encode()}});
+  forget_outdated();
+  if (std::exchange(highest_grant_, {}) > shard_.record().self().grant)
+    return write_commands({{"RAFT.SHARD", "REPLACED"}});
+  if (std::exchange(has_news_, false)) {
+    for (const uint32_t sender : shard_.topology().live_shards()) write_news(sender, disk_full);
   }
   if (const auto import = std::exchange(abandoned_, {})) {
     const SlotSet slots =
         import->slots & shard_.record().owned() & shard_.topology().slots.slots_at(import->epoch);
     if (!slots.empty()) write_commands({{"RAFT.SHARD", "MIGRATE", slots.text()}});
   }
-  if (consensus_.monotonic_us() >= report_us_ && shard_.shares_state()) write_own_report();
+  if (!shard_.shares_state()) return;
+  write_settled();
+  if (consensus_.monotonic_us() >= report_us_) write_own_report();
+}
+
+void Gossip::write_news(uint32_t sender, bool disk_full) {
+  Contact& contact = contacts_.at(sender);
+  if (contact.shared_state) {
+    const SharedState state = *std::exchange(contact.shared_state, {});
+    if (state.version() > shard_.record().shared_version) {
+      const auto commands = state.commands_from(SharedState(state_));
+      if (!disk_full || total_bytes(commands) <= kBytesOnFullDiskMax) write_commands(commands);
+    }
+  }
+  if (!contact.topology) return;
+  const Topology merged = shard_.record().merged_with(*contact.topology, sender);
+  if (shard_.must_delay(merged, consensus_.log_now_ms() - state_.unix_epoch())) {
+    has_news_ = true;
+    return;
+  }
+  contact.topology.reset();
+  if (merged == shard_.topology()) return;
+  write_commands({{"RAFT.SHARD", "LEARN", merged.encode()}});
+  forget_outdated();
+}
+
+// The log keeps this fact, so that it is still known when shard 1 is down after a restart.
+void Gossip::write_settled() {
+  const ShardRecord& record = shard_.record();
+  if (record.definitions_settled || record.shared_version < record.definitions_version ||
+      shard_without(record.definitions_version) != 0) {
+    return;
+  }
+  write_commands({{"RAFT.SHARD", "ADOPTED", std::to_string(record.shared_version),
+                   std::to_string(record.definitions_version), "1"}});
 }
 
 void Gossip::write_own_report() {
@@ -159,12 +252,15 @@ std::string Gossip::topology_message() const {
   put_varint(message, record.shared_version);
   put_varint(message, abandoned ? record.import_epoch : 0);
   put_text(message, abandoned ? record.importing.text() : "");
+  put_varint(message, heard_shards());
+  const ShardSummary* summary = own_summary();
+  put_text(message, summary != nullptr ? encode_summary(*summary) : "");
   return message;
 }
 
 void Gossip::send() {
   if (!is_active() || !is_committed()) return;
-  follow_term();
+  forget_outdated();
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   const bool to_all =
       std::exchange(sent_revision_, shard_.revision()) != shard_.revision() || now_us >= send_us_;
@@ -188,7 +284,7 @@ void Gossip::send() {
 
 raft::MonotonicUs Gossip::next_deadline() const {
   if (!shard_.shares_state() || !is_active() || !is_committed()) return UINT64_MAX;
-  const bool polls = learned_ && executor_.may_write() && !consensus_.ports().disk_full();
+  const bool polls = has_news_ && executor_.may_write() && !consensus_.ports().disk_full();
   return polls ? consensus_.monotonic_us() + kTakeoverPollUs : send_us_;
 }
 
@@ -210,10 +306,52 @@ std::vector<ShardContact> Gossip::contacts() const {
     if (number == shard_.number()) continue;
     const Contact& contact = contacts_.at(number);
     all.push_back({.shard = number,
-                   .silent_us = consensus_.monotonic_us() - std::max(contact.heard_us, began_us_),
-                   .shared_version = contact.shared_version});
+                   .silent_us = silent_us(number),
+                   .shared_version = contact.shared_version,
+                   .summary = contact.summary});
   }
   return all;
+}
+
+bool Gossip::may_be_running(uint32_t shard) const {
+  if (!is_active() || term_ != consensus_.leading_term() || silent_us(shard) < kSilentShardUs)
+    return true;
+  return std::ranges::any_of(shard_.topology().live_shards(), [&](uint32_t other) {
+    return !is_silent(other) && (contacts_.at(other).heard_shards >> shard & 1) != 0;
+  });
+}
+
+// Shard 1 finishes last: it orders the changes of the shared state, which all must understand.
+std::string Gossip::upgrade_obstacle(uint32_t version) const {
+  const bool raises = version > state_.cluster_version();
+  if (!shard_.shares_state()) return "";
+  for (const uint32_t number : shard_.topology().live_shards()) {
+    if (number == shard_.number()) continue;
+    const std::optional<ShardSummary>& theirs = contacts_.at(number).summary;
+    const bool current = term_ == consensus_.leading_term() && !is_silent(number);
+    const uint64_t supported = current && theirs ? theirs->supported_version : 0;
+    if (supported == 0 && !raises) continue;
+    if (supported == 0) {
+      return fmt::format(
+          "TRYAGAIN shard {} has not reported which cluster versions its nodes support; start all "
+          "of them",
+          number);
+    }
+    if (raises ? supported < version : supported > version) {
+      return fmt::format(
+          "TRYAGAIN shard {} supports cluster version {}, and shard {} supports {}; upgrade all "
+          "nodes of all shards first",
+          number, supported, shard_.number(), version);
+    }
+    if (raises && shard_.number() == 1 && theirs->cluster_version < version)
+      return fmt::format("TRYAGAIN shard 1 finishes last, and shard {} has not finished", number);
+  }
+  return "";
+}
+
+const ShardSummary* Gossip::own_summary() const {
+  const ShardLink* own = link_to(shard_.number(), links_);
+  return own != nullptr ? own->current() : nullptr;
 }
 
 }  // namespace raftkv::server

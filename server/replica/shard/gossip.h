@@ -1,18 +1,21 @@
-// The leaders of all shards tell each other their topology and the version of their shared state,
-// twice a second and after each change. What is newer enters the receiver's log. Only committed
-// state leaves a shard (docs/internals/shards.md). Loop thread only.
+// The leaders of all shards tell each other their topology, the version of their shared state and
+// their health, twice a second and after each change. What is newer enters the receiver's log. Only
+// committed state leaves a shard (docs/internals/shards.md). Loop thread only.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/replica/execute/executor.h"
 #include "server/replica/group/shard_peers.h"
 #include "server/replica/shard/shared_state.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::server {
 
@@ -30,7 +33,7 @@ class Gossip {
   // Each takes the message after its type.
   void on_topology(const ShardPeers::Received& received, std::string_view bytes);
   void on_shared_state_request(ShardPeer from);
-  void on_shared_state(std::string_view bytes);
+  void on_shared_state(ShardPeer from, std::string_view bytes);
 
   // For a leader, before it proposes: executes what it has learned.
   void write();
@@ -43,13 +46,37 @@ class Gossip {
   uint32_t shard_without(uint64_t shared_version) const;
   // Empty unless this node leads.
   std::vector<ShardContact> contacts() const;
+  // True unless this leader has watched the shard for kSilentShardUs, and neither it nor a shard
+  // that it hears has heard from that shard in this time.
+  bool may_be_running(uint32_t shard) const;
+  // Empty if the other shards let this one raise its cluster version to `version`, which all its
+  // members support; else the error for RAFT.UPGRADE FINISH.
+  std::string upgrade_obstacle(uint32_t version) const;
+
+  // True for some seconds after a group that this one does not list has said that another group
+  // stands for this shard. Such a claim can't be verified, so it does not enter the log.
+  bool is_disputed() { return disputed_until_us_ != 0 && !dispute_has_ended(); }
+  void dispute();
+
+  // The host's view of the health of all shards. A leader gossips the summary of its own.
+  void set_links(std::vector<ShardLink> links) { links_ = std::move(links); }
+  std::span<const ShardLink> links() const { return links_; }
+  // Null if the host has given none.
+  const ShardSummary* own_summary() const;
 
  private:
   struct Contact {
-    raft::MonotonicUs heard_us = 0;  // 0: never in this term
-    uint64_t shared_version = 0;
+    raft::MonotonicUs heard_us = 0;       // 0: never in this term
     bool due = false;                     // it gets the topology before the next interval
     uint64_t shared_state_wanted_by = 0;  // the id of its node; 0: by none
+    // The rest is what the group with this grant has sent.
+    ShardGrant grant{};
+    uint64_t shared_version = 0;
+    uint64_t heard_shards = 0;  // see Gossip::heard_shards()
+    std::optional<ShardSummary> summary{};
+    // These two wait for the log.
+    std::optional<Topology> topology{};
+    std::optional<SharedState> shared_state{};
   };
   // An import at another shard whose mover is gone.
   struct AbandonedImport {
@@ -60,7 +87,15 @@ class Gossip {
   bool is_active() const { return shard_.is_connected() && executor_.is_ready_leader(); }
   bool is_committed() const { return state_.databases().undo().is_committed(shard_.changed_at()); }
   bool is_silent(uint32_t shard) const;
-  void follow_term();
+  uint64_t silent_us(uint32_t shard) const;
+  uint64_t heard_shards() const;
+  bool hears_no_shard() const;
+  bool dispute_has_ended();
+  void forget_outdated();
+  void on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
+                            const Topology& theirs);
+  void write_news(uint32_t sender, bool disk_full);
+  void write_settled();
   void write_own_report();
   void write_commands(const std::vector<std::vector<std::string>>& commands);
   std::string topology_message() const;
@@ -72,12 +107,16 @@ class Gossip {
   ShardPeers& peers_;
   Executor& executor_;
 
+  std::vector<ShardLink> links_;
+  raft::MonotonicUs disputed_until_us_ = 0;  // 0: there is no dispute
+  ShardGrant disputed_grant_{};              // that this group had at the time
+
   // All of these are of one term.
   raft::Term term_ = 0;
   raft::MonotonicUs began_us_ = 0;
   std::array<Contact, kShardsMax + 1> contacts_{};  // by shard number
-  std::optional<Topology> learned_;
-  std::optional<SharedState> shared_state_;
+  ShardGrant highest_grant_{};  // for this shard's number, that another shard has told of
+  bool has_news_ = false;       // a contact may have something for the log
   std::optional<AbandonedImport> abandoned_;
   uint64_t sent_revision_ = 0;  // ShardState::revision()
   raft::MonotonicUs send_us_ = 0;

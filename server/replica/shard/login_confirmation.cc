@@ -65,7 +65,7 @@ void LoginConfirmation::follow_joins() {
     return;
   }
   const Topology& topology = shard_.topology();
-  const std::pair joined(topology.deployment, topology.find(shard_.number())->generation);
+  const std::pair joined(topology.deployment, shard_.record().self().grant);
   if (std::exchange(joined_, joined) == joined) return;
   access_.confirm_logins(0);
   attempt_.reset();

@@ -76,8 +76,8 @@ class LoginConfirmation {
   uint64_t last_id_;
   std::optional<Attempt> attempt_;
   std::map<uint64_t, Request> requests_;  // by ShardPeer::id()
-  // The deployment, and this shard's generation, of the last JOIN that has replaced its users.
-  std::pair<std::string, uint64_t> joined_;
+  // The deployment, and this shard's grant, of the last JOIN that has replaced its users.
+  std::pair<std::string, ShardGrant> joined_;
   uint64_t shard_revision_ = 0;  // ShardState::revision() at the last follow_joins()
 };
 

@@ -40,7 +40,9 @@ bool has_settings(const SharedSettings& settings, Args args) {
 }  // namespace
 
 SharedState::SharedState(const StateMachine& state)
-    : version_(state.shard().record().shared_version) {
+    : version_(state.shard().record().shared_version),
+      definitions_version_(state.shard().record().definitions_version),
+      definitions_settled_(state.shard().record().definitions_settled) {
   if (const acl::UserSet& users = state.users().executed(); users.changes != 0) {
     for (const auto& [name, user] : users.all()) users_.emplace(name, user->encode());
   }
@@ -55,6 +57,8 @@ SharedState::SharedState(const StateMachine& state)
 std::string SharedState::encode() const {
   std::string out;
   put_varint(out, version_);
+  put_varint(out, definitions_version_);
+  put_byte(out, definitions_settled_ ? 1 : 0);
   for (const ByName* part : {&users_, &settings_, &library_codes_, &library_functions_}) {
     put_varint(out, part->size());
     for (const auto& [name, value] : *part) {
@@ -69,6 +73,8 @@ std::optional<SharedState> SharedState::decode(std::string_view bytes) {
   WireReader in(bytes);
   SharedState state;
   state.version_ = in.varint("version");
+  state.definitions_version_ = in.varint("version of the definitions");
+  state.definitions_settled_ = in.byte("flag") != 0;
   for (ByName* part :
        {&state.users_, &state.settings_, &state.library_codes_, &state.library_functions_}) {
     for (uint64_t count = in.varint("count"); count > 0 && !in.failed(); --count) {
@@ -109,7 +115,8 @@ std::vector<std::vector<std::string>> SharedState::commands_from(const SharedSta
     commands.push_back(
         {"FUNCTION", "LOAD", "REPLACE", library.second, library_functions_.at(library.first)});
   }
-  commands.push_back({"RAFT.SHARD", "ADOPTED", std::to_string(version_)});
+  commands.push_back({"RAFT.SHARD", "ADOPTED", std::to_string(version_),
+                      std::to_string(definitions_version_), definitions_settled_ ? "1" : "0"});
   return commands;
 }
 

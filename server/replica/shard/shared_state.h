@@ -29,6 +29,8 @@ class SharedState {
   SharedState() = default;
 
   uint64_t version_ = 0;
+  uint64_t definitions_version_ = 0;  // these two: see ShardRecord
+  bool definitions_settled_ = false;
   ByName users_;  // their encoded rules. Empty while each node uses its own aclfile
   ByName settings_;
   ByName library_codes_;

@@ -16,6 +16,15 @@ class CommandCounter {
 
   Stats& stats() { return stats_; }
   CommandStats& of(const CommandSpec& spec);
+  // With one shard: whether the next call is in the sample that Stats::cross_slot_calls counts in.
+  // To check each call would make a short MGET a tenth slower. The interval is prime, so that it
+  // does not always hit the same step of a client's loop.
+  bool samples_slots(const CommandSpec& spec) {
+    constexpr uint64_t kFirstCalls = 1000;
+    constexpr uint64_t kInterval = 61;
+    const uint64_t calls = of(spec).calls;
+    return calls < kFirstCalls || calls % kInterval == 0;
+  }
   // `reply` is an error reply ("-ERR ...").
   void count_error(std::string_view reply);
   // Counts a call that ran elsewhere, by its reply. An error needs count_error() as well.

@@ -75,9 +75,11 @@ std::string once_verdict_error(const OnceCall& call, const OnceTable::Answer& an
           call.sequence, call.session, answer.acked);
     case Verdict::kTooManyGaps:
       return fmt::format(
-          "SEQGAPS command {} of session {} is not executed: its client has left out more than {} "
-          "ranges of numbers, or --sessions_bytes_max has no room for more; send those, or say "
-          "with ACK that they won't come",
+          "SEQGAPS command {} of session {} is not executed: more than {} ranges of its numbers "
+          "were left out "
+          "or refused with WRONGSHARD, or --sessions_bytes_max has no room for more; send the "
+          "missing numbers, or "
+          "release them with ACK",
           call.sequence, call.session, OnceTable::kGapsMax);
     default:
       return fmt::format(
@@ -96,7 +98,7 @@ void StateMachine::run_internal_command(const CommandSpec& spec, DataContext& co
   run_operation(spec, context);
   // A command that is replayed has changed something, or it would not be in the log.
   if (changes_shared_state(spec) && (!undo.recording() || undo.position() != before))
-    shard_.count_shared_change(undo);
+    shard_.count_shared_change(spec.operation == StateOperation::kChangeUsers, undo);
   if (shard_.record().import_epoch != import_epoch) databases_.resume_expiry();
 }
 
@@ -150,18 +152,20 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
   }
 }
 
-std::string StateMachine::wrong_shard_error(const WrappedCommand& command) const {
-  std::string error;
-  if (shard_.record().number == 0) return error;
-  for_each_key(*command.spec, command.args, [&](std::string_view key) {
-    const uint16_t slot = key_slot(key);
-    if (!error.empty() || shard_.owns(slot)) return;
-    error = fmt::format(
-        "WRONGSHARD {} {} this number is used up, and has changed nothing; send the command to "
-        "that shard, in a session of its own",
-        slot, shard_.topology().slots.at(slot).shard);
-  });
-  return error;
+bool StateMachine::has_foreign_key(const WrappedCommand& command) const {
+  bool foreign = false;
+  if (shard_.record().number == 0) return foreign;
+  for_each_key(*command.spec, command.args,
+               [&](std::string_view key) { foreign |= !shard_.owns(key_slot(key)); });
+  return foreign;
+}
+
+std::string StateMachine::wrong_shard_reply(const WrappedCommand& command) const {
+  const uint16_t slot = command_slot(*command.spec, command.args);
+  return fmt::format(
+      "-WRONGSHARD {} {} this number is used up, and has changed nothing; send the command to "
+      "that shard, in a session of its own\r\n",
+      slot, shard_.topology().slots.at(slot).shard);
 }
 
 bool StateMachine::would_execute_once(const OnceCall& call) {
@@ -178,8 +182,21 @@ bool StateMachine::would_execute_once(const OnceCall& call) {
 // command was aborted, for lack of memory or because it needs a newer cluster version.
 bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   const OnceCall call = parse_once_call(context.args);
-  const OnceTable::Answer answer =
+  OnceTable::Answer answer =
       once_.arrived(call.session, call.sequence, call.lowest_needed, replay_inputs_.time_us);
+  const bool is_script = call.command.spec != nullptr && call.command.spec->runs_script();
+  if (answer.verdict == OnceTable::Verdict::kFresh && shard_.record().number != 0 &&
+      (is_script ? reply_of_outcome(call.command.args).starts_with(kRefusalMark)
+                 : call.command.spec != nullptr && has_foreign_key(call.command))) {
+    answer.verdict = once_.refuse(call.session, call.sequence);
+  }
+  if (answer.verdict == OnceTable::Verdict::kRefused) {
+    once_reply_.text() = is_script ? std::string(reply_of_outcome(call.command.args).substr(1))
+                                   : wrong_shard_reply(call.command);
+    counter_.count_error(once_reply_.text());
+    resp::translate_reply(once_reply_, answer.protocol, context.reply);
+    return true;
+  }
   if (answer.verdict == OnceTable::Verdict::kKept) {
     ++counter_.stats().once_duplicates;
     if (answer.reply.starts_with('-')) counter_.count_error(answer.reply);
@@ -224,11 +241,6 @@ bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContex
   RAFTKV_CHECK(spec != nullptr && (spec->data != nullptr || spec->runs_script()),
                "the log holds a command that this version does not know; upgrade this node");
   if (!spec->runs_script()) {
-    if (const std::string error = wrong_shard_error(command); !error.empty()) {
-      counter_.count_error("-" + error);
-      reply.error(error);
-      return true;
-    }
     DataContext carried{context.databases,   context.database, context.clock, command.args, reply,
                         context.random_state};
     carried.pattern_results = context.pattern_results;

@@ -4,6 +4,7 @@
 //   session := id, ttl_us, used_us, protocol, replies_max, reply_bytes_max, executed, acked, next,
 //              owner,
 //              number of gaps, (first, last)*                  in order
+//              number of refused ranges, (first, last)*        in order
 //              number of replies, (sequence, length, bytes)*   in the order of execution
 //
 // All numbers are varints. Snapshots have a checksum, so decode() does not look for damage. It
@@ -82,10 +83,12 @@ void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
                                 reply_bytes_max, executed, acked, next, owner}) {
     put_varint(out, number);
   }
-  put_varint(out, gaps.size());
-  for (const auto& [first, last] : gaps) {
-    put_varint(out, first);
-    put_varint(out, last);
+  for (const Ranges* ranges : {&gaps, &refused}) {
+    put_varint(out, ranges->size());
+    for (const auto& [first, last] : *ranges) {
+      put_varint(out, first);
+      put_varint(out, last);
+    }
   }
   put_varint(out, replies.size());
   for (const CachedReply& kept : replies) {
@@ -156,14 +159,16 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
   if (session.acked == 0 || session.acked > session.next || session.next > kSequenceMax + 1) {
     return damaged_sessions_error("its bounds are mixed up");
   }
-  uint64_t free_from = session.acked;
-  for (uint64_t gaps = reader.number(); gaps > 0 && !reader.failed(); --gaps) {
-    const uint64_t first = reader.number();
-    const uint64_t last = reader.number();
-    if (first < free_from || last < first || last >= session.next)
-      return damaged_sessions_error("a gap lies wrong");
-    session.gaps.emplace_hint(session.gaps.end(), first, last);
-    free_from = last + 2;
+  for (Ranges* ranges : {&session.gaps, &session.refused}) {
+    uint64_t free_from = session.acked;
+    for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
+      const uint64_t first = reader.number();
+      const uint64_t last = reader.number();
+      if (first < free_from || last < first || last >= session.next)
+        return damaged_sessions_error("a gap lies wrong");
+      ranges->emplace_hint(ranges->end(), first, last);
+      free_from = last + (ranges == &session.gaps ? 2 : 1);
+    }
   }
   for (uint64_t replies = reader.number(); replies > 0 && !reader.failed(); --replies) {
     const uint64_t sequence = reader.number();
@@ -177,7 +182,8 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
       return damaged_sessions_error("two replies to one command");
     }
   }
-  if (session.gaps.size() > kGapsMax || session.replies.size() > session.replies_max ||
+  if (std::max(session.gaps.size(), session.refused.size()) > kGapsMax ||
+      session.replies.size() > session.replies_max ||
       session.reply_bytes > session.reply_bytes_max) {
     return damaged_sessions_error("more than the limits allow");
   }
@@ -206,7 +212,7 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
     table.by_expiry_.insert(expiry_key_of(*at));
     if (!at->second.replies.empty()) table.sessions_with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
-    table.gap_count_ += at->second.gaps.size();
+    table.range_count_ += at->second.range_count();
     ++table.counts_by_owner_[at->second.owner];
   }
   if (reader.failed()) return damaged_sessions_error("it is cut off");

@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "base/check.h"
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "server/command/core/login.h"
 
 namespace raftkv::server {
@@ -25,6 +25,11 @@ constexpr size_t kGapsGuaranteed = 16;
 
 // How many cached replies one command may drop to make room. Dropping blocks every replica's loop.
 constexpr size_t kRepliesDroppedPerCommandMax = 1000;
+
+bool ranges_contain(const std::map<uint64_t, uint64_t>& ranges, uint64_t number) {
+  const auto above = ranges.upper_bound(number);
+  return above != ranges.begin() && std::prev(above)->second >= number;
+}
 
 }  // namespace
 
@@ -116,7 +121,7 @@ void OnceTable::link(Sessions::node_type node) {
   by_expiry_.insert(expiry_key_of(session));
   if (!session.second.replies.empty()) sessions_with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
-  gap_count_ += session.second.gaps.size();
+  range_count_ += session.second.range_count();
   ++counts_by_owner_[session.second.owner];
 }
 
@@ -124,7 +129,7 @@ OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   by_expiry_.erase(expiry_key_of(*at));
   sessions_with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
-  gap_count_ -= at->second.gaps.size();
+  range_count_ -= at->second.range_count();
   if (--counts_by_owner_[at->second.owner] == 0) counts_by_owner_.erase(at->second.owner);
   return sessions_.extract(at);
 }
@@ -160,7 +165,7 @@ void OnceTable::touch_session(SessionEntry& session, uint64_t now_us) {
 }
 
 size_t OnceTable::OnceSession::memory() const {
-  return kSessionBytes + gaps.size() * kGapBytes + replies.size() * kReplyBytes + reply_bytes;
+  return kSessionBytes + range_count() * kGapBytes + replies.size() * kReplyBytes + reply_bytes;
 }
 
 // True if the table may grow by `more` bytes. To make room, this drops replies: first those of the
@@ -181,10 +186,9 @@ bool OnceTable::make_room(size_t more) {
   return before - bytes_ >= more;
 }
 
-bool OnceTable::make_room_for_gap(const OnceSession& session) {
-  const bool gaps_take_half = bytes_max_ != 0 && gap_count_ * kGapBytes >= bytes_max_ / 2;
-  return session.gaps.size() < (gaps_take_half ? kGapsGuaranteed : kGapsMax) &&
-         make_room(kGapBytes);
+bool OnceTable::make_room_for_range(const Ranges& ranges) {
+  const bool gaps_take_half = bytes_max_ != 0 && range_count_ * kGapBytes >= bytes_max_ / 2;
+  return ranges.size() < (gaps_take_half ? kGapsGuaranteed : kGapsMax) && make_room(kGapBytes);
 }
 
 // --- commands ------------------------------------------------------------------------------------
@@ -210,8 +214,10 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
   if (sequence < session.acked) {
     answer.verdict = Verdict::kAcked;
   } else if (!session.was_executed(sequence)) {
-    const bool fits = !session.leaves_gap(sequence) || make_room_for_gap(session);
+    const bool fits = !session.leaves_gap(sequence) || make_room_for_range(session.gaps);
     answer.verdict = fits ? Verdict::kFresh : Verdict::kTooManyGaps;
+  } else if (session.was_refused(sequence)) {
+    answer.verdict = Verdict::kRefused;
   } else if (const auto kept = session.by_sequence.find(sequence);
              kept != session.by_sequence.end()) {
     answer.verdict = Verdict::kKept;
@@ -235,10 +241,29 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   if (reply) cache_reply(*at, sequence, *std::move(reply));
 }
 
+OnceTable::Verdict OnceTable::refuse(uint64_t id, uint64_t sequence) {
+  SessionEntry& numbered = *sessions_.find(id);
+  Ranges& refused = numbered.second.refused;
+  uint64_t first = sequence;
+  if (numbered.second.was_refused(sequence - 1)) {
+    first = std::prev(refused.lower_bound(sequence))->first;
+  } else if (!make_room_for_range(refused)) {
+    return Verdict::kTooManyGaps;
+  }
+  before_change(numbered);
+  save_counters_for_undo(numbered);
+  mark_executed(numbered, sequence);
+  if (first != sequence) remove_range(refused, first);
+  add_range(refused, first, sequence);
+  return Verdict::kRefused;
+}
+
 bool OnceTable::OnceSession::was_executed(uint64_t sequence) const {
-  if (sequence >= next) return false;
-  const auto above = gaps.upper_bound(sequence);
-  return above == gaps.begin() || std::prev(above)->second < sequence;
+  return sequence < next && !ranges_contain(gaps, sequence);
+}
+
+bool OnceTable::OnceSession::was_refused(uint64_t sequence) const {
+  return ranges_contain(refused, sequence);
 }
 
 // True if one more gap is left when `sequence` is executed now: before it, or because it splits the
@@ -252,37 +277,36 @@ bool OnceTable::OnceSession::leaves_gap(uint64_t sequence) const {
 void OnceTable::mark_executed(SessionEntry& numbered, uint64_t sequence) {
   OnceSession& session = numbered.second;
   if (sequence >= session.next) {
-    if (sequence > session.next) add_gap(numbered, session.next, sequence - 1);
+    if (sequence > session.next) add_range(session.gaps, session.next, sequence - 1);
     session.next = sequence + 1;
   } else {
     const auto [first, last] = *std::prev(session.gaps.upper_bound(sequence));
-    remove_gap(numbered, first);
-    if (first < sequence) add_gap(numbered, first, sequence - 1);
-    if (sequence < last) add_gap(numbered, sequence + 1, last);
+    remove_range(session.gaps, first);
+    if (first < sequence) add_range(session.gaps, first, sequence - 1);
+    if (sequence < last) add_range(session.gaps, sequence + 1, last);
   }
 }
 
-void OnceTable::add_gap(SessionEntry& session, uint64_t first, uint64_t last) {
-  insert_gap(session.second, first, last);
-  data::record_undo(undo_, 0, [this, &session, first] { take_gap(session.second, first); });
+void OnceTable::add_range(Ranges& ranges, uint64_t first, uint64_t last) {
+  insert_range(ranges, first, last);
+  data::record_undo(undo_, 0, [this, &ranges, first] { take_range(ranges, first); });
 }
 
-void OnceTable::remove_gap(SessionEntry& session, uint64_t first) {
-  const uint64_t last = take_gap(session.second, first);
-  data::record_undo(undo_, 0,
-                    [this, &session, first, last] { insert_gap(session.second, first, last); });
+void OnceTable::remove_range(Ranges& ranges, uint64_t first) {
+  const uint64_t last = take_range(ranges, first);
+  data::record_undo(undo_, 0, [this, &ranges, first, last] { insert_range(ranges, first, last); });
 }
 
-void OnceTable::insert_gap(OnceSession& session, uint64_t first, uint64_t last) {
-  session.gaps.emplace(first, last);
+void OnceTable::insert_range(Ranges& ranges, uint64_t first, uint64_t last) {
+  ranges.emplace(first, last);
   bytes_ += kGapBytes;
-  ++gap_count_;
+  ++range_count_;
 }
 
-uint64_t OnceTable::take_gap(OnceSession& session, uint64_t first) {
+uint64_t OnceTable::take_range(Ranges& ranges, uint64_t first) {
   bytes_ -= kGapBytes;
-  --gap_count_;
-  return session.gaps.extract(first).mapped();
+  --range_count_;
+  return ranges.extract(first).mapped();
 }
 
 // The client needs nothing below `lowest_needed` any more, so replies and gaps below that are
@@ -295,10 +319,12 @@ void OnceTable::acknowledge(SessionEntry& numbered, uint64_t lowest_needed) {
   while (!session.by_sequence.empty() && session.by_sequence.begin()->first < lowest_needed) {
     drop_reply(numbered, session.by_sequence.begin()->second);
   }
-  while (!session.gaps.empty() && session.gaps.begin()->first < lowest_needed) {
-    const auto [first, last] = *session.gaps.begin();
-    remove_gap(numbered, first);
-    if (last >= lowest_needed) add_gap(numbered, lowest_needed, last);
+  for (Ranges* ranges : {&session.gaps, &session.refused}) {
+    while (!ranges->empty() && ranges->begin()->first < lowest_needed) {
+      const auto [first, last] = *ranges->begin();
+      remove_range(*ranges, first);
+      if (last >= lowest_needed) add_range(*ranges, lowest_needed, last);
+    }
   }
 }
 

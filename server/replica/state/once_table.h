@@ -8,7 +8,9 @@
 // below `next` were, except those in `gaps`. Commands may be reordered: some of a pipeline may be
 // refused before a change of leaders, and later ones accepted after it. The earlier ones are then
 // not taken for duplicates. Only the last replies are kept. When the reply of a command is gone,
-// the session still knows that the command was executed.
+// the session still knows that the command was executed. The numbers that were refused because
+// another shard has their slot are in `refused`. They are used up, but are never taken for
+// executed.
 #pragma once
 
 #include <algorithm>
@@ -78,6 +80,7 @@ class OnceTable final : public storage::SnapshotPart {
     kFresh,      // execute it, then call executed()
     kKept,       // it was executed; `reply` is its reply
     kReplyGone,  // it was executed; its reply is not kept any more
+    kRefused,    // see refuse()
     kAcked,      // its client has said that it won't ask for it again; nothing is known any more
     kTooManyGaps,
     kNoSession,
@@ -97,6 +100,9 @@ class OnceTable final : public storage::SnapshotPart {
   // Call this after kFresh, before any other call: the command was executed, with this reply, which
   // may be an error. Nothing: the reply is longer than reply_bytes_max.
   void executed(uint64_t id, uint64_t sequence, std::optional<std::string> reply);
+  // Call this instead if another shard has the command's slot. Returns kRefused, as do all retries;
+  // or kTooManyGaps if there is no room to record that, and then the number stays unused.
+  Verdict refuse(uint64_t id, uint64_t sequence);
 
   // --- statistics ------------------------------------------------------------------------------
 
@@ -145,6 +151,8 @@ class OnceTable final : public storage::SnapshotPart {
     std::string reply;
   };
 
+  using Ranges = std::map<uint64_t, uint64_t>;  // first -> last, both included
+
   struct OnceSession {
     uint64_t ttl_us = 0;
     uint64_t used_us = 0;
@@ -155,14 +163,17 @@ class OnceTable final : public storage::SnapshotPart {
     uint64_t executed = 0;
     uint64_t acked = 1;
     uint64_t next = 1;
-    std::map<uint64_t, uint64_t> gaps;  // first -> last, both included; gaps do not touch
-    std::list<CachedReply> replies;     // in the order of execution
+    Ranges gaps;  // they do not touch
+    Ranges refused;
+    std::list<CachedReply> replies;  // in the order of execution
     std::map<uint64_t, std::list<CachedReply>::iterator> by_sequence;
     size_t reply_bytes = 0;
     uint64_t last_scan = 0;  // the last scan that has written it
 
     uint64_t expiry_us() const { return used_us + ttl_us; }
     bool was_executed(uint64_t sequence) const;
+    bool was_refused(uint64_t sequence) const;
+    size_t range_count() const { return gaps.size() + refused.size(); }
     bool leaves_gap(uint64_t sequence) const;
     size_t memory() const;
     // once_encoding.cc. decode() reads what follows the id.
@@ -184,13 +195,14 @@ class OnceTable final : public storage::SnapshotPart {
   void cache_reply(SessionEntry& session, uint64_t sequence, std::string reply);
   void drop_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
   bool make_room(size_t more);
-  bool make_room_for_gap(const OnceSession& session);
-  void add_gap(SessionEntry& session, uint64_t first, uint64_t last);
-  void remove_gap(SessionEntry& session, uint64_t first);
+  bool make_room_for_range(const Ranges& ranges);
+  // `ranges` are the gaps or the refused numbers of a session.
+  void add_range(Ranges& ranges, uint64_t first, uint64_t last);
+  void remove_range(Ranges& ranges, uint64_t first);
   void save_counters_for_undo(SessionEntry& session);
-  // These change sessions, gaps and cached replies without a record in the undo log.
-  void insert_gap(OnceSession& session, uint64_t first, uint64_t last);
-  uint64_t take_gap(OnceSession& session, uint64_t first);  // returns its last number
+  // These change sessions, ranges and cached replies without a record in the undo log.
+  void insert_range(Ranges& ranges, uint64_t first, uint64_t last);
+  uint64_t take_range(Ranges& ranges, uint64_t first);  // returns its last number
   void link(Sessions::node_type session);
   Sessions::node_type unlink(Sessions::iterator at);
   void insert_reply(SessionEntry& session, std::list<CachedReply>::iterator before,
@@ -208,7 +220,7 @@ class OnceTable final : public storage::SnapshotPart {
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
-  size_t gap_count_ = 0;  // of all sessions
+  size_t range_count_ = 0;  // of all sessions
   data::UndoLog* undo_ = nullptr;
 
   // A snapshot scan writes the sessions up to scan_last_id_, in the order of their numbers. Those

@@ -36,16 +36,17 @@ void ShardState::set_identity(uint32_t number, std::string cluster_id) {
 }
 
 ShardPhase ShardState::find_phase() const {
-  if (record_.number == 0)
-    return configured_number_ == 1 ? ShardPhase::kSingle : ShardPhase::kWaiting;
-  const ShardInfo& self = *topology().find(record_.number);
-  if (record_.is_alone() && record_.shared_version >= record_.required_version)
-    return configured_number_ == 1 ? ShardPhase::kSingle : ShardPhase::kWaiting;
+  if (record_.is_alone() && record_.shared_version >= record_.required_version &&
+      !record_.replaced) {
+    return configured_number_ == 1 && !disputed_ ? ShardPhase::kSingle : ShardPhase::kWaiting;
+  }
+  const ShardInfo& self = record_.self();
+  // --force_new_cluster keeps the record, but changes the cluster id.
   if (record_.detached || (!cluster_id_.empty() && self.cluster_id != cluster_id_))
     return ShardPhase::kDetached;
   if (self.left) return ShardPhase::kLeft;
-  return record_.shared_version < record_.required_version ? ShardPhase::kJoining
-                                                           : ShardPhase::kServing;
+  return disputed_ || record_.shared_version < record_.required_version ? ShardPhase::kJoining
+                                                                        : ShardPhase::kServing;
 }
 
 void ShardState::refresh() {
@@ -53,7 +54,10 @@ void ShardState::refresh() {
   phase_ = find_phase();
   owned_ = record_.owned();
   const SlotSet served = down_error().empty() ? owned_ : SlotSet();
-  if (!(std::exchange(served_, served) - served).empty()) ++losses_;
+  if (const SlotSet lost = std::exchange(served_, served) - served; !lost.empty()) {
+    lost_ = lost_ | lost;
+    ++losses_;
+  }
   const SlotSet kept = owned_ | record_.importing;
   if (!(std::exchange(kept_, kept) - kept).empty()) ++trims_;
 }
@@ -61,14 +65,30 @@ void ShardState::refresh() {
 std::string ShardState::down_error() const {
   switch (phase_) {
     case ShardPhase::kWaiting:
+      if (disputed_) {
+        return "CLUSTERDOWN other shards expect their shard 1 at this address, and this is another "
+               "cluster; see raftkv-cli doctor";
+      }
       return fmt::format("CLUSTERDOWN shard {} waits for raftkv-cli shards create, add or replace",
                          configured_number_);
     case ShardPhase::kDetached:
+      if (record_.replaced) {
+        return fmt::format(
+            "CLUSTERDOWN shard {} was replaced or removed, and these are its former nodes; connect "
+            "to another shard",
+            number());
+      }
       return fmt::format(
-          "CLUSTERDOWN shard {} was restored or replaced, and waits for raftkv-cli shards create, "
+          "CLUSTERDOWN shard {} was restored, and waits for raftkv-cli shards create, "
           "or shards replace",
           number());
     case ShardPhase::kJoining:
+      if (disputed_) {
+        return fmt::format(
+            "CLUSTERDOWN shard {} hears none of its shards, and another cluster reports that it "
+            "was replaced",
+            number());
+      }
       return fmt::format(
           "CLUSTERDOWN shard {} waits for the users, functions and settings of the other shards",
           number());
@@ -93,14 +113,15 @@ std::string ShardState::validate_join(const ShardCall& call, size_t keys) const 
     return fmt::format("ERR this cluster has the setting shard = {}, so it can't be shard {}",
                        configured_number_, call.shard);
   }
+  const bool rejoins =
+      call.shard == record_.number && call.topology.deployment == topology().deployment;
   if (phase_ == ShardPhase::kJoining || phase_ == ShardPhase::kServing) {
-    if (call.shard == number() && call.topology.deployment == topology().deployment &&
-        listed->generation == topology().find(number())->generation) {
-      return "";  // a retry
-    }
+    if (rejoins && listed->grant == record_.self().grant) return "";  // a retry
     return fmt::format("ERR this cluster is shard {} of the deployment {} already", number(),
                        topology().deployment);
   }
+  if (rejoins && listed->grant <= record_.self().grant && phase_ != ShardPhase::kSingle)
+    return "ERR this grant has been used already; raftkv-cli shards replace obtains a new one";
   const SlotSet slots = call.topology.slots.slots_of(call.shard);
   if (record_.is_alone() && keys != 0 && slots != SlotSet::all()) {
     return fmt::format(
@@ -115,12 +136,10 @@ std::string ShardState::validate_join(const ShardCall& call, size_t keys) const 
 
 // A shard whose clock is behind the source's would show keys that have expired there. And slots
 // that come without an import, from a replaced shard, may have keys that wait for the trim.
-bool ShardState::must_delay(const Topology& other, int64_t unix_ms) const {
-  if (other.slots == topology().slots) return false;
-  SlotMap merged = topology().slots;
-  merged.merge(other.slots);
-  const SlotSet gained = merged.slots_of(record_.number) - owned_;
-  return merged.newest(gained).handoff_ms > unix_ms ||
+bool ShardState::must_delay(const Topology& merged, int64_t unix_ms) const {
+  const SlotSet gained = merged.slots.slots_of(record_.number) - owned_;
+  if (gained.empty()) return false;
+  return merged.slots.newest(gained).handoff_ms > unix_ms ||
          (record_.trimming && !(gained - kept_).empty());
 }
 
@@ -140,6 +159,8 @@ void ShardState::run(StateOperation operation, DataContext& context, ImportState
     return context.reply.error("ERR this cluster is not a shard; see raftkv-cli shards");
   ShardRecord next = record_;
   switch (operation) {
+    case StateOperation::kGrantShards:
+      return grant(call.topology, context);
     case StateOperation::kLearnTopology:
       return learn(call.topology, context, import);
     case StateOperation::kMigrateSlots:
@@ -155,6 +176,11 @@ void ShardState::run(StateOperation operation, DataContext& context, ImportState
       break;
     case StateOperation::kSetSharedVersion:
       next.shared_version = call.shared_version;
+      next.definitions_version = call.definitions_version;
+      next.definitions_settled = call.definitions_settled;
+      break;
+    case StateOperation::kRecordReplacement:
+      next.detached = next.replaced = true;
       break;
     default:
       die("the operation is not a write of RAFT.SHARD");
@@ -171,7 +197,9 @@ void ShardState::join(const ShardCall& call, DataContext& context, ImportState& 
   ShardRecord next = record_;
   if (imports_slots()) end_slot_import(next, context, import);
   next.number = call.shard;
-  next.detached = false;
+  next.detached = next.replaced = false;
+  next.data_time_ms = 0;
+  next.restored.clear();
   next.topology = call.topology;
   // Without a required version, this shard is the source of the shared state.
   next.required_version = call.shared_version;
@@ -187,9 +215,22 @@ void ShardState::learn(const Topology& other, DataContext& context, ImportState&
   }
   ShardRecord next = record_;
   next.topology.merge(other);
+  RAFTKV_CHECK(next.self().grant == record_.self().grant && (owned_ - next.owned()).empty(),
+               "a topology from outside changes neither this shard's grant nor its slots");
   if (imports_slots() && next.topology.slots.newest(next.importing).epoch > next.import_epoch)
     end_slot_import(next, context, import);
   change_slots(std::move(next), context);
+  context.reply.ok();
+}
+
+void ShardState::grant(const Topology& other, DataContext& context) {
+  ShardRecord next = record_;
+  for (const auto& [number, theirs] : other.shards) {
+    const ShardInfo* ours = topology().find(number);
+    if (ours == nullptr || theirs.grant > ours->grant) next.topology.shards[number] = theirs;
+  }
+  RAFTKV_CHECK(next.self() == record_.self(), "a shard never changes its own grant");
+  change(std::move(next), context.databases.undo());
   context.reply.ok();
 }
 
@@ -241,6 +282,9 @@ void ShardState::hand_off(const ShardCall& call, DataContext& context) {
     return context.reply.error(
         fmt::format("ERR shard {} is not another shard of this deployment", call.shard));
   }
+  // The keys are at the group that the mover has written to, and not at its replacement.
+  if (target->grant.token != call.grant_token)
+    return context.reply.error("STALEEPOCH the target shard has been replaced");
   ShardRecord next = record_;
   next.topology.slots.assign(call.slots, {.shard = call.shard,
                                           .epoch = call.epoch + 1,
@@ -263,10 +307,14 @@ void ShardState::leave(DataContext& context) {
   context.reply.ok();
 }
 
-void ShardState::count_shared_change(data::UndoLog& undo) {
+void ShardState::count_shared_change(bool of_users, data::UndoLog& undo) {
   if (record_.number != 1) return;
   ShardRecord next = record_;
   ++next.shared_version;
+  if (!of_users) {
+    next.definitions_version = next.shared_version;
+    next.definitions_settled = next.is_alone();
+  }
   change(std::move(next), undo);
 }
 
@@ -301,6 +349,11 @@ class ShardState::Change final : public data::UndoLog::Record {
 
 void ShardState::change(ShardRecord next, data::UndoLog& undo) {
   if (next == record_) return;
+  RAFTKV_CHECK(
+      (next.importing & next.owned()).empty() && next.importing.empty() == (next.import_epoch == 0),
+      "a shard imports only foreign slots, and in one epoch");
+  RAFTKV_CHECK(next.topology.is_live(next.number) || next.owned().empty(),
+               "a shard that has left owns no slot");
   if (undo.needs_record()) {
     undo.append(std::make_unique<Change>(*this, next.shared_version), sizeof(Change));
   } else {
@@ -312,6 +365,13 @@ void ShardState::change(ShardRecord next, data::UndoLog& undo) {
 }
 
 void ShardState::restore(ShardRecord record) {
+  // A snapshot may skip a move of slots away from this shard and back.
+  const int64_t gained_ms = topology().slots.newest(owned_).handoff_ms;
+  for (const auto& [range, owner] : record.topology.slots.ranges()) {
+    if (owner.shard != record.number || owner.handoff_ms <= gained_ms) continue;
+    lost_ = lost_ | (SlotSet(range) & served_);
+    ++losses_;
+  }
   record_ = std::move(record);
   committed_shared_version_ = record_.shared_version;
   refresh();

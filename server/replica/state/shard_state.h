@@ -6,8 +6,9 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "server/command/cluster/shard_command.h"
 #include "server/replica/state/import_state.h"
 #include "storage/data/keyspace.h"
@@ -43,6 +44,10 @@ class ShardState final : public storage::SnapshotPart {
 
   // `number`: the setting `shard`. `cluster_id`: empty while it is not known.
   void set_identity(uint32_t number, std::string cluster_id);
+  // See Gossip::is_disputed(). The node serves no keys meanwhile.
+  void set_disputed(bool disputed) {
+    if (std::exchange(disputed_, disputed) != disputed) refresh();
+  }
   uint32_t number() const { return record_.number != 0 ? record_.number : configured_number_; }
   ShardPhase phase() const { return phase_; }
   bool checks_slots() const { return phase_ != ShardPhase::kSingle; }
@@ -57,9 +62,9 @@ class ShardState final : public storage::SnapshotPart {
   std::string redirect(uint16_t slot) const;
   // Empty if the leader may execute RAFT.SHARD JOIN; else the error. `keys`: how many it has.
   std::string validate_join(const ShardCall& call, size_t keys) const;
-  // True if the shard can't merge `other` yet, because it would gain slots too early. `unix_ms`:
+  // True if the shard can't adopt `merged` yet, because it would gain slots too early. `unix_ms`:
   // the cluster's time.
-  bool must_delay(const Topology& other, int64_t unix_ms) const;
+  bool must_delay(const Topology& merged, int64_t unix_ms) const;
 
   // The position in the undo log after the last change, also of the shared state.
   data::UndoLog::Position changed_at() const { return changed_at_; }
@@ -70,13 +75,15 @@ class ShardState final : public storage::SnapshotPart {
   uint64_t revision() const { return revision_; }
   uint64_t losses() const { return losses_; }
   uint64_t trims() const { return trims_; }
+  // The slots that were not served at some time since the last call, although they were before.
+  SlotSet take_lost_slots() { return std::exchange(lost_, {}); }
 
   // --- changes
 
   // Executes a write of RAFT.SHARD, which may begin or end `import`.
   void run(StateOperation operation, DataContext& context, ImportState& import);
   // Call this when a command has changed users, libraries or cluster-wide settings.
-  void count_shared_change(data::UndoLog& undo);
+  void count_shared_change(bool of_users, data::UndoLog& undo);
   void restore(ShardRecord record);
   // Equal on two replicas if their records are equal. Zero if there is none.
   data::Keyspace::Digest digest() const;
@@ -86,6 +93,7 @@ class ShardState final : public storage::SnapshotPart {
 
   void join(const ShardCall& call, DataContext& context, ImportState& import);
   void learn(const Topology& other, DataContext& context, ImportState& import);
+  void grant(const Topology& other, DataContext& context);
   void migrate(const SlotSet& slots, DataContext& context);
   void begin_import(const ShardCall& call, DataContext& context, ImportState& import);
   void hand_off(const ShardCall& call, DataContext& context);
@@ -99,11 +107,13 @@ class ShardState final : public storage::SnapshotPart {
   ShardRecord record_;
   uint32_t configured_number_ = 1;
   std::string cluster_id_;
+  bool disputed_ = false;
   data::UndoLog::Position changed_at_ = 0;
   uint64_t committed_shared_version_ = 0;
   uint64_t revision_ = 0;
   uint64_t losses_ = 0;
   uint64_t trims_ = 0;
+  SlotSet lost_;
   // These follow from the fields above; each command looks at them.
   SlotSet owned_ = SlotSet::all();
   SlotSet served_ = SlotSet::all();

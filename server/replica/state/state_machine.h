@@ -112,9 +112,13 @@ class StateMachine {
   // True if RAFT.ONCE would execute the command that it carries. The undo log must be recording.
   bool would_execute_once(const OnceCall& call);
 
-  // The reply that RAFT.ONCE keeps for a new command whose slot this shard does not own; else
-  // empty.
-  std::string wrong_shard_error(const WrappedCommand& command) const;
+  // True if the command of a RAFT.ONCE has a key of a slot that this shard does not own.
+  bool has_foreign_key(const WrappedCommand& command) const;
+  // The reply to such a command, in RESP, with the slot's present owner.
+  std::string wrong_shard_reply(const WrappedCommand& command) const;
+  // For a script, which the log has without its keys, the leader logs that reply as its outcome,
+  // after this byte. No reply of a script begins with it.
+  static constexpr char kRefusalMark = '?';
 
   raft::Index applied_index() const { return applied_index_; }
   // Time of the last applied entry.

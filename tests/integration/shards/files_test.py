@@ -207,9 +207,12 @@ class RecoveredShards(FilesTestCase):
         first.kill_all()
         shutil.rmtree(first.nodes[0].data_dir)
         first.start()
-        self.assert_fails(second, "not a part of this deployment", "doctor", "--shard=1")
+        until(lambda: shard_state(first)["phase"] == "waiting", 10, "shard 2 reaches it")
+        self.assert_fails(second, "Other shards expect their shard 1 at this address", "doctor", "--shard=1")
         self.assert_fails(second, "has not joined", "status", "--shard=1")
         self.assert_fails(second, "shard 1 has not joined", "backup", "verify", self.archive)
+        self.assert_fails(second, "shard 1 has not joined", "backup", "--to", self.archive)
+        self.assertEqual(len(os.listdir(self.archive)), 2, "the empty cluster has no archive")
         replaced = second.run_cli("shards", "replace", self.deployment.address_of(1), "--yes_i_accept_data_loss")
         self.assertEqual(replaced.returncode, 0, replaced.stderr)
         self.cli("backup", "--to", self.archive, "--shard=2")
@@ -227,6 +230,7 @@ class RecoveredShards(FilesTestCase):
         self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(20)})
         self.cli("backup", "--to", self.archive)
         self.assertEqual(self.imported(self.restore("dump")), self.data)
+        self.assertEqual(self.imported(self.files("dump")[:1] + self.restore("second", "--shard=2")), self.data)
 
     def test_the_last_shard_is_a_cluster_of_its_own_and_can_grow_again(self):
         self.start(2)

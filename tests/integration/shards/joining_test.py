@@ -131,16 +131,49 @@ class Add(JoiningTestCase):
         self.assertEqual(second.call("ACL", "SETUSER", "intruder", "on").code, "NOPERM")
         self.assert_refused("requires no password", "rebalance")
 
-    def test_a_shard_with_another_secret_does_not_serve_and_can_be_removed(self):
+    def test_a_shard_with_another_secret_is_not_added(self):
         self.start(1)
         stranger = self.enterContext(Deployment(0, nodes=1))
         stranger.start_shard(2)
         done = self.deployment.run_cli("shards", "add", stranger.address_of(2), SHORT_TIMEOUT)
         self.assertIn("the same cluster secret", done.stderr)
+        self.assertEqual([shard_state(one)["phase"] for one in (self.shards[1], stranger.shards[2])], ["single", "waiting"])
+
+    def test_a_founder_with_another_secret_does_not_serve(self):
+        (first,) = self.start(1)
+        stranger = self.enterContext(Deployment(0, nodes=1))
+        stranger.start_shard(2)
+        done = self.deployment.run_cli("shards", "create", first, stranger.address_of(2), SHORT_TIMEOUT)
+        self.assertIn("the same cluster secret", done.stderr)
         self.assertEqual(self.deployment.listing()[2]["state"], "joining")
         self.assert_refused("does not serve", "rebalance")
-        self.deployment.change("remove", 2)
-        self.assertEqual(shard_state(self.shards[1])["phase"], "single")
+
+    def test_the_warning_covers_scripts_transactions_and_commands_that_see_one_shard(self):
+        _, new = self.start(1, 2)
+        node = self.shards[1].nodes[0]
+        calls = {
+            "would have failed": [
+                [("EVAL", "return redis.call('GET', 'undeclared')", 0)],
+                [("EVAL", "return redis.call('MGET', KEYS[1], 'b')", 1, "a")],
+                [("EVAL", "return redis.call('SWAPDB', 0, 1)", 0)],
+                [("EVAL", "#!lua flags=no-cluster\nreturn 1", 0)],
+                [("MULTI",), ("FUNCTION", "FLUSH"), ("EXEC",)],
+            ],
+            "used KEYS": [[("EVAL", "return redis.call('KEYS', '*')", 0)]],
+            "used SCAN, SCRIPT LOAD": [[("SCAN", 0), ("SCRIPT", "LOAD", "return 1")]],
+            "keyspace notifications": [[("CONFIG", "SET", "notify-keyspace-events", "Ex")]],
+        }
+        for reason, programs in calls.items():
+            for program in programs:
+                node.call("CONFIG", "RESETSTAT")
+                node.call("EVAL", "return redis.call('MGET', KEYS[1], '{a}2')", 1, "a")
+                self.assertEqual(self.deployment.change("add", new, "--dry_run"), "Shard 2 would be added.\n")
+                with node.connect() as client:
+                    for command in program:
+                        client.call(*command)
+                done = self.deployment.run_cli("shards", "add", new, "--dry_run")
+                self.assertIn(reason, done.stdout + done.stderr)
+                self.assertEqual(done.returncode, reason == "would have failed")
 
     def test_subscribers_of_a_removed_shard_are_disconnected_and_redirected(self):
         self.start(1)
@@ -223,8 +256,12 @@ class AfterALoss(JoiningTestCase):
         self.deployment.change("abort")
         self.deployment.change("move", "0-199", "--to", 2)
         self.lose(2)
-        report = self.deployment.change("replace", self.addresses[1], "--yes_i_accept_data_loss")
-        self.assertIn("not in its data: 100-199.\nIts data are from the middle of a move of the slots 0-99.", report)
+        self.assert_refused("--shard 2 --slots 0-199,5461-10921", "replace", self.addresses[1], "--yes_i_accept_data_loss")
+        before = self.states()
+        for flag in ("--dry_run", "--yes_i_accept_data_loss"):
+            self.assertEqual(self.states(), before)
+            report = self.deployment.change("replace", self.addresses[1], "--force", flag)
+            self.assertRegex(report, "100-199: not in its data.*\n  0-99: its data are from the middle of their move.*\n  5461-10921: back to")
 
     def test_restored_shards_whose_slots_overlap_are_not_joined(self):
         """Two histories of shard 1 have handed the same slots to different shards."""

@@ -9,7 +9,7 @@ import unittest
 from unittest import mock
 
 from tests.harness.cluster import TIME_FACTOR, main, until
-from tests.harness.shards import SLOTS, Mover, shard_state
+from tests.harness.shards import SLOTS, Mover, grant_token, shard_state
 from tests.integration.cluster.clock_test import NodeWithClock
 from tests.integration.shards.joining_test import SHORT_TIMEOUT
 from tests.integration.shards.resharding_test import LOWER, ReshardingTestCase, slot_of
@@ -42,6 +42,18 @@ class Failures(ReshardingTestCase):
         self.deployment.change("move", LOWER, "--to", 2)
         self.assertEqual((self.target.call("EXISTS", "{b}1"), self.facts("keys")), (0, [0, 99]))
 
+    def test_rereading_pending_entries_during_a_move_leaves_a_consumer_inactive(self):
+        self.start()
+        self.source.call("XADD", "{b}", 1, "f", "v")
+        self.source.call("XGROUP", "CREATE", "{b}", "g", 0)
+        self.source.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "{b}", ">")
+        mover = self.held_mover("move", LOWER, "--to", 2)
+        self.source.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "{b}", 0)
+        before = self.source.call("XINFO", "STREAM", "{b}", "FULL")
+        self.release()
+        mover.finish()
+        self.assertEqual(self.target.call("XINFO", "STREAM", "{b}", "FULL"), before)
+
     def test_a_write_that_no_stock_replica_gets_stops_a_handoff_too(self):
         self.start()
         poll = ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "{b}", ">")
@@ -53,7 +65,7 @@ class Failures(ReshardingTestCase):
         replication_id = next(value for kind, value in iter(link.read, None) if kind == "BEGIN")
         offset = self.source.call("RAFT.SHARD", "PAUSE", 100)  # the harness repeats it after TRYAGAIN
         self.assertIsNone(self.source.call(*poll))  # changes only the consumer's seen-time
-        refusal = self.source.wait_leader().call("RAFT.SHARD", "HANDOFF", LOWER, epoch, 2, replication_id, offset)
+        refusal = self.source.wait_leader().call("RAFT.SHARD", "HANDOFF", LOWER, epoch, 2, grant_token(self.target), replication_id, offset)
         self.assertRegex(refusal, "^TRYAGAIN")
 
     def test_an_abort_ends_the_mover(self):

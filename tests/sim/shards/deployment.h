@@ -5,13 +5,19 @@
 #include <memory>
 #include <vector>
 
-#include "base/topology.h"
+#include "base/shard/topology.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace raftkv::sim {
 
 // Movers move whole blocks of so many slots, so the checks look at one slot of each.
 inline constexpr uint16_t kBlockSlots = 1024;
+
+// No shard is replaced here, so each has one grant. tests/unit/server/shard/identity_sim_test.cc
+// simulates replacements.
+inline ShardGrant grant_of(uint32_t shard) {
+  return {.token = uint64_t{1000} + shard};
+}
 
 struct Deployment {
   explicit Deployment(uint64_t seed) : world(seed) {}

@@ -219,8 +219,8 @@ Step Mover::hand_off() {
     return keys_equal_.value_or(true) ? "" : "source and target had different keys at a handoff";
   };
   return {.args = {"RAFT.SHARD", "HANDOFF", attempt_.slots.text(), attempt_.epoch,
-                   std::to_string(attempt_.target), feed_->replication_id(),
-                   std::to_string(feed_->offset())},
+                   std::to_string(attempt_.target), std::to_string(grant_of(attempt_.target).token),
+                   feed_->replication_id(), std::to_string(feed_->offset())},
           .replied = replied,
           .takes_errors = true,
           .before = compare_keys};

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "server/command/cluster/member_context.h"
+#include "server/stats/shard_status.h"
 
 namespace raftkv::sim {
 
@@ -19,7 +20,7 @@ Operator::Operator(Deployment& deployment, uint32_t founders, bool removes)
 ShardInfo Operator::describe_shard(uint32_t number) const {
   const SimCluster& cluster = deployment_.at(number);
   const SimNode& any = *cluster.nodes().front();
-  ShardInfo info{.cluster_id = any.cluster_id()};
+  ShardInfo info{.grant = grant_of(number), .cluster_id = any.cluster_id()};
   for (const server::Member& member : server::members_of(cluster.membership()))
     info.nodes.push_back(server::shard_node_of(any.reached(member)));
   return info;
@@ -27,7 +28,7 @@ ShardInfo Operator::describe_shard(uint32_t number) const {
 
 uint32_t Operator::shard() const {
   if (stage_ == Stage::kRemove) return deployment_.leaving;
-  return stage_ == Stage::kJoin ? deployment_.joined + 1 : 1;
+  return stage_ == Stage::kJoin || stage_ == Stage::kOffer ? deployment_.joined + 1 : 1;
 }
 
 bool Operator::sleeps() const {
@@ -40,16 +41,30 @@ void Operator::rest(uint64_t us_max) {
 
 Pipeline Operator::next(Random&) {
   if (stage_ == Stage::kRemove) return {remove()};
-  if (stage_ == Stage::kList) {
-    return {{.args = {"RAFT.SHARD", "LEARN", topology_.encode()}, .replied = [this](const Reply&) {
-               stage_ = Stage::kReadVersion;
-               return std::string();
-             }}};
+  if (stage_ == Stage::kOffer) {
+    return {{.args = {"RAFT.SHARD", "OFFER", std::to_string(shard()), topology_.encode()},
+             .replied = [this](const Reply&) { return stage_ = Stage::kGrant, std::string(); },
+             .local = true,
+             .takes_errors = true}};
   }
+  if (stage_ == Stage::kGrant) return {grant()};
   if (stage_ != Stage::kJoin) return {read_state()};
   return {{.args = {"RAFT.SHARD", "JOIN", std::to_string(shard()), topology_.encode(),
                     std::to_string(shared_version_)},
            .replied = [this](const Reply&) { return joined(), std::string(); }}};
+}
+
+Step Operator::grant() {
+  return {.args = {"RAFT.SHARD", "GRANT", topology_.encode()},
+          .replied =
+              [this](const Reply& reply) {
+                const bool lacks_offer = reply.text.starts_with("NOOFFER ");
+                stage_ = lacks_offer ? Stage::kReadTopology : Stage::kReadVersion;
+                if (lacks_offer) rest(20'000);
+                return reply.is_error() && !lacks_offer ? "GRANT got " + reply.text : "";
+              },
+          .local = true,
+          .takes_errors = true};
 }
 
 Step Operator::read_state() {
@@ -58,8 +73,10 @@ Step Operator::read_state() {
             const uint32_t added = deployment_.joined + 1;
             topology_ = record.topology;
             shared_version_ = record.shared_version;
-            topology_.shards.try_emplace(added, describe_shard(added));
-            stage_ = stage_ == Stage::kReadTopology ? Stage::kList : Stage::kJoin;
+            topology_.shards.try_emplace(
+                added, candidate_.try_emplace(added, describe_shard(added)).first->second);
+            topology_.shards.at(1).nodes = describe_shard(1).nodes;
+            stage_ = stage_ == Stage::kReadTopology ? Stage::kOffer : Stage::kJoin;
             return std::string();
           }};
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 
 #include "tests/sim/shards/deployment.h"
 
@@ -19,10 +20,11 @@ class Operator final : public Workload {
   bool unfinished() const override { return deployment_.joined < deployment_.size(); }
 
  private:
-  enum class Stage : uint8_t { kReadTopology, kList, kReadVersion, kJoin, kRemove };
+  enum class Stage : uint8_t { kReadTopology, kOffer, kGrant, kReadVersion, kJoin, kRemove };
 
   ShardInfo describe_shard(uint32_t number) const;
   void joined();
+  Step grant();
   Step read_state();
   Step remove();
   void rest(uint64_t us_max);
@@ -33,6 +35,7 @@ class Operator final : public Workload {
   Stage stage_ = Stage::kJoin;
   uint64_t wake_us_ = 0;
   Topology topology_{.deployment = "simulated"};
+  std::map<uint32_t, ShardInfo> candidate_;  // as offered; an offer may arrive late
   uint64_t shared_version_ = 0;
 };
 

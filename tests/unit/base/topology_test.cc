@@ -1,5 +1,5 @@
 // Slots, sets of slots, and topologies.
-#include "base/topology.h"
+#include "base/shard/topology.h"
 
 #include <gtest/gtest.h>
 
@@ -7,6 +7,8 @@
 #include <random>
 #include <string>
 #include <vector>
+
+#include "base/shard/replacement.h"
 
 namespace raftkv {
 namespace {
@@ -96,7 +98,7 @@ TEST(Topologies, RevisionsCountOnlyWithinOneRaftGroup) {
   ours.merge(theirs);
   EXPECT_EQ(ours.shards[2].revision, 9u);
 
-  ours.shards[2].generation = 1;
+  ours.shards[2].grant.generation = 1;
   ours.shards[2].revision = 0;
   const Topology replaced = ours;
   ours.merge(theirs);
@@ -116,8 +118,9 @@ TEST(Topologies, EachSlotNeedsAnOwnerThatHasNotLeft) {
 
 TEST(Topologies, MalformedTextIsRefused) {
   const std::string good = two_shards().encode();
-  for (const char* line : {"slots 5 6 1 1 0", "shard 2 0 x 0 0 0 0", "shard 3 0 x 0 0 0 0",
-                           "shard 33 0 x 0 0 0 0", "node 1 a\r 1 a 1", "deployment a b", "what"}) {
+  for (const char* line :
+       {"slots 5 6 1 1 0", "shard 2 0 0 x 0 0 0 0", "shard 3 0 0 x 0 0 0 0",
+        "shard 33 0 0 x 0 0 0 0", "node 1 a\r 1 a 1", "deployment a b", "what"}) {
     EXPECT_FALSE(Topology::decode(good + line).has_value()) << line;
   }
   for (const char* text : {"node 1 a 1 a 1", "slots 0 16384 1 1 0", "slots 0 1 0 1 0"})
@@ -131,10 +134,92 @@ TEST(ShardRecords, SurviveTheirEncoding) {
                            .required_version = 3,
                            .importing = slots("200-300,400"),
                            .import_epoch = 1,
+                           .definitions_version = 2,
+                           .definitions_settled = false,
+                           .replaced = true,
+                           .data_time_ms = 77,
+                           .restored = {{slots("1-2"), 5}, {slots("9"), 0}},
                            .topology = two_shards()};
   EXPECT_EQ(ShardRecord::decode(record.encode()).value(), record);
   EXPECT_EQ(ShardRecord::decode(ShardRecord().encode()).value(), ShardRecord());
-  EXPECT_FALSE(ShardRecord::decode("self 3 0 0 0 0 - 0\n" + two_shards().encode()).has_value());
+  EXPECT_FALSE(
+      ShardRecord::decode("self 3 0 0 0 0 - 0 0 1 0 0\n" + two_shards().encode()).has_value());
+}
+
+ShardRecord record_of(uint32_t number) {
+  return {.number = number, .topology = two_shards()};
+}
+
+TEST(ShardRecords, TakeASlotOnlyFromItsOwner) {
+  Topology news = two_shards();
+  news.shards[3] = news.shards[2];
+  news.slots.assign(slots("100"), {.shard = 2, .epoch = 2});
+  for (const uint32_t sender : {0, 1, 3})
+    EXPECT_EQ(record_of(2).merged_with(news, sender).slots.at(100).shard, sender == 1 ? 2U : 1U);
+}
+
+TEST(ShardRecords, NeverLoseASlotOrTheirGrantToNews) {
+  Topology news = two_shards();
+  news.shards[2].grant.generation = 5;
+  news.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 99});
+  const Topology merged = record_of(2).merged_with(news, 1);
+  EXPECT_EQ(merged.slots.slots_of(2), slots("0-99,16383"));
+  EXPECT_EQ(merged.shards, two_shards().shards);
+}
+
+TEST(ShardRecords, TakeNeitherAGrantNorAnOutdatedMapFromAClient) {
+  Topology news = two_shards();
+  news.shards[2].grant.generation = 1;
+  news.shards[3] = news.shards[2];
+  ShardRecord first = record_of(1);
+  EXPECT_EQ(first.merged_with(news, 0), two_shards());
+
+  Topology outdated = two_shards();
+  outdated.slots.assign(slots("0"), {.shard = 2, .epoch = 99});
+  EXPECT_EQ(first.merged_with(outdated, 0).slots, outdated.slots);
+  first.topology = news;
+  EXPECT_EQ(first.merged_with(outdated, 0), news);
+
+  first.topology.slots.assign(slots("1"), {.shard = 3, .epoch = 9});
+  outdated.shards[3] = news.shards[3];
+  outdated.shards[3].left = true;
+  outdated.shards[3].revision = 1;
+  EXPECT_TRUE(first.merged_with(outdated, 0).validate());
+}
+
+TEST(ShardRecords, AwaitTheLastHandoffOfAShardThatHasLeft) {
+  Topology news = two_shards();
+  news.slots.assign(slots("0-99,16383"), {.shard = 1, .epoch = 4});
+  news.shards[2].left = true;
+  news.shards[2].revision = 1;
+  EXPECT_EQ(record_of(1).merged_with(news, 3), two_shards());
+  EXPECT_EQ(record_of(1).merged_with(news, 2), news);
+}
+
+TEST(Replacements, KeepAnUnheardHandoffAndOutbidTheOldGroup) {
+  Topology granted = two_shards();
+  list_group(granted, 2, granted.shards[2], 7);
+  ShardRecord restored = record_of(2);
+  restored.topology.slots.assign(slots("0"), {.shard = 1, .epoch = 4});
+  restored.topology.slots.assign(slots("100"), {.shard = 2, .epoch = 9});
+  const std::vector<ShardRecord> survivors = {
+      {.number = 1, .shared_version = 6, .topology = granted}};
+  const ReplacementPlan plan = plan_replacement(granted, survivors, {{2, restored}});
+  EXPECT_EQ(plan.topology.slots.slots_of(2), slots("1-99,16383"));
+  EXPECT_GT(plan.topology.slots.at(1).epoch, UINT32_MAX);
+  EXPECT_EQ(plan.shared_version, 6U);
+  EXPECT_FALSE(is_listed(restored, plan.topology));
+}
+
+TEST(Replacements, KnowWhichSlotsAnotherArchiveMayHaveInANewerState) {
+  ShardRecord restored = record_of(2);
+  SlotMap planned = two_shards().slots;
+  EXPECT_TRUE(coverage_of(restored, 2, planned).unsearched.empty());
+  planned.assign(slots("0,100"), {.shard = 2, .epoch = 9, .handoff_ms = 5000});
+  EXPECT_EQ(coverage_of(restored, 2, planned).missing, slots("100"));
+  EXPECT_EQ(coverage_of(restored, 2, planned).unsearched, slots("0,100"));
+  restored.restored = {{.slots = slots("0-100")}};
+  EXPECT_TRUE(coverage_of(restored, 2, planned).unsearched.empty());
 }
 
 }  // namespace

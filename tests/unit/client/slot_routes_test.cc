@@ -7,7 +7,7 @@
 #include <map>
 #include <mutex>
 
-#include "base/slots.h"
+#include "base/shard/slots.h"
 #include "client/cluster_client.h"
 #include "tests/support/fake_node.h"
 

@@ -161,7 +161,7 @@ TEST(ClusterNodes, WritesRedisLinesOnTheLeader) {
                               " 127.0.0.1:7001@17001 myself,master - 0 0 5 connected 0-16383",
                           name_of(world, 2) + " 127.0.0.1:7002@17002 slave " + name_of(world, 1) +
                               " 0 1700000000103 5 connected",
-                          name_of(world, 3) + " 127.0.0.1:7003@17003 slave,fail? " +
+                          name_of(world, 3) + " 127.0.0.1:7003@17003 slave,fail " +
                               name_of(world, 1) + " 0 1699999997123 5 disconnected"));
 }
 

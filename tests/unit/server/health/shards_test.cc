@@ -3,6 +3,7 @@
 
 #include "server/health/event_watch.h"
 #include "server/health/monitor.h"
+#include "server/stats/shard_status.h"
 #include "tests/support/fake_host.h"
 
 namespace raftkv::server {
@@ -11,6 +12,7 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
+using testing::Not;
 
 // Shard 2 of three. It has the slots 100 to 199, and shard 3 has none.
 struct ShardHost : test::FakeHost {
@@ -102,10 +104,67 @@ TEST_F(ShardHealth, ASilentShardIsAnErrorIfItHasSlots) {
 TEST_F(ShardHealth, AFollowerKnowsWhatItsLeaderHears) {
   host.lead(2);
   host.own.contacts.clear();
-  const NodeReport report{.leader = 2, .shard_links = {{3, true, 9'000'000, 8'000'000}}};
+  const ShardSummary own{.keys = 5,
+                         .backup_age_s = 0,
+                         .backup_locations = {"/b"},
+                         .unavailable = {{3, NodeHealth::kLoading}}};
+  const NodeReport report{.leader = 2,
+                          .shard_links = {{.shard = 2, .heard = true, .summary = own},
+                                          {.shard = 1},
+                                          {3, true, 9'000'000, 8'000'000}}};
   monitor.on_side_message(2, encode_node_report(report));
+  pass(1);
   EXPECT_EQ(monitor.cluster().shard_links, report.shard_links);
   EXPECT_THAT(first().what, HasSubstr("9 s. It may lack the latest changes of users"));
+}
+
+TEST_F(ShardHealth, TheWorstProblemOfAnotherShardIsTheHeadline) {
+  third.summary = {.severity = Severity::kWarning, .problem = "n2 is down."};
+  pass(1);
+  EXPECT_EQ(first().rule, Rule::kShardUnhealthy);
+  EXPECT_THAT(first().what, HasSubstr("Shard 3 reports: n2 is down."));
+  host.own.contacts.front().summary = {.severity = Severity::kError,
+                                       .problem = "The disk is full."};
+  pass(1);
+  EXPECT_EQ(first().what, "Shard 1 reports: The disk is full. 2 shards report problems.");
+  EXPECT_THAT(monitor.own().shard_links.front().summary->problem, Not(HasSubstr("reports")))
+      << "it would circle";
+}
+
+TEST_F(ShardHealth, TheShardWithTheFewestSpareNodesCounts) {
+  ClusterStatus cluster = monitor.cluster();
+  cluster.members = {{.id = 1}, {.id = 2}, {.id = 3}};
+  cluster.shard_links[1].summary = cluster.shard_links[2].summary = {.spare_nodes = 1};
+  EXPECT_THAT(findings(cluster).front().what, testing::EndsWith("One may be taken down."));
+  cluster.shard_links[2].summary->spare_nodes = 0;
+  EXPECT_THAT(findings(cluster).front().what,
+              HasSubstr("None may be taken down. Shard 3 has the fewest"));
+  cluster.shard_links[1].summary.reset();
+  EXPECT_THAT(findings(cluster).front().what,
+              HasSubstr("None may be taken down. The state of shard 1"));
+}
+
+TEST_F(ShardHealth, AShardWithSlotsNeedsEachBackupThatAnotherShardHas) {
+  host.own.contacts.front().summary = {.backup_age_s = 3, .backup_locations = {"/b"}};
+  third.summary.emplace();
+  pass(1);
+  EXPECT_THAT(first().what, HasSubstr("Shard 2 has no backup at /b"));
+  EXPECT_EQ(std::ranges::count(found(), Rule::kShardBackup, &Finding::rule), 1)
+      << "shard 3 has no slots";
+  EXPECT_EQ(backup_of_all_shards(monitor.cluster()).age_s, std::nullopt);
+}
+
+TEST_F(ShardHealth, ABackupFromBeforeAMoveIsAWarning) {
+  ClusterStatus cluster = monitor.cluster();
+  cluster.members = {{.id = cluster.self}};
+  cluster.shard.record.topology.slots.assign(
+      SlotSet({0, 9}),
+      {.shard = 2, .handoff_ms = static_cast<int64_t>(cluster.now_s - 100) * 1000});
+  cluster.backups.all = {{.location = "/b", .max_age_s = 86'400, .age_s = 200}};
+  EXPECT_THAT(findings(cluster).front().what,
+              HasSubstr("got slots 100 s ago, after its newest backup"));
+  cluster.backups.all.front().age_s = 90;
+  EXPECT_EQ(findings(cluster).front().rule, Rule::kWell);
 }
 
 TEST_F(ShardHealth, AShardIsOutdatedOnlyIfItLacksOneChangeForLong) {

@@ -99,6 +99,29 @@ TEST_F(Logins, ARevokedPasswordDoesNotBringItselfBack) {
   EXPECT_THAT(ask(s, "AUTH admin old"), StartsWith("-WRONGPASS"));
 }
 
+TEST_F(Logins, ARevokedPasswordChangesNoSlotAndNoShard) {
+  revoke_while_t_is_cut_off();
+  run_ms(5100);
+  ASSERT_EQ(ask(t, "AUTH admin old"), kOk);
+  const Topology before = t.record().topology;
+  Topology forged = before;
+  forged.slots.assign(SlotSet({0, 8191}), {.shard = 3, .epoch = 99});
+  Topology without_third = before;
+  list_group(without_third, 3, {.left = true, .nodes = u.info().nodes}, 1);
+  for (const Words& change :
+       {Words{"RAFT.SHARD", "LEARN", forged.encode()},
+        Words{"RAFT.SHARD", "GRANT", without_third.encode()}, split("RAFT.SHARD MIGRATE 9000"),
+        split("RAFT.SHARD IMPORT x 1 1"), split("RAFT.SHARD LEAVE"),
+        split("RAFT.SHARD HANDOFF 9000 1 3 103 id 0"), split("RAFT.SHARD PAUSE 10")}) {
+    EXPECT_THAT(call(t.client, change), StartsWith("-CLUSTERDOWN shard 1 has not confirmed"))
+        << change[1];
+  }
+  Topology hijacked = before;
+  list_group(hijacked, 1, s.info(), 1);
+  EXPECT_THAT(grant(t, hijacked), StartsWith("-NOOFFER"));
+  EXPECT_EQ(t.record().topology, before);
+}
+
 TEST_F(Logins, AChangeThatIsFetchedButNotCommittedConfirmsNoLogin) {
   revoke_while_t_is_cut_off();
   ASSERT_EQ(ask(t, "AUTH admin old"), kOk);
@@ -139,7 +162,7 @@ TEST_F(Logins, NoShardFetchesTheUsersOfOneThatHasLeft) {
   ASSERT_EQ(ask(u, "RAFT.SHARD LEAVE"), kOk);
   const uint64_t version = s.record().shared_version;
   u.node.replica().executor().execute_without_client([](server::Item& item) {
-    item.run_as_logged(std::vector<std::string_view>{"RAFT.SHARD", "ADOPTED", "99"}, 0);
+    item.run_as_logged(std::vector<std::string_view>{"RAFT.SHARD", "ADOPTED", "99", "0", "1"}, 0);
   });
   run_ms(1100);
   ASSERT_EQ(u.record().shared_version, 99u);

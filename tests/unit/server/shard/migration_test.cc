@@ -152,16 +152,36 @@ TEST_F(Handoff, AnOldTopologyChangesNothing) {
   EXPECT_FALSE(s.serves_b());
 }
 
-TEST_F(Handoff, ReachesTheTargetWithoutTheMoverAndThroughAnyShard) {
+TEST_F(Handoff, ReachesTheTargetWithoutTheMoverButOnlyFromTheSource) {
   Move moving(*this, s, t);
-  isolate(s);
+  delay(s, t);
   moving.finish();
   fail_over(s);
+  run_ms(600);
+  ASSERT_EQ(u.record().topology.slots.at(3300).shard, 2U);
+  EXPECT_EQ(call(t.client, {"RAFT.SHARD", "LEARN", s.record().topology.encode()}), kOk);
+  EXPECT_FALSE(t.serves_b());
   drop();
   mend();
-  delay(s, t);
   run_ms(600);
   EXPECT_TRUE(t.serves_b());
+}
+
+TEST_F(Handoff, IsTakenOverWithTheReserveOfAFullDisk) {
+  Move moving(*this, s, t);
+  moving.copy("final");
+  t.node.fill_disk(true, /*has_reserve=*/true);
+  ASSERT_EQ(moving.hand_off(), kOk);
+  EXPECT_TRUE(t.serves_b());
+}
+
+TEST_F(Handoff, StopsBeforeADiskOfTheTargetIsFull) {
+  ask(s, "SET {b}k 1");
+  Move moving(*this, s, t);
+  t.node.replica().gossip().set_links(
+      {{.shard = 2, .summary = server::ShardSummary{.refuses_imports = true}}});
+  EXPECT_THAT(moving.apply(moving.feed->take().value()), StartsWith("-NOSPACE"));
+  EXPECT_EQ(ask(t, "SET {a}k 1"), kOk);
 }
 
 TEST_F(Handoff, DoesNotWaitForAFullBus) {
@@ -352,13 +372,14 @@ TEST_F(Trim, SlotsThatReturnWithoutAnImportWaitForIt) {
   move(s, t);
   Topology returned = s.record().topology;
   returned.slots.assign(*SlotSet::parse(kMoving), {.shard = 1, .epoch = 9});
-  const Words learn = {"RAFT.SHARD", "LEARN", returned.encode()};
-  EXPECT_THAT(call(s.client, learn), StartsWith("-TRYAGAIN"));
-  s.node.replica().pause().end();
+  ShardRecord record = t.record();
+  record.topology = returned;
+  t.state().shard().restore(record);
   exchange();
-  EXPECT_EQ(call(s.client, learn), kOk);
+  EXPECT_FALSE(s.serves_b());
+  s.node.replica().pause().end();
+  run_ms(100);
   EXPECT_EQ(ask(s, "GET {b}k"), kNil);
-  EXPECT_EQ(t.keys(), 0u);
 }
 
 class LongTrim : public Shards {
@@ -492,9 +513,71 @@ TEST_F(MovingClients, ANumberThatGotWrongShardIsNotExecutedWhenTheSlotReturns) {
   move(s, t);
   for (const std::string& one : calls) EXPECT_THAT(ask(s, one), StartsWith("-WRONGSHARD 3300 2 "));
   move(t, s);
-  for (const std::string& one : calls) EXPECT_THAT(ask(s, one), StartsWith("-WRONGSHARD 3300 2 "));
+  for (const std::string& one : calls) EXPECT_THAT(ask(s, one), StartsWith("-WRONGSHARD 3300 1 "));
   EXPECT_EQ(s.keys(), 0u);
   EXPECT_TRUE(Follower(Shard::options_of(1)).agrees_with(s.node));
+}
+
+TEST_F(MovingClients, ARefusedNumberIsNeverReportedAsExecuted) {
+  const std::string once = "RAFT.ONCE " + digits(ask(s, "RAFT.SESSION OPEN"));
+  move(s, t);
+  for (int pass = 0; pass < 2; ++pass) {
+    for (int number = 1; number <= 2000; ++number)
+      ASSERT_THAT(ask(s, fmt::format("{} {} INCR {{b}}n", once, number)),
+                  StartsWith("-WRONGSHARD"));
+  }
+  EXPECT_LT(s.state().once().bytes(), 1000U);
+  EXPECT_EQ(server::OnceTable::decode(s.state().once().encode())->digest(),
+            s.state().once().digest());
+  EXPECT_TRUE(Follower(Shard::options_of(1)).agrees_with(s.node));
+}
+
+TEST_F(MovingClients, TheErrorOfAScriptIsNotTakenForARefusal) {
+  const Words once = {
+      "RAFT.ONCE",
+      digits(ask(s, "RAFT.SESSION OPEN")),
+      "1",
+      "EVAL",
+      "redis.call('INCR', KEYS[1]) return redis.error_reply('WRONGSHARD of its own')",
+      "1",
+      "{b}n"};
+  for (int attempt = 0; attempt < 2; ++attempt)
+    EXPECT_EQ(call(s.client, once), "-WRONGSHARD of its own\r\n");
+}
+
+TEST_F(MovingClients, RefusedNumbersHaveALimitThatAnAckLifts) {
+  const std::string once = "RAFT.ONCE " + digits(ask(s, "RAFT.SESSION OPEN"));
+  move(s, t);
+  size_t number = 0;
+  for (size_t range = 0; range < server::OnceTable::kGapsMax; ++range) {
+    ASSERT_THAT(ask(s, fmt::format("{} {} INCR {{b}}n", once, ++number)),
+                StartsWith("-WRONGSHARD"));
+    ask(s, fmt::format("{} {} INCR {{c}}n", once, ++number));
+  }
+  EXPECT_THAT(ask(s, fmt::format("{} {} INCR {{b}}n", once, ++number)), StartsWith("-SEQGAPS"));
+  EXPECT_THAT(ask(s, fmt::format("{0} {1} ACK {1} INCR {{b}}n", once, number)),
+              StartsWith("-WRONGSHARD"));
+}
+
+TEST_F(MovingClients, ARetryInATransactionGetsItsFirstReply) {
+  const std::string once = "RAFT.ONCE " + digits(ask(s, "RAFT.SESSION OPEN")) + " 1 INCR {b}n";
+  for (const bool moved : {false, true}) {
+    if (moved) move(s, t);
+    ask(s, "MULTI");
+    ask(s, once);
+    EXPECT_EQ(ask(s, "EXEC"), "*1\r\n:1\r\n");
+  }
+}
+
+TEST_F(MovingClients, ASnapshotThatSkipsAMoveAndItsReturnEndsShardSubscriptions) {
+  Client listener(s.node);
+  s.node.replica().pub_sub().subscriptions().add(listener.session(), server::ChannelKind::kShard,
+                                                 "b");
+  ShardRecord later = s.record();
+  later.topology.slots.assign(*SlotSet::parse(kMoving), {.shard = 1, .epoch = 5, .handoff_ms = 1});
+  s.state().shard().restore(later);
+  exchange();
+  EXPECT_THAT(listener.take(), HasSubstr("sunsubscribe"));
 }
 
 TEST_F(MovingClients, AReadOfAGainedSlotWaitsForTheCommitOfTheMap) {
@@ -657,8 +740,6 @@ TEST_F(MovingTtls, AnExpiredKeyDoesNotReturnAtATargetWhoseClockIsBehind) {
   ASSERT_EQ(ask(s, "GET {b}k"), kNil);
   ASSERT_EQ(moving.hand_off(), kOk);
   EXPECT_FALSE(t.serves_b());
-  EXPECT_THAT(call(t.client, {"RAFT.SHARD", "LEARN", s.record().topology.encode()}),
-              StartsWith("-TRYAGAIN"));
   EXPECT_EQ(ask(t, "GET {b}k"), kNil);
 }
 

@@ -131,19 +131,6 @@ TEST_F(ShardRules, ADetachedShardServesNothingEvenWithItsOldClusterId) {
   EXPECT_THAT(ask(s, "SET {b}k 1"), StartsWith("-CLUSTERDOWN shard 1 was restored"));
 }
 
-TEST_F(ShardRules, AReplacedShardIsToldSoAndStopsServing) {
-  Topology next = s.record().topology;
-  next.shards[2].cluster_id = "successor";
-  const Words taken = {"RAFT.SHARD", "LEARN", next.encode()};
-  EXPECT_THAT(call(s.client, taken), HasSubstr("is the cluster cluster-2 already"));
-  next.shards[2].generation = 1;
-  next.shards[2].revision = 0;
-  ASSERT_EQ(call(s.client, {"RAFT.SHARD", "LEARN", next.encode()}), kOk);
-  run_ms(1000);
-  EXPECT_EQ(t.phase(), ShardPhase::kDetached);
-  EXPECT_EQ(u.record().topology.find(2)->cluster_id, "successor");
-}
-
 TEST_F(ShardRules, OnlyAShardWithoutSlotsAndImportsLeaves) {
   EXPECT_THAT(ask(s, "RAFT.SHARD LEAVE"), HasSubstr("can't be removed"));
   EXPECT_THAT(ask(t, "RAFT.SHARD LEAVE"), HasSubstr("still owns or imports"));

@@ -13,13 +13,17 @@
 
 #include <array>
 #include <iterator>
+#include <list>
 #include <set>
+#include <span>
 #include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/shard/replacement.h"
 #include "server/session/shared_change.h"
+#include "server/stats/shard_status.h"
 #include "tests/support/slot_feed.h"
 #include "tests/unit/server/replica/log_kit.h"
 
@@ -87,7 +91,7 @@ class Clusters : public testing::Test {
 
   Topology topology(const std::string& deployment = "one") {
     Topology all{.deployment = deployment};
-    for (Shard* shard : shards) all.shards[shard->number] = shard->info();
+    for (Shard* shard : shards) list_group(all, shard->number, shard->info(), 100 + shard->number);
     all.slots.assign(SlotSet({0, 8191}), {.shard = 1, .epoch = 1});
     all.slots.assign(SlotSet({8192, 16383}), {.shard = 2, .epoch = 1});
     return all;
@@ -105,15 +109,15 @@ class Clusters : public testing::Test {
   // --- the network and the time
 
   // Messages wait from now on. mend() delivers them, unless drop() comes first.
-  void delay(const Shard& from, const Shard& to) { delayed_.insert({from.number, to.number}); }
+  void delay(const Shard& from, const Shard& to) { delayed_.insert({&from, &to}); }
   void isolate(const Shard& shard) {
-    for (const Shard* other : shards) {
+    for (const Shard* other : groups) {
       delay(shard, *other);
       delay(*other, shard);
     }
   }
   void drop() {
-    for (Shard* shard : shards) shard->node.to_shards.clear();
+    for (Shard* shard : groups) shard->node.to_shards.clear();
   }
   void mend() {
     delayed_.clear();
@@ -122,23 +126,33 @@ class Clusters : public testing::Test {
   void exchange() {
     for (bool more = true; more;) {
       more = false;
-      for (Shard* from : shards) from->settle();
-      for (Shard* from : shards) {
+      for (Shard* from : groups) from->settle();
+      for (Shard* from : groups) {
         for (auto& message : std::exchange(from->node.to_shards, {})) {
-          Shard& to = *shards.at((message.first.client_port - 7000) / 100);
-          if (delayed_.contains({from->number, to.number})) {
-            from->node.to_shards.push_back(std::move(message));
-          } else {
-            to.node.replica().on_shard_message(message.second);
+          if (deliver(*from, message.first, message.second)) {
             more = true;
+          } else {
+            from->node.to_shards.push_back(std::move(message));
           }
         }
       }
     }
   }
-  void run_ms(int ms) {
-    for (; ms > 0; ms -= 10) {
-      for (Shard* shard : shards) shard->node.pass_ms(10);
+  // All groups with one number have the same addresses, and each that the sender reaches gets the
+  // message. False if it reaches none.
+  bool deliver(const Shard& from, const ShardNode& to, const std::string& envelope) {
+    bool reached = false;
+    for (Shard* group : groups) {
+      if (group->number != (to.client_port - 7000U) / 100 + 1 || delayed_.contains({&from, group}))
+        continue;
+      group->node.replica().on_shard_message(envelope);
+      reached = true;
+    }
+    return reached;
+  }
+  void run_ms(int ms, int step_ms = 10) {
+    for (; ms > 0; ms -= step_ms) {
+      for (Shard* shard : groups) shard->node.pass_ms(step_ms);
       exchange();
     }
   }
@@ -217,8 +231,8 @@ class Clusters : public testing::Test {
       EXPECT_EQ(apply(feed->take().value(), progress), kOk);
     }
     Words handoff() const {
-      return split(fmt::format("RAFT.SHARD HANDOFF {} {} {} {} {}", slots_, epoch, to_.number,
-                               feed->replication_id(), feed->offset()));
+      return split(fmt::format("RAFT.SHARD HANDOFF {} {} {} {} {} {}", slots_, epoch, to_.number,
+                               grant_.token, feed->replication_id(), feed->offset()));
     }
     std::string hand_off() { return test_.call(source, handoff()); }
     // Steps 5 and 6.
@@ -236,6 +250,7 @@ class Clusters : public testing::Test {
     Shard& from_;
     Shard& to_;
     const std::string slots_;
+    const ShardGrant grant_ = to_.record().self().grant;
     Client target_{to_.node};
 
    public:
@@ -249,13 +264,56 @@ class Clusters : public testing::Test {
     Move(*this, from, to, slots).finish();
   }
 
+  // --- replacements
+
+  // Another Raft group with the number, the cluster id and the addresses of `original`, and with
+  // its record, but not its keys.
+  Shard& restore(Shard& original) {
+    Shard& copy = copies_.emplace_back(original.number, 0);
+    ShardRecord record = original.record();
+    record.detached = true;
+    record.replaced = record.trimming = false;
+    record.importing = {};
+    record.import_epoch = 0;
+    copy.state().shard().restore(std::move(record));
+    if (const auto behind_ms = static_cast<int>(original.node.now_ms() - copy.node.now_ms());
+        behind_ms > 0)
+      copy.node.pass_ms(behind_ms);
+    copy.node.become_leader();
+    groups.push_back(&copy);
+    return copy;
+  }
+  // It is down until it is put into `groups` again.
+  void stop(Shard& shard) { std::erase(groups, &shard); }
+  // Lists `candidate` with a new grant, and has it send its offer.
+  Topology offer(Shard& candidate, Topology known) {
+    list_group(known, candidate.number, candidate.info(), ++last_token_);
+    call(candidate.client,
+         {"RAFT.SHARD", "OFFER", std::to_string(candidate.number), known.encode()});
+    return known;
+  }
+  std::string grant(Shard& grantor, const Topology& proposed) {
+    return call(grantor.client, {"RAFT.SHARD", "GRANT", proposed.encode()});
+  }
+  // The last step of raftkv-cli shards replace.
+  std::string join_as_planned(Shard& candidate, const Topology& granted,
+                              std::span<const ShardRecord> survivors) {
+    const ReplacementPlan plan =
+        plan_replacement(granted, survivors, {{candidate.number, candidate.record()}});
+    return call(candidate.client, {"RAFT.SHARD", "JOIN", std::to_string(candidate.number),
+                                   plan.topology.encode(), std::to_string(plan.shared_version)});
+  }
+
   Shard s;
   Shard t;
   Shard u;
   const std::array<Shard*, 3> shards{&s, &t, &u};
+  std::vector<Shard*> groups{&s, &t, &u};  // all that run
 
  private:
-  std::set<std::pair<uint32_t, uint32_t>> delayed_;
+  std::list<Shard> copies_;
+  std::set<std::pair<const Shard*, const Shard*>> delayed_;
+  uint64_t last_token_ = 1000;
 };
 
 // The clusters have joined one deployment.

@@ -38,8 +38,10 @@ class SharedState : public Shards {
   }
   void expect_all_equal() {
     for (Shard* shard : {&t, &u}) {
-      EXPECT_EQ(server::SharedState(shard->state()).encode(),
-                server::SharedState(s.state()).encode());
+      const auto difference =
+          server::SharedState(s.state()).commands_from(server::SharedState(shard->state()));
+      EXPECT_THAT(difference, testing::ElementsAre(testing::Contains("ADOPTED")));
+      EXPECT_EQ(shard->record().shared_version, s.record().shared_version);
     }
   }
 };
@@ -251,6 +253,28 @@ TEST_F(SharedState, WhileShard1IsDownOnlyARestoreOfTheSameLibrariesSucceeds) {
   EXPECT_EQ(call(t.client, {"FUNCTION", "RESTORE", dump, "REPLACE"}), kOk);
   EXPECT_THAT(call(t.client, {"FUNCTION", "RESTORE", dump, "FLUSH"}),
               StartsWith("-CLUSTERDOWN shard 1"));
+}
+
+TEST_F(SharedState, ARepeatedChangeSucceedsOnlyWhenAllShardsHaveIt) {
+  for (const Words& change :
+       {load("one"), split("CONFIG SET maxmemory-samples 9"), split("FUNCTION DELETE one")}) {
+    isolate(u);
+    for (Shard* shard : {&s, &s, &t})
+      EXPECT_THAT(call(shard->client, change),
+                  StartsWith("-UNKNOWN the change is made, but shard 3"));
+    mend();
+    EXPECT_THAT(call(t.client, change), Not(StartsWith("-")));
+    expect_all_equal();
+  }
+}
+
+TEST_F(SharedState, ALibraryThatAllHaveIsLoadedAtOnceWhileAChangeOfUsersIsOpen) {
+  call(s.client, load("one"));
+  isolate(u);
+  ASSERT_THAT(ask(s, "ACL SETUSER alice"), StartsWith("-UNKNOWN"));
+  isolate(s);
+  fail_over(t);
+  EXPECT_EQ(call(t.client, load("one")), bulk("one"));
 }
 
 TEST_F(SharedState, AChangeWaitsForShard1sNextLeader) {

@@ -1,10 +1,11 @@
-#include "base/topology.h"
+#include "base/shard/topology.h"
 
 #include <algorithm>
 #include <array>
 #include <type_traits>
 #include <utility>
 
+#include "base/check.h"
 #include "base/parse_number.h"
 
 namespace raftkv {
@@ -45,6 +46,10 @@ bool read_fields(std::string_view words, Fields&... fields) {
       field = word == "-" ? "" : word;
       // Hosts become part of MOVED errors.
       return !word.empty() && std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; });
+    } else if constexpr (std::is_same_v<Field, SlotSet>) {
+      const auto slots = SlotSet::parse(word == "-" ? "" : word);
+      field = slots.value_or(SlotSet());
+      return slots.has_value() && !word.empty();
     } else if constexpr (std::is_same_v<Field, bool>) {
       field = word == "1";
       return field || word == "0";
@@ -170,23 +175,25 @@ std::vector<uint32_t> Topology::live_shards() const {
   return numbers;
 }
 
+bool Topology::is_live(uint32_t number) const {
+  const ShardInfo* shard = find(number);
+  return shard != nullptr && !shard->left;
+}
+
 void Topology::merge(const Topology& other) {
   for (const auto& [number, theirs] : other.shards) {
     ShardInfo& ours = shards.try_emplace(number, theirs).first->second;
-    const bool same_group =
-        theirs.generation == ours.generation && theirs.cluster_id == ours.cluster_id;
-    if (theirs.generation > ours.generation || (same_group && theirs.revision > ours.revision))
-      ours = theirs;
+    const bool same_group = theirs.grant == ours.grant && theirs.cluster_id == ours.cluster_id;
+    if (theirs.grant > ours.grant || (same_group && theirs.revision > ours.revision)) ours = theirs;
   }
   slots.merge(other.slots);
 }
 
 Result<> Topology::validate() const {
   if (deployment.empty()) return std::unexpected("it names no deployment");
-  if (find(1) == nullptr || find(1)->left) return std::unexpected("it lacks shard 1");
+  if (!is_live(1)) return std::unexpected("it lacks shard 1");
   for (const SlotMap::Range& range : slots.ranges()) {
-    const ShardInfo* owner = find(range.owner.shard);
-    if (owner == nullptr || owner->left)
+    if (!is_live(range.owner.shard))
       return std::unexpected("no shard owns the slots " + SlotSet(range.slots).text());
   }
   return {};
@@ -196,8 +203,8 @@ std::string Topology::encode() const {
   std::string text;
   put_line(text, "deployment", deployment);
   for (const auto& [number, shard] : shards) {
-    put_line(text, "shard", number, shard.generation, shard.cluster_id, shard.revision, shard.left,
-             shard.term, shard.leader);
+    put_line(text, "shard", number, shard.grant.generation, shard.grant.token, shard.cluster_id,
+             shard.revision, shard.left, shard.term, shard.leader);
     for (const ShardNode& node : shard.nodes) {
       put_line(text, "node", node.id, node.client_host, node.client_port, node.peer_host,
                node.peer_port);
@@ -222,8 +229,9 @@ Result<Topology> Topology::decode(std::string_view text) {
       if (!parse_number(take_until(words, ' '), number) || !is_shard_number(number)) return false;
       const auto [at, fresh] = topology.shards.try_emplace(number);
       shard = &at->second;
-      return fresh && read_fields(words, shard->generation, shard->cluster_id, shard->revision,
-                                  shard->left, shard->term, shard->leader);
+      return fresh &&
+             read_fields(words, shard->grant.generation, shard->grant.token, shard->cluster_id,
+                         shard->revision, shard->left, shard->term, shard->leader);
     }
     if (name == "node" && shard != nullptr && shard->nodes.size() < kShardNodesMax) {
       ShardNode& node = shard->nodes.emplace_back();
@@ -262,11 +270,47 @@ bool ShardRecord::is_alone() const {
          (number == 1 && topology.live_shards().size() == 1 && owned() == SlotSet::all());
 }
 
+Topology ShardRecord::merged_with(const Topology& other, uint32_t sender) const {
+  Topology merged = topology;
+  if (other == topology || other.deployment != topology.deployment) return merged;
+  Topology entries{.shards = other.shards};
+  std::erase_if(entries.shards, [&](const auto& entry) {
+    const ShardInfo* known = topology.find(entry.first);
+    const bool same_grant = known != nullptr && known->grant == entry.second.grant;
+    return entry.first == number || (sender == 0 && !same_grant);
+  });
+  merged.merge(entries);
+  // A client may have read the map from a replaced group, whose epochs no plan has accounted for.
+  const auto is_outdated = [&merged](const auto& entry) {
+    const ShardInfo* known = merged.find(entry.first);
+    return known != nullptr && entry.second.grant < known->grant;
+  };
+  const bool trusts_slots = sender != 0 || std::ranges::none_of(other.shards, is_outdated);
+
+  // Only the owner can prove a handoff: a third party may pass on what a client has told it.
+  SlotSet ignored = owned() | (other.slots.slots_of(number) - topology.slots.slots_of(sender));
+  for (const auto& [range, owner] : other.slots.ranges()) {
+    if (!merged.is_live(owner.shard)) ignored.add(range);
+  }
+  SlotMap accepted = other.slots;
+  accepted.assign(ignored, {});
+  if (trusts_slots) merged.slots.merge(accepted);
+  // A shard that has left may still have to tell this one of its last handoff.
+  for (const auto& [range, owner] : merged.slots.ranges()) {
+    if (!merged.is_live(owner.shard)) merged.shards[owner.shard] = topology.shards.at(owner.shard);
+  }
+  RAFTKV_CHECK((owned() - merged.slots.slots_of(number)).empty(),
+               "only its own handoff takes a slot from a shard");
+  return merged;
+}
+
 std::string ShardRecord::encode() const {
   if (number == 0) return "";
   std::string text;
   put_line(text, "self", number, detached, trimming, shared_version, required_version,
-           importing.text(), import_epoch);
+           importing.text(), import_epoch, definitions_version, definitions_settled, replaced,
+           data_time_ms);
+  for (const auto& [slots, unix_ms] : restored) put_line(text, "restored", slots.text(), unix_ms);
   return text + topology.encode();
 }
 
@@ -274,16 +318,21 @@ Result<ShardRecord> ShardRecord::decode(std::string_view text) {
   ShardRecord record;
   if (text.empty()) return record;
   std::string_view words = take_until(text, '\n');
-  std::string importing;
-  const bool read =
-      take_until(words, ' ') == "self" &&
-      read_fields(words, record.number, record.detached, record.trimming, record.shared_version,
-                  record.required_version, importing, record.import_epoch);
-  const auto slots = SlotSet::parse(importing);
-  if (!read || !slots) return std::unexpected("its first line is malformed");
+  if (take_until(words, ' ') != "self" ||
+      !read_fields(words, record.number, record.detached, record.trimming, record.shared_version,
+                   record.required_version, record.importing, record.import_epoch,
+                   record.definitions_version, record.definitions_settled, record.replaced,
+                   record.data_time_ms)) {
+    return std::unexpected("its first line is malformed");
+  }
+  while (text.starts_with("restored ")) {
+    take_until(text, ' ');
+    auto& [slots, unix_ms] = record.restored.emplace_back();
+    if (!read_fields(take_until(text, '\n'), slots, unix_ms))
+      return std::unexpected("a line of restored slots is malformed");
+  }
   auto topology = RAFTKV_TRY(Topology::decode(text));
   if (topology.find(record.number) == nullptr) return std::unexpected("it lacks its own shard");
-  record.importing = *slots;
   record.topology = std::move(topology);
   return record;
 }

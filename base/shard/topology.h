@@ -2,6 +2,7 @@
 // shard has a copy in its log. Copies are merged, so they converge in whatever order they meet.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -10,7 +11,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/slots.h"
+#include "base/shard/slots.h"
 
 namespace raftkv {
 
@@ -27,10 +28,18 @@ struct ShardNode {
   friend bool operator==(const ShardNode&, const ShardNode&) = default;
 };
 
-// Of two versions, the one with the higher generation wins, and then that with the higher revision.
+// Entitles one Raft group to a shard's number. The other shards issue it, and it is used for a
+// single JOIN, so neither a setting nor a restored backup can give it to a second group.
+struct ShardGrant {
+  uint64_t generation = 0;  // how often the number has been granted before
+  uint64_t token = 0;       // random; orders the grants of concurrent operators
+
+  friend auto operator<=>(const ShardGrant&, const ShardGrant&) = default;
+};
+
+// Of two versions, the one with the higher grant wins, and then the one with the higher revision.
 struct ShardInfo {
-  // An operator raises the generation to give the shard's number to another Raft group.
-  uint64_t generation = 0;
+  ShardGrant grant{};
   std::string cluster_id{};
   // Only the shard itself raises the revision, when it changes one of the fields below.
   uint64_t revision = 0;
@@ -95,14 +104,16 @@ struct Topology {
   const ShardInfo* find(uint32_t number) const;
   // The numbers of the shards that have not left.
   std::vector<uint32_t> live_shards() const;
-  // Takes what is newer in `other`, which must be of the same deployment.
+  bool is_live(uint32_t number) const;
+  // Takes what is newer in `other`, which must be of the same deployment. A shard uses
+  // ShardRecord::merged_with() instead, which does not trust everything.
   void merge(const Topology& other);
   // Checks that it has a deployment and shard 1, and that each slot has an owner that has not left.
   Result<> validate() const;
 
   // Lines of words:
   //   deployment ID
-  //   shard NUMBER GENERATION CLUSTER_ID REVISION LEFT TERM LEADER
+  //   shard NUMBER GENERATION TOKEN CLUSTER_ID REVISION LEFT TERM LEADER
   //   node ID CLIENT_HOST CLIENT_PORT PEER_HOST PEER_PORT      (of the shard above)
   //   slots FIRST LAST SHARD EPOCH HANDOFF_MS                  (ascending)
   // An empty word is written as "-". decode() checks the form, and accepts parts of a topology.
@@ -112,12 +123,21 @@ struct Topology {
   friend bool operator==(const Topology&, const Topology&) = default;
 };
 
+// The moment to which a restore has brought some slots.
+struct RestoredSlots {
+  SlotSet slots{};
+  int64_t unix_ms = 0;  // 0: no archive had them
+
+  friend bool operator==(const RestoredSlots&, const RestoredSlots&) = default;
+};
+
 // The replicated state of one shard. It is a part of its snapshots, and so of exports.
 struct ShardRecord {
   static constexpr std::string_view kSnapshotPart = "shard";
 
   uint32_t number = 0;  // 0: the Raft group has never joined a deployment
-  // The data were restored, so other shards may know better who owns their slots.
+  // The data were restored, or the group was replaced. The topology is frozen until the next JOIN,
+  // and describes the data.
   bool detached = false;
   bool trimming = false;  // there may be keys of slots that it neither owns nor imports
   // The version of its users, libraries and cluster-wide settings, which shard 1 counts; and the
@@ -126,12 +146,28 @@ struct ShardRecord {
   uint64_t required_version = 0;
   SlotSet importing{};
   uint64_t import_epoch = 0;
+  // The shared version that last changed a library or a setting, and whether all shards are known
+  // to have that version.
+  uint64_t definitions_version = 0;
+  bool definitions_settled = true;
+  // These three are set only while it is detached.
+  bool replaced = false;                  // another group has a later grant for its number
+  int64_t data_time_ms = 0;               // Unix time of its newest data; 0: not known
+  std::vector<RestoredSlots> restored{};  // the slots for which all archives were searched
+  // Its own entry always has the grant with which this group has joined.
   Topology topology{};
 
+  // Requires a `number` other than 0.
+  const ShardInfo& self() const { return topology.shards.at(number); }
   // All slots if `number` is 0. Keys of other slots are hidden from clients.
   SlotSet owned() const;
   // True if it has joined no deployment, or is shard 1, owns all slots, and all others have left.
   bool is_alone() const;
+
+  // The topology after this shard has heard `other` from the shard `sender`, or from a client if
+  // that is 0. Neither can change this shard's entry or take a slot from it. Only a slot's owner
+  // can give it the slot, and a client can't change a grant.
+  Topology merged_with(const Topology& other, uint32_t sender) const;
 
   // Empty if `number` is 0.
   std::string encode() const;

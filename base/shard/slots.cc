@@ -1,4 +1,4 @@
-#include "base/slots.h"
+#include "base/shard/slots.h"
 
 #include <array>
 

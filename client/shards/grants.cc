@@ -1,0 +1,62 @@
+#include "client/shards/grants.h"
+
+#include <random>
+#include <string>
+#include <thread>
+
+#include "base/shard/replacement.h"
+
+namespace raftkv::client {
+namespace {
+
+// The shards wait for 5 s of silence, and hear of each other's observations a moment later.
+constexpr std::chrono::seconds kSilenceWait{7};
+
+// An offer may be lost, and a new leader has none, so they are sent again before each attempt.
+Result<> ask_grantor(const char* subcommand, const std::string& proposed, ShardAdmins candidates,
+                     ShardAdmin& grantor) {
+  const Clock::time_point begun = Clock::now();
+  for (Deadline offers_due = begun + grantor.timeout();;) {
+    const auto reply = grantor.client().command({"RAFT.SHARD", subcommand, proposed}, Retry::kSafe);
+    if (reply) return {};
+    const std::string& error = reply.error().text;
+    const auto waited = Clock::now() - begun;
+    const bool awaits_silence = error.starts_with("INUSE ") && waited < kSilenceWait;
+    if (awaits_silence) offers_due = Clock::now() + grantor.timeout();
+    const bool awaits_offer = error.starts_with("NOOFFER ") && Clock::now() < offers_due;
+    if (!awaits_silence && !awaits_offer) {
+      const bool has_code = reply.error().code == ErrorCode::kErrorReply;
+      return grantor.error("refuses: " + (has_code ? error.substr(error.find(' ') + 1) : error));
+    }
+    for (ShardAdmin* candidate : candidates) {
+      RAFTKV_TRY(
+          candidate->call({"RAFT.SHARD", "OFFER", std::to_string(candidate->number()), proposed}));
+    }
+    // Polls: a shard has no command that waits for an offer or for silence.
+    std::this_thread::sleep_for(std::chrono::milliseconds(awaits_offer ? 20 : 200));
+  }
+}
+
+}  // namespace
+
+void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group) {
+  std::random_device random;
+  list_group(topology, number, group,
+             std::uniform_int_distribution<uint64_t>(1, INT64_MAX)(random));
+}
+
+Result<> verify_grants(const Topology& proposed, ShardAdmins candidates, ShardAdmins grantors) {
+  for (ShardAdmin* grantor : grantors)
+    RAFTKV_TRY(ask_grantor("VERIFY", proposed.encode(), candidates, *grantor));
+  return {};
+}
+
+Result<> commit_grants(const Topology& proposed, ShardAdmins candidates, ShardAdmins grantors) {
+  for (ShardAdmin* grantor : grantors) {
+    RAFTKV_TRY(ask_grantor("GRANT", proposed.encode(), candidates, *grantor));
+    RAFTKV_TRY(grantor->refresh());
+  }
+  return {};
+}
+
+}  // namespace raftkv::client

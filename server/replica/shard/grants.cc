@@ -1,0 +1,105 @@
+#include "server/replica/shard/grants.h"
+
+#include <fmt/format.h>
+
+#include "base/wire.h"
+#include "server/replica/format/side_message.h"
+
+namespace raftkv::server {
+
+std::string Grants::offer(uint32_t number, const Topology& topology) {
+  if (const std::string lack = consensus_.ports().why_peers_impossible(); !lack.empty())
+    return "ERR this node can't talk to other shards: " + lack;
+  std::string error =
+      shard_.validate_join({.shard = number, .topology = topology}, state_.databases().size());
+  if (!error.empty()) return error;
+  std::string message(1, static_cast<char>(SideMessageType::kOffer));
+  put_text(message, Topology{.shards = {{number, *topology.find(number)}}}.encode());
+  put_varint(message, state_.cluster_version());
+  put_varint(message, state_.database_count());
+  peers_.send_as(number, topology, message);
+  return "";
+}
+
+void Grants::on_offer(const ShardPeers::Received& received, std::string_view bytes) {
+  WireReader in(bytes);
+  const auto entry = Topology::decode(in.text("entry"));
+  const ShardInfo* group = entry ? entry->find(received.from.shard) : nullptr;
+  if (group == nullptr) return;
+  const Offer offer{*group, in.varint("cluster version"), in.varint("databases")};
+  if (!in.failed()) offers_.insert_or_assign(received.from.shard, offer);
+}
+
+std::string Grants::obstacle(const Topology& proposed) const {
+  if (shard_.record().number == 0) return "ERR this cluster is not a shard; see raftkv-cli shards";
+  if (!shard_.is_connected()) return shard_.down_error();
+  if (proposed.deployment != shard_.topology().deployment) {
+    return fmt::format("ERR this shard belongs to the deployment {}, not to {}",
+                       shard_.topology().deployment, proposed.deployment);
+  }
+  for (const auto& [number, group] : proposed.shards) {
+    if (std::string error = obstacle(number, group); !error.empty()) return error;
+  }
+  return "";
+}
+
+std::string Grants::obstacle(uint32_t number, const ShardInfo& group) const {
+  const Topology& topology = shard_.topology();
+  const ShardInfo* known = topology.find(number);
+  if (known != nullptr && known->grant == group.grant) return "";
+  if (number == shard_.number()) return "ERR a shard can't give its own number to another cluster";
+  if (known != nullptr && known->grant.generation >= group.grant.generation) {
+    return fmt::format(
+        "ERR shard {} has been given to the cluster {} meanwhile; repeat the command", number,
+        known->cluster_id);
+  }
+  if (topology.is_live(number) && gossip_.may_be_running(number)) {
+    return fmt::format(
+        "INUSE shard {} still serves, or has not been silent for {} s. To replace or remove it "
+        "anyway, stop its nodes first",
+        number, kSilentShardUs / 1'000'000);
+  }
+  if (const auto offer = offers_.find(number);
+      offer != offers_.end() && offer->second.group == group)
+    return incompatibility(number, offer->second);
+  // A lost shard without slots is removed by a grant that no group holds.
+  const bool revokes = known != nullptr && group.cluster_id.empty();
+  if (revokes && number != 1 && topology.slots.slots_of(number).empty()) return "";
+  if (revokes)
+    return fmt::format("ERR shard {} owns slots; raftkv-cli shards replace replaces it", number);
+  return fmt::format(
+      "NOOFFER the new shard {} has not reached shard {}. All nodes need the same cluster secret, "
+      "and must reach each other's peer ports",
+      number, shard_.number());
+}
+
+// A replacement may be newer: a restore must not depend on finishing an upgrade.
+std::string Grants::incompatibility(uint32_t number, const Offer& offer) const {
+  const uint32_t version = state_.cluster_version();
+  if (offer.cluster_version < version ||
+      (offer.cluster_version > version && !shard_.topology().is_live(number))) {
+    return fmt::format(
+        "ERR the new shard {} has cluster version {}, and shard {} has {}. Create it with the same "
+        "release and with max_cluster_version = {}, or finish the upgrade first",
+        number, offer.cluster_version, shard_.number(), version, version);
+  }
+  if (offer.databases == state_.database_count()) return "";
+  return fmt::format(
+      "ERR the new shard {} has databases = {}, and shard {} has {}; make them equal", number,
+      offer.databases, shard_.number(), state_.database_count());
+}
+
+bool Grants::needs_confirmed_login(const Topology& proposed) const {
+  bool changes_any = false;
+  bool changes_first = false;
+  for (const auto& [number, group] : proposed.shards) {
+    const ShardInfo* known = shard_.topology().find(number);
+    if (known != nullptr && known->grant == group.grant) continue;
+    if (group.cluster_id.empty()) return true;
+    changes_any = true;
+    changes_first |= number == 1;
+  }
+  return changes_any && !changes_first;
+}
+
+}  // namespace raftkv::server

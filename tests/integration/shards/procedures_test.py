@@ -1,0 +1,98 @@
+"""The operator's routine procedures with two shards: new addresses, a new secret, an upgrade, a lost quorum."""
+
+import json
+import secrets
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+from tests.harness.cluster import Cluster, main, until
+from tests.harness.shards import Deployment, shard_state
+from tests.harness.wire import moved_to
+from tests.integration.cluster.upgrade_test import NodeWithRelease, roll
+
+
+class Procedures(unittest.TestCase):
+    def start(self, nodes=1):
+        self.deployment = self.enterContext(Deployment(2, nodes=nodes))
+        self.shards = self.deployment.shards
+        self.keys = [self.deployment.key_of(number) for number in self.shards]
+        for key in self.keys:
+            self.deployment.call("SET", key, "v")
+
+    def assert_all_is_well(self):
+        until(lambda: self.deployment.run_cli("doctor").returncode == 0, 20, "the doctor finds nothing", pause=0.2)
+        self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
+        self.assertEqual(self.shards[2].call("ACL", "SETUSER", secrets.token_hex(4)), "OK")
+
+    def test_the_addresses_of_all_shards_change(self):
+        self.start()
+        moved = {number: Cluster(1, old.flags, old.home) for number, old in self.shards.items()}
+        for number, cluster in moved.items():
+            self.shards[number].nodes[0].kill()
+            cluster.probe = ("RAFT.SHARD", "STATE")
+        for number, cluster in moved.items():
+            self.shards[number] = self.enterContext(cluster)
+            node = cluster.nodes[0]
+            update = ("members", "update", "--id=1", "--client=%s:%d" % node.address, f"--peer={node.host}:{node.peer_port}")
+            done = cluster.run_cli(*update)
+            self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("shards create", self.deployment.run_cli("doctor", "--timeout_ms=500").stdout)
+        self.deployment.create()
+        self.assertEqual(moved_to(moved[1].nodes[0].call("GET", self.keys[1])), moved[2].nodes[0].address)
+        self.assert_all_is_well()
+
+    def test_the_secret_changes(self):
+        self.start()
+        old, new = Path(self.shards[1].secret_file).read_text(), secrets.token_hex(32) + "\n"
+        for lines in (old + new, new + old, new):
+            for shard in self.shards.values():
+                Path(shard.secret_file).write_text(lines)
+                # The restart makes the shards connect again, while they have different files.
+                shard.nodes[0].terminate()
+                shard.start()
+                self.assert_all_is_well()
+
+    def test_an_upgrade_finishes_only_when_all_shards_run_the_new_release(self):
+        self.start()
+
+        def restart(shard, old):
+            node = shard.nodes[0]
+            node.__class__ = NodeWithRelease
+            roll(shard, [node], old)
+
+        def versions():
+            return [shard_state(shard)["cluster_version"] for shard in self.shards.values()]
+
+        before = versions()
+        for upgraded, other in ((1, 2), (2, 1)):
+            restart(self.shards[other], old=True)
+            restart(self.shards[upgraded], old=False)
+            until(lambda other=other: f"not all nodes of shard {other}" in self.deployment.run_cli("doctor").stdout, 10, "the doctor's note")
+            self.assertEqual(self.deployment.run_cli("upgrade", "finish", "--timeout_ms=1500").returncode, 1)
+            self.assertEqual(versions(), before)
+        restart(self.shards[1], old=False)
+        done = self.deployment.run_cli("upgrade", "finish", "--json", "--timeout_ms=20000")
+        self.assertTrue(json.loads(done.stdout)["ok"], done.stdout)
+        self.assertEqual(versions(), [version + 1 for version in before])
+        self.assert_all_is_well()
+
+    def test_a_shard_loses_its_quorum(self):
+        self.start(nodes=3)
+        lost = self.shards[2]
+        survivor = lost.wait_leader()
+        lost.kill_all()
+        for node in lost.nodes:
+            if node is not survivor:
+                shutil.rmtree(node.data_dir)
+        subprocess.run([*survivor.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+        lost.nodes = [survivor]
+        lost.start()
+        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
+        until(lambda: len(self.shards[1].call("CLUSTER", "NODES").splitlines()) == 4, 10, "shard 1 lists the one node")
+
+
+if __name__ == "__main__":
+    main()
