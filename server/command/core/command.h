@@ -44,6 +44,7 @@ struct DataContext {
   bool needs_upgrade = false;                         // see require_version()
   // If set, there may be keys of other slots, which a command that lists keys must leave out.
   const SlotSet* visible_slots = nullptr;
+  const SlotSet* owned_slots = nullptr;  // for a read; null without shards
   // Each match of a regular expression must go through this. Null for a read, which is not logged.
   PatternResults* pattern_results = nullptr;
 

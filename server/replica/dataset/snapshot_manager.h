@@ -131,6 +131,8 @@ class SnapshotManager {
   // True if the disk has room for a copy of the log from the newest snapshot through `last`, and
   // for the snapshot that waits for that copy.
   bool has_room_to_copy_log(raft::Index last) const;
+  // True if the node accepts writes now, but would lack the disk space for that beside a new file.
+  bool snapshot_would_stop_writes() const { return snapshot_would_stop_writes_; }
 
   const SnapshotStatus& status() const { return status_; }
 
@@ -183,6 +185,7 @@ class SnapshotManager {
   bool suspended_ = false;
   bool log_lost_ = false;
   Space space_ = Space::kAmple;
+  bool snapshot_would_stop_writes_ = false;
   uint64_t free_bytes_ = UINT64_MAX;
   bool next_snapshot_fits_ = true;
   bool retains_log_ = true;  // the last compaction kept entries for a follower

@@ -386,6 +386,13 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
     const raft::SnapshotMeta& latest = snapshots.latest_begun();
     const bool deleted = !snapshots.status().in_progress && snapshots.status().index < latest.index;
     if (deleted || latest.index < last_write_index_ || !state_.databases().undo().empty()) {
+      // An export is not refused, because it may be the last chance to save the data.
+      if (!link.handshake().rdb_only && !snapshots.status().in_progress &&
+          snapshots.snapshot_would_stop_writes()) {
+        return std::unexpected(ReplicationObstacle::for_all(
+            "the copy needs a snapshot, which would leave the leader too little disk space for "
+            "writes; enlarge its disk"));
+      }
       dataset_.request_snapshot();
       return {};
     }

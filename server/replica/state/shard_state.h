@@ -37,6 +37,8 @@ class ShardState final : public storage::SnapshotPart {
   bool imports(std::string_view key) const {
     return imports_slots() && record_.importing.contains(key_slot(key));
   }
+  // Null if this cluster has never joined a deployment.
+  const SlotSet* owned_slots() const { return record_.number != 0 ? &owned_ : nullptr; }
   // Null unless has_hidden_keys().
   const SlotSet* visible_slots() const { return has_hidden_keys() ? &owned_ : nullptr; }
 

@@ -315,6 +315,7 @@ RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t da
   DataContext context{databases_, database, clock, args, reply};
   context.random_state = DataContext::random_state_at(read_seed_, ++reads_);
   context.visible_slots = shard_.visible_slots();
+  context.owned_slots = shard_.owned_slots();
   const bool touches = caller.client == nullptr || !caller.client->no_touch;
   const data::AccessScope uses(access_meter_, clock.now, touches);
   return to_run_result(run(spec, context, caller), context);

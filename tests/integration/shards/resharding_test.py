@@ -5,6 +5,7 @@ import collections
 import contextlib
 import json
 import random
+import subprocess
 import threading
 import time
 import unittest
@@ -128,6 +129,13 @@ class UnderLoad(ReshardingTestCase):
         self.deployment.change("move", "0-10,11-20", "--to", 2)
         self.assertEqual(self.facts("slots"), ["21-16383", "0-20"])
 
+    def test_redis_cli_searches_a_large_shard_for_keys_of_foreign_slots_quickly(self):
+        self.start()
+        self.deployment.cli("shards", "move", LOWER, "--to", 2)
+        self.fill("{a}", 300_000)
+        check = ["redis-cli", "--cluster", "check", "%s:%d" % self.source.wait_leader().address]
+        subprocess.run([*check, "--cluster-search-multiple-owners"], check=True, capture_output=True, timeout=40 * TIME_FACTOR)
+
     def test_opposite_movers_both_end(self):
         self.start()
         self.deployment.change("move", LOWER, "--to", 2)
@@ -236,6 +244,17 @@ class ExactCopies(ReshardingTestCase):
             client.call("BF.INSERT", "new filter", "CAPACITY", 2, "ITEMS", part)
         self.assertEqual(client.call("SUNIONSTORE", "{s}copy", "{s}set"), 3000)
         self.assertEqual(self.assert_moved_exactly(mover), 6)
+
+    def test_a_source_near_its_memory_limit_takes_all_writes_during_a_move(self):
+        self.start("--maxmemory=24MiB")
+        client = self.enterContext(self.source.wait_leader().connect(60))
+        keys, mover = [f"key{number}" for number in range(200)], None
+        for letter in "abcd":
+            self.assertEqual(set(client.pipeline([("SET", key, letter * 100_000) for key in keys])), {"OK"})
+            mover = mover or self.held_mover("move", LOWER, "--to", 2)
+        self.assertGreater(int(self.source.wait_leader().info("memory")["used_memory_dataset"]), 19 << 20)
+        self.release()
+        self.assertEqual(mover.wait(), 0)
 
     def test_a_document_with_many_nulls_moves_exactly_and_cheaply(self):
         self.start()

@@ -184,6 +184,17 @@ TEST_F(Handoff, StopsBeforeADiskOfTheTargetIsFull) {
   EXPECT_EQ(ask(t, "SET {a}k 1"), kOk);
 }
 
+TEST_F(Handoff, TakesNoSnapshotThatWouldFillTheDiskOfTheSource) {
+  constexpr uint64_t kNeededBytes = 400 << 20;
+  ask(s, "SETRANGE {b}k 100000 " + std::string(100'000, 'x'));
+  server::SnapshotManager& snapshots = s.node.replica().dataset().snapshots();
+  snapshots.set_disk_space(s.state(), kNeededBytes + 50'000, kNeededBytes);
+  SlotFeed feed(s.node.replica(), s.node.host(), SlotSet({0, 8191}));
+  run_ms(200);
+  EXPECT_FALSE(feed.take());
+  EXPECT_EQ(snapshots.status().index, 0U);
+}
+
 TEST_F(Handoff, DoesNotWaitForAFullBus) {
   Move moving(*this, s, t);
   const Words publish = {"PUBLISH", "news", std::string(size_t{1} << 20, 'x')};
