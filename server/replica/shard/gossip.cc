@@ -107,8 +107,9 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
     peers_.send(number, node, begin_message(SideMessageType::kSharedStateRequest));
   }
   if (abandoned_epoch != 0) abandoned_ = {*abandoned_slots, abandoned_epoch};
-  if (const ShardInfo* self = theirs->find(shard_.number()))
-    highest_grant_ = std::max(highest_grant_, self->grant);
+  const ShardInfo* self = theirs->find(shard_.number());
+  contact.own_grant = self != nullptr ? self->grant : ShardGrant();
+  highest_grant_ = std::max(highest_grant_, contact.own_grant);
   if (contact.topology) theirs->merge(*contact.topology);
   contact.topology = *std::move(theirs);
   has_news_ = true;
@@ -183,6 +184,7 @@ void Gossip::write() {
     if (!slots.empty()) write_commands({{"RAFT.SHARD", "MIGRATE", slots.text()}});
   }
   if (!shard_.shares_state()) return;
+  skip_lost_versions();
   write_settled();
   if (consensus_.monotonic_us() >= report_us_) write_own_report();
 }
@@ -206,6 +208,27 @@ void Gossip::write_news(uint32_t sender, bool disk_full) {
   if (merged == shard_.topology()) return;
   write_commands({{"RAFT.SHARD", "LEARN", merged.encode()}});
   forget_outdated();
+}
+
+// Shards may wait for a version of the shared state that was lost with a replaced group. No client
+// has got OK for it. So once a new shard 1 has the newest state of all shards that have accepted
+// it, it gives that state the awaited number.
+void Gossip::skip_lost_versions() {
+  const ShardRecord& record = shard_.record();
+  if (record.number != 1 || record.shared_version == 0 ||
+      record.shared_version >= record.required_version) {
+    return;
+  }
+  for (const uint32_t number : shard_.topology().live_shards()) {
+    const Contact& contact = contacts_.at(number);
+    if (number != 1 && (contact.own_grant != record.self().grant ||
+                        contact.shared_version > record.shared_version)) {
+      return;
+    }
+  }
+  write_commands(
+      {{"RAFT.SHARD", "ADOPTED", std::to_string(record.required_version),
+        std::to_string(record.definitions_version), record.definitions_settled ? "1" : "0"}});
 }
 
 // The log keeps this fact, so that it is still known when shard 1 is down after a restart.

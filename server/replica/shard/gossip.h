@@ -71,6 +71,7 @@ class Gossip {
     uint64_t shared_state_wanted_by = 0;  // the id of its node; 0: by none
     // The rest is what the group with this grant has sent.
     ShardGrant grant{};
+    ShardGrant own_grant{};  // that it lists for this shard
     uint64_t shared_version = 0;
     uint64_t heard_shards = 0;  // see Gossip::heard_shards()
     std::optional<ShardSummary> summary{};
@@ -95,6 +96,7 @@ class Gossip {
   void on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
                             const Topology& theirs);
   void write_news(uint32_t sender, bool disk_full);
+  void skip_lost_versions();
   void write_settled();
   void write_own_report();
   void write_commands(const std::vector<std::vector<std::string>>& commands);

@@ -1,7 +1,7 @@
 // Seeded runs in which shards are replaced, removed by force and added again, while their old
 // groups run on, slots move, users change, and operators stall or give up. The replicas are the
 // real ones, and the operator decides by the functions of raftkv-cli. RAFTKV_IDENTITY_SEEDS sets
-// how many run.
+// how many run, and RAFTKV_IDENTITY_START the first.
 #include <cstdlib>
 #include <optional>
 #include <random>
@@ -287,11 +287,16 @@ class IdentityWorld final : public Clusters {
   Import import_;
 };
 
+uint64_t from_environment(const char* name, uint64_t otherwise) {
+  const char* text = std::getenv(name);
+  return text != nullptr ? std::stoull(text) : otherwise;
+}
+
 TEST(IdentitySim, AtMostOneListedGroupServesASlotAndAllOthersStop) {
-  const char* wanted = std::getenv("RAFTKV_IDENTITY_SEEDS");
-  const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 60;
+  const uint64_t start = from_environment("RAFTKV_IDENTITY_START", 1);
+  const uint64_t end = start + from_environment("RAFTKV_IDENTITY_SEEDS", 60);
   IdentityTotals totals;
-  for (uint64_t seed = 1; seed <= seeds && !HasFailure(); ++seed) {
+  for (uint64_t seed = start; seed < end && !HasFailure(); ++seed) {
     SCOPED_TRACE(fmt::format("seed {}", seed));
     std::make_unique<IdentityWorld>(seed, totals)->TestBody();
   }

@@ -56,6 +56,23 @@ TEST_F(Identity, AReplacedGroupKeepsItsKeysSoThatTheReplacementCanBeUndone) {
   EXPECT_EQ(ask(t, "GET {a}k"), bulk("1"));
 }
 
+TEST_F(Identity, NoShardWaitsForEverForUsersThatWereLostWithShard1) {
+  ASSERT_EQ(ask(s, "ACL SETUSER kept"), kOk);
+  Shard& first = restore(s);
+  Shard& third = restore(u);
+  lose(u);
+  const Topology granted = offer(third, s.record().topology);
+  for (Shard* survivor : {&s, &t}) ASSERT_EQ(grant(*survivor, granted), kOk);
+  isolate(s);
+  ASSERT_THAT(ask(s, "ACL SETUSER lost"), StartsWith("-UNKNOWN"));
+  ASSERT_EQ(join_as_planned(third, granted, std::vector{s.record(), t.record()}), kOk);
+  lose(s);
+  ASSERT_EQ(third.phase(), ShardPhase::kJoining);
+  replace(first, {&t, &third});
+  EXPECT_EQ(third.phase(), ShardPhase::kServing);
+  EXPECT_EQ(first.state().users().executed().all().size(), 2U);
+}
+
 TEST_F(Identity, AShardThatAnySurvivorHearsIsNotReplaced) {
   Shard& copy = restore(t);
   run_ms(kSilenceMs, 50);
