@@ -72,12 +72,16 @@ check_clang() {
     export RAFTKV_BUILD_DIR=build-clang && scripts/bootstrap.sh run && scripts/demo.sh --dir run-clang'
 }
 
+# The emulator can neither execute nor trace another arm64 program, which some tests need.
 check_arm64() {
+  local skipped='*DeathTest*:RocksCrash.*:RocksSteps.*:TornWrites.AnySet*'
   build_for_qemu
   in_root arm64 -- "$cross && scripts/build.sh arm64 unit_tests &&
-    ctest --preset arm64 -j $(nproc) -R '^(unit|contract)' -LE long &&
+    ctest --preset arm64 -j $(nproc) -R '^unit' -LE long &&
+    qemu-aarch64 build-arm64/tests/contract_test --gtest_brief=1 '--gtest_filter=-$skipped' &&
     export RAFTKV_BUILD_DIR=/programs RAFTKV_TIME_FACTOR=10 &&
-    python3 -B -m tests.integration.cluster.digest_test && python3 -B -m tests.integration.commands.transactions_test"
+    python3 -B -m tests.integration.cluster.digest_test -k that_agree &&
+    python3 -B -m tests.integration.commands.transactions_test"
 }
 
 check_tarball() {
