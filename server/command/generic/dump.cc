@@ -78,7 +78,7 @@ void restore(DataContext& context) {
   ArgReader in(context.args, 4);
   const RestoreOptions options = read_restore_options(in);
   if (in.failed()) return context.reply.error(in.error());
-  if (!options.replace && lookup_write(context, key)) {
+  if (lookup_write(context, key) && !options.replace) {
     return context.reply.error("BUSYKEY Target key name already exists.");
   }
   const int64_t ttl = in.integer_of(context.args[2]);

@@ -198,7 +198,7 @@ void msetex(DataContext& context) {
   const TimeMs expiry = expiry_from_option(in, context, options.ttl_option, options.time, "msetex");
   if (in.failed()) return context.reply.error(in.error());
   for (size_t i = 0; i < words; i += 2) {
-    if (!may_set(options, context.keyspace.find(pairs[i], context.clock))) {
+    if (!may_set(options, lookup_write(context, pairs[i]))) {
       return context.reply.integer(0);
     }
   }

@@ -46,6 +46,22 @@ class Notifications : public testing::Test {
   Client listener{node, in_resp3()};
 };
 
+TEST_F(Notifications, AKeyThatIsDueExpiresBeforeItIsOverwritten) {
+  listen(listener, "__keyevent*");
+  writer.call("CONFIG SET notify-keyspace-events Ex");
+  writer.call("SET k 1");
+  const std::string dump = writer.call("DUMP k");
+  const std::string payload = dump.substr(dump.find('\n') + 1, std::stoul(dump.substr(1)));
+  using Call = std::vector<std::string_view>;
+  for (const Call& words :
+       {Call{"MSETEX", "1", "k", "2"}, {"RESTORE", "k", "0", payload, "REPLACE"}}) {
+    writer.call("SET k 1 PX 10");
+    node.pass_ms(20);
+    ASSERT_EQ(writer.session().execute(words), server::Execution::kDone);
+    EXPECT_EQ(settled(listener), told("expired", "k")) << words[0];
+  }
+}
+
 TEST_F(Notifications, AreOffUntilTheSettingAsksForThem) {
   listen(listener, "__keyevent*");
   writer.call("SET k 1");
