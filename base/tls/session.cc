@@ -25,6 +25,13 @@ constexpr size_t kChannelBindingBytes = 32;
 // The least that a recv() costs of a call's budget, so that tiny records cause few system calls.
 // Since release 3.2, OpenSSL reads each handshake record with two calls of its own.
 constexpr size_t kReceiveCostMin = 64;
+// One read() decrypts a record for each so many bytes of its space, and at least kRecordsMin.
+// Records may be tiny or empty, so the owner's limits on plain text do not bound this work.
+constexpr size_t kSpacePerRecord = 256;
+constexpr size_t kRecordsMin = 16;
+// A KeyUpdate has no plain text, but costs a key derivation. Real peers send one after gigabytes.
+constexpr auto kKeyUpdateInterval = std::chrono::seconds(1);
+constexpr int kKeyUpdateBurst = 4;
 
 Session& session_of(BIO* bio) {
   return *static_cast<Session*>(BIO_get_data(bio));
@@ -99,6 +106,8 @@ Session::Session(const Context& context, Verify verify) : ssl_(SSL_new(context.c
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_, bio, bio);
+  SSL_set_msg_callback(ssl_, on_message);
+  SSL_set_msg_callback_arg(ssl_, this);
   const int needed = verify == Verify::kYes ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
   SSL_set_verify(ssl_, verify == Verify::kNo ? SSL_VERIFY_NONE : SSL_VERIFY_PEER | needed, nullptr);
 }
@@ -166,6 +175,23 @@ long Session::bio_control_callback(BIO* bio, int command, long, void*) {
   return command == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
+void Session::on_message(int is_sent, int, int type, const void* bytes, size_t size, SSL* ssl,
+                         void* session) {
+  if (is_sent != 0) return;
+  Session& self = *static_cast<Session*>(session);
+  if (type == SSL3_RT_HEADER) ++self.records_read_;
+  if (type != SSL3_RT_HANDSHAKE || size == 0 ||
+      *static_cast<const uint8_t*>(bytes) != SSL3_MT_KEY_UPDATE) {
+    return;
+  }
+  const auto now = std::chrono::steady_clock::now();
+  self.key_updates_until_ = std::max(self.key_updates_until_, now) + kKeyUpdateInterval;
+  if (self.key_updates_until_ - now <= kKeyUpdateBurst * kKeyUpdateInterval) return;
+  self.error_ = "it updates its TLS keys too often";
+  // Otherwise OpenSSL would go on with all records that it has buffered.
+  SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
+}
+
 void Session::begin_call(int socket, size_t receive_budget) {
   socket_ = socket;
   receive_budget_ = receive_budget;
@@ -221,14 +247,20 @@ bool Session::is_hello_too_long() const {
 
 size_t Session::read(int socket, std::span<char> space) {
   begin_call(socket, kRecordBytes * (1 + space.size() / kRecordBytes));
+  const size_t records_max = std::max(kRecordsMin, space.size() / kSpacePerRecord);
+  records_read_ = 0;
   size_t filled = 0;
-  while (filled < space.size() && !input_over_) {
+  while (filled < space.size() && !input_over_ && records_read_ < records_max) {
     size_t bytes = 0;
     const int result = SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &bytes);
     filled += bytes;
     has_input_ = result == 1 && SSL_has_pending(ssl_) == 1;
     if (result == 1 && (has_input_ || receive_budget_ != 0)) continue;
     if (result == 1) break;
+    if (failed()) {
+      input_over_ = true;
+      break;
+    }
     const int error = SSL_get_error(ssl_, result);
     if (error == SSL_ERROR_WANT_READ) break;
     input_over_ = true;

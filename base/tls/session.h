@@ -3,6 +3,7 @@
 // each is bounded, whatever the other side sends. One thread at a time; the thread may change.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -55,7 +56,8 @@ class Session {
   bool is_reading_hello() const;
 
   // --- after the handshake
-  // Fills the beginning of `space`, and returns the number of bytes, which may be 0.
+  // Fills the beginning of `space`, and returns the number of bytes, which may be 0. If the
+  // records are tiny, it stops early, and has_input() is true.
   size_t read(int socket, std::span<char> space);
   // Whether read() may give more bytes although the socket is not readable.
   bool has_input() const { return has_input_; }
@@ -89,6 +91,8 @@ class Session {
   static int receive(bio_st* bio, char* bytes, int size);
   static int bio_write_callback(bio_st* bio, const char* bytes, int size);
   static long bio_control_callback(bio_st* bio, int command, long, void*);
+  static void on_message(int is_sent, int version, int type, const void* bytes, size_t size,
+                         ssl_st* ssl, void* session);
   void begin_call(int socket, size_t receive_budget);
   bool is_hello_too_long() const;
   void fail();
@@ -99,6 +103,9 @@ class Session {
   int socket_ = -1;
   size_t receive_budget_ = 0;  // the present call stops reading the socket after this many bytes
   size_t received_bytes_ = 0;
+  size_t records_read_ = 0;  // by the present read()
+  // Each KeyUpdate moves this further into the future.
+  std::chrono::steady_clock::time_point key_updates_until_{};
   int socket_error_ = 0;  // an errno
   bool socket_eof_ = false;
   bool has_input_ = false;

@@ -455,9 +455,9 @@ void ByteStream::decrypt() {
     // Reading may have produced a TLS alert to send. A send error is ignored: the next read reports
     // it.
     tls_->writer.send_records();
-    const bool more = bytes == space.size() || session.has_input() || session.input_over();
+    const bool more = bytes == space.size() || session.input_over();
     if (bytes != 0) owner_.on_received(bytes);
-    if (!more) return;
+    if (!more) break;
   }
   decrypt_next_turn();
 }
@@ -467,7 +467,7 @@ void ByteStream::decrypt() {
 // sleep before the owner has finished the turn.
 void ByteStream::decrypt_next_turn() {
   static constexpr auto kIsDue = [](const ByteStream& stream) {
-    return stream.reading_ && !stream.is_closing() &&
+    return stream.reading_ && !stream.is_closing() && stream.tls() != nullptr &&
            (stream.tls()->has_input() || stream.tls()->input_over());
   };
   if (!kIsDue(*this)) return;

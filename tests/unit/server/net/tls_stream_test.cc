@@ -1,5 +1,6 @@
 // Two streams with TLS between them, of which one is accepted by a port.
 #include <gtest/gtest.h>
+#include <openssl/ssl.h>
 
 #include <deque>
 #include <string>
@@ -59,6 +60,57 @@ class TlsStream : public testing::Test {
   std::deque<End> accepted_;
   std::deque<End> dialled_;
 };
+
+// A server's session, and a client that can send any record.
+class TlsRecords : public testing::Test {
+ protected:
+  TlsRecords() {
+    ignore_sigpipe();
+    EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, sockets_), 0);
+    SSL_set_fd(client_, sockets_[0]);
+    while (SSL_connect(client_), !server_->step_handshake(sockets_[1]).value()) {
+      const std::string records = std::exchange(server_->output(), {});
+      EXPECT_EQ(::write(sockets_[1], records.data(), records.size()), std::ssize(records));
+    }
+  }
+  ~TlsRecords() override {
+    SSL_free(client_);
+    SSL_CTX_free(client_context_);
+    for (const int socket : sockets_) ::close(socket);
+  }
+
+  void update_key() {
+    ASSERT_EQ(SSL_key_update(client_, SSL_KEY_UPDATE_NOT_REQUESTED), 1);
+    ASSERT_EQ(SSL_do_handshake(client_), 1);
+  }
+  size_t read() { return server_->read(sockets_[1], space_); }
+
+  int sockets_[2] = {};
+  char space_[4096] = {};
+  SSL_CTX* const client_context_ = SSL_CTX_new(TLS_client_method());
+  SSL* const client_ = SSL_new(client_context_);
+  const std::unique_ptr<tls::Session> server_ =
+      tls::Session::accept(tls::Context::self_signed(), tls::Verify::kNo);
+};
+
+TEST_F(TlsRecords, AKeyMayBeUpdatedButNotInAFlood) {
+  update_key();
+  ASSERT_EQ(SSL_write(client_, "a", 1), 1);
+  EXPECT_EQ(read(), 1U);
+  for (int i = 0; i < 50; ++i) update_key();
+  ASSERT_EQ(SSL_write(client_, "b", 1), 1);
+  EXPECT_EQ(read(), 0U);
+  EXPECT_TRUE(server_->input_over());
+  EXPECT_EQ(server_->error(), "it updates its TLS keys too often");
+}
+
+TEST_F(TlsRecords, TinyOnesAreDecryptedInSmallSteps) {
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(SSL_write(client_, "a", 1), 1);
+  size_t bytes = read();
+  EXPECT_LE(bytes, 16U);
+  while (server_->has_input()) bytes += read();
+  EXPECT_EQ(bytes, 100U);
+}
 
 TEST_F(TlsStream, AHeldBackPipelineContinues) {
   auto [client, server] = connect();
