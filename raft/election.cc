@@ -149,6 +149,7 @@ void Election::campaign(bool transfer) {
   early_deadline_ = kNever;
   votes_.clear();
   set_timer();
+  if (transfer) core_.successor_due = core_.now + core_.options.election_timeout_us;
   ask_for_votes(/*pre=*/false, transfer, core_.term());
 }
 
@@ -239,6 +240,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
     return;
   }
   if (message.term > core_.term() && !request.pre) become_follower(message.term, 0);
+  if (request.transfer) core_.successor_due = core_.now + core_.options.election_timeout_us;
 
   // In its own term, a node may repeat its vote. If it has not voted, it may vote as long as it
   // knows no leader of this term.

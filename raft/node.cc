@@ -439,6 +439,7 @@ Status Node::status() const {
                 .snapshot_index = core.snapshot().index,
                 .repairing = core.repairing(),
                 .rolled_back = core.rolled_back,
+                .awaits_successor = core.leader == 0 && core.now < core.successor_due,
                 .elections_started = core.elections_started,
                 .leader_changes = core.leader_changes,
                 .messages_ignored = core.messages_ignored};

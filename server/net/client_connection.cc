@@ -30,6 +30,7 @@ constexpr uint64_t kGuessPauseMs = 1000;
 constexpr uint8_t kDeclinedMoves = 2;
 // What OpenSSL keeps for a connection, with the buffer for an incomplete record.
 constexpr size_t kTlsSessionBytes = size_t{32} << 10;
+constexpr size_t kSmallClientBytes = size_t{256} << 10;
 
 // The bytes that the kernel holds for the socket, in both directions.
 size_t queued_bytes(int socket) {
@@ -79,7 +80,7 @@ ClientConnection::ClientConnection(ConnectionContext& context, uint64_t id, Clie
 void ClientConnection::start(RequestSink* sink) {
   RAFTKV_CHECK(sink_ == nullptr && sink != nullptr, "a connection is started once, with a sink");
   sink_ = sink;
-  started_ms_ = received_ms_ = uv_now(context_.loop);
+  anonymous_since_ms_ = received_ms_ = uv_now(context_.loop);
   logged_in_ = sink->state().authenticated;
   if (!logged_in_) {
     context_.not_logged_in.push(*this, source_of_client(sink->state()));
@@ -215,7 +216,8 @@ bool ClientConnection::execute_next(std::string_view& input) {
     return false;
   }
   resp::RequestParser& parser = input_.parser();
-  parser.set_unauthenticated(!sink_->state().authenticated);
+  const bool was_authenticated = sink_->state().authenticated;
+  parser.set_unauthenticated(!was_authenticated);
   const resp::ParseStatus status = parser.parse(input);
   if (!logged_in_) context_.login_bytes += parser.consumed();
   switch (status) {
@@ -243,6 +245,8 @@ bool ClientConnection::execute_next(std::string_view& input) {
   }
   if (execution == Execution::kHangUp) hang_up();
   if (!logged_in_) on_login();
+  if (was_authenticated && !sink_->state().authenticated)
+    anonymous_since_ms_ = uv_now(context_.loop);  // RESET
   input.remove_prefix(parser.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;
@@ -352,13 +356,22 @@ void ClientConnection::trim() {
   account_memory();
 }
 
-// Accounts for `bytes` more of buffers; false if all clients would exceed maxmemory-clients by over
-// a quarter. Eviction runs only at the end of the turn, and one PUBLISH may fill any number of
-// buffers before that. The extra quarter lets small messages pass until then.
-bool ClientConnection::reserve(size_t bytes) {
+// False if all clients would exceed maxmemory-clients by over a quarter. Eviction runs only at the
+// end of the turn, and one command may fill any number of buffers before that. The extra quarter
+// lets small ones pass until then.
+bool ClientConnection::fits(size_t bytes) const {
   const size_t limit = context_.buffer_limit();
-  if (limit == 0) return true;
-  if (context_.memory.buffers + bytes > limit + limit / 4) {
+  return limit == 0 || context_.memory.buffers + bytes <= limit + limit / 4;
+}
+
+// A small client is never refused, so that an operator can still act.
+bool ClientConnection::has_room(size_t bytes) {
+  account_memory();
+  return memory_.buffers + bytes <= kSmallClientBytes || fits(bytes);
+}
+
+bool ClientConnection::reserve(size_t bytes) {
+  if (!fits(bytes)) {
     ++context_.stats->evicted_clients;
     return false;
   }
@@ -417,6 +430,11 @@ void ClientConnection::on_written(int status) {
   if (!output_.busy()) mark_dirty();
 }
 
+void ClientConnection::on_output_progress() {
+  output_.record_progress();
+  account_memory();
+}
+
 void ClientConnection::close_for_output() {
   ++context_.stats->output_limit_disconnections;
   close();
@@ -473,8 +491,8 @@ void ClientConnection::housekeep() {
     socket_bytes_ = queued_bytes(socket_->socket().descriptor());
     account_memory();
   }
-  const bool must_log_in = !logged_in_ && !sink_->state().password_optional;
-  if (must_log_in && now - started_ms_ >= context_.options.login_timeout_ms) {
+  const bool must_log_in = !sink_->state().authenticated && !sink_->state().password_optional;
+  if (must_log_in && now - anonymous_since_ms_ >= context_.options.login_timeout_ms) {
     VLOG(1) << "client " << name_in_log(state()) << " closed: it has not logged in";
     return close();
   }

@@ -81,6 +81,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void output_ready() override { mark_dirty(); }
   void may_resume() override;
   bool reserve(size_t bytes) override;
+  bool has_room(size_t bytes) override;
 
  private:
   enum class Phase : uint8_t {
@@ -117,8 +118,10 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
 
   // Output and the end.
   void on_written(int status) override;
+  void on_output_progress() override;
   void on_closed() override;
   void account_memory();
+  bool fits(size_t bytes) const;
   void close_for_output();
   bool has_no_more_work() const;
   void finish();
@@ -147,11 +150,11 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   bool input_ended_ = false;  // the client sends no more
   bool linger_ = false;       // the client may still be sending when all is answered
   size_t dirty_slot_ = DirtyConnections::kNone;
-  uint64_t received_ms_ = 0;  // loop time of the last input, or of start()
-  uint64_t deadline_ms_ = 0;  // when to close, if input_ended_ or while lingering
-  uint64_t started_ms_ = 0;
-  uint64_t paused_until_ms_ = 0;  // for ClientState::guesses_passwords
-  size_t socket_bytes_ = 0;       // in the kernel's buffers; sampled until the login
+  uint64_t received_ms_ = 0;         // loop time of the last input, or of start()
+  uint64_t deadline_ms_ = 0;         // when to close, if input_ended_ or while lingering
+  uint64_t anonymous_since_ms_ = 0;  // for the login timeout
+  uint64_t paused_until_ms_ = 0;     // for ClientState::guesses_passwords
+  size_t socket_bytes_ = 0;          // in the kernel's buffers; sampled until the login
 };
 
 }  // namespace raftkv::server

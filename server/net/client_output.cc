@@ -17,7 +17,7 @@ int ClientOutput::flush(RequestSink& sink) {
   ClientState& client = sink.state();
   resp::ReplyBuffer& replies = sink.output();
   if (!replies.empty() && !writer_.busy()) {
-    last_send_progress_ms_ = uv_now(context_.loop);
+    record_progress();
     if (const int error = writer_.write(replies); error != 0) return error;
     account_sent(client);
   }
@@ -70,7 +70,7 @@ bool ClientOutput::exceeds_limit(RequestSink& sink) {
 void ClientOutput::account_sent(ClientState& client) {
   const uint64_t sent = writer_.sent();
   if (sent == accounted_) return;
-  last_send_progress_ms_ = uv_now(context_.loop);
+  record_progress();
   ++context_.stats->socket_writes;
   context_.stats->output_bytes += sent - accounted_;
   client.total_output_bytes += sent - accounted_;

@@ -34,6 +34,7 @@ class ClientOutput {
   size_t buffer_bytes() const { return writer_.buffer_bytes(); }
   // The loop's time when the socket last took bytes, or was offered new ones; 0: never.
   uint64_t last_send_progress_ms() const { return last_send_progress_ms_; }
+  void record_progress() { last_send_progress_ms_ = uv_now(context_.loop); }
 
   // --- limits
 

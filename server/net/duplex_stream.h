@@ -33,8 +33,12 @@ class DuplexStream {
     virtual size_t expected_bytes() const { return 0; }
     // A hint: this MultiplexedStream and others are about to deliver these inputs.
     virtual void preview(std::span<const std::string_view> /*inputs*/) const {}
-    // The buffered input or output of a MultiplexedStream has changed.
+    // At a relay: the memory for received bytes that the owner could not pass on yet.
+    virtual size_t kept_bytes() const { return 0; }
+    // The buffered input of a MultiplexedStream has changed.
     virtual void on_buffered() {}
+    // The other end of a MultiplexedStream has taken bytes, and buffered_output() may have changed.
+    virtual void on_output_progress() {}
     // No more bytes will come. UV_EOF: the other side has ended its output properly, and may still
     // read ours. Another status may also come while reading is off.
     virtual void on_input_end(int status) = 0;

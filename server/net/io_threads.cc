@@ -66,7 +66,7 @@ class MailboxCarrier : public Multiplexer::Carrier {
   // The buffers are swapped, so a batch is copied only if the one before has not been taken.
   void send(std::string& batch) override {
     std::unique_lock lock(outbox_.mutex);
-    waits_ = outbox_.sender_waits = outbox_.batches.size() >= Multiplexer::kBatchBytes;
+    waits_ = outbox_.sender_waits = outbox_.batches.size() >= Multiplexer::kTurnBytes;
     if (waits_) return;
     if (outbox_.batches.empty()) {
       outbox_.batches.swap(batch);

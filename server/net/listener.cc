@@ -30,6 +30,8 @@ constexpr size_t kNotLoggedInBytesMin = size_t{1} << 20;
 constexpr size_t kNotLoggedInBytesMax = size_t{64} << 20;
 // More than a connection takes that is logging in or listens at the Sentinel port, even with TLS.
 constexpr size_t kLargeStrangerBytes = size_t{64} << 10;
+// What libuv opens for the loop of an I/O thread.
+constexpr size_t kDescriptorsPerLoop = 4;
 
 constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedMode =
@@ -115,6 +117,7 @@ class ClientListener::Impl {
  private:
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
   bool has_room();
+  void reserve_descriptors();
   size_t descriptors_in_use() const;
   void drop_one_not_logged_in();
   void shed_not_logged_in(size_t bytes_max);
@@ -162,8 +165,7 @@ class ClientListener::Impl {
 
 Result<> ClientListener::Impl::start() {
   ignore_sigpipe();
-  fd_limit_connections_ = context_.options.clients_max;
-  descriptors_ = raise_fd_limit(fd_limit_connections_);
+  reserve_descriptors();
   const ListenRequest request{.host = context_.options.listen_host,
                               .port = context_.options.listen_port,
                               .purpose = "clients",
@@ -196,6 +198,14 @@ Result<> ClientListener::Impl::listen_on_second_port(const ListenRequest& reques
   return opened;
 }
 
+void ClientListener::Impl::reserve_descriptors() {
+  const size_t for_threads =
+      kDescriptorsPerLoop * (std::max<size_t>(context_.options.io_threads, 1) - 1);
+  fd_limit_connections_ = context_.options.clients_max;
+  const size_t available = raise_fd_limit(fd_limit_connections_ + for_threads);
+  descriptors_ = std::max(available, for_threads + 1) - for_threads;
+}
+
 size_t ClientListener::Impl::descriptors_in_use() const {
   return clients_.size() + proxied_ + (io_threads_ ? io_threads_->lingering_sockets() : 0);
 }
@@ -203,10 +213,7 @@ size_t ClientListener::Impl::descriptors_in_use() const {
 // True if there is room for one more client.
 bool ClientListener::Impl::has_room() {
   const size_t clients_max = context_.options.clients_max;
-  if (clients_max > fd_limit_connections_) {
-    fd_limit_connections_ = clients_max;
-    descriptors_ = raise_fd_limit(clients_max);
-  }
+  if (clients_max > fd_limit_connections_) reserve_descriptors();
   return clients_.size() + proxied_ < clients_max && descriptors_in_use() < descriptors_;
 }
 

@@ -14,6 +14,7 @@ namespace {
 
 // The most data in one record. Streams with more take turns.
 constexpr size_t kDataRecordBytesMax = size_t{128} << 10;
+constexpr size_t kShortWriteBytes = size_t{16} << 10;
 // The most credit for Owner::expected_bytes().
 constexpr size_t kExpectedBytesMax = size_t{1} << 20;
 
@@ -103,8 +104,10 @@ bool Multiplexer::dispatch(const Received& record) {
     case Record::kData:
       return stream.on_data(bytes);
     case Record::kCredit:
+      stream.on_report(number, 0);
+      return true;
     case Record::kStalled:
-      stream.on_credit(number, type == Record::kStalled);
+      stream.on_report(0, number);
       return true;
     case Record::kEnd:
       stream.input_status_ = UV_EOF;
@@ -142,7 +145,9 @@ void Multiplexer::wake() {
 // sleep before the owners have finished the turn.
 void Multiplexer::run() {
   flush();
-  if (continue_writes() || !due_.empty()) {
+  size_t bytes = 0;
+  for (; bytes < kTurnBytes && continue_writes(); flush()) bytes += kBatchBytes / 2;
+  if (bytes != 0 || !due_.empty()) {
     for (MultiplexedStream* stream : std::exchange(due_, {})) stream->serve();
     return flush();
   }
@@ -175,10 +180,10 @@ void Multiplexer::drain() {
   wake();
 }
 
-void Multiplexer::disconnect() {
+void Multiplexer::disconnect(int status) {
   if (std::exchange(disconnected_, true)) return;
   batch_.clear();
-  for (const auto& [id, stream] : streams_) stream->hang_up(UV_EOF);
+  for (const auto& [id, stream] : streams_) stream->hang_up(status);
   wake();
 }
 
@@ -275,7 +280,7 @@ void MultiplexedStream::serve() {
   }
   if (hung_up_ && stop_opening()) owner_->on_connected(UV_ECONNREFUSED);
   if (write_status_ && !closing_) owner_->on_written(*std::exchange(write_status_, std::nullopt));
-  if (!input_.empty() && !closing_) {
+  if ((!input_.empty() || reported_stall_) && !closing_) {
     input_.consume(deliver(input_.view()));
     if (input_.empty()) input_.reset();
     grant_credit();
@@ -300,7 +305,7 @@ void MultiplexedStream::report_end() {
 void MultiplexedStream::set_reading(bool reading) {
   if (reading == reading_ || input_ended_ || closing_) return;
   reading_ = reading;
-  if (reading && (!input_.empty() || input_status_ != 0)) schedule();
+  if (reading && (!input_.empty() || reported_stall_ || input_status_ != 0)) schedule();
 }
 
 // False if the other end has no right to send the bytes.
@@ -330,24 +335,33 @@ size_t MultiplexedStream::deliver(std::string_view bytes) {
   return done;
 }
 
-// Credit is granted in large steps, so that most requests cause no record for it.
+// Credit is granted in large steps, so that most requests cause no record for it. A stall is
+// reported anew whenever bytes have moved, which also tells the server that a slow client is alive.
 void MultiplexedStream::grant_credit() {
   if (closing_ || hung_up_) return;
+  const size_t kept = is_relay() ? input_.capacity() + owner_->kept_bytes() : 0;
+  const bool was_stalled = std::exchange(reported_stall_, kept != 0);
+  if (kept != 0) return multiplexer_->put(Multiplexer::Record::kStalled, id_, kept);
   const size_t window = input_window() + std::min(owner_->expected_bytes(), kExpectedBytesMax);
   const size_t credit = window - std::min(window, granted_ + input_.size());
-  const bool stalled = is_relay() && !input_.empty();
-  if (std::exchange(reported_stall_, stalled) == stalled && credit < input_window() / 4) return;
+  if (!was_stalled && credit < input_window() / 4) return;
   granted_ += credit;
-  multiplexer_->put(stalled ? Multiplexer::Record::kStalled : Multiplexer::Record::kCredit, id_,
-                    credit);
+  multiplexer_->put(Multiplexer::Record::kCredit, id_, credit);
 }
 
 // --- a stream's output ------------------------------------------------------------------------
 
+size_t MultiplexedStream::room() const {
+  if (!is_attached() || multiplexer_->batch_.size() >= Multiplexer::kBatchBytes / 2) return 0;
+  return std::min(usable_credit(), kDataRecordBytesMax);
+}
+
+// Only short writes may use the second half of a batch.
 int MultiplexedStream::try_write(std::span<const Piece> pieces) {
   if (hung_up_ || closing_ || output_ended_) return UV_EPIPE;
   if (multiplexer_->batch_.size() >= Multiplexer::kBatchBytes) return 0;
-  const size_t bytes = std::min({total_bytes(pieces), credit_, kDataRecordBytesMax});
+  const size_t total = total_bytes(pieces);
+  const size_t bytes = std::min(total, total <= kShortWriteBytes ? usable_credit() : room());
   if (bytes != 0) put_data(pieces, 0, bytes);
   return static_cast<int>(bytes);
 }
@@ -377,15 +391,15 @@ void MultiplexedStream::put_data(std::span<const Piece> pieces, size_t offset, s
 }
 
 void MultiplexedStream::await_room() {
-  if (unsent_ == 0 || credit_ == 0 || std::exchange(awaits_room_, true)) return;
+  if (unsent_ == 0 || usable_credit() == 0 || std::exchange(awaits_room_, true)) return;
   multiplexer_->writers_.push_back(id_);
   multiplexer_->wake();
 }
 
 void MultiplexedStream::continue_write() {
   awaits_room_ = false;
-  if (hung_up_) return;
-  const size_t bytes = std::min({unsent_, credit_, kDataRecordBytesMax});
+  const size_t bytes = std::min(unsent_, room());
+  if (bytes == 0) return;
   put_data(pieces_, sent_, bytes);
   sent_ += bytes;
   unsent_ -= bytes;
@@ -401,15 +415,11 @@ void MultiplexedStream::end_write(int status) {
   schedule();
 }
 
-void MultiplexedStream::on_credit(uint64_t bytes, bool stalled) {
-  credit_ += bytes;
+void MultiplexedStream::on_report(uint64_t credit, uint64_t relay_bytes) {
+  credit_ += credit;
+  relay_bytes_ = relay_bytes;
   await_room();
-  if (std::exchange(relay_stalled_, stalled) || stalled) owner_->on_buffered();
-}
-
-size_t MultiplexedStream::buffered_output() const {
-  constexpr size_t kWindow = Multiplexer::kReplyWindowBytes;
-  return relay_stalled_ ? kWindow - std::min(kWindow, credit_) : 0;
+  owner_->on_output_progress();
 }
 
 void MultiplexedStream::end_output() {

@@ -3,7 +3,9 @@
 // streams send in a turn becomes one batch, so the server makes no system call for a single client.
 //
 // Each stream has its own flow control, by credit as in HTTP/2. So a batch can always be taken
-// whole, and a client that is slow or blocked delays no other.
+// whole, and a client that is slow or blocked delays no other. A relay whose client does not read
+// says so, and gets no more replies until the next credit. So they wait at the server, where a
+// value that many clients have asked for is stored only once.
 //
 // A batch is a sequence of records: type (one byte), stream id and a number (varints). For kOpen
 // and kData the number is the length of the bytes that follow. Only one end opens streams. Records
@@ -43,6 +45,8 @@ class Multiplexer {
   static constexpr size_t kOrphanedBytesMax = size_t{16} << 20;
   // A batch takes no more data once it has this size.
   static constexpr size_t kBatchBytes = size_t{1} << 20;
+  // Long writes fill batches up to this size in a turn, if the carrier takes them.
+  static constexpr size_t kTurnBytes = size_t{8} << 20;
 
   // The most inputs of one DuplexStream::Owner::preview().
   static constexpr size_t kPreviewsMax = 16;
@@ -73,8 +77,9 @@ class Multiplexer {
   void on_ready() { wake(); }
   // Asks for Carrier::on_drained().
   void drain();
-  // The connection is over. Each stream still delivers the input that it has, and then UV_EOF.
-  void disconnect();
+  // The connection is over, and each stream ends with `status`. With UV_EOF it first delivers the
+  // input that it has.
+  void disconnect(int status = UV_EOF);
 
   // The streams that are not closed, and those of them that wait for the answer to open().
   size_t streams() const { return streams_.size(); }
@@ -88,7 +93,7 @@ class Multiplexer {
     kAccept = 2,
     kData = 3,
     kCredit = 4,   // this many more bytes may be sent
-    kStalled = 5,  // like kCredit, and the relay keeps the other bytes until its client reads
+    kStalled = 5,  // the relay's client does not read, which costs it this many bytes of memory
     kEnd = 6,      // no more data follow
     kClose = 7,    // like kEnd, and no more data are read
     kReset = 8,    // like kClose, and unread data are dropped
@@ -147,6 +152,8 @@ class MultiplexedStream final : public DuplexStream {
   bool has_hung_up() const { return hung_up_; }
   // The memory for input that the owner has not read.
   size_t buffered_input() const { return input_.capacity(); }
+  // How many bytes try_write() would take now, if they are many.
+  size_t room() const;
 
   uv_loop_t* loop() const override { return loop_; }
   void set_reading(bool reading) override;
@@ -154,7 +161,7 @@ class MultiplexedStream final : public DuplexStream {
   int write(std::span<const Piece> pieces) override;
   size_t unsent() const override { return unsent_; }
   // What the relay keeps for a client that does not read.
-  size_t buffered_output() const override;
+  size_t buffered_output() const override { return relay_bytes_; }
   void end_output() override;
   void close() override { close_with(Multiplexer::Record::kClose); }
   void reset() override { close_with(Multiplexer::Record::kReset); }
@@ -179,7 +186,8 @@ class MultiplexedStream final : public DuplexStream {
   size_t deliver(std::string_view bytes);
   void grant_credit();
 
-  void on_credit(uint64_t bytes, bool stalled);
+  void on_report(uint64_t credit, uint64_t relay_bytes);
+  size_t usable_credit() const { return relay_bytes_ == 0 ? credit_ : 0; }
   void put_data(std::span<const Piece> pieces, size_t offset, size_t bytes);
   void await_room();
   void continue_write();
@@ -196,7 +204,7 @@ class MultiplexedStream final : public DuplexStream {
 
   bool reading_ = false;
   bool input_ended_ = false;     // on_input_end() was called
-  bool reported_stall_ = false;  // the last credit was a kStalled
+  bool reported_stall_ = false;  // no kCredit has followed the last kStalled
   int input_status_ = 0;         // for on_input_end(); 0: more data may come
   size_t granted_ = 0;           // bytes that the other end may still send
   size_t orphaned_bytes_ = 0;    // its part of Multiplexer::orphaned_bytes_
@@ -204,9 +212,9 @@ class MultiplexedStream final : public DuplexStream {
 
   bool awaits_room_ = false;  // in Multiplexer::writers_
   bool output_ended_ = false;
-  bool relay_stalled_ = false;
   std::optional<int> write_status_;  // for on_written()
   size_t credit_ = 0;                // bytes that this end may still send
+  size_t relay_bytes_ = 0;           // of the last kStalled, until the next kCredit
   // Of write(): its pieces, and how many of their bytes are sent and not sent.
   std::vector<Piece> pieces_;
   size_t sent_ = 0;

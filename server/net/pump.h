@@ -48,6 +48,8 @@ class Pump {
 
   // True while a write to the receiver is in flight.
   bool busy() const { return busy_; }
+  // The memory for bytes that the receiver has not taken.
+  size_t kept_bytes() const { return busy_ ? unsent_data_.size() + to_.buffered_output() : 0; }
   // Loop time at which bytes last came, or were taken.
   uint64_t last_activity_ms() const { return last_activity_ms_; }
 

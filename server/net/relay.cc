@@ -8,6 +8,7 @@
 namespace raftkv::server {
 namespace {
 
+constexpr size_t kRelayReadBytesMin = size_t{2} << 10;
 constexpr uint64_t kRelayLingerMs = 1000;
 // Once the connection is ending, a client that reads nothing for this time is disconnected, and
 // loses its unread replies.
@@ -62,6 +63,14 @@ void Relay::start() {
 }
 
 // --- the conversation -------------------------------------------------------------------------
+
+// Requests for which the server has no room stay in the kernel. Some must be read anyway, because
+// only a pending write makes the pump wait.
+std::span<char> Relay::Side::space() {
+  const std::span<char> all = input_.space();
+  if (!is_client() || relay_.state_ != State::kForwarding) return all;
+  return all.first(std::clamp(relay_.server_.room(), kRelayReadBytesMin, all.size()));
+}
 
 void Relay::Side::on_received(size_t bytes) {
   relay_.awaits_reply_ = is_client();

@@ -79,7 +79,8 @@ class Relay final : private Pump::Owner {
    private:
     bool is_client() const { return this == &relay_.client_side_; }
     void on_connected(int status) override { relay_.on_answer(status); }
-    std::span<char> space() override { return input_.space(); }
+    std::span<char> space() override;
+    size_t kept_bytes() const override { return input_.kept_bytes(); }
     void on_received(size_t bytes) override;
     void on_input_end(int status) override { input_.ended(status); }
     void on_written(int status) override { output_.written(status); }

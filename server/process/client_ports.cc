@@ -88,6 +88,9 @@ void ClientPorts::propagate_leader_change() {
   const bool is_seed = replica_->state().shard().checks_slots();
   standalone_->follow(is_seed ? StandalonePort::Leader{.id = config_.node_id, .here = true}
                               : leader);
+  standalone_->reset_silent_links([this](uint64_t node) {
+    return replica_->consensus().silent_us(node).transform([](uint64_t us) { return us / 1000; });
+  });
   if (sentinel_) sentinel_->follow(leader.id, leader.term);
 }
 

@@ -91,6 +91,18 @@ std::optional<uint64_t> ProxyLink::unanswered_ms() const {
   return uv_now(loop_) - *asked_ms_;
 }
 
+bool ProxyLink::reset() {
+  if (stream_->is_closing()) return false;
+  multiplexer_.disconnect(UV_ECONNRESET);
+  close();
+  return true;
+}
+
+uint64_t ProxyLink::silent_ms(std::optional<uint64_t> known_ms) {
+  if (known_ms) heard_ms_ = uv_now(loop_) - *known_ms;
+  return uv_now(loop_) - heard_ms_;
+}
+
 Result<> ProxyLink::on_frame(const Frame& frame) {
   asked_ms_.reset();
   if (frame.type != FrameType::kClients) return fault("a frame is out of place");

@@ -52,6 +52,10 @@ class ProxyLink final : private FrameStream::Owner, private Multiplexer::Carrier
   // Checks the timeout of retire().
   void check();
   void close() { stream_->close(""); }
+  // Like close(), but requests that have not begun are dropped. False if it was over already.
+  bool reset();
+  // At the leader: for how long the other node has been silent. The time runs on if it is unknown.
+  uint64_t silent_ms(std::optional<uint64_t> known_ms);
 
   Multiplexer& multiplexer() { return multiplexer_; }
   const PeerProcess& from() const { return from_; }  // at the leader
@@ -72,6 +76,7 @@ class ProxyLink final : private FrameStream::Owner, private Multiplexer::Carrier
   const PeerProcess from_{};
   const std::unique_ptr<FrameStream> stream_;
   Multiplexer multiplexer_;
+  uint64_t heard_ms_ = uv_now(loop_);
   std::optional<uint64_t> asked_ms_;    // loop time of the first pass_on() after the last frame
   std::optional<uint64_t> drained_ms_;  // loop time since which nothing is left to send
 };

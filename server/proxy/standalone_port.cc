@@ -20,8 +20,8 @@ constexpr uint64_t kWaitMsMin = 2000;
 // After a leader change, a proxied connection is closed once the old leader has been silent for
 // this time. A live leader closes its connections itself, so a silent one has crashed.
 constexpr uint64_t kDrainMs = 250;
-// After this time without a leader, the connections to the last leader are closed.
-constexpr uint64_t kLeaderlessMs = 1000;
+// A node and its leader give up on each other after this time, plus half an election timeout.
+constexpr uint64_t kSilenceMs = 1000;
 // How many clients the leader is asked to take at a time. After a failover all come at once, and
 // each costs it a few microseconds.
 constexpr size_t kOpeningMax = 128;
@@ -55,6 +55,7 @@ StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTra
                                uint64_t election_timeout_ms)
     : loop_(loop),
       wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
+      silence_ms_(kSilenceMs + election_timeout_ms / 2),
       clients_(clients),
       peers_(peers),
       dialer_(peers.make_dialer(loop)),
@@ -254,6 +255,20 @@ void StandalonePort::on_client(ProxyLink& link, uint64_t stream, const ClientSou
   clients_.serve_proxied(link.multiplexer(), stream, link.descriptor(), source);
 }
 
+// The node's own timer starts later, when it finds that it has no leader. So its sessions have
+// ended here before it disconnects their clients, who may then retry elsewhere.
+void StandalonePort::reset_silent_links(const SilenceOf& silence_of) {
+  if (!leader_.here) return;
+  for (auto& [link, owned] : links_) {
+    const uint64_t node = link->from().node_id;
+    if (node == 0 || link->silent_ms(silence_of(node)) < silence_ms_) continue;
+    if (link->reset()) {
+      LOG_EVERY_T(WARNING, 10) << "node " << node << " is silent, so the clients that it proxies "
+                               << "are disconnected";
+    }
+  }
+}
+
 // --- time -------------------------------------------------------------------------------------
 
 void StandalonePort::watch() {
@@ -269,7 +284,7 @@ void StandalonePort::check() {
   dialer_->check();
   const uint64_t now = uv_now(loop_);
   bool more = leader_.id == 0 && !proxies_.empty();
-  const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
+  const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= silence_ms_;
   const bool overdue = stopping_ && now >= stop_deadline_ms_;
   // Closing only begins here, so nothing leaves the maps while they are walked.
   for (auto& [relay, entry] : proxies_) {

@@ -75,6 +75,10 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // For the clients that another member proxies: whether they are served here, and their link.
   bool serves_clients() const { return leader_.here && !stopping_; }
   void serve(OpenSocket socket, PeerProcess from);
+  // Ends the sessions of nodes that have stopped answering in Raft. Call it in each turn.
+  // `silence_of` gives the milliseconds since a node's last answer; nothing if it is no member.
+  using SilenceOf = std::function<std::optional<uint64_t>(uint64_t node)>;
+  void reset_silent_links(const SilenceOf& silence_of);
 
   // The number of clients that this node proxies, or is about to.
   size_t proxied() const { return proxies_.size(); }
@@ -117,7 +121,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   void finish_if_stopped();
 
   uv_loop_t* loop_;
-  const uint64_t wait_ms_;  // how long a new connection waits for a leader
+  const uint64_t wait_ms_;     // how long a new connection waits for a leader
+  const uint64_t silence_ms_;  // how long clients stay while the other node is silent
   ClientListener& clients_;
   PeerTransport& peers_;
   std::unique_ptr<Dialer> dialer_;

@@ -104,6 +104,12 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       return replay_lag_.on_side_message(from, message);
     case SideMessageType::kWallClock:
       return clock_sync_.on_side_message(from, message, arrived_us);
+    case SideMessageType::kSharedChange:
+      if (members_.find(from) != nullptr)
+        shared_changes_.on_request({.node = from}, std::string_view(message).substr(1));
+      return;
+    case SideMessageType::kSharedChangeReply:
+      return shared_changes_.on_reply(std::string_view(message).substr(1));
     case SideMessageType::kNodeReport:
     case SideMessageType::kSentinel:
     case SideMessageType::kUserChanges:

@@ -178,7 +178,7 @@ class Replica {
   ReplayLag replay_lag_;
   Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_};
   Grants grants_{consensus_, state_, shard_peers_, gossip_};
-  SharedChanges shared_changes_{shard_peers_, state_.shard(), options_.raft.id,
+  SharedChanges shared_changes_{consensus_, shard_peers_, state_.shard(),
                                 options_.raft.random_seed};
   LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};
   TurnWaits turn_waits_;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/shard/mover_frames.h"
+#include "server/command/cluster/shard_command.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -128,7 +129,9 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);
-  if (redirects(verdict.route)) {
+  if (verdict.route == Route::kElsewhere && may_forward(client, spec, bytes)) {
+    verdict.route = Route::kForward;
+  } else if (redirects(verdict.route)) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
@@ -222,6 +225,15 @@ Route Admission::route(const ClientState& client, Needs needs) const {
   return may_ask ? Route::kAskLeader : Route::kElsewhere;
 }
 
+bool Admission::may_forward(const ClientState& client, const CommandSpec& spec,
+                            size_t bytes) const {
+  constexpr size_t kForwardedBytesMax = size_t{1} << 20;  // it shares a connection with heartbeats
+  const raft::NodeId leader = replica_.consensus().leader();
+  return is_write_for_all_nodes(spec) && bytes <= kForwardedBytesMax && !in_transaction(client) &&
+         !client.forwarded && leader != 0 && leader != replica_.consensus().id() &&
+         replica_.members().belongs() && !replica_.dataset().loading();
+}
+
 bool Admission::busy() const {
   const RunningScript* script = replica_.executor().scripts().running();
   const uint64_t max_us = replica_.options().busy_reply_ms * 1000;
@@ -282,6 +294,11 @@ std::string transient_error(const CommandSpec& spec, std::string_view error) {
       "{} (If an earlier attempt got no reply, it may have been executed: retry with the same "
       "number)",
       error);
+}
+
+bool is_write_for_all_nodes(const CommandSpec& spec) {
+  return (spec.flags & kHiddenWrite) != 0 && !changes_shared_state(spec) &&
+         std::string_view(spec.tips).contains("request_policy:all_nodes");
 }
 
 bool is_in_subscriber_mode(const ClientState& client) {

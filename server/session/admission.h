@@ -42,6 +42,7 @@ enum class Route : uint8_t {
   kLeader,     // this node, which leads; or any node, if the command needs neither data nor leader
   kStale,      // this node, from the data that it has: the client accepts stale data
   kAskLeader,  // this node, after a ReadIndex round with the leader
+  kForward,    // the leader, to which this node passes the command on
   kElsewhere,  // another node
 };
 
@@ -83,6 +84,7 @@ class Admission {
   void check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const;
   bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
+  bool may_forward(const ClientState& client, const CommandSpec& spec, size_t bytes) const;
   std::string_view node_error(Route route, Needs needs, bool may_use_reserve = false) const;
   bool lacks_memory() const;
   bool lacks_disk_for_import() const;
@@ -93,6 +95,9 @@ class Admission {
 
 inline constexpr char kNoAuthError[] = "NOAUTH Authentication required.";
 
+// True for SCRIPT LOAD and SCRIPT FLUSH. Cluster clients send them to each node, as COMMAND INFO
+// asks, and follow no redirect. So a follower forwards them to its leader.
+bool is_write_for_all_nodes(const CommandSpec& spec);
 // In RESP2 a subscribed client can't tell a reply from a message, so it may send only commands with
 // kAllowSubscribed. The others get this error.
 bool is_in_subscriber_mode(const ClientState& client);

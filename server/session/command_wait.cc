@@ -65,6 +65,8 @@ bool CommandWait::can_resume() {
       return !replica_.pub_sub().full();
     case WaitReason::kHandoff:
       return !admission.expects_handoff();
+    case WaitReason::kSuccessor:
+      return !replica_.consensus().awaits_successor();
     case WaitReason::kPause:
       return !replica_.pause().holds_all(now_us);
     case WaitReason::kWritePause:

@@ -43,6 +43,8 @@ Execution Dispatcher::execute(Args args) {
   const CommandSpec& spec = *verdict.spec;
   if (verdict.awaits_handoff) [[unlikely]]
     return context_.wait.begin(WaitReason::kHandoff);
+  if (verdict.route == Route::kForward) [[unlikely]]
+    return forward_to_leader(spec, args);
   if (replica.pause().holds_writes(replica.monotonic_us())) [[unlikely]] {
     const WaitReason pause = pause_for(spec, args);
     if (pause != WaitReason::kNone) return context_.wait.begin(pause);
@@ -162,6 +164,19 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
   return handlers_.run(spec, args);
 }
 
+// The leader gets only the name of the user. So this node first catches up, and checks the login.
+Execution Dispatcher::forward_to_leader(const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
+  if (!context_.ticket.request_view(replica, context_.client)) {
+    if (replica.monotonic_us() < context_.ticket.deadline_us())
+      return context_.wait.begin(WaitReason::kReadIndex);
+    return context_.refuse(replica.leadership().redirect(0), &spec);
+  }
+  if (replica.access().is_revoked(context_.client)) return context_.close_unanswered();
+  return handlers_.run(spec, args);
+}
+
 // Delays or refuses a change of the topology. Returns nothing if it may run.
 std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
@@ -188,6 +203,9 @@ std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Arg
 
 Execution Dispatcher::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
+  const bool keeps_keys =
+      ((spec.flags & kBlocking) != 0 && spec.is_data()) || spec.session == SessionOperation::kWatch;
+  if (keeps_keys && !context_.has_room_for(args)) return context_.refuse(kClientMemoryError, &spec);
   if (spec.session != SessionOperation::kNone) return handlers_.run(spec, args);
   // While a script is paused, FUNCTION STATS reports on that script, and needs no data.
   const bool beside =
@@ -246,6 +264,9 @@ void Dispatcher::apply_reset() {
 
 Execution Dispatcher::reject(const Verdict& verdict, Args args) {
   if (begins_http_line(args[0])) return Execution::kHangUp;
+  // A planned change of the leader gives no client an error.
+  if (context_.replica.consensus().awaits_successor() && verdict.error.starts_with("CLUSTERDOWN"))
+    return context_.wait.begin(WaitReason::kSuccessor);
   const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
   return exec ? transaction_.refuse_exec(verdict.error, *verdict.spec, args)
               : context_.refuse(verdict.error, verdict.spec);

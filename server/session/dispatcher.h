@@ -32,6 +32,7 @@ class Dispatcher {
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
   std::optional<Execution> share_change(const CommandSpec& spec, Args args);
+  Execution forward_to_leader(const CommandSpec& spec, Args args);
   std::optional<Execution> guard_topology(const CommandSpec& spec, Args args);
 
   Execution run(const Verdict& verdict, Args args);

@@ -106,6 +106,10 @@ bool Session::unblock(bool with_error) {
 
 // --- messages ------------------------------------------------------------------------------------
 
+bool Session::user_is_changing() const {
+  return context_.replica.access().is_changing(state_.login);
+}
+
 void Session::push(std::string_view bytes) {
   if (context_.replies.closed() || state_.close_after_reply || context_.replies.push(bytes)) return;
   overrun_ = true;

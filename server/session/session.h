@@ -58,6 +58,7 @@ class Session final : public RequestSink, public Subscriber {
   void push(std::string_view bytes) override;
   void disconnect() override;
   bool blocked() const override;
+  bool user_is_changing() const override;
   bool watched_key_changed() const override { return transaction_.watches().broken(); }
   bool unblock(bool with_error) override;
 

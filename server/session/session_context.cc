@@ -79,6 +79,14 @@ Execution SessionContext::close_unanswered() {
   return Execution::kDone;
 }
 
+bool SessionContext::has_room_for(Args args) {
+  // The most that was measured for a short argument that enters the tables of a client and of the
+  // node, with its part of the reply. Its own bytes are bounded by the limits for requests.
+  constexpr size_t kBytesPerArgument = 448;
+  return args.size() == 1 || replies.closed() ||
+         replies.owner().has_room(args.size() * kBytesPerArgument);
+}
+
 void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out) {
   CommandStats& stats = replica.counter().of(spec);
   const std::string& text = out.text();
@@ -88,7 +96,11 @@ void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
   ++stats.calls;
   const auto clock_ns = replica.options().precise_clock_ns;
   const uint64_t began_ns = clock_ns != nullptr ? clock_ns() : 0;
-  spec.local(context);
+  if (has_room_for(args)) {
+    spec.local(context);
+  } else {
+    reply.error(kClientMemoryError);
+  }
   if (clock_ns != nullptr) record_duration(spec, args, clock_ns() - began_ns);
   if (text.size() > before && text[before] == '-') {
     ++stats.failed;

@@ -20,6 +20,10 @@ namespace raftkv::server {
 
 class Replica;
 
+inline constexpr std::string_view kClientMemoryError =
+    "OOM the command would take more memory than 'maxmemory-clients' allows; send fewer arguments, "
+    "or raise that limit";
+
 struct SessionContext {
   SessionContext(Replica& its_replica, Host& host, ClientState& state, resp::ReplyBuffer& output,
                  SessionOwner& owner)
@@ -49,6 +53,9 @@ struct SessionContext {
 
   // Runs the handler of a command that needs no data, with its statistics and its audit record.
   void run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out);
+  // For commands whose memory no MemoryCeiling stops, because they need no data or keep their
+  // arguments. If false, the reply is kClientMemoryError.
+  bool has_room_for(Args args);
   // For the statistics and the slow log.
   void record_duration(const CommandSpec& spec, Args args, uint64_t ns);
   void show_to_monitors(const CommandSpec& spec, Args args);

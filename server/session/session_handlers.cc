@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "server/command/args/args.h"
 #include "server/command/args/number_args.h"
+#include "server/command/cluster/shard_command.h"
 #include "server/command/inspection/debug_command.h"
 #include "server/replica/replica.h"
 #include "server/session/save_wait.h"
@@ -63,7 +64,7 @@ SessionHandlers::SessionHandlers(SessionContext& context, Transaction& transacti
 }
 
 Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
-  if (spec.session == SessionOperation::kNone) return forward_shared_change(spec, args);
+  if (spec.session == SessionOperation::kNone) return forward(spec, args);
   const auto clock_ns = context_.replica.options().precise_clock_ns;
   const bool timed = clock_ns != nullptr && !(spec.flags & kTimesItself);
   const uint64_t began_ns = timed ? clock_ns() : 0;
@@ -140,10 +141,13 @@ void SessionHandlers::close() {
 
 // --- changes of the cluster, SAVE ----------------------------------------------------------------
 
-Execution SessionHandlers::forward_shared_change(const CommandSpec& spec, Args args) {
+Execution SessionHandlers::forward(const CommandSpec& spec, Args args) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (operation_ == nullptr)
+  if (operation_ == nullptr && changes_shared_state(spec)) {
     operation_ = std::make_unique<SharedChange>(context_.replica, context_.client, args);
+  } else if (operation_ == nullptr) {
+    operation_ = std::make_unique<ForwardedWrite>(context_.replica, context_.client, args);
+  }
   const Execution execution = await_operation(spec, WaitReason::kAdmin);
   // The connection of a deleted user was left open only for this reply.
   if (execution == Execution::kDone && context_.replica.access().is_revoked(context_.client))

@@ -22,8 +22,8 @@ class SessionHandlers final : private SessionCommands {
   SessionHandlers(const SessionHandlers&) = delete;
   SessionHandlers& operator=(const SessionHandlers&) = delete;
 
-  // Runs the handler of an admitted command that has CommandSpec::session. Any other must be a
-  // change of the state that all shards share: shard 1 executes it, and it waits until all have it.
+  // Runs the handler of an admitted command that has CommandSpec::session. Any other is forwarded
+  // to the node that executes it (shared_change.h).
   Execution run(const CommandSpec& spec, Args args);
   // The command that waits for something that it has begun itself, or null. It must be run again
   // without admission.
@@ -56,7 +56,7 @@ class SessionHandlers final : private SessionCommands {
   void debug_in_exec(Args args, resp::ReplyWriter& reply);
 
   Execution run_admin_command(const CommandSpec& spec, Args args, BeginAdmin begin);
-  Execution forward_shared_change(const CommandSpec& spec, Args args);
+  Execution forward(const CommandSpec& spec, Args args);
   Execution await_operation(const CommandSpec& spec, WaitReason reason);
 
   SessionContext& context_;

@@ -17,6 +17,10 @@ constexpr uint64_t kSharedChangeRetryUs = 50'000;
 constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
 
+std::string error_of(const SharedChanges::Reply& reply) {
+  return reply.bytes.substr(1, reply.bytes.find('\r') - 1);
+}
+
 }  // namespace
 
 SharedChange::SharedChange(Replica& replica, const ClientState& client, Args args)
@@ -64,7 +68,7 @@ bool SharedChange::over(Replica& replica) {
     const uint64_t delay_us = reply->ticket.term != 0 ? 0 : kSharedChangeRetryUs;
     retry_us_ = std::min(now_us + delay_us, retry_us_.value_or(timeout_us_));
   } else if (failed) {
-    error_ = reply->bytes.substr(1, reply->bytes.find('\r') - 1);
+    error_ = error_of(*reply);
     return true;
   } else if (reply != nullptr && replica.gossip().shard_without(reply->shared_version) == 0) {
     reply_ = reply->bytes;
@@ -99,14 +103,28 @@ std::string SharedChange::timeout_error(const Replica& replica) const {
       replica.gossip().shard_without(reply->shared_version));
 }
 
-// --- at shard 1 ----------------------------------------------------------------------------------
+ForwardedWrite::ForwardedWrite(Replica& replica, const ClientState& client, Args args)
+    : changes_(replica.shared_changes()),
+      id_(changes_.forward_to_leader(client, replica.access().password_required(), args)),
+      // The leader gives up first, unless the command has begun.
+      timeout_us_(replica.monotonic_us() + 2 * kSharedChangeTimeoutUs) {}
+
+bool ForwardedWrite::over(Replica& replica) {
+  const SharedChanges::Reply* reply = changes_.reply_to(id_);
+  if (reply != nullptr && reply->bytes.starts_with('-')) error_ = error_of(*reply);
+  if (reply == nullptr && replica.monotonic_us() >= timeout_us_)
+    error_ = "UNKNOWN the leader has not answered; the command may or may not take effect";
+  return reply != nullptr || !error_.empty();
+}
+
+// --- at the leader -------------------------------------------------------------------------------
 
 bool ForwardedChanges::advance() {
   if (changes_.empty() && !replica_.shared_changes().has_requests()) [[likely]]
     return false;
   bool progress = replica_.shared_changes().has_requests();
   for (SharedChanges::Request& request : replica_.shared_changes().take_requests()) {
-    if (redeem_ticket(request)) accept(std::move(request));
+    if (request.is_from_follower() || redeem_ticket(request)) accept(std::move(request));
   }
   for (auto change = changes_.begin(); change != changes_.end();) {
     progress |= change->may_execute;
@@ -153,9 +171,12 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
   Change* reservation = find_reservation(request.ticket);
   const ShardInfo* sender = replica_.state().shard().topology().find(request.from.shard);
   std::string error;
-  if (spec == nullptr || !changes_shared_state(*spec)) {
-    error = "ERR shard 1 does not know this change; upgrade it";
-  } else if (replica_.state().shard().phase() != ShardPhase::kServing &&
+  const auto may_be_forwarded =
+      request.is_from_follower() ? is_write_for_all_nodes : changes_shared_state;
+  if (spec == nullptr || !may_be_forwarded(*spec)) {
+    error = "ERR the node that executes this command does not know it; upgrade all nodes";
+  } else if (!request.is_from_follower() &&
+             replica_.state().shard().phase() != ShardPhase::kServing &&
              replica_.state().shard().checks_slots()) {
     // A restored shard 1 would reuse the versions that the others have.
     error = "CLUSTERDOWN shard 1 does not serve";
@@ -164,8 +185,10 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
                         request.from.shard);
   } else if (replica_.access().password_required() && !request.password_required &&
              request.client.login.user == acl::kDefaultUser) {
-    // Each node has its own requirepass and aclfile. One open node must not open all shards.
-    error = "NOPERM shard 1 requires a password, and this node does not; give it the same one";
+    // Each node has its own requirepass and aclfile. One open node must not open the others.
+    error =
+        "NOPERM the node that executes this command requires a password, and this node does not; "
+        "give it the same one";
   } else if (reservation == nullptr && changes_.size() == kForwardedChangesMax) {
     error = "CLUSTERDOWN too many changes wait";
   }
@@ -187,7 +210,8 @@ bool ForwardedChanges::advance(Change& change) {
                         waited_us >= kSharedChangeTimeoutUs;
   // FUNCTION LOAD may pause after it has begun. Then only its session knows the outcome.
   if (outdated && !change.shared_version && session.state().commands == 0) {
-    replica_.shared_changes().answer(change.request, {"-CLUSTERDOWN the ticket has expired\r\n"});
+    replica_.shared_changes().answer(
+        change.request, {"-CLUSTERDOWN the leader has changed or is busy; try again\r\n"});
     return true;
   }
   if (std::exchange(change.may_execute, false) && !change.shared_version) {

@@ -1,5 +1,5 @@
-// The two ends of a change of users, libraries or cluster-wide settings, if there are several
-// shards (server/replica/shard/shared_changes.h). Loop thread only.
+// The two ends of a command that one node forwards to another
+// (server/replica/shard/shared_changes.h). Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -45,7 +45,26 @@ class SharedChange final : public PendingOperation {
   std::string error_;
 };
 
-// At shard 1: executes each forwarded change in a session of its own, which checks the user again.
+// At a follower: forwards a command that is_write_for_all_nodes() to the leader, once.
+class ForwardedWrite final : public PendingOperation {
+ public:
+  ForwardedWrite(Replica& replica, const ClientState& client, Args args);
+  ~ForwardedWrite() override { changes_.forget(id_); }
+
+  bool over(Replica& replica) override;
+  const std::string& outcome() const override { return error_; }
+  std::string_view reply() const override { return changes_.reply_to(id_)->bytes; }
+  uint64_t deadline_us() const override { return timeout_us_; }
+
+ private:
+  SharedChanges& changes_;
+  const uint64_t id_;
+  const uint64_t timeout_us_;
+  std::string error_;
+};
+
+// At the leader: executes each forwarded change in a session of its own, which checks the user
+// again.
 class ForwardedChanges {
  public:
   // The references must outlive this object.

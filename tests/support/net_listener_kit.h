@@ -23,6 +23,7 @@ namespace raftkv::server::test {
 //   POP      the same, and waits for an element
 //   QUIT     replies OK and ends the conversation
 //   AUTH     logs the client in
+//   RESET    logs it out
 //   POST     is what a web browser sends
 //   SPIN n   takes n milliseconds, and gets no reply
 class ScriptedSink final : public RequestSink {
@@ -50,6 +51,7 @@ class ScriptedSink final : public RequestSink {
     if (args[0] == "POST") return Execution::kHangUp;
     world_.executed.emplace_back(args.begin(), args.end());
     if (args[0] == "AUTH") state_.authenticated = true;
+    if (args[0] == "RESET") state_.authenticated = false;
     if (args[0] == "SPIN") {
       const uint64_t end = uv_hrtime() + std::stoul(std::string(args[1])) * 1'000'000;
       while (uv_hrtime() < end) {

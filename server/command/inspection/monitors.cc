@@ -57,7 +57,9 @@ void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
     line += '"';
   }
   line += "\r\n";
-  for (Subscriber* subscriber : monitors_) subscriber->push(line);
+  for (Subscriber* subscriber : monitors_) {
+    if (!subscriber->user_is_changing()) subscriber->push(line);
+  }
 }
 
 void monitor(LocalContext& context) {

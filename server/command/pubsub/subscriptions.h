@@ -48,6 +48,8 @@ class Subscriber {
   virtual void disconnect() = 0;
   // True if the client is in a blocking command, or paused by CLIENT PAUSE.
   virtual bool blocked() const { return false; }
+  // True while a change of the client's ACL user is executed, but not yet committed.
+  virtual bool user_is_changing() const { return false; }
   // True if a key that the client watches was changed.
   virtual bool watched_key_changed() const { return false; }
   // CLIENT UNBLOCK: ends a blocking command as if it had timed out, or with an

@@ -77,6 +77,11 @@ raft::Index Consensus::propose(const InternalEntry& entry) {
   return propose(std::move(payload), last_time_us(), raft::EntryKind::kInternal).value_or(0);
 }
 
+std::optional<uint64_t> Consensus::silent_us(raft::NodeId follower) const {
+  const auto peer = std::ranges::find(status_.peers, follower, &raft::PeerStatus::id);
+  return peer == status_.peers.end() ? std::nullopt : std::optional(peer->silent_us);
+}
+
 size_t Consensus::replicas_with(raft::Index index) const {
   size_t count = 0;
   for (const raft::PeerStatus& peer : status_.peers) {

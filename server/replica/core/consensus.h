@@ -9,6 +9,7 @@
 #include <expected>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -91,6 +92,9 @@ class Consensus {
   bool membership_settled() const { return membership_settled_; }
   raft::MonotonicUs next_deadline() const { return next_deadline_; }
   raft::Status status() const { return status_; }
+  // The time since that follower's last reply. Nothing unless this node leads it.
+  std::optional<uint64_t> silent_us(raft::NodeId follower) const;
+  bool awaits_successor() const { return status_.awaits_successor; }
   // Returns how many followers have synced the log up to `index`.
   size_t replicas_with(raft::Index index) const;
 

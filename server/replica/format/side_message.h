@@ -22,12 +22,13 @@ enum class SideMessageType : uint8_t {
   kSentinel = 21,     // server/sentinel/sentinel_message.h
   kUserChanges = 30,  // these two: server/process/user_watch.h
   kUserChangesAck = 31,
-  // Only between shards (group/shard_peers.h), which also exchange those of the bus.
+  kSharedChange = 43,  // these two: shard/shared_changes.h
+  kSharedChangeReply = 44,
+  // Only between shards (group/shard_peers.h), which also exchange the last two and those of the
+  // bus.
   kTopology = 40,  // these three: shard/gossip.h
   kSharedStateRequest = 41,
   kSharedState = 42,
-  kSharedChange = 43,  // these two: shard/shared_changes.h
-  kSharedChangeReply = 44,
   kSharedVersionRequest = 45,  // these two: shard/login_confirmation.h
   kSharedVersion = 46,
   kOffer = 47,  // shard/grants.h

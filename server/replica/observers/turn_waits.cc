@@ -12,6 +12,7 @@ bool is_same_for_all(WaitReason reason) {
     case WaitReason::kWritable:
     case WaitReason::kBus:
     case WaitReason::kHandoff:
+    case WaitReason::kSuccessor:
     case WaitReason::kPause:
     case WaitReason::kWritePause:
       return true;

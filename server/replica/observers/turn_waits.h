@@ -24,6 +24,7 @@ enum class WaitReason : uint8_t {
   kUsers,       // the outcome of a change of its user
   kBus,         // room for more published messages
   kHandoff,     // the handoff of the slots that this shard has imported
+  kSuccessor,   // the end of the election of a leadership transfer
   kPause,       // the end of a pause of all commands
   kWritePause,  // the end of a pause of writes
 };

@@ -7,8 +7,8 @@
 
 namespace raftkv::server {
 
-uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args,
-                                Ticket ticket) {
+std::string SharedChanges::begin_request(const ClientState& client, bool password_required,
+                                         Args args, Ticket ticket) {
   const uint64_t id = ++last_id_;
   waiting_.emplace(id, Waiting{client.id});
   std::string message(1, static_cast<char>(SideMessageType::kSharedChange));
@@ -22,12 +22,25 @@ uint64_t SharedChanges::forward(const ClientState& client, bool password_require
   if (ticket.term != 0) {
     for (const std::string_view word : args) put_text(message, word);
   }
+  return message;
+}
+
+uint64_t SharedChanges::forward_to_leader(const ClientState& client, bool password_required,
+                                          Args args) {
+  consensus_.send_side_message(consensus_.leader(), begin_request(client, password_required, args,
+                                                                  {.term = consensus_.term()}));
+  return last_id_;
+}
+
+uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args,
+                                Ticket ticket) {
+  const std::string message = begin_request(client, password_required, args, ticket);
   if (shard_.number() == 1) {
-    on_request({1, node_}, std::string_view(message).substr(1));
+    on_request({1, consensus_.id()}, std::string_view(message).substr(1));
   } else {
     peers_.send(1, shard_.topology().find(1)->leader_node(), message);
   }
-  return id;
+  return last_id_;
 }
 
 void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
@@ -43,7 +56,8 @@ void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
   request.password_required = (flags & 2) != 0;
   client.forwarded = true;
   while (!in.rest().empty()) request.args.emplace_back(in.text("argument"));
-  if (!in.failed() && shard_.number() == 1) requests_.push_back(std::move(request));
+  if (!in.failed() && (request.is_from_follower() || shard_.number() == 1))
+    requests_.push_back(std::move(request));
 }
 
 void SharedChanges::answer(const Request& request, const Reply& reply) {
@@ -53,6 +67,8 @@ void SharedChanges::answer(const Request& request, const Reply& reply) {
   put_varint(message, reply.ticket.term);
   put_varint(message, reply.ticket.number);
   message += reply.bytes;
+  if (request.is_from_follower())
+    return consensus_.send_side_message(request.from.node, std::move(message));
   if (request.from.shard == 1) return on_reply(std::string_view(message).substr(1));
   peers_.send(request.from, message);
 }

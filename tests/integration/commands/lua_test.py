@@ -22,6 +22,20 @@ class Lua(ClusterTestCase):
         self.addCleanup(client.close)
         return client
 
+    def test_each_node_takes_script_load_and_flush_as_cluster_clients_expect(self):
+        for node in self.cluster.nodes:
+            sha = node.call("SCRIPT", "LOAD", f"return {node.id}")
+            self.assertEqual(self.leader.call("EVALSHA", sha, 0), node.id)
+            self.assertIn("Error compiling script", str(node.call("SCRIPT", "LOAD", "no such statement")))
+            self.assertEqual(node.call("SCRIPT", "FLUSH"), "OK")
+            self.assertEqual(self.leader.call("SCRIPT", "EXISTS", sha), [0])
+
+    def test_a_follower_forwards_no_script_of_a_user_who_may_not_load_one(self):
+        self.assertEqual(self.leader.call("ACL", "SETUSER", "reader", "on", ">secret", "+get"), "OK")
+        with self.cluster.followers()[0].connect() as client:
+            self.assertEqual(client.call("AUTH", "reader", "secret"), "OK")
+            self.assertIn("NOPERM", str(client.call("SCRIPT", "LOAD", "return 1")))
+
     def test_a_lock_is_held_by_one_at_a_time(self):
         inside, most, entered = [], [], []
 

@@ -131,7 +131,7 @@ class UnderLoad(ReshardingTestCase):
 
     def test_redis_cli_searches_a_large_shard_for_keys_of_foreign_slots_quickly(self):
         self.start()
-        self.deployment.cli("shards", "move", LOWER, "--to", 2)
+        self.deployment.change("move", LOWER, "--to", 2)
         self.fill("{a}", 300_000)
         check = ["redis-cli", "--cluster", "check", "%s:%d" % self.source.wait_leader().address]
         subprocess.run([*check, "--cluster-search-multiple-owners"], check=True, capture_output=True, timeout=40 * TIME_FACTOR)
@@ -254,7 +254,7 @@ class ExactCopies(ReshardingTestCase):
             mover = mover or self.held_mover("move", LOWER, "--to", 2)
         self.assertGreater(int(self.source.wait_leader().info("memory")["used_memory_dataset"]), 19 << 20)
         self.release()
-        self.assertEqual(mover.wait(), 0)
+        mover.finish()
 
     def test_a_document_with_many_nulls_moves_exactly_and_cheaply(self):
         self.start()

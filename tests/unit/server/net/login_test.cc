@@ -88,6 +88,15 @@ TEST_F(BeforeLoginTest, AConnectionThatDoesNotLogInIsClosedHoweverBusyItIs) {
   EXPECT_EQ(listener_->size(), 1U);
 }
 
+TEST_F(BeforeLoginTest, AConnectionMustLogInAgainAfterAReset) {
+  start();
+  Socket& client = connect();
+  ASSERT_TRUE(logs_in(client));
+  listener_->options().login_timeout_ms = 100;
+  client.send(request({"RESET", "now"}));
+  EXPECT_TRUE(until([&] { return client.ended; }));
+}
+
 TEST_F(BeforeLoginTest, AtMaxclientsTheSourceWithTheMostLosesItsOwnConnections) {
   options_.clients_max = 5;
   start();

@@ -143,6 +143,7 @@ TEST_F(MultiplexerTest, TheUnreadRepliesOfClosedStreamsHaveACommonLimit) {
     StreamEnd& client = open();
     server_.streams.back().send(std::string(Multiplexer::kReplyWindowBytes, 'r'));
     settle();
+    EXPECT_EQ(server_.streams.back().written, 0);
     server_.streams.back().stream.close();
     settle();
     return client;
@@ -164,6 +165,36 @@ TEST_F(MultiplexerTest, TheServerKnowsWhatARelayKeepsForAClientThatDoesNotRead) 
   client.stream.set_reading(true);
   settle();
   EXPECT_EQ(session.stream.buffered_output(), 0u);
+}
+
+TEST_F(MultiplexerTest, RepliesStayAtTheServerWhileTheClientDoesNotRead) {
+  StreamEnd& client = open();
+  StreamEnd& session = server_.streams.back();
+  session.send("first");
+  settle();
+  session.written.reset();
+  session.send(counting_text(3'000'000));
+  settle();
+  EXPECT_EQ(session.stream.unsent(), session.sending.size());
+  client.stream.set_reading(true);
+  settle();
+  EXPECT_TRUE(client.received == "first" + session.sending);
+}
+
+TEST_F(MultiplexerTest, LongWritesFillSeveralBatchesInATurn) {
+  for (int i = 0; i < 20; ++i) open().stream.set_reading(true);
+  for (StreamEnd& session : server_.streams) session.send(std::string(1'000'000, 'r'));
+  loop_.turns(4);
+  for (const StreamEnd& client : relay_.streams) EXPECT_EQ(client.received.size(), 1'000'000U);
+}
+
+TEST_F(MultiplexerTest, LongRepliesOfTheSameTurnLeaveRoomForAShortOne) {
+  for (int i = 0; i < 20; ++i) open();
+  const std::string text(1'000'000, 'r');
+  const DuplexStream::Piece large = DuplexStream::piece(text);
+  const DuplexStream::Piece small = DuplexStream::piece("+OK\r\n");
+  for (size_t i = 1; i < 20; ++i) server_.streams[i].stream.try_write({&large, 1});
+  EXPECT_EQ(server_.streams[0].stream.try_write({&small, 1}), 5);
 }
 
 TEST_F(MultiplexerTest, ASlowConnectionLimitsTheBatchAndLeavesRoomForShortReplies) {

@@ -161,17 +161,15 @@ TEST_F(ProxyTest, RepliesThatWaitAtTheNodeCountForTheLeadersLimit) {
   client.reading = false;
   client.send(request({"ECHO", "hello"}));
   ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
-  places_[1].clients->options().buffer_bytes_max = Multiplexer::kReplyWindowBytes / 2;
-  size_t most_at_leader = 0;
+  places_[1].clients->options().buffer_bytes_max = 48'000;
+  // Each reply is below the limit, and follows only when the leader has none left.
   EXPECT_TRUE(until([&] {
     if (places_[1].world.sinks.empty()) return true;
     ScriptedSink& sink = *places_[1].world.sinks.front();
-    most_at_leader = std::max(most_at_leader, sink.output().size());
-    sink.produce(32'000);
+    if (sink.output().empty() && sink.state().output_bytes < 32'000) sink.produce(32'000);
     return false;
   }));
   EXPECT_EQ(places_[1].stats.evicted_clients, 1u);
-  EXPECT_EQ(most_at_leader, 0u);
   EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
 }
 
@@ -234,6 +232,23 @@ TEST_F(ProxyTest, ASilentLeaderIsNotWaitedForWhenThereIsAnother) {
   again.send(request({"ECHO", "hello"}));
   EXPECT_TRUE(answers(again, bulk("hello")));
   EXPECT_EQ(places_[3].world.executed.size(), 1u);
+}
+
+TEST_F(ProxyTest, TheLeaderEndsTheSessionsOfASilentNodeBeforeThatNodeWould) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"WAIT"}) + request({"ECHO", "too late"}));
+  connect(3).send(request({"ECHO", "hello"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 2; }));
+  const auto sessions_after_silence = [this](uint64_t ms) {
+    places_[1].single->reset_silent_links([ms](uint64_t node) { return node == 2 ? ms : 0; });
+    loop_.turns(20);
+    return places_[1].world.sinks.size();
+  };
+  EXPECT_EQ(sessions_after_silence(1000), 2U);
+  EXPECT_EQ(sessions_after_silence(1200), 1U);
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_EQ(client.incoming, "");
 }
 
 TEST_F(ProxyTest, AClientThatConnectsWithoutALeaderWaitsForTheNext) {

@@ -412,6 +412,34 @@ TEST(Transfer, AnElectionThatIsInProgressIsRedirectedToTheTarget) {
   EXPECT_THAT(writer.call("SET a 1"), StartsWith("-CLUSTERDOWN "));
 }
 
+TEST(Transfer, AFollowerHoldsCommandsDuringTheElectionButNotForEver) {
+  test::OneNode node({}, 3);
+  test::Client writer(node);
+  const auto begin_election = [&] {
+    node.depose();
+    node.settle();
+    const raft::Term term = node.replica().consensus().term();
+    node.replica().step(
+        {.from = 3,
+         .to = 1,
+         .term = term + 1,
+         .body = raft::VoteRequest{.transfer = true, .last_index = 100, .last_term = term}});
+    node.settle();
+    EXPECT_FALSE(writer.send("SET a 1"));
+  };
+  begin_election();
+  node.depose();
+  node.settle();
+  ASSERT_TRUE(writer.may_resume_called());
+  EXPECT_EQ(writer.call("SET a 1"), "-MOVED 15495 127.0.0.1:7002\r\n");
+  begin_election();
+  node.silence_followers();
+  node.pass_ms(400);
+  node.settle();
+  ASSERT_TRUE(writer.may_resume_called());
+  EXPECT_THAT(writer.call("SET a 1"), StartsWith("-CLUSTERDOWN "));
+}
+
 TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfTransfersLeadershipFirst) {
   for (const std::string change :
        {"RAFT.MEMBERS REMOVE 1", "RAFT.MEMBERS UPDATE 1 127.0.0.1:8001 127.0.0.1:18001"}) {

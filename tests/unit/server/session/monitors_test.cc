@@ -33,6 +33,16 @@ TEST(Monitors, AreNotifiedOnceOfACommandThatHasToWait) {
   EXPECT_EQ(world.monitor.take(), "");
 }
 
+TEST(Monitors, SeeNothingThatFollowsTheDeletionOfTheirUser) {
+  MonitoredNode world;
+  ASSERT_EQ(world.client.call("ACL SETUSER spy on >secret +@all ~*"), "+OK\r\n");
+  ASSERT_THAT(world.monitor.call("AUTH spy secret"), testing::HasSubstr("+OK\r\n"));
+  ASSERT_TRUE(world.client.send("ACL DELUSER spy"));
+  ASSERT_TRUE(world.client.send("SET k confidential"));
+  world.node.settle();
+  EXPECT_EQ(world.monitor.take(), "");
+}
+
 TEST(Monitors, ThatDoNotReadAreDisconnected) {
   MonitoredNode world;
   const std::string value(1 << 20, 'x');
