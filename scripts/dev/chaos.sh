@@ -15,7 +15,7 @@
 #   --secure        clients need TLS, and a user with key patterns
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
-#                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart
+#                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart,password,replace,backup
 #   --tsan          build and run the programs with ThreadSanitizer; the servers use I/O threads
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS

@@ -247,14 +247,17 @@ class ChaosCluster(Cluster):
     """Nodes that reach each other through a network that can be disturbed. All of them get the same list of
     addresses, which belong to the network."""
 
-    def __init__(self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None, first_id=1):
+    def __init__(
+        self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None, first_id=1, first_port=None
+    ):
         super().__init__(nodes, flags, home, single=True)
         self.shifts_clocks = shifts_clocks
         self.old_server = old_server  # the program with which the first nodes begin
         self.own_disks = own_disks
         self.network = network
         self.learner = None  # made by add_learner()
-        self.nodes = [ChaosNode(self, first_id + n.id - 1, n.port, n.home) for n in self.nodes]
+        first_port = first_port or self.nodes[0].port
+        self.nodes = [ChaosNode(self, first_id + i, first_port + i, n.home) for i, n in enumerate(self.nodes)]
         for node in self.nodes:
             self._place(node)
         self.members = ",".join(

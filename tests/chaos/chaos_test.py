@@ -9,8 +9,11 @@ import unittest
 
 from tests.chaos.chaos_cluster import BUILD_DIR, CLOCK, TIME_FACTOR, ChaosCluster, Proxy, Router
 from tests.chaos.chaos import KINDS
-from tests.chaos.checks import FINAL_CLIENT, ClockShifts, check_all
-from tests.harness.cluster import main
+from tests.chaos.checks import FINAL_CLIENT, ClockShifts, Problems, check_all
+from tests.chaos.shards_backup import compare_restored, keys_of, served_by
+from tests.chaos.shards_passwords import INTRUSION, Ledger
+from tests.harness.cluster import Cluster, main
+from tests.harness.wire import ErrorReply
 from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.proxy_test import ProxyRules  # noqa: F401  (its tests belong to this run)
 from tests.chaos.router_test import RouterRules  # noqa: F401  (and these)
@@ -222,6 +225,34 @@ class Waits(unittest.TestCase):
         changes = [(10, "a", "x", True), (20, "x", "a", True), (30, "a", "x", False), (60, "b", "c", True)]
         self.assertEqual(apart("x", reigns, changes), [(10, 50), (90, float("inf"))])
         self.assertEqual(apart("x", reigns, [*changes, (95, "x", "a", False)]), [(10, 50), (90, 95)])
+
+
+class ChecksOfShards(unittest.TestCase):
+    def test_a_password_may_be_old_only_at_a_shard_that_has_not_confirmed_a_newer_one(self):
+        def found(*served):
+            problems = Problems()
+            ledger = Ledger(problems.add)
+            for number, reply in enumerate(["OK", "OK", ErrorReply("UNKNOWN"), ErrorReply("CLUSTERDOWN")], 1):
+                ledger.changed(number, reply)
+            for shard, number in served:
+                ledger.has_served(shard, number)
+            return set(problems.counts)
+
+        self.assertEqual(found((1, 2), (1, 3), (2, 2), (2, 3)), set())
+        self.assertEqual(found((2, 1)), {"revoked password"})
+        self.assertEqual(found((2, 3), (2, 2)), {"a password came back"})
+        self.assertEqual(found((1, 4)), {"refused and done"})
+
+    def test_a_node_that_serves_and_keys_that_differ_are_noticed(self):
+        with Cluster(1) as cluster:
+            served = served_by(cluster.nodes[0])
+            self.assertEqual({command[0] for command in served}, {"GET", "SET", INTRUSION[0]})
+            restored = keys_of([cluster])
+            for change in (("INCR", "probe:0"), ("DEL", "probe:1"), ("EXPIRE", "probe:2", 1000), ("SET", "new", 1)):
+                cluster.call(*change)
+            problems = Problems()
+            compare_restored(keys_of([cluster]), restored, problems)
+            self.assertEqual(problems.counts, {"a restore differs": 4})
 
 
 class Schedule(unittest.TestCase):

@@ -1,8 +1,10 @@
 """The load: programs with clients, each of which writes a history of its own."""
 
+import contextlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import time
 
@@ -35,7 +37,7 @@ class Load:
         self.single_ports = ",".join(f"{node.host}:{node.single_port}" for node in cluster.nodes)
         self.next_id = 1
         if shards:
-            self._for_shards(len(cluster.nodes))
+            self._for_shards(len(self.nodes.split(",")))
         elif cluster.learner is None:
             self._of_all_kinds(len(cluster.nodes))
         else:
@@ -119,6 +121,19 @@ class Load:
             if process.poll() not in (None, 0):
                 return f"the load program {name} ended with {process.returncode}; see {self.folder}"
         return None
+
+    @contextlib.contextmanager
+    def stopped(self):
+        """Meanwhile no client sends anything."""
+        running = [process for _, process in self.processes if process.poll() is None]
+        try:
+            for process in running:
+                os.kill(process.pid, signal.SIGSTOP)
+                os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            yield
+        finally:
+            for process in running:
+                process.send_signal(signal.SIGCONT)
 
     def finish(self, seconds):
         """Waits until all programs have ended by themselves."""

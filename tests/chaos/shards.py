@@ -1,5 +1,5 @@
 """A chaos run with several shards. They are added, rebalanced and removed all the time, while each step of the
-schedule disturbs one of them, the links between them, or the mover."""
+schedule disturbs one of them, the links between them, the mover or the archiver, or replaces a shard."""
 
 import binascii
 import collections
@@ -18,9 +18,11 @@ from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Fault, Kill, Partition, Pause, Rolling, Slow, Transfer, between
 from tests.chaos.finale import PROGRESS_S, compare_digests, compare_replicas, read_everything
 from tests.chaos.monitor import Monitor
+from tests.chaos.shards_backup import FOUNDERS, Archive, Backup, Replace, compare_restored, keys_of
+from tests.chaos.shards_passwords import Passwords
+from tests.harness.ports import HOST, reserve_ports
 from tests.harness.shards import SLOTS, shard_state
 
-FOUNDERS = 2  # these shards stay, and the clients know only their addresses
 SHARDS_MAX = 32  # a number is used once
 TICK_S = 0.02
 WARM_UP_S = 1.5
@@ -34,11 +36,12 @@ def slot_of(key):
 
 
 class Record:
-    """What RAFT.SHARD STATE says of a shard's slots."""
+    """What RAFT.SHARD STATE says of a shard's slots and its shared state."""
 
     def __init__(self, cluster):
         own, *lines = (line.split() for line in shard_state(cluster)["record"].splitlines())
         self.has_hidden_keys = own[3] != "0" or own[7] != "0"  # it trims, or imports
+        self.shared_version = own[4]
         self.ranges = [tuple(map(int, words[1:5])) for words in lines if words[0] == "slots"]
 
     def owner_of(self, key):
@@ -74,11 +77,12 @@ class Operator:
         if added:
             self.changes.append(("remove", str(added)))
 
-    def start(self, *words):
+    def start(self, *words, nodes=None):
+        nodes = nodes or ",".join("%s:%d" % node.address for node in self.shards.nodes)
         with open(self.log_path, "ab", buffering=0) as log:
             log.write(f"--- {time.monotonic_ns()} ns: shards {' '.join(words)}\n".encode())
             self.process = subprocess.Popen(
-                [CLI, "shards", *words, "--nodes", self.shards.node_list, f"--timeout_ms={5000 * TIME_FACTOR:.0f}"],
+                [CLI, "shards", *words, "--nodes", nodes, f"--timeout_ms={5000 * TIME_FACTOR:.0f}"],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -87,10 +91,16 @@ class Operator:
             )
         return self.process
 
-    def tick(self):
+    def finish_change(self):
+        """Returns when no change is half done."""
+        while self.began:
+            self.tick(begins_next=False)
+            time.sleep(TICK_S)
+
+    def tick(self, begins_next=True):
         if self.process is not None and self.process.poll() is not None:
             self.ended(self.process.returncode)
-        if self.process is None and self.changes:
+        if self.process is None and self.changes and (self.began or begins_next):
             self.began = self.began or time.monotonic()
             self.start(*(["abort"] if self.aborts else self.changes[0]))
 
@@ -194,6 +204,25 @@ class Apart(Fault):
             target.cluster.network.set(source, target)
 
 
+class Password(Apart):
+    """Shard 1 gets changes of the password while a founder is cut off, so some shard is behind."""
+
+    HOLD_S = (6.0, 9.0)  # each of these changes takes 2 s
+
+    @classmethod
+    def draw(cls, source):
+        return {"form": "deaf and mute", "shard": source.randint(1, FOUNDERS)}
+
+    def begin(self):
+        super().begin()
+        self.arena.log("  and the password changes at shard 1")
+        self.arena.shards.passwords.only_at_shard_1 = True
+
+    def heal(self):
+        self.arena.shards.passwords.only_at_shard_1 = False
+        super().heal()
+
+
 KINDS = {
     "kill": Kill,
     "pause": Pause,
@@ -204,6 +233,9 @@ KINDS = {
     "mover": Mover,
     "mover_apart": MoverApart,
     "apart": Apart,
+    "password": Password,
+    "replace": Replace,
+    "backup": Backup,
 }
 
 
@@ -216,6 +248,8 @@ class ShardArena(Arena):
 class Shards:
     """The part of a run (chaos.Run) that differs if there are several shards."""
 
+    user = password = None  # for the archiver
+
     def __init__(self, run, flags):
         self.run = run
         self.options = run.options
@@ -224,33 +258,62 @@ class Shards:
         self.arenas = {}  # of the running shards, by number
         self.last_number = 0
         self.operator = Operator(self, self.options.seed + 1)
+        self.passwords = Passwords(self, self.options.seed + 2)
+        self.archive = None
+        self.load = None
+        self.replaced = collections.Counter()  # by number
+        self.old_arena = None  # of the shard that has just been replaced
+        # The first ports of each founder. Its replacements alternate between two sets, so clients can know all.
+        sets = 2 if "replace" in self.options.faults else 1
+        self.ports = {number: [reserve_ports(self.options.nodes) for _ in range(sets)] for number in range(1, FOUNDERS + 1)}
         run.changes = 0
 
     @property
     def nodes(self):
-        """Those that the clients know."""
+        """Those of the founders."""
         return [node for number in range(1, FOUNDERS + 1) for node in self.arenas[number].cluster.nodes]
 
     @property
     def node_list(self):
-        return ",".join("%s:%d" % node.address for node in self.nodes)
+        """The addresses that the clients and the archiver know."""
+        firsts = [first for sets in self.ports.values() for first in sets]
+        return ",".join(f"{HOST}:{first + i}" for first in firsts for i in range(self.options.nodes))
 
     def start_shard(self):
         number = self.last_number = self.last_number + 1
-        home = os.path.join(self.run.folder, "nodes", f"shard-{number}")
-        flags = [*self.flags, f"--shard={number}"]
+        self.start_group(number, f"shard-{number}")
+        return number
+
+    def start_replacement(self, number, file):
+        self.ports[number].reverse()
+        old = self.arenas[number]
+        new = self.start_group(number, f"shard-{number}-replacement-{self.replaced[number] + 1}", f"--import_rdb={file}")
+        self.old_arena = old
+        return new
+
+    def start_group(self, number, name, *flags):
+        home = os.path.join(self.run.folder, "nodes", name)
+        flags = [*self.flags, f"--shard={number}", *flags]
         # A proxy knows a node only by its id, so ids differ between shards.
-        cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), first_id=10 * number + 1)
+        places = {"first_id": 10 * number + 1, "first_port": self.ports.get(number, [None])[0]}
+        cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), **places)
         cluster.probe = ("RAFT.SHARD", "STATE")
         for node in cluster.nodes:
             cluster.network.listen(node.id, node.port, Operator.id)
-        if number != 1:
+        if self.arenas:
             shutil.copyfile(self.arenas[1].cluster.secret_file, cluster.secret_file)
         self.arenas[number] = ShardArena(self, number, cluster.__enter__())
-        return number
+        return cluster
 
     def stop_shard(self, number):
-        arena = self.arenas.pop(number)
+        self.retire(self.arenas.pop(number))
+
+    def stop_replaced(self):
+        if self.old_arena:
+            self.retire(self.old_arena)
+            self.old_arena = None
+
+    def retire(self, arena):
         arena.monitor.stop()
         self.run.changes += arena.monitor.changes()
         self.run.look_at_logs(arena.cluster)
@@ -258,11 +321,15 @@ class Shards:
 
     def close(self):
         self.operator.kill()
+        self.passwords.stop()
+        if self.archive:
+            self.archive.kill()
+        self.stop_replaced()
         for number in list(self.arenas):
             self.stop_shard(number)
 
-    def change(self, *words):
-        if self.operator.start(*words).wait(timeout=CHANGE_S * TIME_FACTOR) != 0:
+    def change(self, *words, nodes=None):
+        if self.operator.start(*words, nodes=nodes).wait(timeout=CHANGE_S * TIME_FACTOR) != 0:
             raise AssertionError(f"shards {words[0]} has failed without any fault; see {self.operator.log_path}")
         self.operator.process = None
 
@@ -280,10 +347,15 @@ class Shards:
         for _ in range(FOUNDERS):
             self.start_shard()
         self.change("create", *("%s:%d" % arena.cluster.nodes[0].address for arena in self.arenas.values()))
+        if {"backup", "replace"} & set(self.options.faults):
+            self.archive = Archive(self)
+            self.archive.start()
+        if "password" in self.options.faults:
+            self.passwords.thread.start()
         seconds = math.ceil(self.options.minutes * 60)
         kinds = {name: KINDS[name] for name in self.options.faults}
         steps = schedule.draw(self.options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
-        load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
+        load = self.load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
         try:
             time.sleep(WARM_UP_S)
@@ -292,6 +364,7 @@ class Shards:
                     self.next_cycle()
                 self.run_step(steps.pop(0) if steps else schedule.Step([], 0, 0.5), end - LAST_S, load)
             self.operator.kill()
+            self.passwords.stop()
             load.finish(30 * TIME_FACTOR)
         finally:
             load.kill()
@@ -300,18 +373,18 @@ class Shards:
         self.finish()
 
     def run_step(self, step, end, load):
-        arenas = list(self.arenas.values())
-        faults = [KINDS[kind](self.random.choice(arenas), parameters) for kind, parameters in step.faults]
         self.run.note(step=step.described())
         begun = []
         try:
-            for fault in faults:
-                begun.append(fault)
-                fault.begin()
-            self.tick_until(min(end, time.monotonic() + step.hold), faults)
+            # A replacement needs all other shards, so a second fault begins only when the old nodes are back.
+            for kind, parameters in sorted(step.faults, key=lambda fault: fault[0] != "replace"):
+                number = parameters.get("shard") or self.random.choice(list(self.arenas))
+                begun.append(KINDS[kind](self.arenas[number], parameters))
+                begun[-1].begin()
+            self.tick_until(min(end, time.monotonic() + step.hold), begun)
         finally:
             self.run.heal(begun, 0)
-        for arena in arenas:
+        for arena in self.arenas.values():
             self.run.look_at_processes(arena.cluster, load)
         self.tick_until(min(end, time.monotonic() + step.rest), [])
 
@@ -330,7 +403,7 @@ class Shards:
         for arena in self.arenas.values():
             arena.cluster.wait_leader(PROGRESS_S, agreed=True)
         self.change("abort")
-        record = until(self.settled, PROGRESS_S, "all shards have the same slot map, and none imports or trims")
+        record = until(self.settled, PROGRESS_S, "all shards have the same slot map and users, and none imports or trims")
         time.sleep(1.0)  # until all locks have expired
         by_owner = collections.defaultdict(list)
         for op in run.operations:
@@ -343,6 +416,27 @@ class Shards:
             index, types = compare_replicas(cluster, run.problems)
             compare_digests(cluster, run.problems)
             run.say(f"shard {number}: all members have the same {types.total()} keys at index {index}, and no hidden one")
+        clusters = [self.arenas[number].cluster for number in self.members()]
+        if "password" in self.options.faults:
+            self.passwords.finish([node for cluster in clusters for node in cluster.nodes])
+        if "replace" in self.options.faults:
+            self.count_replacements()
+        if self.archive:
+            self.check_backup(clusters)
+
+    def count_replacements(self):
+        self.run.say("replacements: " + ", ".join(f"{self.replaced[number]} of shard {number}" for number in self.ports))
+        if not self.replaced:
+            self.run.fail("nothing was measured", "no shard was replaced: give more --minutes")
+
+    def check_backup(self, clusters):
+        for cluster in clusters:
+            self.archive.catch_up(cluster)
+        restored = self.archive.restored_keys()
+        compare_restored(keys_of(clusters), restored, self.run.problems)
+        self.run.say(f"backup: {len(restored)} keys restored and compared; the archiver was killed {self.archive.kills} times")
+        if not restored:
+            self.run.fail("nothing was measured", "no key was restored")
 
     def members(self):
         """Not the shard that the last mover was adding or removing."""
@@ -350,5 +444,5 @@ class Shards:
 
     def settled(self):
         records = [Record(self.arenas[number].cluster) for number in self.members()]
-        same = all(record.ranges == records[0].ranges and not record.has_hidden_keys for record in records)
-        return records[0] if same else None
+        same = len({(tuple(record.ranges), record.shared_version) for record in records}) == 1
+        return records[0] if same and not any(record.has_hidden_keys for record in records) else None

@@ -95,15 +95,18 @@ class Archiver:
         with open(self.log) as log:
             return log.read()
 
-    def periods(self):
-        """The pairs of indexes between which the archive can restore."""
-        listed = offline("backup", "list", self.directory).get("periods", [])
+    def check_running(self):
+        assert self.process.poll() is None, f"the archiver has ended: {self.told()}"
+
+    def periods(self, folder=None):
+        """The pairs of indexes between which the archive can restore. `folder` picks one of several archives."""
+        listed = offline("backup", "list", folder or self.directory).get("periods", [])
         return [(period["first"]["index"], period["last"]["index"]) for period in listed]
 
-    def wait_for(self, index):
+    def wait_for(self, index, folder=None):
         def has_it():
-            assert self.process.poll() is None, f"the archiver has ended: {self.told()}"
-            return any(last >= index for _, last in self.periods())
+            self.check_running()
+            return any(last >= index for _, last in self.periods(folder))
 
         until(has_it, 60, f"the archive reaches index {index}", 0.2)
 

@@ -19,10 +19,13 @@ CLIENT_PORTS = range(20200, 20200 + HTTP_OFFSET)
 PORTS_PER_PROCESS = 50
 
 _handed_out = 0
+_reserved = set()
 _lock = threading.Lock()  # some tests start clusters in several threads
 
 
 def port_is_free(port):
+    if port in _reserved:
+        return False
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -61,3 +64,10 @@ def free_port_base(count):
                 return ports[0]
             _handed_out += 1
     raise RuntimeError(f"no {count} free ports from {first} to {first + PORTS_PER_PROCESS - 1}")
+
+
+def reserve_ports(count):
+    """Like free_port_base(), but these ports are never handed out again."""
+    base = free_port_base(count)
+    _reserved.update(range(base, base + count))
+    return base
