@@ -22,6 +22,7 @@ REDIRECTED = os.environ | {
 }
 # A node refuses writes while less than 384 MB are free.
 DISK_BYTES = 704 << 20
+START_S = 90  # a restored node prepares its data directory twice, and the machine is busy
 
 
 class Network:
@@ -250,7 +251,7 @@ class ChaosCluster(Cluster):
     def __init__(
         self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None, first_id=1, first_port=None
     ):
-        super().__init__(nodes, flags, home, single=True)
+        super().__init__(nodes, flags, home, single=True, start_s=START_S)
         self.shifts_clocks = shifts_clocks
         self.old_server = old_server  # the program with which the first nodes begin
         self.own_disks = own_disks

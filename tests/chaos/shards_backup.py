@@ -4,7 +4,7 @@ import glob
 import os
 import shutil
 
-from tests.chaos.chaos_cluster import ErrorReply, until
+from tests.chaos.chaos_cluster import START_S, ErrorReply, until
 from tests.chaos.faults import Fault
 from tests.chaos.finale import PROGRESS_S, dataset
 from tests.chaos.shards_passwords import INTRUSION, PROBE_KEYS
@@ -36,7 +36,7 @@ class Archive(Archiver):
 
     def restored_keys(self):
         """The newest state of all shards, as a new deployment serves it."""
-        with Deployment(0, nodes=1) as copy:
+        with Deployment(0, nodes=1, start_s=START_S) as copy:
             for file in self.restore(f"{self.directory}-end"):
                 copy.start_shard(int(file.removesuffix(".rdb").rpartition("-")[2]), [f"--import_rdb={file}"])
             copy.create()

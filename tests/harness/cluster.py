@@ -264,7 +264,8 @@ class Cluster:
 
     _live = set()
 
-    def __init__(self, nodes=5, flags=(), home=None, spare=0, password=None, single=False, sentinel=False, tls=None):
+    def __init__(self, nodes=5, flags=(), home=None, spare=0, password=None, single=False, sentinel=False, tls=None, start_s=20):
+        self.start_s = start_s  # limit for each wait of start()
         self.tls = tls  # the ssl.SSLContext with which the tests connect
         self.flags = list(flags)
         self.single = single or sentinel  # whether each node has a single port
@@ -342,7 +343,7 @@ class Cluster:
     def start(self):
         for node in self.nodes:
             node.start()
-        self.wait_all()
+        self.wait_all(self.start_s)
         return self
 
     def wait_compared(self, seconds):
