@@ -418,6 +418,14 @@ ShardSummary summarize_shard(const ClusterStatus& cluster) {
   if (worst != own.all.end() && worst->severity >= Severity::kWarning) {
     summary.severity = worst->severity;
     summary.problem = worst->what;
+  } else {
+    // The silence of another shard is no fault of this one, but a third shard may not notice it.
+    std::vector<Finding> links;
+    if (own.is_member) diagnose_shard_links(cluster, links);
+    if (!links.empty()) {
+      summary.severity = Severity::kNote;
+      summary.problem = std::ranges::max_element(links, {}, &Finding::severity)->what;
+    }
   }
   summary.spare_nodes = summary.severity == Severity::kError ? 0 : own.spare;
   return summary;

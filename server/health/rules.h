@@ -16,9 +16,11 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all);
 // Adds the findings that follow from comparing the members.
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
-// Adds the findings about this shard and the others. There are none if it is the only one.
+// Adds the findings about this shard's place among the others. There are none if it is alone.
 void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
-// Adds the findings that follow from the summaries of the other shards.
+// Adds the findings about other shards that are silent or outdated.
+void diagnose_shard_links(const ClusterStatus& cluster, std::vector<Finding>& all);
+// Adds those, and the findings that follow from the summaries of the other shards.
 void diagnose_other_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
 
 // The links to the other shards; empty unless this one serves beside them.

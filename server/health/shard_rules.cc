@@ -22,6 +22,21 @@ bool is_catching_up(const ClusterStatus& cluster) {
          (self->behind.value_or(0) != 0 || (self->report && self->report->loading));
 }
 
+// A group can't tell a replacement from a removal, but only a shard without slots can be removed.
+const char* detached_advice(const ShardRecord& record) {
+  if (!record.replaced) {
+    return "If all shards were restored, run raftkv-cli shards create. If only this one was lost, "
+           "use shards replace (docs/operating/shards.md). For a test of the backup, see "
+           "docs/operating/restore-drill.md.";
+  }
+  if (record.owned().empty() && record.importing.empty()) {
+    return "It had no slots, so nothing is lost. Stop its nodes, and delete their data "
+           "directories. To use them again, start them empty, and run raftkv-cli shards add.";
+  }
+  return "Stop its nodes. If the replacement was a mistake, keep their data and see *Undoing a "
+         "replacement* in docs/operating/shards.md.";
+}
+
 std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   const std::string what = shard_phase_text(shard);
   switch (shard.phase) {
@@ -41,13 +56,7 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
           "are new, or shards replace if it replaces a lost shard (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
-                     shard.record.replaced
-                         ? "Stop its nodes. If the replacement was a mistake, keep their data and "
-                           "see *Undoing a replacement* in docs/operating/shards.md."
-                         : "If all shards were restored, run raftkv-cli shards create. If only "
-                           "this one was lost, "
-                           "use shards replace (docs/operating/shards.md). For a test of the "
-                           "backup, see docs/operating/restore-drill.md."};
+                     detached_advice(shard.record)};
     case ShardPhase::kJoining:
       return Finding{
           Severity::kError, Rule::kShardJoining, 0, what,
@@ -125,17 +134,18 @@ void relay_worst_problem(const ClusterStatus& cluster, std::vector<Finding>& all
   size_t unhealthy = 0;
   for (const ShardLink& link : other_shards(cluster)) {
     if (link.current() == nullptr || link.summary->severity == Severity::kGood) continue;
-    ++unhealthy;
+    if (link.summary->severity >= Severity::kWarning) ++unhealthy;
     if (worst == nullptr || link.summary->severity > worst->summary->severity) worst = &link;
   }
-  // The others may only repeat that a shard is silent.
-  const auto covers_it = [worst](const Finding& own) {
-    return own.rule == Rule::kShardSilent && own.severity >= worst->summary->severity;
+  // A note says that a third shard is silent or outdated, which this shard often sees itself.
+  const auto is_about_a_link = [](const Finding& own) {
+    return own.rule == Rule::kShardSilent || own.rule == Rule::kShardOutdated;
   };
-  if (worst == nullptr || std::ranges::any_of(all, covers_it)) return;
+  if (worst == nullptr || (unhealthy == 0 && std::ranges::any_of(all, is_about_a_link))) return;
   std::string what = fmt::format("Shard {} reports: {}", worst->shard, worst->summary->problem);
   if (unhealthy > 1) what += fmt::format(" {} shards report problems.", unhealthy);
-  all.push_back({worst->summary->severity, Rule::kShardUnhealthy, 0, std::move(what),
+  all.push_back({std::max(worst->summary->severity, Severity::kWarning), Rule::kShardUnhealthy, 0,
+                 std::move(what),
                  "raftkv-cli doctor lists the findings of all shards, with advice."});
 }
 
@@ -165,7 +175,22 @@ std::span<const ShardLink> other_shards(const ClusterStatus& cluster) {
   return std::span(cluster.shard_links).subspan(1);
 }
 
+void diagnose_shard_links(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  const ShardStatus& shard = cluster.shard;
+  const bool serves = shard.phase == ShardPhase::kServing;
+  if (cluster.leader == 0 || (!serves && shard.phase != ShardPhase::kJoining)) return;
+  for (const ShardLink& link : cluster.shard_links) {
+    if (link.shard == shard.number) continue;
+    if (link.is_silent()) {
+      all.push_back(silent_shard_finding(shard, link));
+    } else if (link.outdated_us >= kSharedStateLagUs && serves) {
+      all.push_back(outdated_shard_finding(link));
+    }
+  }
+}
+
 void diagnose_other_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  diagnose_shard_links(cluster, all);
   if (cluster.leader == 0 || other_shards(cluster).empty()) return;
   relay_worst_problem(cluster, all);
   diagnose_missing_backups(cluster, all);
@@ -228,13 +253,10 @@ void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
   if (auto phase = diagnose_phase(shard); phase && !is_catching_up(cluster))
     all.push_back(std::move(*phase));
   if (shard.phase != ShardPhase::kServing && shard.phase != ShardPhase::kJoining) return;
-  for (const ShardLink& link : cluster.shard_links) {
-    if (link.is_silent() && link.shard != shard.number) {
-      all.push_back(silent_shard_finding(shard, link));
-    } else if (link.outdated_us >= kSharedStateLagUs && shard.phase == ShardPhase::kServing) {
-      all.push_back(outdated_shard_finding(link));
-    }
-  }
+  const ShardLink* own = link_to(shard.number, cluster.shard_links);
+  if (own != nullptr && own->outdated_us >= kSharedStateLagUs &&
+      shard.phase == ShardPhase::kServing)
+    all.push_back(outdated_shard_finding(*own));
   if (!shard.record.importing.empty()) all.push_back(slot_import_finding(shard));
   if (shard.record.trimming) {
     all.push_back({Severity::kNote, Rule::kTrim, 0,

@@ -142,9 +142,9 @@ void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> lin
       text.value(name, label("other", std::to_string(link.shard)), value);
     }
   };
-  gauge("shard_healthy", "1 if a shard is heard, and has neither a warning nor an error.",
+  gauge("shard_healthy", "1 if a shard is heard, and has no warning or error about itself.",
         [](uint32_t, const ShardSummary& summary) {
-          return summary.severity == Severity::kGood ? 1. : 0.;
+          return summary.severity < Severity::kWarning ? 1. : 0.;
         });
   gauge("shard_spare_nodes", "How many nodes of a shard may be taken down.",
         [](uint32_t, const ShardSummary& summary) {

@@ -30,7 +30,7 @@ struct ShardSummary {
   static constexpr size_t kBackupLocationsMax = 4;
   static constexpr size_t kTextBytesMax = 256;
 
-  Severity severity = Severity::kGood;  // of its worst finding, or kGood for notes
+  Severity severity = Severity::kGood;  // of its worst finding; kNote: it misses another shard
   std::string problem{};                // that finding; empty if the severity is kGood
   uint64_t spare_nodes = 0;             // how many may be taken down
   uint64_t keys = 0;

@@ -131,6 +131,26 @@ TEST_F(ShardHealth, TheWorstProblemOfAnotherShardIsTheHeadline) {
       << "it would circle";
 }
 
+TEST_F(ShardHealth, AShardIsNotUnhealthyBecauseAnotherOneIsSilent) {
+  host.own.contacts.front().silent_us = 12'000'000;
+  pass(1);
+  ClusterStatus cluster = monitor.cluster();
+  cluster.members = {{.id = cluster.self}};
+  const ShardSummary summary = summarize_shard(cluster);
+  EXPECT_EQ(summary.severity, Severity::kNote);
+  EXPECT_THAT(summary.problem, HasSubstr("Shard 1 has not answered shard 2"));
+}
+
+TEST_F(ShardHealth, ASilenceThatOnlyAnotherShardNoticesIsAWarning) {
+  third.summary = {.severity = Severity::kNote, .problem = "Shard 1 has not answered shard 3."};
+  pass(1);
+  EXPECT_EQ(first().severity, Severity::kWarning);
+  EXPECT_THAT(first().what, HasSubstr("Shard 3 reports: Shard 1 has not answered"));
+  host.own.contacts.front().silent_us = 12'000'000;
+  pass(1);
+  EXPECT_EQ(std::ranges::count(found(), Rule::kShardUnhealthy, &Finding::rule), 0);
+}
+
 TEST_F(ShardHealth, TheShardWithTheFewestSpareNodesCounts) {
   ClusterStatus cluster = monitor.cluster();
   cluster.members = {{.id = 1}, {.id = 2}, {.id = 3}};
