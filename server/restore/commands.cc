@@ -125,6 +125,26 @@ Json list_archive(const History& history, bool json, const SlotSet& lacking = {}
   return json_of(history, found, found.problems.empty());
 }
 
+// The times that the archives of a shard's replaced groups add. Prints them unless `json`.
+Json list_replaced(const std::vector<ArchivedShard>& shards, uint32_t number, ShardGrant current,
+                   bool json) {
+  Json replaced = Json::array();
+  for (const ArchivedShard& shard : shards) {
+    const ShardInfo* self = shard.topology.find(number);
+    if (shard.number != number || self == nullptr || self->grant >= current) continue;
+    const std::string& path = shard.history->path();
+    for (const RestorablePeriod& period : survey(*shard.history, SurveyDepth::kTimes).periods) {
+      replaced.push_back(
+          {{"archive", path}, {"first", json_of(period.first)}, {"last", json_of(period.last)}});
+      if (json) continue;
+      fmt::print("replaced  {} to {}, in {}\n", time_text(period.first.unix_us),
+                 time_text(period.last.unix_us), path);
+    }
+    shard.history->release();
+  }
+  return replaced;
+}
+
 // The newest archive of each shard. `shards` are of one deployment, the oldest first. Removes those
 // that it lists from `earlier`.
 Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
@@ -152,6 +172,7 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
     } else if (!json) {
       fmt::print("problem   it has no archive here\n");
     }
+    one["replaced_periods"] = list_replaced(shards, number, info.grant, json);
     if (!json) fmt::print("\n");
     if (one["ok"] == false) result["ok"] = false;
     one.update({{"shard", number}, {"removed", info.left}});

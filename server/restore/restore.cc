@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <functional>
 #include <list>
 #include <map>
 #include <set>
@@ -61,6 +62,12 @@ struct ArchiveChoice {
   bool covers = false;  // the time of --until
 };
 
+bool has_time(const std::vector<RestorablePeriod>& periods, int64_t unix_us) {
+  return std::ranges::any_of(periods, [unix_us](const RestorablePeriod& period) {
+    return period.first.unix_us <= unix_us && unix_us <= period.last.unix_us;
+  });
+}
+
 std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
                                         const RestoreArguments& call,
                                         std::optional<int64_t> until_us) {
@@ -70,9 +77,7 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
     history.release();
     if (call.shard != 0 && call.shard != std::max(choice.shard.number, 1U)) continue;
     if (!call.deployment.empty() && call.deployment != choice.shard.deployment()) continue;
-    choice.covers = until_us && std::ranges::any_of(choice.periods, [&](const auto& period) {
-                      return period.first.unix_us <= *until_us && *until_us <= period.last.unix_us;
-                    });
+    choice.covers = until_us && has_time(choice.periods, *until_us);
     choices.push_back(std::move(choice));
   }
   return choices;
@@ -194,7 +199,7 @@ class ShardRestore {
       if (auto replayed = replay(archive); !replayed) return Failure(replayed.error());
     }
     const SlotDivision division = divide_slots(states_);
-    if (!division.missing.empty()) return Failure(why_missing(division));
+    if (!division.missing.empty()) return Failure(why_missing(division, archives));
     std::map<uint32_t, StagedFile*> parts;
     auto staged = staged_.begin();
     for (const std::optional<ShardRecord>& record : division.records) {
@@ -233,7 +238,38 @@ class ShardRestore {
     return {};
   }
 
-  std::string why_missing(const SlotDivision& division) const {
+  // Names the times next to that of --until for which each shard with slots has an archive. That
+  // may be the archive of a group that was replaced later.
+  std::string nearest_common_times(const Topology& known,
+                                   const std::vector<ArchiveChoice>& archives) const {
+    if (!until_us_) return "";
+    const auto is_common = [&](int64_t unix_us) {
+      SlotSet lacking = SlotSet::all();
+      for (const ArchiveChoice& archive : archives) {
+        if (has_time(archive.periods, unix_us))
+          lacking = lacking - known.slots.slots_of(archive.shard.number);
+      }
+      return lacking.empty();
+    };
+    std::set<int64_t> times;
+    for (const ArchiveChoice& archive : archives) {
+      for (const RestorablePeriod& period : archive.periods) {
+        if (period.last.unix_us < *until_us_) times.insert(period.last.unix_us);
+        if (period.first.unix_us > *until_us_) times.insert(period.first.unix_us);
+      }
+    }
+    std::erase_if(times, std::not_fn(is_common));
+    std::vector<std::string> flags;
+    const auto add = [&flags](int64_t us) { flags.push_back("--until '" + time_text(us) + "'"); };
+    const auto later = times.upper_bound(*until_us_);
+    if (later != times.begin()) add(*std::prev(later));
+    if (later != times.end()) add(*later);
+    if (flags.empty()) return "";
+    return fmt::format(". To restore all shards, use {}", fmt::join(flags, ", or "));
+  }
+
+  std::string why_missing(const SlotDivision& division,
+                          const std::vector<ArchiveChoice>& archives) const {
     const Topology& known = division.topology;
     if (known.deployment.empty()) {
       std::string text = "no shard of the deployment can be restored";
@@ -247,11 +283,12 @@ class ShardRestore {
     });
     if (state == division.records.end()) {
       const auto problem = problems_.find(owner.shard);
-      return fmt::format("shard {} has {} slots, and is missing{}", owner.shard,
+      return fmt::format("shard {} has {} slots, and is missing{}{}", owner.shard,
                          known.slots.slots_of(owner.shard).size(),
                          problem != problems_.end()
                              ? problem->second
-                             : ": " + call_.from + " has no archive of it for that time");
+                             : ": " + call_.from + " has no archive of it for that time",
+                         nearest_common_times(known, archives));
     }
     int64_t before_us = owner.handoff_ms * 1000 - 1;
     for (size_t i = 0; i < states_.size() && !until_us_; ++i) {
@@ -403,6 +440,8 @@ RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t>
                     "--shard {1} restores that one",
                     call.from, single.file.shard));
   }
+  if (const SlotSet owned = single.record.owned(); single.file.shard != 0 && !owned.empty())
+    single.file.slots = {{owned, single.file.unix_us / 1000}};
   if (auto named = single.output.publish(call.out); !named) return Failure(named.error());
   return std::vector{single.file};
 }

@@ -1,5 +1,6 @@
 """raftkv-recover on a machine with two shards. A stand-in for systemctl prints its arguments."""
 
+import json
 import os
 import subprocess
 from pathlib import Path
@@ -44,7 +45,9 @@ class Recover(FilesTestCase):
         self.cli("backup", "--to", self.archive)
         restore = ("restore", "--from", self.archive, "--shard=all")
         preview = self.recover(0, *restore, "--dry_run")
-        self.assertEqual((preview.count("time="), preview.count("systemctl")), (2, 0))
+        self.assertEqual((preview.count("  slots "), preview.count("systemctl")), (2, 0))
+        objects = map(json.loads, self.recover(0, *restore, "--dry_run", "--json").splitlines())
+        self.assertEqual([one["slots"][0]["slots"] for one in objects], ["0-8191", "8192-16383"])
         for shard in self.shards.values():
             shard.kill_all()
         self.assertIn("is for a single shard", self.recover(2, *restore, "--before_index=5"))
@@ -52,6 +55,19 @@ class Recover(FilesTestCase):
         for shard in self.shards.values():
             shard.start()
         self.deployment.create()
+        self.assertEqual(contents(self.deployment), self.data)
+
+    def test_a_shard_that_has_lost_its_quorum_is_forced_only_after_the_dry_run(self):
+        node = self.shards[2].nodes[0]
+        node.kill()
+        identity = Path(node.data_dir, "IDENTITY")
+        before = identity.read_bytes()
+        force = ("force-new-cluster", "--shard=2", "--yes_i_accept_data_loss")
+        self.recover(0, *force, "--dry_run")
+        self.assertEqual(identity.read_bytes(), before)
+        self.assertIn("systemctl start raftkv@2.", self.recover(0, *force))
+        self.shards[2].start()
+        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
         self.assertEqual(contents(self.deployment), self.data)
 
     def test_the_file_of_another_shard_replaces_no_data(self):
