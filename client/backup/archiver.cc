@@ -118,6 +118,7 @@ class Archiver {
     if (last.chain) std::ranges::for_each(last.chain->damage, plan_.notify);
     if (!last.problem.empty()) return std::unexpected(last.problem);
     if (!last.report_error.empty()) plan_.notify(kCantRecord + last.report_error);
+    if (!last.removal_obstacle.empty()) plan_.notify(last.removal_obstacle);
     outcome_.archive = destination_->location().text();
     outcome_.index = last.chain->end.index;
     outcome_.removed_files = last.removed_files;
@@ -356,6 +357,8 @@ class Archiver {
     if (outcome.removed_files != 0) {
       plan_.notify(fmt::format("{} old files removed", outcome.removed_files));
     }
+    if (outcome.chain && !outcome.chain->broken)
+      notify_once(removal_problem_, outcome.removal_obstacle, "--keep removes old files again");
     notify_once(report_problem_,
                 outcome.report_error.empty() ? "" : kCantRecord + outcome.report_error,
                 "the cluster records the backup again");
@@ -446,6 +449,7 @@ class Archiver {
   std::string source_problem_;
   std::string archive_problem_;
   std::string report_problem_;
+  std::string removal_problem_;
   BackupOutcome outcome_;
   bool done_ = false;
 };

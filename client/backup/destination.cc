@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/backup/backup_records.h"
+#include "client/backup/retention.h"
 
 namespace raftkv::client {
 namespace {
@@ -291,6 +292,10 @@ Result<storage::Chain> Destination::read_chain(CheckInput& input) {
 void Destination::remove_old_files(CheckOutcome& outcome) {
   const storage::LogPosition base = outcome.chain->base;
   if (!plan_.keep || pruned_for_ == base.index) return;
+  if (const auto may = check_may_remove_old_files(plan_, cluster_id_); !may) {
+    outcome.removal_obstacle = may.error().text;
+    return;
+  }
   const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
   if (const auto removed = keeper_.remove_before(base.time_us - std::min(base.time_us, keep_us))) {
     outcome.removed_files = *removed;

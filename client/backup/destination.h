@@ -24,6 +24,7 @@ struct CheckOutcome {
   std::optional<storage::Chain> chain{};  // nothing: the store can't be reached
   std::string problem{};                  // as the cluster was told; empty if all is well
   uint64_t removed_files = 0;
+  std::string removal_obstacle{};  // why old files stay although their time is up
 
   std::optional<NodeStatus> leader{};  // at the time of the report
   std::string report_error{};

@@ -243,6 +243,27 @@ void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
   damage_.push_back(std::move(text));
 }
 
+std::vector<std::string> files_before(const Archive& archive, std::span<const StoredFile> listing,
+                                      raft::Index base) {
+  // Always keep the last segment: its last index tells the backup where to resume.
+  raft::Index end = 0;
+  for (const Segment& segment : archive.segments) {
+    end = std::max(end, segment.open ? segment.first : segment.last);
+  }
+  std::vector<std::string> names;
+  for (const StoredFile& file : listing) {
+    StoredFile plain{file.name, 0, ""};
+    if (file.name.ends_with(kDamagedSuffix))
+      plain.name.resize(file.name.size() - kDamagedSuffix.size());
+    const Archive one = archive_of(archive.files, "", {&plain, 1});
+    if ((!one.snapshots.empty() && one.snapshots[0].id.index < base) ||
+        (!one.segments.empty() && one.segments[0].last < std::min(base + 1, end))) {
+      names.push_back(file.name);
+    }
+  }
+  return names;
+}
+
 Result<size_t> ArchiveKeeper::remove_before(uint64_t time_us) {
   update_archive();
   raft::Index base = 0;
@@ -258,21 +279,9 @@ Result<size_t> ArchiveKeeper::remove_before(uint64_t time_us) {
     if ((base = file.end.index) != 0) break;
   }
   if (base == 0) return 0;
-  // Always keep the last segment: its last index tells the backup where to resume.
-  raft::Index end = 0;
-  for (const Segment& segment : archive_.segments) {
-    end = std::max(end, segment.open ? segment.first : segment.last);
-  }
-  std::vector<std::string> names;
-  for (const auto& [name, file] : known_) {
-    StoredFile plain{name, 0, ""};
-    if (name.ends_with(kDamagedSuffix)) plain.name.resize(name.size() - kDamagedSuffix.size());
-    const Archive one = archive_of(archive_.files, "", {&plain, 1});
-    if ((!one.snapshots.empty() && one.snapshots[0].id.index < base) ||
-        (!one.segments.empty() && one.segments[0].last < std::min(base + 1, end))) {
-      names.push_back(name);
-    }
-  }
+  std::vector<StoredFile> listing;
+  for (const auto& [name, file] : known_) listing.push_back({name, file.size, ""});
+  const std::vector<std::string> names = files_before(archive_, listing, base);
   RAFTKV_TRY(archive_.files->location().remove(names));
   for (const std::string& name : names) known_.erase(name);
   return names.size();

@@ -39,6 +39,11 @@ struct Chain {
   std::vector<std::string> damage{};      // what this check has found, a sentence for each file
 };
 
+// The names in `listing`, which is that of `archive`, that no state from the snapshot `base` on
+// needs.
+std::vector<std::string> files_before(const Archive& archive, std::span<const StoredFile> listing,
+                                      raft::Index base);
+
 class ArchiveKeeper {
  public:
   struct Options {

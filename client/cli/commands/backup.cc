@@ -6,8 +6,10 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "client/admin/info_text.h"
 #include "client/backup/backup_records.h"
+#include "client/backup/retention.h"
 #include "client/backup/shard_backup.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
@@ -41,6 +43,7 @@ class BackupCommand : public CliCommand {
     flags.duration("keep", &keep_,
                    "remove what is not needed to restore this much of the past, such as 36h or 7d; "
                    "default: remove nothing");
+    flags.toggle("dry_run", &dry_run_, "show what --keep would remove, and change nothing");
     flags.duration(
         "max_age", &max_age_,
         "the cluster warns if this backup gets older; none for one that is not repeated; "
@@ -81,6 +84,13 @@ class BackupCommand : public CliCommand {
                     .retry_timeout = common.timeout(),
                     .snapshot_time_max = std::chrono::seconds(deadline_s_)};
     plan.notify = [&console](const std::string& text) { console.err(text + "\n"); };
+    if (dry_run_) {
+      return run_on_each_shard(console, nodes, common,
+                               [&](const Console& own, const ProbedShard& shard) {
+                                 plan.nodes = shard.nodes;
+                                 return preview(own, common, plan, shard.slots);
+                               });
+    }
     if (follow_) return report_error(console, common, follow_shards(plan, common.shard));
     const auto backups = execute(console, std::move(plan), common.shard);
     if (!backups) return report_error(console, common, backups.error().text);
@@ -102,6 +112,29 @@ class BackupCommand : public CliCommand {
     return back_up_shards(plan, shard);
   }
 
+  static int preview(const Console& console, const CommonFlags& common, const BackupPlan& plan,
+                     const SlotSet& slots) {
+    const auto found = preview_removal(plan);
+    if (!found) return report_error(console, common, found.error().text);
+    if (!found->obstacle.empty()) console.err(found->obstacle + "\n");
+    if (common.json) {
+      console.out(dump({{"ok", true},
+                        {"dry_run", true},
+                        {"slots", slots.text()},
+                        {"removed_files", found->files},
+                        {"begins_ms", found->begins_ms},
+                        {"would_begin_ms", found->would_begin_ms}}));
+    } else if (found->files == 0) {
+      console.out("No file would be removed.\n");
+    } else {
+      console.out(fmt::format(
+          "{} would be removed. The archive{} would begin at {}, instead of {}.\n",
+          plural(found->files, "file"), slots.empty() ? "" : " of the slots " + slots.text(),
+          local_time_text(found->would_begin_ms / 1000), local_time_text(found->begins_ms / 1000)));
+    }
+    return kExitOk;
+  }
+
   static void print(const Console& console, bool json, const BackupOutcome& outcome) {
     if (json) {
       return console.out(dump({{"ok", true},
@@ -118,6 +151,7 @@ class BackupCommand : public CliCommand {
 
   std::string to_;
   bool follow_ = false;
+  bool dry_run_ = false;
   std::optional<std::chrono::seconds> keep_;
   std::optional<std::chrono::seconds> max_age_;
   std::optional<std::chrono::seconds> interval_;

@@ -1,0 +1,73 @@
+#include "client/backup/retention.h"
+
+#include <fmt/format.h>
+
+#include <ranges>
+
+#include "client/admin/deployment.h"
+#include "client/backup/backup_records.h"
+#include "client/transfer/imported_key.h"
+#include "storage/archive/archive_keeper.h"
+
+namespace raftkv::client {
+namespace {
+
+bool has_backup_of_its_slots(const NodeStatus& leader) {
+  const auto gained_ms = static_cast<int64_t>(leader.shard.gained_time_ms);
+  const auto age_s = leader.info.number("raft_backup_age_seconds");
+  // The age is rounded down.
+  return gained_ms == 0 ||
+         (age_s && unix_now_ms() - static_cast<int64_t>(*age_s + 1) * 1000 >= gained_ms);
+}
+
+int64_t snapshot_unix_ms(const storage::SnapshotHeader& header) {
+  return static_cast<int64_t>(header.meta.time_us / 1000) - header.unix_epoch;
+}
+
+}  // namespace
+
+Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& cluster_id) {
+  const std::vector<ProbedShard> shards = DeploymentProbe(plan.nodes, 0).ask(kNodeTimeout);
+  if (shards.front().number == 0)
+    return std::unexpected("--keep removes nothing until a node answers");
+  for (const ProbedShard& shard : shards) {
+    const NodeStatus* leader = shard.status.leader();
+    const bool is_own =
+        shards.size() == 1 || (leader != nullptr && leader->cluster_id == cluster_id);
+    if (is_own || shard.slots.empty() || (shard.serves() && has_backup_of_its_slots(*leader)))
+      continue;
+    return std::unexpected(fmt::format(
+        "--keep removes nothing, because shard {} {}, and this archive may have the only copy of "
+        "keys that have moved there. See raftkv-cli doctor, and back that shard up",
+        shard.number,
+        shard.serves() ? "has no backup since it got slots"
+                       : "can't be reached or does not serve"));
+  }
+  return {};
+}
+
+Result<RemovalPreview> preview_removal(const BackupPlan& plan) {
+  ClusterProbe probe(plan.nodes);
+  const auto leader = RAFTKV_TRY(find_leader(probe, plan.retry_timeout));
+  if (!plan.keep || archive_name(leader).empty()) return RemovalPreview();
+  if (const auto may = check_may_remove_old_files(plan, leader.cluster_id); !may)
+    return RemovalPreview{.obstacle = may.error().text};
+  const storage::Location location = plan.location / archive_name(leader);
+  const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(location));
+  const auto listing = RAFTKV_TRY(location.list());
+  const storage::Archive archive = storage::archive_of(files, leader.cluster_id, listing);
+  const int64_t limit_ms = unix_now_ms() - std::chrono::milliseconds(*plan.keep).count();
+  for (const storage::ArchivedSnapshot& snapshot : std::views::reverse(archive.snapshots)) {
+    const auto header = RAFTKV_TRY(files->read_header(snapshot.path));
+    if (snapshot_unix_ms(header) > limit_ms) continue;
+    const size_t count = storage::files_before(archive, listing, snapshot.id.index).size();
+    if (count == 0) break;
+    const auto oldest = RAFTKV_TRY(files->read_header(archive.snapshots.front().path));
+    return RemovalPreview{.files = count,
+                          .begins_ms = snapshot_unix_ms(oldest),
+                          .would_begin_ms = snapshot_unix_ms(header)};
+  }
+  return RemovalPreview();
+}
+
+}  // namespace raftkv::client
