@@ -132,7 +132,7 @@ ImportOutcome import_files(const std::vector<ImportFile>& files,
                            const ImportProgress& progress) {
   const auto before = evicted_keys(shards, plan.client);
   ImportOutcome outcome = write_files(files, plan, progress);
-  if (!before || !outcome.error.empty()) return outcome;
+  if (!before || plan.dry_run || !outcome.error.empty()) return outcome;
   if (const auto after = evicted_keys(shards, plan.client); after > before) {
     outcome.error = fmt::format("the cluster has evicted {} keys meanwhile: raise --maxmemory",
                                 *after - *before);

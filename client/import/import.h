@@ -19,6 +19,9 @@ struct ImportPlan {
   ClientOptions client;
   int64_t pipeline = 128;
   bool replace = false;
+  // Only reads. The outcome is that of an import without `replace`, so `existing` counts the keys
+  // that `replace` would overwrite.
+  bool dry_run = false;
   bool skip_unsupported = false;  // leave out data that RaftKV can't hold
   // The import fails if nothing succeeds for this long. It must be longer than a failover.
   std::chrono::milliseconds stall_timeout{30'000};

@@ -138,7 +138,7 @@ bool ImportWriter::import_one_key(const ImportedKey& key) {
   const Emit add = [to](Words words) {
     to->batch.push_back({.args = {words.begin(), words.end()}, .retry = Retry::kSafe, .key_at = 1});
   };
-  if (!emit_whole_key(key, plan_.replace, kWholeValueBytesMax, add))
+  if (!emit_whole_key(key, plan_.replace, plan_.dry_run ? SIZE_MAX : kWholeValueBytesMax, add))
     return import_in_slices(*to, key);
   to->batch_bytes += key.name.size() + command_value_arg(to->batch.back()).size();
   if (std::cmp_less(to->batch.size(), plan_.pipeline) && to->batch_bytes < kBatchBytesMax) {
@@ -198,6 +198,7 @@ bool ImportWriter::leave_out_key(std::string_view key, const Error& error) {
 bool ImportWriter::import_library(const std::string& code) {
   if (!send_all()) return false;  // a rejected library must not prevent the import of keys
   ClusterClient& client = database(0)->client;
+  if (plan_.dry_run) return compare_existing_library(client, code, "");
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
   if (plan_.replace) load.insert(load.begin() + 2, "REPLACE");
   // Sending this twice is safe: the second attempt finds the library of the first one.
@@ -212,18 +213,20 @@ bool ImportWriter::import_library(const std::string& code) {
   return fail(error.text, error.code == ErrorCode::kOutcomeUnknown);
 }
 
-// Handles the refusal of a library. If a library with its name exists, it may have the same code.
+// Handles the refusal of a library, or stands in for loading it in a dry run. If a library with its
+// name exists, it may have the same code.
 bool ImportWriter::compare_existing_library(ClusterClient& client, const std::string& code,
                                             const std::string& refusal) {
   const std::string name = library_name(code);
   const Result<Reply> there =
       client.command({"FUNCTION", "LIST", "LIBRARYNAME", name, "WITHCODE"}, Retry::kRead);
   if (!there) return fail(there.error().text, false);
-  if (plan_.replace || there->elements.empty()) return leave_out_library(code, refusal);
+  if (!plan_.dry_run && (plan_.replace || there->elements.empty()))
+    return leave_out_library(code, refusal);
   const bool same = std::ranges::any_of(there->elements, [&code](const Reply& library) {
     return !library.elements.empty() && library.elements.back().text == code;
   });
-  if (same) {
+  if (same || there->elements.empty()) {
     ++outcome_.libraries;
   } else {
     outcome_.libraries_existing.push_back(storage::printable_key(name));
@@ -254,6 +257,7 @@ void ImportWriter::record_existing(const Database& in, std::string_view key) {
 bool ImportWriter::send(Database& to) {
   bool outcome_unknown = false;
   std::vector<Command>& batch = to.batch;
+  if (plan_.dry_run && !compare_existing(to, std::exchange(batch, {}))) return false;
   while (!batch.empty()) {
     const std::vector<Result<Reply>> results = to.client.pipeline(batch);
     std::vector<Command> open;
@@ -312,8 +316,10 @@ bool ImportWriter::compare_existing(Database& in, const std::vector<Command>& re
     const bool other_type = !value && value.error().code == ErrorCode::kErrorReply;
     if (!other_type && !value) return fail(value.error().text, false);
     if (!expiry) return fail(expiry.error().text, false);
-    if (!other_type && !value->is_nil() && value->text == command_value_arg(refused[i]) &&
-        expiry->integer == command_expiry_arg(refused[i])) {
+    const bool would_be_new = plan_.dry_run && !other_type && value->is_nil();
+    if (would_be_new ||
+        (!other_type && !value->is_nil() && value->text == command_value_arg(refused[i]) &&
+         expiry->integer == command_expiry_arg(refused[i]))) {
       count(refused[i]);
     } else {
       record_existing(in, refused[i].args[1]);

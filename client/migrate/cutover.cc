@@ -153,7 +153,9 @@ class Cutover {
       : plan_(plan), shards_(shards), parts_(parts), reporter_(reporter), fence_(shards) {}
 
   Result<> run() {
-    if (const auto ready = prepare(); !ready) return give_up(ready.error().text);
+    if (const auto ready = plan_.dry_run ? check() : prepare(); !ready)
+      return give_up(ready.error().text);
+    if (plan_.dry_run) return preview();
     const Clock::time_point begun = Clock::now();
     Result<> switched = switch_over();
     const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
@@ -161,10 +163,7 @@ class Cutover {
     if (!switched) return switched;
     reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
                                  import_.source, took_ms));
-    for (const CutoverPart& part : parts_) {
-      for (const DatabaseKey& key : part.import().progress.skipped)
-        reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
-    }
+    warn_of_skipped_keys();
     if (plan_.reverse) return reverse();
     if (plan_.writers_stopped) return {};
     reporter_.result(fmt::format(
@@ -175,10 +174,23 @@ class Cutover {
   }
 
  private:
-  // Does all that takes time or may fail, while the source still takes writes.
-  Result<> prepare() {
-    const Progress& progress = import_.progress;
-    skip_.merge(progress.skip);
+  void warn_of_skipped_keys() {
+    for (const CutoverPart& part : parts_) {
+      for (const DatabaseKey& key : part.import().progress.skipped)
+        reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
+    }
+  }
+
+  Result<> preview() {
+    warn_of_skipped_keys();
+    if (plan_.reverse && skip_.functions)
+      reporter_.warn("the source would lose its function libraries, because they are skipped");
+    return {};
+  }
+
+  // The steps that change nothing.
+  Result<> check() {
+    skip_.merge(import_.progress.skip);
     skip_.merge(plan_.skip);
     RAFTKV_TRY(for_each_part(&CutoverPart::check_complete));
     if (const auto can = plan_.writers_stopped ? Result<>() : fence_.prepare(); !can) {
@@ -192,7 +204,13 @@ class Cutover {
       const auto found = RAFTKV_TRY(verify(shards_, target_, SkipRules(), reporter_));
       if (!found.differences.empty()) return std::unexpected(found.text());
     }
-    RAFTKV_TRY(catch_up());
+    return catch_up();
+  }
+
+  // Does all that takes time or may fail, while the source still takes writes.
+  Result<> prepare() {
+    const Progress& progress = import_.progress;
+    RAFTKV_TRY(check());
     RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
     if (!skip_.all_users) {
       auto names = RAFTKV_TRY(new_users(shards_, target_, skip_));
@@ -339,7 +357,7 @@ Result<> keep_fence(const CutoverPlan& plan, const std::string& name, Reporter& 
     if (!is_fenced(shard.server)) return shard.server.error("is not fenced");
   }
   Fence fence(shards);
-  persist_fence(fence, reporter);
+  if (!plan.dry_run) persist_fence(fence, reporter);
   return {};
 }
 
@@ -360,6 +378,7 @@ Result<> finish_interrupted(const CutoverPlan& plan, std::vector<Target>& target
         "abort, and begin again.",
         kept.error().text, targets.front().shard()));
   }
+  if (plan.dry_run) return {};
   RAFTKV_TRY(end_other_imports(targets));
   reporter.result("An interrupted cutover is complete now: all shards take writes.");
   return {};

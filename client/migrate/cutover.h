@@ -20,7 +20,8 @@ struct CutoverPlan {
   int64_t wait_ms = 3000;                // for the migration to catch up
   bool writers_stopped = false;          // so the source needs no fence
   bool compare_all = false;
-  SkipRules skip;  // besides those of the migration
+  bool dry_run = false;  // only checks, and warns of what the cluster would lack
+  SkipRules skip;        // besides those of the migration
   std::optional<ReversePlan> reverse;
 };
 

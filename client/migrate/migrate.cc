@@ -210,6 +210,14 @@ Result<> outcome_of(MigrationPart& part, const Error& ended) {
   return {};
 }
 
+Result<CopyReport> report_copy(Target& target, const std::optional<ImportStatus>& running) {
+  const auto keyspace = RAFTKV_TRY(target.labeled(target.keyspace()));
+  return CopyReport{.shard = target.shard(),
+                    .slots = target.slots(),
+                    .keys = key_count(keyspace),
+                    .complete = running && running->progress.following};
+}
+
 }  // namespace
 
 Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& plan,
@@ -245,6 +253,35 @@ Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& pla
   }
   threads.clear();
   return first_failure;
+}
+
+Result<std::vector<CopyReport>> preview_migration(const std::vector<Address>& nodes,
+                                                  const MigratePlan& plan, Reporter& reporter) {
+  auto targets = RAFTKV_TRY(Target::open_all(nodes, plan.source.timeout));
+  std::vector<CopyReport> copies;
+  for (Target& found : targets) {
+    MigrationPart part(std::move(found), reporter);
+    Target& target = part.target;
+    RAFTKV_TRY(target.labeled(check_may_migrate(part, plan.source)));
+    if (part.running && !plan.copy_again)
+      RAFTKV_TRY(target.labeled(target.check_source_intact(part.sources, part.running->progress)));
+    auto copy = RAFTKV_TRY(report_copy(target, part.running));
+    copy.source_keys = target.expected_keys(part.sources);
+    copies.push_back(std::move(copy));
+  }
+  return copies;
+}
+
+Result<std::vector<CopyReport>> preview_abort(std::span<Target> targets) {
+  std::vector<CopyReport> copies;
+  for (Target& target : targets) {
+    const auto import = RAFTKV_TRY(target.labeled(target.import()));
+    if (!import) continue;
+    auto copy = RAFTKV_TRY(report_copy(target, import));
+    copies.push_back(std::move(copy));
+  }
+  if (copies.empty()) return std::unexpected(kNoMigrationError);
+  return copies;
 }
 
 Result<bool> abort_migration(std::span<Target> targets) {

@@ -25,6 +25,20 @@ struct MigratePlan {
 Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& plan,
                        Reporter& reporter);
 
+// What one target has, for a dry run.
+struct CopyReport {
+  uint32_t shard = 0;  // 0: there are no shards
+  SlotSet slots{};
+  uint64_t keys = 0;
+  bool complete = false;
+  uint64_t source_keys = 0;  // about; only preview_migration() asks the source
+};
+// Makes the checks of run_migration(), and changes nothing.
+Result<std::vector<CopyReport>> preview_migration(const std::vector<Address>& nodes,
+                                                  const MigratePlan& plan, Reporter& reporter);
+// The copies that abort_migration() would put into service.
+Result<std::vector<CopyReport>> preview_abort(std::span<Target> targets);
+
 // Ends import mode without a cutover. True if the cluster keeps a complete copy.
 Result<bool> abort_migration(std::span<Target> targets);
 

@@ -54,6 +54,7 @@ class Target {
 
   bool is_shard() const { return shard_ != 0; }
   uint32_t shard() const { return shard_; }
+  const SlotSet& slots() const { return slots_; }
   // "shard 2: " before the text; only the text if there are no shards.
   std::string labeled(std::string_view text) const;
   template <typename T>

@@ -3,8 +3,10 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "client/admin/fastest_first.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/output/json_text.h"
 #include "client/import/import.h"
 
 namespace raftkv::client {
@@ -31,6 +33,8 @@ class ImportCommand : public CliCommand {
     flags.arguments("file", &files_,
                     "an RDB file: a dump of Redis or Valkey, a snapshot, or that of a shard");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
+    flags.toggle("dry_run", &plan_.dry_run,
+                 "show what --replace would overwrite, and change nothing");
     flags.toggle("skip_unsupported", &plan_.skip_unsupported,
                  "leave out keys that RaftKV can't hold, and functions that can't be loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
@@ -79,7 +83,33 @@ class ImportCommand : public CliCommand {
     const ImportOutcome outcome =
         import_files(check->files, *shards, plan_, progress_line(console, check->keys));
     clear_progress_line(console);
-    return report_outcome(console, json, outcome, "importing the file again is safe");
+    if (!plan_.dry_run)
+      return report_outcome(console, json, outcome, "importing the file again is safe");
+    return outcome.error.empty() ? preview(console, json, outcome)
+                                 : refuse(console, json, outcome.error);
+  }
+
+  int preview(const Console& console, bool json, const ImportOutcome& outcome) const {
+    const auto& libraries = outcome.libraries_existing;
+    if (json) {
+      console.out(dump({{"ok", true},
+                        {"dry_run", true},
+                        {"keys", outcome.keys},
+                        {"expired", outcome.expired},
+                        {"existing", outcome.existing},
+                        {"some_existing", outcome.some_existing},
+                        {"libraries_existing", libraries}}));
+      return kExitOk;
+    }
+    const char* const fate = plan_.replace ? "overwritten" : "left alone";
+    std::string text =
+        fmt::format("Of {}, {} would be {}", plural(outcome.keys, "key"), outcome.existing, fate);
+    if (outcome.existing != 0) text += ": " + join(outcome.some_existing, outcome.existing);
+    if (!libraries.empty())
+      text += fmt::format(".\nThese libraries would be {}: {}", fate,
+                          join(libraries, libraries.size()));
+    console.out(text + ".\nNothing was changed.\n");
+    return kExitOk;
   }
 
   int refuse(const Console& console, bool json, std::string error) const {

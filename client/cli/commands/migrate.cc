@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/flags/password.h"
 #include "client/cli/flags/source_flags.h"
 #include "client/cli/output/console_reporter.h"
+#include "client/cli/output/json_text.h"
 #include "client/migrate/comparer.h"
 #include "client/migrate/cutover.h"
 
@@ -28,6 +30,25 @@ void declare_skipped_users_and_functions(Flags& flags, SkipRules& skip) {
   flags.toggle("skip_functions", &skip.functions, "do not copy the function libraries");
 }
 
+// Prints the outcome of a dry run. `fate` completes "slots 0-99: ...".
+int print_copies(const Console& console, const CommonFlags& common,
+                 const Result<std::vector<CopyReport>>& copies, bool knows_source,
+                 const std::function<std::string(const CopyReport&)>& fate) {
+  if (!copies) return report_error(console, common, copies.error().text);
+  nlohmann::json objects = nlohmann::json::array();
+  std::string text;
+  for (const CopyReport& copy : *copies) {
+    nlohmann::json& object = objects.emplace_back(nlohmann::json{
+        {"slots", copy.slots.text()}, {"keys", copy.keys}, {"complete", copy.complete}});
+    if (copy.shard != 0) object["shard"] = copy.shard;
+    if (knows_source) object["source_keys"] = copy.source_keys;
+    text += fmt::format("slots {}: {}\n", copy.slots.text(), fate(copy));
+  }
+  console.out(common.json ? dump({{"ok", true}, {"dry_run", true}, {"copies", objects}})
+                          : text + "Nothing was changed.\n");
+  return kExitOk;
+}
+
 class MigrateCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -39,6 +60,7 @@ class MigrateCommand : public CliCommand {
     flags.toggle(
         "copy_again", &plan_.copy_again,
         "replace the copy that an earlier run has made, even if the source has lost its keys");
+    flags.toggle("dry_run", &dry_run_, "check and show what would be replaced, and change nothing");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -47,13 +69,25 @@ class MigrateCommand : public CliCommand {
     const auto source = source_flags_.options();
     if (!source) return reporter.fail(source.error(), kExitUsage);
     plan_.source = *source;
+    if (dry_run_) {
+      return print_copies(console, common, preview_migration(nodes, plan_, reporter), true,
+                          [this](const CopyReport& copy) { return fate_of(copy); });
+    }
     const Result<> done = run_migration(nodes, plan_, reporter);
     return done ? kExitOk : reporter.fail(done.error());
   }
 
  private:
+  std::string fate_of(const CopyReport& copy) const {
+    return fmt::format("the cluster's {} would {} the source's present state, with about {}",
+                       plural(copy.keys, "key"),
+                       copy.complete && !plan_.copy_again ? "catch up with" : "be replaced by",
+                       plural(copy.source_keys, "key"));
+  }
+
   SourceFlags source_flags_;
   MigratePlan plan_;
+  bool dry_run_ = false;
 };
 
 class MigrateStatusCommand : public CliCommand {
@@ -113,6 +147,8 @@ class CutoverCommand : public CliCommand {
     flags.toggle("reverse", &reverse_,
                  "compare all keys first, and afterwards make the old server a replica of the "
                  "cluster. That replaces its data");
+    flags.toggle("dry_run", &plan_.dry_run,
+                 "check and name the keys that the cluster would lack, and change nothing");
     flags.text("reverse_to", &reverse_to_,
                "host:port at which it reaches the cluster (default: the leader)");
     flags.text("reverse_user", &reverse_user_, "the user as which it logs in there");
@@ -131,6 +167,7 @@ class CutoverCommand : public CliCommand {
       plan_.reverse = *reverse;
     }
     const Result<> done = run_cutover(nodes, plan_, reporter);
+    if (plan_.dry_run) return preview(console, common, done);
     if (done) return kExitOk;
     const Error& error = done.error();
     if (error.code == ErrorCode::kOutcomeUnknown) return reporter.fail(error, kExitUnknown);
@@ -138,6 +175,17 @@ class CutoverCommand : public CliCommand {
   }
 
  private:
+  int preview(const Console& console, const CommonFlags& common, const Result<>& checked) const {
+    if (!checked) return report_error(console, common, checked.error().text);
+    console.out(
+        common.json
+            ? dump({{"ok", true}, {"dry_run", true}, {"replaces_source", reverse_}})
+            : fmt::format(
+                  "The cluster would take over, and the source {}.\nNothing was changed.\n",
+                  reverse_ ? "would replace its data by the cluster's" : "would keep its data"));
+    return kExitOk;
+  }
+
   Result<ReversePlan> reverse_plan(const CommonFlags& common) const {
     const auto password = find_password(reverse_password_file_, {});
     if (!password) return std::unexpected("--reverse_password_file: " + password.error().text);
@@ -160,12 +208,20 @@ class CutoverCommand : public CliCommand {
 
 class MigrateAbortCommand : public CliCommand {
  public:
-  void declare(Flags&) override {}
+  void declare(Flags& flags) override {
+    flags.toggle("dry_run", &dry_run_,
+                 "show what the cluster would be left with, and change nothing");
+  }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     ConsoleReporter reporter(console, common.command);
     auto targets = Target::open_all(nodes, common.timeout());
+    if (dry_run_) {
+      return print_copies(console, common,
+                          targets ? preview_abort(*targets) : std::unexpected(targets.error()),
+                          false, fate_of);
+    }
     if (!targets) return reporter.fail(targets.error());
     const auto complete = abort_migration(*targets);
     if (!complete && complete.error().code == ErrorCode::kOther)
@@ -179,6 +235,15 @@ class MigrateAbortCommand : public CliCommand {
         *complete ? "the keys that it has" : "an INCOMPLETE copy of the keys"));
     return kExitOk;
   }
+
+ private:
+  static std::string fate_of(const CopyReport& copy) {
+    return fmt::format(
+        "the cluster would keep {} copy with {}, and get no more writes of the source",
+        copy.complete ? "a" : "an INCOMPLETE", plural(copy.keys, "key"));
+  }
+
+  bool dry_run_ = false;
 };
 
 class CompareCommand : public CliCommand {

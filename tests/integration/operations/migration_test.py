@@ -1,6 +1,7 @@
 """raftkv-cli migrate and compare, with Debian's Redis as the source."""
 
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -84,6 +85,21 @@ class Migrations(MigrationTestCase):
         self.assertEqual(migrate.exit_code(), 0)
         self.assertEqual([server.call("SET", "k", "w") for server in (self.ours, theirs)], ["OK", "OK"])
         self.fails("without keys", "migrate", "--from", self.source.address)
+
+    def test_dry_runs_say_what_would_be_lost_and_change_nothing(self):
+        theirs = self.start_source()
+        theirs.call("MSET", "a", 1, "b", 2, "left", 3)
+        migrate = self.migrate("--skip_key", "left").wait_following()
+        token = self.ours.call("RAFT.IMPORT", "STATE")[0]
+        self.assertIn("skipped: key 'left'", self.cluster.run_cli("migrate", "cutover", "--dry_run").stderr)
+        self.assertTrue(json.loads(self.cluster.run_cli("migrate", "cutover", "--dry_run", "--json").stdout)["ok"])
+        self.fails("'left'", "migrate", "cutover", "--reverse", "--dry_run")
+        migrate.kill()
+        self.assertEqual(theirs.call("DEL", "a", "b"), 2)
+        self.assertIn("would keep a copy with 2 keys", cli(self.cluster, "migrate", "abort", "--dry_run"))
+        again = self.cluster.run_cli("migrate", "--from", self.source.address, "--copy_again", "--dry_run", "--json")
+        self.assertEqual(json.loads(again.stdout)["copies"], [{"slots": "0-16383", "keys": 2, "complete": True, "source_keys": 1}])
+        self.assertEqual((self.ours.call("RAFT.IMPORT", "STATE")[0], self.ours.call("DBSIZE")), (token, 2))
 
     def test_the_status_of_a_dead_migrate_fails_within_seconds(self):
         self.start_source()
