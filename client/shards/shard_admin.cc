@@ -130,11 +130,26 @@ Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
   const uint32_t number = first->number();
   all.shards_.emplace(number, std::move(first));
   all.discover();
+  all.skip_former_group(number);
   std::erase_if(all.shards_, [&all](const auto& one) {
     const ShardInfo* listed = all.topology_.find(one.first);
     return listed != nullptr && listed->left;
   });
   return all;
+}
+
+// If the other shards list a later group under the number of the given one, that is the shard.
+void DeploymentAdmin::skip_former_group(uint32_t number) {
+  const ShardAdmin& given = *shards_.at(number);
+  if (!given.record().replaced && !given.is_connected()) return;
+  const ShardInfo* listed = topology_.find(number);
+  if (listed == nullptr || listed->grant <= given.record().self().grant) return;
+  outdated_nodes_ = fmt::format(
+      "{} is a former node of shard {}, which was {}. Stop the former nodes, and give --nodes an "
+      "address of a shard that serves",
+      given.nodes().front().to_string(), number, listed->left ? "removed" : "replaced");
+  shards_.erase(number);
+  discover();
 }
 
 Result<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
@@ -199,6 +214,11 @@ Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
                       is_listed(shard->record(), topology_);
   const bool alone = phase == ShardPhase::kSingle && topology_.live_shards().size() <= 1;
   if (listed && (phase == ShardPhase::kServing || alone)) return &*shard;
+  if (shard->record().replaced) {
+    return shard->error(
+        "does not serve: these nodes were replaced or removed. Give --nodes an address of a shard "
+        "that serves");
+  }
   return shard->error(fmt::format(
       "does not serve: it is {}",
       listed || phase != ShardPhase::kServing ? name_of(phase) : "another cluster by now"));

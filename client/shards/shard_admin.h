@@ -69,6 +69,8 @@ class DeploymentAdmin {
   // By number, without those that have left. An error if the shard can't be asked, or if another
   // cluster answers at its addresses.
   std::map<uint32_t, Result<ShardAdmin>>& shards() { return shards_; }
+  // Not empty if `nodes` were of a group that was replaced or removed: a sentence that says so.
+  const std::string& outdated_nodes() const { return outdated_nodes_; }
   // Fails unless the shard is listed, and serves.
   Result<ShardAdmin*> serving(uint32_t number);
 
@@ -82,10 +84,12 @@ class DeploymentAdmin {
 
   Result<ShardAdmin> connect(uint32_t number) const;
   void discover();
+  void skip_former_group(uint32_t number);
 
   std::chrono::milliseconds timeout_;
   Topology topology_;
   std::map<uint32_t, Result<ShardAdmin>> shards_;
+  std::string outdated_nodes_;
 };
 
 // The slots as messages show them: a long list is cut.

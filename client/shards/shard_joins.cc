@@ -180,29 +180,34 @@ std::string moment_text(int64_t unix_ms) {
   return fmt::format("{:%F %T %z}", local);
 }
 
-// One line for each group of the slots that the cluster gets: to which moment they go back.
-std::string describe_data(const ShardAdmin& cluster, const SlotMap& planned) {
+// Adds each group of the slots that the cluster gets: to which moment they go back.
+void describe_data(const ShardAdmin& cluster, const SlotMap& planned, JoinReport& report) {
   const ShardRecord& record = cluster.record();
   const SlotCoverage coverage = coverage_of(record, cluster.number(), planned);
   SlotSet rest = planned.slots_of(cluster.number());
-  std::string text =
-      fmt::format("Shard {} gets {}.\n", cluster.number(), plural(rest.size(), "slot"));
-  const auto describe = [&](const SlotSet& slots, std::string_view fate) {
-    if (!(slots & rest).empty()) text += fmt::format("  {}: {}\n", (slots & rest).text(), fate);
-    rest = rest - slots;
+  report.text += fmt::format("Shard {} gets {}.\n", cluster.number(), plural(rest.size(), "slot"));
+  const auto describe = [&](const SlotSet& slots, std::string_view data, std::string_view text,
+                            int64_t unix_ms = 0) {
+    const SlotSet own = slots & rest;
+    if (own.empty()) return;
+    report.text += fmt::format("  {}: {}\n", own.text(), text);
+    report.fates.push_back({cluster.number(), own, data, unix_ms});
+    rest = rest - own;
   };
-  describe(coverage.missing, "not in its data; all their keys are lost");
+  describe(coverage.missing, "none", "not in its data; all their keys are lost");
   // These keys stay, because they may be the only copy.
-  describe(coverage.partial,
+  describe(coverage.partial, "partial",
            "its data are from the middle of their move; keys may be missing or outdated, and a "
            "large value may lack its end and its TTL");
   for (const auto& [slots, unix_ms] : record.restored)
-    describe(slots, "back to " + moment_text(unix_ms));
+    describe(slots, "earlier", "back to " + moment_text(unix_ms), unix_ms);
   if (record.replaced)
-    describe(rest, "back to before these nodes were replaced; all writes since then are lost");
-  describe(rest, record.data_time_ms != 0 ? "back to " + moment_text(record.data_time_ms)
-                                          : "back to the last log entry of its surviving node");
-  return text;
+    describe(rest, "earlier",
+             "back to before these nodes were replaced; all writes since then are lost");
+  describe(rest, "earlier",
+           record.data_time_ms != 0 ? "back to " + moment_text(record.data_time_ms)
+                                    : "back to the last log entry of its surviving node",
+           record.data_time_ms);
 }
 
 // --- create --------------------------------------------------------------------------------------
@@ -253,8 +258,9 @@ Result<SlotMap> restored_slots(const Clusters& clusters) {
   return slots;
 }
 
-Result<std::string> make_ordinary(ShardAdmin& cluster, JoinOptions options) {
-  if (cluster.report().phase == ShardPhase::kSingle) return "The cluster serves all slots.";
+Result<JoinReport> make_ordinary(ShardAdmin& cluster, JoinOptions options) {
+  if (cluster.report().phase == ShardPhase::kSingle)
+    return JoinReport{"The cluster serves all slots."};
   if (!is_restored(cluster)) return cluster.error("needs other shards: give an address of each");
   if (!cluster.record().importing.empty()) {
     return cluster.error(
@@ -271,15 +277,20 @@ Result<std::string> make_ordinary(ShardAdmin& cluster, JoinOptions options) {
   Topology topology{.deployment = random_id(kDeploymentIdDigits)};
   topology.shards[1] = cluster.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
+  JoinReport report;
+  SlotMap planned;
+  planned.assign(SlotSet::all(), {.shard = cluster.number()});
+  describe_data(cluster, planned, report);
   if (!options.dry_run) RAFTKV_TRY(join_as(1, cluster, topology, 0));
-  return fmt::format(
+  report.text += fmt::format(
       "The restored shard {}. Slots whose keys it lacks: {}.",
       options.dry_run ? "would become an ordinary cluster" : "is an ordinary cluster now",
       slots_text(lacking));
+  return report;
 }
 
 // A new deployment id keeps restored shards apart from their originals, which may still run.
-Result<std::string> found_deployment(Clusters& clusters, JoinOptions options) {
+Result<JoinReport> found_deployment(Clusters& clusters, JoinOptions options) {
   if (clusters[0].number() != 1) {
     return std::unexpected("shard 1 is missing: one of the clusters needs the setting shard = 1");
   }
@@ -291,24 +302,25 @@ Result<std::string> found_deployment(Clusters& clusters, JoinOptions options) {
   const auto slots =
       RAFTKV_TRY(restores ? restored_slots(clusters) : equal_shares(clusters, options.force));
   Topology topology{.deployment = random_id(kDeploymentIdDigits), .slots = slots};
-  std::string report;
+  JoinReport report;
   for (ShardAdmin& cluster : clusters) {
     RAFTKV_TRY(check_compatible(cluster, source));
     RAFTKV_TRY(check_same_version(cluster, source));
     list_cluster(topology, cluster);
-    if (restores) report += describe_data(cluster, slots);
+    if (restores) describe_data(cluster, slots, report);
   }
-  if (options.dry_run)
-    return fmt::format("{}The deployment would have {} shards.", report, clusters.size());
+  report.text += fmt::format("The deployment {} {} shards.", options.dry_run ? "would have" : "has",
+                             clusters.size());
+  if (options.dry_run) return report;
   RAFTKV_TRY(join_as(source.number(), source, topology, 0));
   RAFTKV_TRY(join_all(clusters, topology, source.record().shared_version));
-  return fmt::format("{}The deployment has {} shards.{}", report, clusters.size(),
-                     note_on_other_users(clusters, source));
+  report.text += note_on_other_users(clusters, source);
+  return report;
 }
 
 // The first run may have used the grants of the clusters that have not joined, so they get new
 // ones.
-Result<std::string> complete_deployment(Clusters& clusters, JoinOptions options) {
+Result<JoinReport> complete_deployment(Clusters& clusters, JoinOptions options) {
   const std::vector<ShardAdmin*> joined = select(clusters, true);
   const std::vector<ShardAdmin*> candidates = select(clusters, false);
   Topology topology = joined.front()->record().topology;
@@ -333,29 +345,62 @@ Result<std::string> complete_deployment(Clusters& clusters, JoinOptions options)
   if (!options.dry_run) RAFTKV_TRY(exchange_addresses(joined));
   for (const ShardAdmin* candidate : candidates) list_cluster(topology, *candidate);
   RAFTKV_TRY(verify_grants(topology, candidates, joined));
-  if (options.dry_run) return fmt::format("The deployment would have {} shards.", count);
+  if (options.dry_run)
+    return JoinReport{fmt::format("The deployment would have {} shards.", count)};
   if (!candidates.empty()) RAFTKV_TRY(commit_grants(topology, candidates, joined));
   const ReplacementPlan plan = make_plan(topology, joined, candidates);
   RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
-  return fmt::format("The deployment has {} shards.{}", count,
-                     note_on_other_users(clusters, *joined.front()));
+  return JoinReport{fmt::format("The deployment has {} shards.{}", count,
+                                note_on_other_users(clusters, *joined.front()))};
 }
 
 // --- add -----------------------------------------------------------------------------------------
 
+// For a cluster that has the keys or the number of its past.
+std::string advice_to_start_empty(const ShardAdmin& cluster) {
+  std::string text =
+      "To add it as a new shard, stop its nodes, run raftkv-server --set_data_aside with the "
+      "settings of each, start them with a free number as `shard` and without import_rdb, and "
+      "repeat this command";
+  if (cluster.report().keys == 0) return text;
+  return fmt::format(
+      "{0}. If its keys matter, first run raftkv-cli export --nodes {1} --node {1} --shard {2} "
+      "--out FILE, and later raftkv-cli import FILE",
+      text, cluster.nodes().front().to_string(), cluster.number());
+}
+
 // The value has warnings for the user.
 Result<std::string> check_new_shard(ShardAdmin& cluster, ShardAdmin& first,
                                     const Topology& topology, bool force) {
+  const bool is_taken =
+      topology.is_live(cluster.number()) &&
+      (!awaits(topology, cluster.number()) || !topology.slots.slots_of(cluster.number()).empty());
+  const std::string replace = fmt::format("run raftkv-cli shards replace {} --dry_run",
+                                          cluster.nodes().front().to_string());
+  if (is_taken && is_restored(cluster)) {
+    return cluster.error(fmt::format(
+        "was {}, and has a number that is taken. If it is to stand for that shard, {}. {}",
+        cluster.record().replaced ? "replaced" : "restored", replace,
+        advice_to_start_empty(cluster)));
+  }
   if (cluster.number() == 1)
     return cluster.error("needs a number of its own: start it with the setting shard = 2 or more");
-  if (has_joined(cluster)) return cluster.error("belongs to another deployment");
-  if (topology.is_live(cluster.number()) &&
-      (!awaits(topology, cluster.number()) || !topology.slots.slots_of(cluster.number()).empty())) {
+  if (has_joined(cluster)) {
     return cluster.error(
-        "has a number that is taken. Change its setting `shard`; or, if that shard is lost, run "
-        "raftkv-cli shards replace");
+        fmt::format("belongs to another deployment. Check the address; or take it out of that one "
+                    "first: raftkv-cli shards remove {} --nodes {}",
+                    cluster.number(), cluster.nodes().front().to_string()));
   }
-  RAFTKV_TRY(check_empty(cluster));
+  if (is_taken) {
+    return cluster.error(
+        "has a number that is taken. Change its setting `shard`; or, if that shard is lost, " +
+        replace);
+  }
+  if (cluster.report().keys != 0) {
+    return cluster.error(fmt::format("has {}, and a new shard must be empty. {}",
+                                     plural(cluster.report().keys, "key"),
+                                     advice_to_start_empty(cluster)));
+  }
   RAFTKV_TRY(check_compatible(cluster, first));
   RAFTKV_TRY(check_same_version(cluster, first));
   if (!force && cluster.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(cluster, first));
@@ -436,15 +481,14 @@ Result<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardA
 
 }  // namespace
 
-Result<std::string> create_deployment(Clusters clusters, JoinOptions options) {
+Result<JoinReport> create_deployment(Clusters clusters, JoinOptions options) {
   RAFTKV_TRY(sort_by_number(clusters));
   if (std::ranges::any_of(clusters, has_joined)) return complete_deployment(clusters, options);
   return clusters.size() == 1 ? make_ordinary(clusters[0], options)
                               : found_deployment(clusters, options);
 }
 
-Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster,
-                              JoinOptions options) {
+Result<JoinReport> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, JoinOptions options) {
   const auto found = deployment.serving(1);
   if (!found)
     return std::unexpected(found.error().text + ". Give --nodes an address of the deployment");
@@ -455,8 +499,8 @@ Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster,
   const auto warnings =
       RAFTKV_TRY(repeats ? "" : check_new_shard(cluster, first, topology, options.force));
   if (options.dry_run)
-    return fmt::format("{}Shard {} {}.", warnings, number,
-                       repeats ? "has joined already" : "would be added");
+    return JoinReport{fmt::format("{}Shard {} {}.", warnings, number,
+                                  repeats ? "has joined already" : "would be added")};
   if (repeats) {
     RAFTKV_TRY(exchange_addresses({&first, &cluster}));
   } else {
@@ -471,13 +515,13 @@ Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster,
         all.error().text, number));
   }
   const size_t slots = topology.slots.slots_of(number).size();
-  return fmt::format("{}Shard {} serves, and has {} slots.{}{}", warnings, number, slots,
-                     slots == 0 ? " Next: raftkv-cli shards rebalance" : "",
-                     note_on_other_users(joining, first));
+  return JoinReport{fmt::format("{}Shard {} serves, and has {} slots.{}{}", warnings, number, slots,
+                                slots == 0 ? " Next: raftkv-cli shards rebalance" : "",
+                                note_on_other_users(joining, first))};
 }
 
-Result<std::string> replace_shards(DeploymentAdmin& deployment, Clusters clusters,
-                                   JoinOptions options) {
+Result<JoinReport> replace_shards(DeploymentAdmin& deployment, Clusters clusters,
+                                  JoinOptions options) {
   RAFTKV_TRY(sort_by_number(clusters));
   Topology granted = deployment.topology();
   for (const ShardAdmin* joined : select(clusters, true)) {
@@ -502,16 +546,18 @@ Result<std::string> replace_shards(DeploymentAdmin& deployment, Clusters cluster
     // The survivors ignore the old groups from now on, so only this plan is final.
     plan = make_plan(granted, survivors, candidates);
   }
-  std::string report;
+  JoinReport report;
   for (const ShardAdmin* candidate : candidates)
-    report += describe_data(*candidate, plan.topology.slots);
-  if (candidates.empty()) report = "These clusters have joined already, so nothing is replaced.\n";
-  if (options.dry_run) return report + "Nothing was changed.";
+    describe_data(*candidate, plan.topology.slots, report);
+  if (candidates.empty())
+    report.text = "These clusters have joined already, so nothing is replaced.\n";
+  if (options.dry_run) return JoinReport{report.text + "Nothing was changed.", report.fates};
   RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
-  return report +
-         "All shards serve. Keep the old nodes stopped: one that reaches no other shard would "
-         "still serve its clients. Next: raftkv-cli backup" +
-         note_on_other_users(clusters, *survivors.front());
+  report.text +=
+      "All shards serve. Keep the old nodes stopped: one that reaches no other shard would "
+      "still serve its clients. Next: raftkv-cli backup" +
+      note_on_other_users(clusters, *survivors.front());
+  return report;
 }
 
 }  // namespace raftkv::client

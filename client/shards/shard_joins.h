@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/error.h"
@@ -15,15 +16,26 @@ struct JoinOptions {
   bool dry_run = false;  // only checks, and describes what would happen
 };
 
-// The value of each is a text for the user.
+// What some slots of a restored shard or a replacement are left with.
+struct SlotFate {
+  uint32_t shard = 0;
+  SlotSet slots{};
+  std::string_view data{};  // "none", "partial", or "earlier": a state of the past
+  int64_t unix_ms = 0;      // of that state; 0: not known
+};
+
+struct JoinReport {
+  std::string text{};  // for the user; it describes the fates, too
+  std::vector<SlotFate> fates{};
+};
 
 // Joins empty clusters with equal shares of the slots, or restored shards with their own slots.
 // Shards that have joined already learn each other's present addresses.
-Result<std::string> create_deployment(std::vector<ShardAdmin> clusters, JoinOptions options);
+Result<JoinReport> create_deployment(std::vector<ShardAdmin> clusters, JoinOptions options);
 // The new shard gets no slot.
-Result<std::string> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, JoinOptions options);
+Result<JoinReport> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, JoinOptions options);
 // Gives the numbers and slots of lost shards to restored or empty clusters.
-Result<std::string> replace_shards(DeploymentAdmin& deployment, std::vector<ShardAdmin> clusters,
-                                   JoinOptions options);
+Result<JoinReport> replace_shards(DeploymentAdmin& deployment, std::vector<ShardAdmin> clusters,
+                                  JoinOptions options);
 
 }  // namespace raftkv::client

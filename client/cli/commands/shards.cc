@@ -14,17 +14,28 @@ namespace raftkv::client {
 namespace {
 
 int print_shards_outcome(const Console& console, const CommonFlags& common,
-                         const Result<std::string>& outcome, int failure) {
+                         const Result<JoinReport>& outcome, bool dry_run, int failure) {
   if (!outcome) {
     report_error(console, common, outcome.error().text);
     return failure;
   }
-  console.out(common.json ? dump({{"ok", true}, {"result", *outcome}}) : *outcome + "\n");
+  nlohmann::json fates = nlohmann::json::array();
+  for (const SlotFate& fate : outcome->fates) {
+    fates.push_back(
+        {{"shard", fate.shard},
+         {"slots", fate.slots.text()},
+         {"data", fate.data},
+         {"time_ms", fate.unix_ms == 0 ? nlohmann::json() : nlohmann::json(fate.unix_ms)}});
+  }
+  console.out(
+      common.json
+          ? dump({{"ok", true}, {"result", outcome->text}, {"dry_run", dry_run}, {"slots", fates}})
+          : outcome->text + "\n");
   return kExitOk;
 }
 
 std::string shard_activity_text(const ShardReport& report) {
-  std::string text(name_of(report.phase));
+  std::string text(report.record.replaced ? "replaced" : name_of(report.phase));
   if (!report.record.importing.empty()) {
     text += ", imports " + slots_text(report.record.importing);
     if (report.import_idle_ms >= 10'000)
@@ -42,6 +53,8 @@ class ShardsListCommand : public CliCommand {
     auto deployment = DeploymentAdmin::open(nodes, common.timeout());
     if (!deployment) return report_error(console, common, deployment.error().text);
     const Topology& topology = deployment->topology();
+    if (!deployment->outdated_nodes().empty())
+      console.err(fmt::format("raftkv-cli shards: {}\n", deployment->outdated_nodes()));
     std::string errors;
     for (const auto& [number, shard] : deployment->shards()) {
       add_shard_row(number, shard, topology);
@@ -138,8 +151,8 @@ class ShardsJoinCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const auto finish = [&](const Result<std::string>& outcome, int failure) {
-      return print_shards_outcome(console, common, outcome, failure);
+    const auto finish = [&](const Result<JoinReport>& outcome, int failure) {
+      return print_shards_outcome(console, common, outcome, options_.dry_run, failure);
     };
     if (kind_ == Kind::kReplace && !accepts_loss_ && !options_.dry_run) {
       return finish(std::unexpected("the writes that these clusters lack will be lost for good. "
