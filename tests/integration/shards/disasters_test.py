@@ -1,12 +1,17 @@
 """The operator's pages with two shards: a drill, a mistaken replacement, a loss after a move, a dead node."""
 
+import datetime
+import glob
+import json
 import re
 import subprocess
+import time
 from pathlib import Path
+from unittest import mock
 
 from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
 from tests.harness.shards import Deployment, shard_state
-from tests.integration.shards.files_test import FilesTestCase, contents
+from tests.integration.shards.files_test import LIBRARY, FilesTestCase, contents, offline
 from tests.integration.shards.monitoring_test import fetch, status
 
 ACCEPT = "--yes_i_accept_data_loss"
@@ -31,16 +36,72 @@ class Replacements(FilesTestCase):
 
         original.nodes[0].kill()
         self.assertRegex(self.deployment.change("replace", self.deployment.address_of(2), "--dry_run"), r"8192-16383: back to 20\d\d-")
+        preview = self.cli("shards", "replace", self.deployment.address_of(2), "--dry_run")
+        self.assertTrue(preview["dry_run"])
+        self.assertEqual(preview["slots"], [{"shard": 2, "slots": "8192-16383", "data": "earlier", "time_ms": mock.ANY}])
+        self.assertAlmostEqual(preview["slots"][0]["time_ms"] / 1000, time.time(), delta=300)
         self.deployment.change("replace", self.deployment.address_of(2), ACCEPT)
         self.assertEqual(set(contents(self.deployment).values()), {b"first", b"second"})
         self.assertEqual(contents(self.deployment).keys(), backed_up.keys())
         original.start()
         until(lambda: shard_state(original)["phase"] == "detached", 10, "the old group hears that it was replaced")
+        listed = original.run_cli("shards", "--json")
+        self.assertIn("former node of shard 2, which was replaced. Stop", listed.stderr)
+        self.assertEqual(json.loads(listed.stdout)["shards"][1]["leader"], self.deployment.address_of(2))
 
         copy.nodes[0].kill()
         self.shards[2] = original
         self.deployment.change("replace", self.deployment.address_of(2), ACCEPT)
         self.assertEqual(contents(self.deployment), self.data)
+
+    def test_a_time_between_the_archives_of_a_shard_and_its_replacement_leads_to_times_that_work(self):
+        self.start(2)
+        self.follow()
+        self.wait_archived(1, 2)
+        before = self.data
+        self.shards[2].nodes[0].kill()
+        self.start_restored("copy")
+        lost = datetime.datetime.now(datetime.UTC).isoformat()
+        self.deployment.change("replace", self.deployment.address_of(2), ACCEPT)
+        self.wait_archived(1, 2)
+        self.assertRegex(offline("backup", "list", self.archive).stdout, "\nreplaced  20.* to 20")
+        refused = offline("restore", self.archive, "--out", f"{self.folder}/no.rdb", "--until", lost)
+        earlier, later = re.findall(r"--until '(.*?)'", refused.stderr)
+        for name, moment in (("earlier", earlier), ("later", later)):
+            self.assertEqual(self.imported(self.restore(name, "--until", moment)), before)
+
+    def test_a_shard_that_was_removed_by_force_is_told_how_to_be_added_again(self):
+        self.start(1)
+        removed = self.deployment.add(2)
+        node = removed.nodes[0]
+        node.kill()
+        self.deployment.change("remove", 2, "--force")
+        removed.start()
+        until(lambda: shard_state(removed)["phase"] == "detached", 10, "it hears that it was removed")
+        until(lambda: re.search("no slots, so nothing is lost.*shards add", str(status(node)["findings"])), 10, "fitting advice")
+        self.assertIn("which was removed", removed.run_cli("shards").stderr)
+
+    def test_shards_add_says_what_to_do_with_a_restored_shard(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        original = self.shards[2]
+        copy = self.start_restored("copy")
+        address = self.deployment.address_of(2)
+        self.assertIn(f"shards replace {address} --dry_run", self.deployment.run_cli("shards", "add", address).stderr)
+        self.shards[2] = original
+        self.deployment.change("remove", 2)
+        self.shards[2] = copy
+        refusal = self.deployment.run_cli("shards", "add", address).stderr
+        self.assertIn("raftkv-server --set_data_aside", refusal)
+        saved = offline(*re.search(r"raftkv-cli (export .*) FILE, and", refusal)[1].split(), f"{self.folder}/saved.rdb")
+        self.assertEqual(saved.returncode, 0, saved.stderr)
+        node = copy.nodes[0]
+        node.terminate()
+        copy.flags[:] = [flag for flag in copy.flags if not flag.startswith("--import_rdb")]
+        subprocess.run([*node.arguments(), "--set_data_aside"], check=True, capture_output=True)
+        copy.start()
+        self.deployment.change("add", address, "--force")
+        self.assertGreater(self.cli("import", f"{self.folder}/saved.rdb")["imported"], 0)
 
     def test_a_replacement_gets_each_slot_from_the_archive_with_its_newest_state(self):
         self.start(2)
@@ -88,7 +149,68 @@ class Replacements(FilesTestCase):
             self.assertEqual({key: scratch.call("GET", key) for key in scratch.call("KEYS", "*")}, self.data)
 
 
+class Losses(FilesTestCase):
+    def age_a_backup(self, *flags):
+        """Afterwards --keep=1s needs nothing from before this call."""
+        self.cli("backup", "--to", self.archive, *flags)
+        begun = time.monotonic()
+        until(lambda: time.monotonic() > begun + 2, 10, "the snapshot is older than the period", pause=0.1)
+
+    def test_keep_removes_nothing_while_moved_keys_have_no_other_backup(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.deployment.change("move", "0-4095", "--to", 2)
+        self.age_a_backup("--shard=1")
+        keep = ("backup", "--to", self.archive, "--keep=1s", "--shard=1")
+        self.assertIn("shard 2 has no backup since it got slots", self.deployment.run_cli(*keep).stderr)
+        self.shards[2].nodes[0].kill()
+        self.assertIn("shard 2 can't be reached", self.deployment.run_cli(*keep).stderr)
+        moved = self.restore("moved", "--shard=2", "--slots=0-4095,8192-16383")
+        self.shards[2].start()
+        self.assertEqual(self.imported(moved).keys(), set(self.shards[2].call("KEYS", "*")))
+        self.cli("backup", "--to", self.archive, "--shard=2")
+        self.assertGreater(self.cli(*keep)["removed_files"], 0)
+
+    def test_a_dry_run_of_keep_names_the_new_beginning_of_each_archive(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.age_a_backup()
+        files = glob.glob(f"{self.archive}/*/*")
+        keep = ("backup", "--to", self.archive, "--keep=1s")
+        self.assertRegex(self.deployment.run_cli(*keep, "--dry_run").stdout, "shard 2: .* slots 8192-16383 would begin at 20")
+        previews = self.cli(*keep, "--dry_run", "--follow")["shards"]
+        self.assertEqual(glob.glob(f"{self.archive}/*/*"), files)
+        for preview, done in zip(previews, self.cli(*keep)["shards"], strict=True):
+            self.assertLess(preview["begins_ms"], preview["would_begin_ms"])
+            self.assertEqual(preview["removed_files"], done["removed_files"])
+
+    def test_a_dry_run_of_import_names_what_would_be_overwritten(self):
+        self.start(2)
+        self.write({b"large": b"x" * (5 << 20)})
+        self.shards[1].call("FUNCTION", "LOAD", LIBRARY)
+        self.cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.write({b"key:1": b"second", b"key:2": None, b"large": b"y"})
+        self.shards[1].call("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("hello", "bye"))
+        dry_run = ("import", *self.files("dump"), "--replace", "--dry_run")
+        self.assertIn("Of 101 keys, 2 would be overwritten", self.deployment.run_cli(*dry_run).stdout)
+        preview = self.cli(*dry_run)
+        self.assertEqual((preview["existing"], preview["libraries_existing"]), (2, [mock.ANY]))
+        self.assertIn("key:1", str(preview["some_existing"]))
+        self.assertEqual(contents(self.deployment), self.data)
+        self.assertEqual(self.shards[1].call("FCALL", "greet", 0), b"bye")
+
+
 class OneView(FilesTestCase):
+    def test_only_the_silent_shard_is_unhealthy(self):
+        self.start(3)
+        self.shards[3].nodes[0].kill()
+        for number in (1, 2):
+            node = self.shards[number].nodes[0]
+            until(lambda node=node: status(node)["findings"][0]["rule"] == "shard-silent", 20, f"{node} misses shard 3", pause=0.1)
+        until(lambda: all(shard["problem"] for shard in status(node)["shards"][:2]), 10, "both summaries name it", pause=0.1)
+        healthy = re.findall(r'shard_healthy\{other="(\d)".*\} (\d)', fetch(node, "/metrics")[1])
+        self.assertEqual(dict(healthy), {"1": "1", "2": "1", "3": "0"})
+
     def test_a_shard_without_the_backup_of_the_others_is_a_warning_everywhere(self):
         self.start(1)
         self.cli("backup", "--to", self.archive)

@@ -1,4 +1,4 @@
-"""The operator's routine procedures with two shards: new addresses, a new secret, an upgrade, a lost quorum."""
+"""The operator's routine procedures with two shards: new addresses, a new secret or password, an upgrade, a lost quorum."""
 
 import json
 import secrets
@@ -26,9 +26,8 @@ class Procedures(unittest.TestCase):
         self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
         self.assertEqual(self.shards[2].call("ACL", "SETUSER", secrets.token_hex(4)), "OK")
 
-    def test_the_addresses_of_all_shards_change(self):
-        self.start()
-        moved = {number: Cluster(1, old.flags, old.home) for number, old in self.shards.items()}
+    def change_addresses(self, *numbers):
+        moved = {number: Cluster(1, self.shards[number].flags, self.shards[number].home) for number in numbers}
         for number, cluster in moved.items():
             self.shards[number].nodes[0].kill()
             cluster.probe = ("RAFT.SHARD", "STATE")
@@ -38,9 +37,21 @@ class Procedures(unittest.TestCase):
             update = ("members", "update", "--id=1", "--client=%s:%d" % node.address, f"--peer={node.host}:{node.peer_port}")
             done = cluster.run_cli(*update)
             self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_the_addresses_of_one_shard_change(self):
+        self.start()
+        for number, other in ((2, 1), (1, 2)):
+            self.change_addresses(number)
+            node, key, address = self.shards[other].nodes[0], self.keys[number - 1], self.shards[number].nodes[0].address
+            until(lambda node=node, key=key, address=address: moved_to(node.call("GET", key)) == address, 10, "the new address")
+            self.assert_all_is_well()
+
+    def test_the_addresses_of_all_shards_change(self):
+        self.start()
+        self.change_addresses(1, 2)
         self.assertIn("shards create", self.deployment.run_cli("doctor", "--timeout_ms=500").stdout)
         self.deployment.create()
-        self.assertEqual(moved_to(moved[1].nodes[0].call("GET", self.keys[1])), moved[2].nodes[0].address)
+        self.assertEqual(moved_to(self.shards[1].nodes[0].call("GET", self.keys[1])), self.shards[2].nodes[0].address)
         self.assert_all_is_well()
 
     def test_the_secret_changes(self):
@@ -53,6 +64,13 @@ class Procedures(unittest.TestCase):
                 shard.nodes[0].terminate()
                 shard.start()
                 self.assert_all_is_well()
+
+    def test_a_password_changes_at_either_shard(self):
+        self.start()
+        for number, rule, valid in ((1, ">old", {"old"}), (2, ">new", {"old", "new"}), (2, "<old", {"new"})):
+            self.assertEqual(self.shards[number].call("ACL", "SETUSER", "app", "on", rule), "OK")
+            for node in self.deployment.nodes:
+                self.assertEqual({word for word in ("old", "new") if node.call("AUTH", "app", word) == "OK"}, valid)
 
     def test_an_upgrade_finishes_only_when_all_shards_run_the_new_release(self):
         self.start()
@@ -78,9 +96,15 @@ class Procedures(unittest.TestCase):
         self.assertEqual(versions(), [version + 1 for version in before])
         self.assert_all_is_well()
 
-    def test_a_shard_loses_its_quorum(self):
+    def test_shard_1_loses_its_quorum(self):
+        self.lose_quorum(1, other=2)
+
+    def test_shard_2_loses_its_quorum(self):
+        self.lose_quorum(2, other=1)
+
+    def lose_quorum(self, number, other):
         self.start(nodes=3)
-        lost = self.shards[2]
+        lost = self.shards[number]
         survivor = lost.wait_leader()
         lost.kill_all()
         for node in lost.nodes:
@@ -89,9 +113,10 @@ class Procedures(unittest.TestCase):
         subprocess.run([*survivor.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
         lost.nodes = [survivor]
         lost.start()
-        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.deployment.change("replace", self.deployment.address_of(number), "--yes_i_accept_data_loss")
         self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
-        until(lambda: len(self.shards[1].call("CLUSTER", "NODES").splitlines()) == 4, 10, "shard 1 lists the one node")
+        until(lambda: len(self.shards[other].call("CLUSTER", "NODES").splitlines()) == 4, 10, "the other lists the one node")
+        self.assertEqual(self.shards[other].call("ACL", "SETUSER", "later"), "OK")
 
 
 if __name__ == "__main__":
