@@ -16,6 +16,9 @@ inline constexpr std::string_view kWrites = "WRITES";
 
 // A command among those. Its argument is a replication offset, up to which all writes have come.
 inline constexpr std::string_view kOffset = "OFFSET";
+// This word and the results of a write's regular expressions (pattern_results.h) come before that
+// write. The mover passes them on, and the target takes them instead of running the patterns.
+inline constexpr std::string_view kPatterns = "PATTERNS";
 
 // The progress text of the target's last batch, after which the mover hands the slots off.
 inline constexpr std::string_view kFinalBatch = "final";

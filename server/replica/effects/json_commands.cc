@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <ranges>
+#include <string>
+#include <vector>
 
 namespace raftkv::server {
 namespace {
@@ -23,54 +25,93 @@ bool is_portable_new_name(std::string_view quoted) {
   return is_portable_name(quoted) && quoted.find_first_of("/~") == quoted.npos;
 }
 
-bool has_portable_names(const JsonChange& change) {
-  return is_portable_name(change.name) &&
-         std::ranges::all_of(change.inserted, is_portable_new_name, &data::json::Value::name) &&
-         std::ranges::all_of(change.children | std::views::values, has_portable_names);
-}
+class JsonPatchWriter {
+ public:
+  using Value = data::json::Value;
 
-void append_insertion(std::vector<JsonCommand>& commands, const std::string& path,
-                      const JsonChange& array) {
-  const bool appends = array.insert_at == data::json::Patch::kEnd;
-  JsonCommand command{appends ? "JSON.ARRAPPEND" : "JSON.ARRINSERT", {path}};
-  if (!appends) command.arguments.push_back(std::to_string(array.insert_at));
-  for (const data::json::Value& element : array.inserted)
-    command.arguments.push_back(element.text());
-  commands.push_back(std::move(command));
-}
+  JsonPatchWriter(RecordingWriter& out, uint32_t database, std::string_view key)
+      : out_(out), database_(database), key_(key) {}
 
-// The order keeps the indexes of the patch valid. It also adds members before it removes others,
-// because Redis deletes a key whose root JSON.DEL leaves empty.
-void append_change(std::vector<JsonCommand>& commands, const std::string& path,
-                   const JsonChange& change) {
-  if (change.erased) return commands.push_back({"JSON.DEL", {path}});
-  if (!change.replacement.empty())
-    return commands.push_back({"JSON.SET", {path, std::string(change.replacement)}});
-  const bool adds_elements = !change.inserted.empty() && change.inserted.front().name().empty();
-  if (!adds_elements) {
-    for (const data::json::Value& member : change.inserted)
-      commands.push_back({"JSON.SET", {fmt::format("{}[{}]", path, member.name()), member.text()}});
+  // Sends the changed container or scalar `now`. True if it is sent as a whole.
+  bool send_changed(const std::string& path, const JsonChange& change, const Value& now) {
+    if (!change.replacement.empty() || is_sent_whole(path, change)) {
+      set(path, now);
+      return true;
+    }
+    // Members are added before others go: Redis deletes a key whose root JSON.DEL leaves empty.
+    if (now.is_object()) {
+      for (const Value& member : change.inserted)
+        set(fmt::format("{}[{}]", path, member.name()), member);
+    }
+    data::json::Children at(now);
+    uint32_t erased = 0;
+    for (const auto& [old_index, child] : change.children) {
+      if (!change.keeps(old_index)) continue;
+      const uint32_t index = old_index - erased;
+      const std::string child_path =
+          fmt::format("{}[{}]", path, child.name.empty() ? std::to_string(index) : child.name);
+      if (child.erased) {
+        out_.add(database_, {"JSON.DEL", key_, child_path});
+        ++erased;
+        continue;
+      }
+      const size_t inserted = old_index >= change.insert_at ? change.inserted.size() : 0;
+      at.skip(index + inserted - change.keep_begin - at.index());
+      send_changed(child_path, child, *at);
+    }
+    if (now.is_array() && !change.inserted.empty()) insert(path, change);
+    if (change.trims()) {
+      out_.add(database_, {"JSON.ARRTRIM", key_, path, std::to_string(change.keep_begin),
+                           std::to_string(change.keep_end - 1)});
+    }
+    return false;
   }
-  for (const auto& [index, child] : std::views::reverse(change.children)) {
-    const std::string step = child.name.empty() ? std::to_string(index) : child.name;
-    append_change(commands, fmt::format("{}[{}]", path, step), child);
+
+  void set(const std::string& path, const Value& value) {
+    if (out_.has_room_for(value.text_bytes()))
+      out_.add(database_, {"JSON.SET", key_, path, value.text()});
   }
-  if (adds_elements) append_insertion(commands, path, change);
-  if (change.trims()) {
-    commands.push_back(
-        {"JSON.ARRTRIM",
-         {path, std::to_string(change.keep_begin), std::to_string(change.keep_end - 1)}});
+
+ private:
+  // True if no path can name a changed child, or if repeating the key and the path for each would
+  // take more bytes than the container has.
+  bool is_sent_whole(const std::string& path, const JsonChange& container) const {
+    constexpr size_t kBytesPerCommand = 32;
+    const bool adds_members = !container.inserted.empty() && !container.inserted[0].name().empty();
+    const size_t commands =
+        container.children.size() + (adds_members ? container.inserted.size() : 0);
+    return (commands > 1 &&
+            commands * (kBytesPerCommand + key_.size() + path.size()) > container.old_bytes) ||
+           !std::ranges::all_of(container.inserted, is_portable_new_name, &Value::name) ||
+           !std::ranges::all_of(container.children | std::views::values, is_portable_name,
+                                &JsonChange::name);
   }
-}
+
+  void insert(const std::string& path, const JsonChange& array) {
+    const bool appends = array.insert_at == data::json::Patch::kEnd;
+    const std::string index = std::to_string(array.insert_at);
+    std::vector<std::string_view> words = {appends ? "JSON.ARRAPPEND" : "JSON.ARRINSERT", key_,
+                                           path};
+    if (!appends) words.push_back(index);
+    for (const Value& element : array.inserted) words.push_back(element.packed_text());
+    out_.add(database_, words);
+  }
+
+  RecordingWriter& out_;
+  const uint32_t database_;
+  const std::string_view key_;
+};
 
 }  // namespace
 
-void append_json_commands(std::vector<JsonCommand>& commands, const data::Json& document,
-                          const data::json::Patch* patch) {
+bool add_json_commands(RecordingWriter& out, uint32_t database, std::string_view key,
+                       const data::Json& document, const data::json::Patch* patch) {
+  JsonPatchWriter writer(out, database, key);
   const data::json::Value root = document.root();
-  if (patch != nullptr && data::json::Children(root) && has_portable_names(patch->root()))
-    return append_change(commands, "$", patch->root());
-  commands.push_back({"JSON.SET", {"$", root.text()}});
+  if (patch != nullptr && data::json::Children(root))
+    return writer.send_changed("$", patch->root(), root);
+  writer.set("$", root);
+  return true;
 }
 
 }  // namespace raftkv::server

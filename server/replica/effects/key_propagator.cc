@@ -56,6 +56,23 @@ void KeyPropagator::send_each(std::string_view command, Words words) {
   out_.add(database_, words);
 }
 
+// A short command, such as SPOP, may change more elements than fit into a log entry of a shard.
+void KeyPropagator::send_in_slices(std::string_view command, const Words& words,
+                                   size_t words_per_element) {
+  constexpr size_t kSliceBytes = size_t{256} << 10;
+  constexpr size_t kBytesPerWord = 12;
+  Words slice;
+  size_t bytes = 0;
+  for (const std::string_view word : words) {
+    slice.push_back(word);
+    bytes += word.size() + kBytesPerWord;
+    if (bytes < kSliceBytes || slice.size() % words_per_element != 0) continue;
+    send_each(command, std::exchange(slice, {}));
+    bytes = 0;
+  }
+  send_each(command, std::move(slice));
+}
+
 // Sends a command of Redis 8.8 inside of a script that ignores errors. All replicas get the same
 // bytes, and an older one would discard a whole transaction for a command that it does not know.
 void KeyPropagator::send_if_known(ReplicationObstacle obstacle,
@@ -131,7 +148,7 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
   switch (data::type_of(*entry_)) {
     case data::Type::kBloom:
       if (edited.created) send({"BF.LOADCHUNK", key_, "1", empty_bloom_header(entry_)});
-      return send_each("BF.MADD", elements);
+      return send_in_slices("BF.MADD", elements);
     case data::Type::kHash:
       return send_fields(elements);
     case data::Type::kSet:
@@ -142,7 +159,9 @@ void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
       send_entries(edited, trimmed);
       return send_groups(edited);
     case data::Type::kJson:
-      return send_json(edited);
+      // Valkey drops the TTL of a document whose root is set.
+      if (edited.json_root_set && data::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
+      return;
     case data::Type::kString:
     case data::Type::kList:
       return send_value();
@@ -166,7 +185,7 @@ void KeyPropagator::send_fields(const Words& fields) {
     const data::TimeMs expiry = hash.expiry(field);
     if (expiry != data::kNoExpiry) expiring[expiry].push_back(field);
   }
-  send_each("HSET", std::move(pairs));
+  send_in_slices("HSET", pairs, 2);
   for (auto& [expiry, words] : expiring) {
     out_.add_obstacle(ReplicationObstacle::field_ttls(key_));
     const std::string time = unix_text(expiry);
@@ -174,7 +193,7 @@ void KeyPropagator::send_fields(const Words& fields) {
     words.insert(words.begin(), {time, "FIELDS", count});
     send_each("HPEXPIREAT", std::move(words));
   }
-  send_each("HDEL", std::move(gone));
+  send_in_slices("HDEL", gone);
 }
 
 void KeyPropagator::send_members(const Words& members) {
@@ -183,8 +202,8 @@ void KeyPropagator::send_members(const Words& members) {
   Words gone;
   for (const std::string_view member : members)
     (set.has(member) ? present : gone).push_back(member);
-  send_each("SADD", std::move(present));
-  send_each("SREM", std::move(gone));
+  send_in_slices("SADD", present);
+  send_in_slices("SREM", gone);
 }
 
 void KeyPropagator::send_scores(const Words& members) {
@@ -202,8 +221,8 @@ void KeyPropagator::send_scores(const Words& members) {
     data::ScoreBuffer buffer;
     pairs.insert(pairs.end(), {scores.emplace_back(data::score_text(*score, buffer)), member});
   }
-  send_each("ZADD", std::move(pairs));
-  send_each("ZREM", std::move(gone));
+  send_in_slices("ZADD", pairs, 2);
+  send_in_slices("ZREM", gone);
 }
 
 void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
@@ -315,16 +334,6 @@ void KeyPropagator::send_consumer_times(const EditedKey::Consumer& consumer) {
   Words words = {groups.name_of(consumer.group), consumer.name, "0", "0-0", "SEEN", seen};
   if (was_active) words.insert(words.end(), {"ACTIVE", active});
   send_each("XCLAIM", std::move(words));
-}
-
-void KeyPropagator::send_json(const EditedKey& edited) {
-  bool replaced = false;
-  for (const auto& [name, arguments] : edited.json_commands) {
-    send_each(name, Words(arguments.begin(), arguments.end()));
-    replaced |= name == std::string_view("JSON.SET") && arguments.front() == "$";
-  }
-  // Valkey drops the TTL of a document whose root is set.
-  if (replaced && data::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
 }
 
 }  // namespace raftkv::server

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "server/command/core/command.h"
-#include "server/replica/effects/json_commands.h"
 #include "server/replica/effects/recording.h"
 #include "storage/data/primitives/stream_id.h"
 
@@ -21,6 +20,7 @@ struct EditedKey {
   std::string key;
   bool created = false;  // by this write
   std::vector<std::string> elements{};
+  size_t element_bytes = 0;  // of their memory
   std::vector<data::StreamId> added{};
   std::vector<data::StreamId> erased{};
   // Changes of stream consumer groups, by group number. `moved`: the last delivered ID has changed.
@@ -42,7 +42,9 @@ struct EditedKey {
   std::vector<Message> messages{};
   bool messages_cleared = false;
   bool duplicate_counted = false;
-  std::vector<JsonCommand> json_commands{};
+  // The commands for a JSON document are written while it changes.
+  bool json_changed = false;
+  bool json_root_set = false;
 };
 
 // Writes the commands that bring one key up to date on an external replica; DEL if it is absent.
@@ -63,6 +65,7 @@ class KeyPropagator {
   void send(std::initializer_list<std::string_view> words) { out_.add(database_, words); }
   void send_if_known(ReplicationObstacle obstacle, std::initializer_list<std::string_view> words);
   void send_each(std::string_view command, Words words);
+  void send_in_slices(std::string_view command, const Words& words, size_t words_per_element = 1);
   std::string unix_text(data::TimeMs time) const { return std::to_string(context_.to_unix(time)); }
 
   void send_string();
@@ -76,7 +79,6 @@ class KeyPropagator {
   void send_groups(const EditedKey& edited);
   void send_delivery(uint64_t group, data::StreamId id);
   void send_consumer_times(const EditedKey::Consumer& consumer);
-  void send_json(const EditedKey& edited);
 
   const DataContext& context_;
   const uint32_t database_;

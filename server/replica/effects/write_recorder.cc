@@ -2,9 +2,35 @@
 
 #include <algorithm>
 
+#include "base/shard/mover_frames.h"
 #include "server/command/core/local_text.h"
+#include "server/command/core/pattern_results.h"
+#include "server/replica/effects/json_commands.h"
 
 namespace raftkv::server {
+namespace {
+
+// While it exists, memory is not charged to the write: the recording has a limit of its own, and
+// must not make the write fail. No check point throws meanwhile, so the ceiling may pause even
+// inside of its guard(). All that the recorder allocates or frees is in such a scope. They do not
+// nest.
+class Uncharged {
+ public:
+  explicit Uncharged(MemoryCeiling* ceiling) : ceiling_(ceiling) {
+    if (ceiling_ != nullptr) ceiling_->pause();
+  }
+  ~Uncharged() {
+    if (ceiling_ != nullptr) ceiling_->resume();
+  }
+  Uncharged(const Uncharged&) = delete;
+  Uncharged& operator=(const Uncharged&) = delete;
+
+ private:
+  const MemoryCeiling::UninterruptibleScope uninterruptible_;
+  MemoryCeiling* const ceiling_;
+};
+
+}  // namespace
 
 template <typename Send>
 void WriteRecorder::for_writers_of(std::string_view key, Send send) {
@@ -22,9 +48,12 @@ void WriteRecorder::send_command(uint32_t database, Args words) {
 
 // --- while the write runs ------------------------------------------------------------------------
 
-KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
+KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next, uint32_t database,
+                                  MemoryCeiling* ceiling) {
   propagation_ = form;
   next_ = next;
+  database_ = database;
+  ceiling_ = ceiling;
   if (form == Propagation::kElements || form == Propagation::kExpiration) {
     EditWatcher::current = this;
   }
@@ -34,6 +63,7 @@ KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
 void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                                  std::string_view key) {
   if (next_ != nullptr) next_->on_key_event(database, event_class, event, key);
+  const Uncharged uncharged(ceiling_);
   const std::string_view deletion[] = {"DEL", key};
   // Sends DEL for an expired key: a Redis replica never expires keys itself, and the commands from
   // its master would still see the key.
@@ -51,24 +81,76 @@ void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std:
 }
 
 void WriteRecorder::all_changed(const AffectedDatabases& databases) {
+  if (next_ != nullptr) next_->all_changed(databases);
+  const Uncharged uncharged(ceiling_);
   if (propagation_ != Propagation::kVerbatim) {
     out_.add_obstacle(ReplicationObstacle::for_all(
         "a write has replaced whole databases, and has no form for replicas"));
   }
   if (moving_slots_)
     moving_out_.add_obstacle(ReplicationObstacle::for_all("a database was flushed"));
-  if (next_ != nullptr) next_->all_changed(databases);
 }
 
 void WriteRecorder::on_edit_begin(std::string_view key) {
   if (!edits_.empty() && edits_.back().key == key) return;
+  const Uncharged uncharged(ceiling_);
   const bool created = !events_.empty() && events_.back().key == key && events_.back().created;
   edits_.push_back({std::string(key), created});
 }
 
 void WriteRecorder::on_element_change(std::string_view name) {
-  std::vector<std::string>& elements = edits_.back().elements;
-  if (elements.empty() || elements.back() != name) elements.emplace_back(name);
+  EditedKey& edited = edits_.back();
+  if (!edited.elements.empty() && edited.elements.back() == name) return;
+  const Uncharged uncharged(ceiling_);
+  edited.element_bytes += sizeof(std::string) + name.size();
+  bool wanted = false;
+  for_writers_of(edited.key,
+                 [&](RecordingWriter& out) { wanted |= out.has_room_for(edited.element_bytes); });
+  if (wanted) edited.elements.emplace_back(name);
+}
+
+void WriteRecorder::entry_added(data::StreamId id) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().added.push_back(id);
+}
+
+void WriteRecorder::entry_erased(data::StreamId id) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().erased.push_back(id);
+}
+
+void WriteRecorder::group_added(uint64_t group) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().groups.push_back(group);
+}
+
+void WriteRecorder::on_group_position_change(uint64_t group) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().moved.push_back(group);
+}
+
+void WriteRecorder::consumer_seen(uint64_t group, std::string_view name, bool added) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().consumers.push_back({group, std::string(name), added});
+}
+
+void WriteRecorder::on_pending_entry_change(uint64_t group, data::StreamId id) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().pending.emplace_back(group, id);
+}
+
+void WriteRecorder::message_added(std::string_view producer, std::string_view name,
+                                  data::StreamId id) {
+  const Uncharged uncharged(ceiling_);
+  edits_.back().messages.push_back({std::string(producer), std::string(name), id});
+}
+
+// The patch does not outlive the handler, so its commands are written now.
+void WriteRecorder::json_changed(const data::Json* document, const data::json::Patch* patch) {
+  const Uncharged uncharged(ceiling_);
+  EditedKey& edited = edits_.back();
+  edited.json_changed = true;
+  edited.json_root_set |= add_json_commands(out_, database_, edited.key, *document, patch);
 }
 
 // Sends HDEL for the expired fields of a hash. If all have expired there is no edit: DEL follows.
@@ -82,19 +164,16 @@ void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key)
 
 // --- afterwards ----------------------------------------------------------------------------------
 
-void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* ceiling) {
+void WriteRecorder::end(const DataContext* context, bool failed) {
   EditWatcher::current = nullptr;
+  const Uncharged uncharged(ceiling_);
   // A write that fails may still have deleted keys or fields that had expired. The replica must not
   // get the command itself.
   if (context != nullptr && (!failed || propagation_ == Propagation::kElements)) {
-    // Pauses the write's memory limit: the recording has its own, and must not make the write fail.
-    if (ceiling != nullptr) ceiling->pause();
     report_module_types(*context);
     send(*context);
-    if (ceiling != nullptr) ceiling->resume();
   }
-  // Frees the vectors instead of clearing them: the MemoryCeiling has counted their allocations,
-  // and must see them freed.
+  // Frees the vectors, which may be large.
   events_ = std::vector<Event>();
   edits_ = std::vector<EditedKey>();
 }
@@ -157,7 +236,18 @@ void WriteRecorder::send_unblocked(const DataContext& context) {
   send_command(context.database, words);
 }
 
+// A shard gets the command itself, which costs it what it has cost here. One command for each
+// changed value would take quadratic time, because the search for a member is linear.
+void WriteRecorder::send_json_to_shard(const DataContext& context) {
+  if (!moving_slots_ || !moving_slots_->contains(key_slot(edits_.front().key))) return;
+  std::vector<std::string_view> words(context.args.begin(), context.args.end());
+  if (context.pattern_results != nullptr && !context.pattern_results->recorded().empty())
+    words.insert(words.begin(), {mover_frame::kPatterns, context.pattern_results->recorded()});
+  moving_out_.add(context.database, words);
+}
+
 void WriteRecorder::send_elements(const DataContext& context) {
+  if (!edits_.empty() && edits_.front().json_changed) send_json_to_shard(context);
   // The first event suffices, because only single-key commands delete or trim their key here.
   const Event event = events_.empty() ? Event() : events_.front();
   for (const EditedKey& edited : edits_) {

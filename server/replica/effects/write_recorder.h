@@ -32,11 +32,13 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   RecordingWriter& moving_out() { return moving_out_; }
 
   // Call begin() before a write, and end() after it. The write must report its key events to the
-  // returned listener, which passes them on to `next`, unless that is null.
-  KeyListener* begin(Propagation form, KeyListener* next);
+  // returned listener, which passes them on to `next`, unless that is null. `database` and
+  // `ceiling`: those of the write; an expiration has neither.
+  KeyListener* begin(Propagation form, KeyListener* next, uint32_t database = 0,
+                     MemoryCeiling* ceiling = nullptr);
   // `context`: null if the write was stopped or has changed nothing, and for an expiration.
-  // `failed`: it has replied with an error. `ceiling`: that of the write, if any.
-  void end(const DataContext* context, bool failed = false, MemoryCeiling* ceiling = nullptr);
+  // `failed`: it has replied with an error.
+  void end(const DataContext* context, bool failed = false);
 
  private:
   struct Event {
@@ -53,24 +55,16 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
 
   void on_edit_begin(std::string_view key) override;
   void on_element_change(std::string_view name) override;
-  void entry_added(data::StreamId id) override { edits_.back().added.push_back(id); }
-  void entry_erased(data::StreamId id) override { edits_.back().erased.push_back(id); }
-  void group_added(uint64_t group) override { edits_.back().groups.push_back(group); }
-  void on_group_position_change(uint64_t group) override { edits_.back().moved.push_back(group); }
-  void consumer_seen(uint64_t group, std::string_view name, bool added) override {
-    edits_.back().consumers.push_back({group, std::string(name), added});
-  }
-  void on_pending_entry_change(uint64_t group, data::StreamId id) override {
-    edits_.back().pending.emplace_back(group, id);
-  }
-  void message_added(std::string_view producer, std::string_view name, data::StreamId id) override {
-    edits_.back().messages.push_back({std::string(producer), std::string(name), id});
-  }
+  void entry_added(data::StreamId id) override;
+  void entry_erased(data::StreamId id) override;
+  void group_added(uint64_t group) override;
+  void on_group_position_change(uint64_t group) override;
+  void consumer_seen(uint64_t group, std::string_view name, bool added) override;
+  void on_pending_entry_change(uint64_t group, data::StreamId id) override;
+  void message_added(std::string_view producer, std::string_view name, data::StreamId id) override;
   void on_messages_cleared() override { edits_.back().messages_cleared = true; }
   void duplicate_counted() override { edits_.back().duplicate_counted = true; }
-  void json_changed(const data::Json* document, const data::json::Patch* patch) override {
-    append_json_commands(edits_.back().json_commands, *document, patch);
-  }
+  void json_changed(const data::Json* document, const data::json::Patch* patch) override;
 
   // Calls `send` with each writer that wants the changes of `key`.
   template <typename Send>
@@ -82,6 +76,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void send_values(const DataContext& context);
   void send_unblocked(const DataContext& context);
   void send_elements(const DataContext& context);
+  void send_json_to_shard(const DataContext& context);
 
   bool on_ = false;
   RecordingWriter out_;
@@ -90,6 +85,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   // Of the current write.
   Propagation propagation_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;
+  uint32_t database_ = 0;
+  MemoryCeiling* ceiling_ = nullptr;
   std::vector<Event> events_;  // successive events of a key are merged
   std::vector<EditedKey> edits_;
 };

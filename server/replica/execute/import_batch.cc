@@ -5,6 +5,7 @@
 
 #include <vector>
 
+#include "base/shard/mover_frames.h"
 #include "resp/request_parser.h"
 #include "server/command/admin/import_command.h"
 #include "server/command/core/local_text.h"
@@ -32,8 +33,13 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
       return stop("ERR the batch is not a sequence of commands in RESP");
     }
     rest.remove_prefix(parser.consumed());
-    const Args words = parser.args();
+    Args words = parser.args();
+    if (words.size() > 2 && words[0] == mover_frame::kPatterns) {
+      imported_pattern_results_ = words[1];
+      words = words.subspan(2);
+    }
     const std::string error = run_imported(words, database);
+    imported_pattern_results_ = {};
     if (error.empty()) continue;
     // The batch goes on, so that the client learns of all such commands in one round trip.
     refused.push_back(index);

@@ -246,10 +246,11 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
   const CommandSpec* flushes = find_flush_command(spec, args);
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
-  PatternResults pattern_results;
+  const std::string_view given = imported_pattern_results_;
+  PatternResults pattern_results = given.empty() ? PatternResults() : PatternResults(given);
   on_result(state_.run_write(spec, args, database, pattern_results, reply, caller), spec, args);
   if (stopped() || state_.replay_inputs().writes == writes) return;
-  add_record(args, database, pattern_results.recorded());
+  add_record(args, database, given.empty() ? pattern_results.recorded() : given);
   // A retry of RAFT.ONCE is logged, but does not run the command that it carries.
   const CommandSpec& command = *unwrap(spec, args).spec;
   const bool ran = &command == &spec || state_.databases().live_memory() != used;

@@ -213,6 +213,7 @@ class Item {
   data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
   bool saw_uncommitted_expiry_ = false;
   bool is_import_batch_ = false;  // it is a batch of an import, and may write keys in import mode
+  std::string_view imported_pattern_results_;  // of the present command of such a batch
   resp::ReplyBuffer imported_reply_ = resp::ReplyBuffer::unread();
 };
 

@@ -221,10 +221,11 @@ bool StateMachine::run_recorded(const CommandSpec& spec, DataContext& context,
   const std::string& out = context.reply.buffer().text();
   const size_t reply_begin = out.size();
   const data::UndoLog::Position before = databases_.undo().position();
-  KeyListener* listener = recorder.begin(spec.propagation, caller.listener);
+  KeyListener* listener =
+      recorder.begin(spec.propagation, caller.listener, context.database, caller.ceiling);
   const bool done = run(spec, context, {caller.client, listener, caller.ceiling});
   const bool changed = done && databases_.undo().position() != before;
-  recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-', caller.ceiling);
+  recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-');
   return done;
 }
 

@@ -11,16 +11,19 @@ namespace {
 
 using SentCommands = std::vector<std::vector<std::string>>;
 
-SentCommands commands_sent_for(test::DataWorld& world, const std::vector<std::string>& words) {
+SentCommands commands_sent_for(test::DataWorld& world, const std::vector<std::string>& words,
+                               size_t allowance = SIZE_MAX) {
   const std::vector<std::string_view> args(words.begin(), words.end());
   const CommandSpec& spec = *CommandTable::instance().resolve(args);
   resp::ReplyBuffer bytes;
   resp::ReplyWriter reply(bytes);
   DataContext context{world.databases, 0, data::Clock::at(world.now), args, reply};
   WriteRecorder recorder;
-  context.listener = recorder.begin(spec.propagation, nullptr);
-  spec.data(context);
+  MemoryCeiling ceiling(allowance);
+  context.listener = recorder.begin(spec.propagation, nullptr, 0, &ceiling);
+  EXPECT_TRUE(ceiling.guard([&] { spec.data(context); }));
   recorder.end(&context);
+  EXPECT_FALSE(ceiling.exceeded());
   const std::string stream = recorder.out().take().bytes;
   SentCommands commands;
   resp::RequestParser parser;
@@ -40,6 +43,21 @@ TEST(JsonForReplicas, OnlyTheChangedValuesAreSentWithDefinitePaths) {
             (SentCommands{{"JSON.SET", "k", R"($["a"][1]["n"])", "7"}}));
   EXPECT_EQ(commands_sent_for(world, {"JSON.ARRAPPEND", "k", "a", "3"}),
             (SentCommands{{"JSON.ARRAPPEND", "k", R"($["a"])", "3"}}));
+}
+
+TEST(JsonForReplicas, AContainerIsSentIfThatIsShorterOrANameIsNotPortable) {
+  test::DataWorld world;
+  world.run(R"(JSON.SET k $ {"a":{"":1},"b":[1,2,3]})");
+  EXPECT_EQ(commands_sent_for(world, {"JSON.NUMINCRBY", "k", "$.a.*", "1"}),
+            (SentCommands{{"JSON.SET", "k", R"($["a"])", R"({"":2})"}}));
+  EXPECT_EQ(commands_sent_for(world, {"JSON.NUMINCRBY", "k", "$.b.*", "1"}),
+            (SentCommands{{"JSON.SET", "k", R"($["b"])", "[2,3,4]"}}));
+}
+
+TEST(JsonForReplicas, TheRecordingIsNotChargedToTheWrite) {
+  test::DataWorld world;
+  world.call({"JSON.SET", "k", "$", R"({"":1,"large":")" + std::string(4'000'000, 'x') + "\"}"});
+  EXPECT_EQ(commands_sent_for(world, {"JSON.NUMINCRBY", "k", "$['']", "1"}, 1'000'000).size(), 1U);
 }
 
 TEST(JsonForReplicas, AReplicaGetsTheSameDocumentWithoutErrors) {
