@@ -7,7 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/shard/mover_frames.h"
 #include "client/admin/info_text.h"
+#include "resp/request_parser.h"
 
 namespace raftkv::client {
 namespace {
@@ -26,6 +28,20 @@ std::vector<size_t> refused_indexes(std::string_view error) {
     if (const auto index = info_number({part.begin(), part.end()})) indexes.push_back(*index);
   }
   return indexes;
+}
+
+std::string key_of_largest_command(std::string_view commands) {
+  resp::RequestParser parser;
+  std::string key;
+  for (size_t largest = 0; parser.parse(commands) == resp::ParseStatus::kRequest;
+       commands.remove_prefix(parser.consumed())) {
+    const Words words = parser.args();
+    const size_t key_at = words[0] == mover_frame::kPatterns ? 3 : 1;
+    if (parser.consumed() <= largest || key_at >= words.size()) continue;
+    largest = parser.consumed();
+    key = storage::printable_key(words[key_at]);
+  }
+  return key;
 }
 
 }  // namespace
@@ -154,7 +170,11 @@ Result<> BatchWriter::commit(std::deque<Batch> batches) {
     // overtake an earlier one, which ClusterClient has sent again by now.
     if (failed != results.end() &&
         (committed == 0 || !failed->error().text.starts_with("OUTOFORDER"))) {
-      return std::unexpected(failed->error());
+      Error error = failed->error();
+      if (error.text.contains("--max_entry_bytes"))
+        error.text +=
+            fmt::format(" (key {})", key_of_largest_command(commands[committed].args.back()));
+      return std::unexpected(std::move(error));
     }
     commands = commands.subspan(committed);
   }

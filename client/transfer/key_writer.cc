@@ -10,7 +10,6 @@
 #include "storage/data/container.h"
 #include "storage/data/type/bloom.h"
 #include "storage/data/type/hash.h"
-#include "storage/data/type/json.h"
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
@@ -51,6 +50,14 @@ void emit_string_slices(std::string_view value, std::string_view key, const Emit
   for (size_t at = kSliceBytes; at < value.size(); at += kSliceBytes) {
     emit({{"APPEND", key, value.substr(at, kSliceBytes)}});
   }
+}
+
+// For a value that commands can't build piece by piece. A large payload is built under the key.
+void emit_restore(const data::ValueRef& value, std::string_view key, const Emit& emit) {
+  const std::string payload = storage::dump_value(value).str();
+  if (payload.size() <= kSliceBytes) return emit({{"RESTORE", key, "0", payload}});
+  emit_string_slices(payload, key, emit);
+  emit({{"RESTORE", key, "0", "", "STAGED"}});
 }
 
 void emit_keys_of(data::Cursor at, std::string_view command, std::string_view key,
@@ -106,7 +113,7 @@ void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& 
   }
   data::Clock clock;
   const data::ValueRef groups = data::share(*scratch.find(key, clock));
-  emit({{"RESTORE", key, "0", storage::dump_value(groups).str()}});
+  emit_restore(groups, key, emit);
   for (auto at = stream.at(0); at; at.next()) {
     const std::string id = stream_id_text(at.id());
     std::vector<std::string_view> words = {"XADD", key, id};
@@ -119,65 +126,6 @@ void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& 
   const data::Stream::Head head = stream.head();
   emit({{"XSETID", key, stream_id_text(head.last_id), "ENTRIESADDED",
          std::to_string(head.entries_added), "MAXDELETEDID", stream_id_text(head.max_deleted_id)}});
-}
-
-// Adds the children of a JSON container to the empty one at `path`, in their order.
-class JsonSlicer {
- public:
-  JsonSlicer(std::string_view key, std::string path, const Emit& emit)
-      : key_(key), path_(std::move(path)), emit_(emit) {}
-
-  static std::string_view empty_like(const data::json::Value& container) {
-    return container.is_array() ? "[]" : "{}";
-  }
-
-  void fill(const data::json::Value& container) {
-    for (data::json::Children child(container); child; child.next()) {
-      const bool is_sliced = child->is_container() && child->text_bytes() > kSliceBytes;
-      add(child->name(), is_sliced ? std::string(empty_like(*child)) : child->text());
-      if (!is_sliced) continue;
-      flush();
-      const std::string index = std::to_string(child.index());
-      JsonSlicer(key_, path_of(container.is_array() ? index : child->name()), emit_).fill(*child);
-    }
-    flush();
-  }
-
- private:
-  std::string path_of(std::string_view step) const { return fmt::format("{}[{}]", path_, step); }
-
-  void add(std::string_view name, std::string text) {
-    bytes_ += name.size() + text.size() + sizeof(std::string);
-    if (name.empty()) {
-      elements_.push_back(std::move(text));
-    } else {
-      members_ += fmt::format("{}{}:{}", members_.empty() ? '{' : ',', name, text);
-    }
-    if (bytes_ >= kSliceBytes) flush();
-  }
-
-  void flush() {
-    std::vector<std::string_view> append = {"JSON.ARRAPPEND", key_, path_};
-    append.insert(append.end(), elements_.begin(), elements_.end());
-    if (!elements_.empty()) emit_(append);
-    if (!members_.empty()) emit_({{"JSON.MERGE", key_, path_, members_ + '}', "KEEPNULLS"}});
-    elements_.clear();
-    members_.clear();
-    bytes_ = 0;
-  }
-
-  const std::string_view key_;
-  const std::string path_;
-  const Emit& emit_;
-  std::vector<std::string> elements_;
-  std::string members_;  // an object without its end
-  size_t bytes_ = 0;
-};
-
-void emit_json(const data::json::Value& root, std::string_view key, const Emit& emit) {
-  if (!root.is_container()) return emit({{"JSON.SET", key, "$", root.text()}});
-  emit({{"JSON.SET", key, "$", JsonSlicer::empty_like(root)}});
-  JsonSlicer(key, "$", emit).fill(root);
 }
 
 void emit_container_slices(const data::ValueRef& value, std::string_view key, const Emit& emit) {
@@ -196,10 +144,9 @@ void emit_container_slices(const data::ValueRef& value, std::string_view key, co
       return emit_sorted_set(view_of<data::SortedSet>(value), key, emit);
     case data::Type::kStream:
       return emit_stream(value, key, emit);
-    case data::Type::kJson:
-      return emit_json(view_of<data::Json>(value).root(), key, emit);
+    case data::Type::kJson:  // a name, a string or a path may be too long for one command
     case data::Type::kString:
-      return emit({{"RESTORE", key, "0", storage::dump_value(value).str()}});
+      return emit_restore(value, key, emit);
   }
 }
 

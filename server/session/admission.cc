@@ -141,7 +141,8 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = transient_error(spec, lack);
   } else if (spec.operation == StateOperation::kApplyImport && lacks_disk_for_import()) {
     verdict.error = kImportDiskError;
-  } else if (bytes > replica_.options().command_bytes_max) {
+  } else if (bytes > replica_.options().command_bytes_max +
+                         (spec.operation == StateOperation::kApplyImport ? kImportSlackBytes : 0)) {
     verdict.error = request_too_large_error(bytes, replica_.options().command_bytes_max);
   }
   return verdict;

@@ -373,8 +373,10 @@ std::span<const CommandSpec> generic_commands() {
        .since = "2.6.0",
        .complexity = "O(N) with N bytes of value",
        .arguments = kRestoreArguments,
-       .remark =
-           "IDLETIME or FREQ counts if maxmemory-policy uses it, and on the node that answers."},
+       .remark = "IDLETIME or FREQ counts if maxmemory-policy uses it, and on the node that "
+                 "answers. `RESTORE key 0 '' STAGED` takes the payload from the key's string, and "
+                 "keeps its TTL; its user must be allowed to read all keys.",
+       .reads_any_key = generic::restore_option_that_reads},
       {.name = "restore-asking",
        .arity = -4,
        .flags = kWrite | kDenyOom | kKeyspaceCategory | kDangerousCategory,
@@ -384,7 +386,8 @@ std::span<const CommandSpec> generic_commands() {
        .summary = "Does what RESTORE does, for a Redis cluster that moves slots.",
        .since = "3.0.0",
        .complexity = "O(N) with N bytes of value",
-       .arguments = kRestoreArguments},
+       .arguments = kRestoreArguments,
+       .reads_any_key = generic::restore_option_that_reads},
       {.name = "migrate",
        .arity = -6,
        .flags = kWrite | kNoScript | kNoMulti | kMovableKeys | kLeaderOnly | kDangerousCategory,

@@ -18,6 +18,7 @@ using storage::PayloadError;
 struct RestoreOptions {
   bool replace = false;
   bool absolute = false;  // ABSTTL: the TTL is a Unix time
+  bool staged = false;    // the payload is the key's present value, and its TTL stays
   std::optional<int64_t> idle_seconds;
   std::optional<int64_t> frequency;
 };
@@ -30,7 +31,8 @@ RestoreOptions read_restore_options(ArgReader& in) {
       options.idle_seconds = in.integer({.min = 0}, "ERR Invalid IDLETIME value, must be >= 0");
     } else if (!options.idle_seconds && in.option("FREQ", 1)) {
       options.frequency = in.integer({0, 255}, "ERR Invalid FREQ value, must be >= 0 and <= 255");
-    } else if (!in.flag("REPLACE", options.replace) && !in.flag("ABSTTL", options.absolute)) {
+    } else if (!in.flag("REPLACE", options.replace) && !in.flag("ABSTTL", options.absolute) &&
+               !in.flag("STAGED", options.staged)) {
       in.fail(kSyntaxError);
     }
   }
@@ -60,7 +62,29 @@ std::string payload_error_text(const PayloadError& error) {
 
 constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 
+// raftkv-cli builds a payload that may not fit into a log entry with APPEND, and then restores it.
+void restore_staged(DataContext& context) {
+  const Args args = context.args;
+  if (args.size() != 5 || args[2] != "0" || !args[3].empty())
+    return context.reply.error(kSyntaxError);
+  const data::Entry* entry = lookup_write(context, args[1]);
+  if (entry == nullptr) return context.reply.error("ERR no such key");
+  if (!type_or_reply(context, entry, data::Type::kString)) return;
+  data::IntBuffer buffer;
+  auto value =
+      storage::restore_value(data::string_of(*entry, buffer), context.databases.unix_epoch());
+  if (!value) return context.reply.error(payload_error_text(value.error()));
+  context.keyspace.set_value(args[1], std::move(*value), data::expiry_of(*entry));
+  context.notify(EventClass::kGeneric, "restore", args[1]);
+  context.reply.ok();
+}
+
 }  // namespace
+
+// Whether the key holds a valid payload tells something about its content.
+const char* restore_option_that_reads(Args args) {
+  return args.size() == 5 && same_word(args[4], "STAGED") ? "STAGED" : nullptr;
+}
 
 void dump(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
@@ -78,6 +102,7 @@ void restore(DataContext& context) {
   ArgReader in(context.args, 4);
   const RestoreOptions options = read_restore_options(in);
   if (in.failed()) return context.reply.error(in.error());
+  if (options.staged) return restore_staged(context);
   if (lookup_write(context, key) && !options.replace) {
     return context.reply.error("BUSYKEY Target key name already exists.");
   }

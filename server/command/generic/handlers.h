@@ -38,6 +38,7 @@ void persist(DataContext& context);
 // dump.cc
 void dump(DataContext& context);
 void restore(DataContext& context);
+const char* restore_option_that_reads(Args args);
 
 // walk.cc
 void keys(DataContext& context);

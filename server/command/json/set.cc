@@ -79,14 +79,6 @@ bool plan_set(DataContext& context, Patch& patch, const Json& document, const Pa
 
 // --- JSON Merge Patch (RFC 7396)
 
-// With KEEPNULLS, null is a value like any other. raftkv-cli builds a large object that way,
-// because a JSON.SET for each member would take quadratic time.
-enum class Nulls : uint8_t { kErase, kKeep };
-
-bool erases(const Value& member, Nulls nulls) {
-  return nulls == Nulls::kErase && member.kind() == Kind::kNull;
-}
-
 // Appends what merging `source` into nothing gives: objects lose their null members.
 void append_without_nulls(std::string& out, const Value& source) {
   if (!source.is_object()) return source.append_text(out);
@@ -101,17 +93,17 @@ void append_without_nulls(std::string& out, const Value& source) {
   out += '}';
 }
 
-std::string_view merged_into_nothing(Patch& patch, const Value& source, Nulls nulls) {
-  if (!source.is_object() || nulls == Nulls::kKeep) return source.packed_text();
+std::string_view merged_into_nothing(Patch& patch, const Value& source) {
+  if (!source.is_object()) return source.packed_text();
   std::string text;
   append_without_nulls(text, source);
   return patch.keep(std::move(text));
 }
 
-void plan_merge(Patch& patch, const Node& target, const Value& source, Nulls nulls) {
+void plan_merge(Patch& patch, const Node& target, const Value& source) {
   MemoryCeiling::time_check_point();
   if (!source.is_object() || !target.value.is_object())
-    return patch.replace(target, merged_into_nothing(patch, source, nulls));
+    return patch.replace(target, merged_into_nothing(patch, source));
   // One pass over the target, however many members the source has.
   std::map<std::string_view, Value> unmatched;
   for (Children at(source); at; at.next()) unmatched.emplace(at->name(), *at);
@@ -119,13 +111,13 @@ void plan_merge(Patch& patch, const Node& target, const Value& source, Nulls nul
     const auto member = unmatched.extract(at->name());
     if (!member) continue;
     const Node child = target.child(*at, at.index());
-    erases(member.mapped(), nulls) ? patch.erase(child)
-                                   : plan_merge(patch, child, member.mapped(), nulls);
+    member.mapped().kind() == Kind::kNull ? patch.erase(child)
+                                          : plan_merge(patch, child, member.mapped());
   }
   std::vector<Value> added;
   for (Children at(source); at && !unmatched.empty(); at.next()) {
-    if (!erases(*at, nulls) && unmatched.contains(at->name()))
-      added.emplace_back(merged_into_nothing(patch, *at, nulls), at->name());
+    if (at->kind() != Kind::kNull && unmatched.contains(at->name()))
+      added.emplace_back(merged_into_nothing(patch, *at), at->name());
   }
   if (!added.empty()) patch.add_members(target, added);
 }
@@ -227,7 +219,6 @@ void mset(DataContext& context) {
 
 void merge(DataContext& context) {
   ArgReader in(context.args, 4);
-  const Nulls nulls = in.option("KEEPNULLS") ? Nulls::kKeep : Nulls::kErase;
   read_set_options(in, /*may_have_condition=*/false);
   if (in.failed()) return context.reply.error(in.error());
   const auto document = writable_or_reply(context, context.args[1]);
@@ -245,7 +236,7 @@ void merge(DataContext& context) {
   bool matched = false;
   const auto merge_into = [&](const Node& node) {
     matched = true;
-    plan_merge(patch, node, Value(value->text), nulls);
+    plan_merge(patch, node, Value(value->text));
   };
   if (!plan_write(context, patch, *document, *path, *value, SetIf::kAlways, merge_into)) return;
   if (!matched && patch.empty()) return context.reply.null();

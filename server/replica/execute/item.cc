@@ -270,7 +270,8 @@ void Item::add_record(Args args, uint32_t database, std::string_view pattern_res
   append_command(records_, args, database, pattern_results);
   ceiling_->resume();
   const size_t limit = consensus_.options().command_bytes_max;
-  if (records_.size() > limit) stop(entry_too_large_error(limit));
+  if (records_.size() > limit + (is_import_batch_ ? kImportSlackBytes : 0))
+    stop(entry_too_large_error(limit));
 }
 
 void Item::expire(size_t limit) {

@@ -29,6 +29,10 @@
 
 namespace raftkv::server {
 
+// By this much a batch of an import may exceed --max_entry_bytes. So the largest element that a
+// client could write still fits, together with the rest of its batch.
+inline constexpr size_t kImportSlackBytes = size_t{1} << 20;
+
 // The client on whose behalf commands, transactions and scripts run.
 struct Requester {
   ClientState& client;

@@ -265,6 +265,41 @@ class ExactCopies(ReshardingTestCase):
         self.assertTrue(self.target.call("JSON.GET", "{b}") == document)
         self.assertLess(float(info(self.target, "cpu")["used_cpu_user"]), 3 * TIME_FACTOR)
 
+    def test_a_json_write_during_a_migration_costs_the_target_what_it_cost_the_source(self):
+        self.start("--max_entry_bytes=1000000", target_flags=["--max_entry_bytes=1000000"])
+        client = self.enterContext(self.source.wait_leader().connect(60))
+        client.call("JSON.SET", "{b}counts", "$", json.dumps({f"user{i}": 0 for i in range(40_000)}))
+        client.call("JSON.SET", "{b}names", "$", '["anna","bob",""]')
+        mover = self.held_mover("move", LOWER, "--to", 2)
+        client.call("JSON.NUMINCRBY", "{b}counts", "$.*", 1)
+        client.call("JSON.MSET", "{b}names", "$[?@=~'^b']", '"ben"', "{b}counts", "$.new", 1)
+        for _ in range(3):
+            client.call("JSON.STRAPPEND", "{b}names", "$[?@=~'^a']", json.dumps("x" * 900_000))
+        self.assertEqual(self.assert_moved_exactly(mover), 2)
+        self.assertLess(float(info(self.target, "cpu")["used_cpu_user"]), 2 * TIME_FACTOR)
+
+    def test_values_with_parts_of_any_size_move(self):
+        limit = 1_000_000
+        self.start(f"--max_entry_bytes={limit}", target_flags=[f"--max_entry_bytes={limit}"])
+        client = self.enterContext(self.source.wait_leader().connect(60))
+        client.call("JSON.SET", "name", "$", json.dumps({"n" * 200_000: ["v" * 1000] * 300}))
+        client.call("JSON.SET", "string", "$", '""')
+        client.call("HSET", "hash", "a", "v" * 200_000)
+        self.assertEqual(client.call("HSET", "hash", "b", "v" * (limit - 80)), 1)
+        client.call("XGROUP", "CREATE", "stream", "g", 0, "MKSTREAM")
+        for part in range(8):
+            client.call("JSON.STRAPPEND", "string", "$", json.dumps(random.randbytes(200_000).hex()))
+            client.call("SADD", "set", *(random.randbytes(500).hex() for _ in range(400)))
+            client.call("XGROUP", "CREATECONSUMER", "stream", "g", random.randbytes(200_000).hex())
+        mover = self.held_mover("move", "0-16383", "--to", 2)
+        client.call("SPOP", "set", 3000)
+        self.assertEqual(self.assert_moved_exactly(mover), 5)
+
+    def test_an_element_beyond_the_limit_of_the_target_is_named(self):
+        self.start(target_flags=["--max_entry_bytes=1000000"])
+        self.source.call("RPUSH", "{b}list", "v" * 3_000_000)
+        self.assert_refused("(key '{b}list')", "move", LOWER, "--to", 2)
+
     def test_only_the_keys_of_the_slots_move_in_all_databases(self):
         self.start()
         client = self.enterContext(self.source.wait_leader().connect())

@@ -55,6 +55,16 @@ TEST_F(Dump, IsRestoredToTheSameValue) {
   }
 }
 
+TEST_F(Dump, AStagedPayloadBecomesItsValueAndKeepsItsTtl) {
+  EXPECT_EQ(restore({"STAGED"}, ""), "-ERR no such key");
+  world.call({"SET", "k", dump("v"), "PX", "100"});
+  EXPECT_EQ(restore({"STAGED", "REPLACE"}, ""), "-ERR syntax error");
+  EXPECT_EQ(restore({"STAGED"}, ""), "OK");
+  EXPECT_EQ(restore({"STAGED"}, ""), "-ERR DUMP payload version or checksum are wrong");
+  EXPECT_EQ(world.run("GET k"), "'v'");
+  EXPECT_EQ(world.run("PTTL k"), "100");
+}
+
 TEST_F(Dump, LeavesTheTtlOut) {
   world.run("SET dumped v PX 1000");
   const std::string reply = world.run("DUMP dumped");
