@@ -13,17 +13,19 @@ namespace raftkv::server::json {
 
 class Regex {
  public:
-  // kInteroperable: that of RFC 9485, for match() and search().
-  enum class Syntax : uint8_t { kRedis, kInteroperable };
+  enum class Syntax : uint8_t {
+    kRedis,          // \d, \s and \w are Unicode classes
+    kRedisForAscii,  // the same for a subject in ASCII, with a much smaller program
+    kInteroperable,  // that of RFC 9485, for match() and search()
+  };
 
-  // A pattern that is invalid or too large matches nothing, as in the RFC and in Redis.
+  // An invalid pattern matches nothing, as in the RFC and in Redis.
   Regex(std::string_view pattern, Syntax syntax);
   ~Regex();
 
-  // The number of its instructions. Compiling takes about so many steps, and so may each byte of a
-  // subject.
+  // The number of its instructions. At worst, each byte of a subject takes so many steps.
   uint64_t size() const;
-  // True if compiling has failed at the memory limit.
+  // True if the pattern is too long or too complex to compile.
   bool is_oversized() const;
   bool matches_all_of(std::string_view subject) const;
   bool matches_part_of(std::string_view subject) const;

@@ -1,6 +1,7 @@
 #include "server/command/json/select.h"
 
 #include <algorithm>
+#include <ctime>
 #include <map>
 #include <ranges>
 #include <string>
@@ -19,11 +20,11 @@ using data::json::Children;
 // a change of their costs needs a new cluster version.
 constexpr uint64_t kStepsForAnyDocument = 10'000'000;
 constexpr uint64_t kStepsPerDocumentByte = 8;
-constexpr uint64_t kBytesPerStep = 32;  // of text that is scanned
-constexpr uint64_t kStepsPerMatch = 8;  // for its memory
-constexpr uint64_t kStepsPerRegex = 1000;
-// RE2 compiles until it reaches its memory limit, which takes about 10 ms.
-constexpr uint64_t kStepsPerOversizedRegex = 200'000;
+constexpr uint64_t kBytesPerStep = 32;         // of text that is scanned
+constexpr uint64_t kStepsPerMatch = 8;         // for its memory
+constexpr uint64_t kNanosecondsPerStep = 100;  // for the budget of patterns
+// Reading the clock would take longer than a match of less work.
+constexpr uint64_t kTimedMatchWorkMin = 2000;
 // Of a subject's bytes times a pattern's instructions. The time limit can't stop a match, and at
 // worst one of this size takes most of a second.
 constexpr uint64_t kMatchWorkMax = 100'000'000;
@@ -95,40 +96,53 @@ IndexRange range_of(const Selector& slice, int64_t size) {
   return {highest - (highest - below - 1) / -slice.step * -slice.step, highest + 1};
 }
 
-// Runs the patterns of a path. Their steps depend on the release of RE2, and a replay does not take
-// them. So they have a budget of their own.
+uint64_t thread_time_ns() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return static_cast<uint64_t>(time.tv_sec) * 1'000'000'000 + static_cast<uint64_t>(time.tv_nsec);
+}
+
+// Runs the patterns of a path, within a budget of processor time. No estimate would do: the same
+// program may take a thousand times longer for one subject than for another. A write may depend on
+// this clock only because its results are logged, and a replay runs no pattern.
 class Matcher {
  public:
-  explicit Matcher(uint64_t steps) : steps_left_(steps) {}
+  explicit Matcher(uint64_t steps) : ns_left_(steps * kNanosecondsPerStep) {}
 
   PatternResult match(Expression::Kind kind, const Value& subject, const Value& pattern) {
-    const Regex& regex =
-        compiled(pattern, kind == Expression::Kind::kRedisSearch ? Regex::Syntax::kRedis
-                                                                 : Regex::Syntax::kInteroperable);
-    const uint64_t work = subject.text_bytes() * regex.size();
-    // Most patterns take a few nanoseconds for a byte, whatever their size is.
-    spend(work / (4 * kBytesPerStep));
-    if (steps_left_ == 0 || work > kMatchWorkMax) return PatternResult::kTooMuchWork;
+    using enum Regex::Syntax;
+    if (ns_left_ == 0) return PatternResult::kTooMuchWork;
     const std::string text = data::json::unquote(subject.packed_text());
+    const auto is_ascii = [](char c) { return (c & 0x80) == 0; };
+    const Regex& regex = compiled(pattern, kind != Expression::Kind::kRedisSearch ? kInteroperable
+                                           : std::ranges::all_of(text, is_ascii)  ? kRedisForAscii
+                                                                                  : kRedis);
+    const uint64_t work = subject.text_bytes() * regex.size();
+    if (regex.is_oversized() || work > kMatchWorkMax) return PatternResult::kTooMuchWork;
+    const bool timed = work >= kTimedMatchWorkMin;
+    const uint64_t begin = timed ? thread_time_ns() : 0;
     const bool found =
         kind == Expression::Kind::kMatch ? regex.matches_all_of(text) : regex.matches_part_of(text);
+    spend(timed ? thread_time_ns() - begin : work);
     return found ? PatternResult::kMatch : PatternResult::kNoMatch;
   }
 
  private:
-  void spend(uint64_t steps) { steps_left_ -= std::min(steps, steps_left_); }
+  void spend(uint64_t ns) { ns_left_ -= std::min(ns, ns_left_); }
 
   const Regex& compiled(const Value& pattern, Regex::Syntax syntax) {
     const std::pair key(pattern.packed_text(), syntax);
     if (const auto known = regexes_.find(key); known != regexes_.end()) return known->second;
-    if (regexes_.size() == kCompiledRegexesMax) regexes_.clear();
+    const uint64_t begin = thread_time_ns();
+    // The others stay, so that only the surplus patterns are compiled again for each value.
+    if (regexes_.size() == kCompiledRegexesMax) regexes_.erase(regexes_.begin());
     const Regex& regex =
         regexes_.try_emplace(key, data::json::unquote(key.first), syntax).first->second;
-    spend(regex.is_oversized() ? kStepsPerOversizedRegex : kStepsPerRegex + 8 * regex.size());
+    spend(thread_time_ns() - begin);
     return regex;
   }
 
-  uint64_t steps_left_;
+  uint64_t ns_left_;
   std::map<std::pair<std::string_view, Regex::Syntax>, Regex> regexes_;
 };
 

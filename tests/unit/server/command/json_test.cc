@@ -289,7 +289,7 @@ TEST_F(JsonCommands, APatternThatWouldTakeTooMuchIsNotRun) {
   EXPECT_THAT(get("$[?@=~'a[ab]{999}[ab]{999}c']"), HasSubstr("too many steps"));
   EXPECT_EQ(get("$[?@=~'a[ab]{99}c']"), "[]");
   store(R"(["a"])");
-  for (const auto& [times, fits] : {std::pair(2U, true), {800U, false}}) {
+  for (const auto& [times, fits] : {std::pair(2U, true), {400U, false}}) {
     MemoryCeiling ceiling(10'000'000);
     const std::string path = "$[?@=~'" + json_repeated("a{0,1000}b", times) + "']";
     EXPECT_EQ(ceiling.guard([&] { get(path); }), fits);
