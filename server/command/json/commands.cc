@@ -114,8 +114,9 @@ std::span<const CommandSpec> commands() {
        .since = "2.6.0",
        .complexity = "That of JSON.SET for each triplet",
        .arguments = kMsetArguments,
-       .remark = "Each triplet sees the earlier ones of its key. One whose parent is missing is "
-                 "skipped, and the reply is then null."},
+       .remark = "Each triplet sees the earlier ones of its key. A new member without a parent is "
+                 "skipped, as is a path whose matches an earlier triplet has removed, and the "
+                 "reply is then null."},
       {.name = "json.merge",
        .arity = -4,
        .flags = kWrite | kDenyOom,

@@ -37,9 +37,11 @@ GetCall read_get_call(ArgReader& in, resp::Protocol protocol) {
     if (const auto blanks = in.keyword(layouts, 1)) {
       **blanks = in.word();
     } else if (in.option("FORMAT", 1)) {
-      if (protocol == resp::Protocol::kResp2)
-        in.fail("ERR FORMAT argument is not supported on RESP2");
-      call.format = read_format(in, "STRING");
+      // As in Redis, RESP2 ignores the option after a path.
+      const bool resp2 = protocol == resp::Protocol::kResp2;
+      if (resp2 && call.paths.empty()) in.fail("ERR FORMAT argument is not supported on RESP2");
+      const Format format = read_format(in, "STRING");
+      if (!resp2) call.format = format;
     } else if (in.keyword(layouts) || in.option("FORMAT")) {
       in.fail(wrong_number_of_arguments("json.get"));
     } else if (!in.option("NOESCAPE")) {  // an option of RedisJSON 1 without an effect

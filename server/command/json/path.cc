@@ -24,6 +24,16 @@ bool is_name_character(char c) {
          static_cast<uint8_t>(c) >= 0x80 || std::string_view("_-`~+#%$^/:").contains(c);
 }
 
+// Whether the text at which parsing has failed looks like one of the forms that Redis 8.10 added.
+bool begins_newer_form(std::string_view rest) {
+  constexpr std::string_view kOperators[] = {"in",     "nin",    "subsetof", "anyof",
+                                             "noneof", "sizeof", "size",     "empty"};
+  const std::string_view word =
+      rest.substr(0, rest.find_first_not_of("abcdefghijklmnopqrstuvwxyz"));
+  return rest.find_first_of("~+-*/%[{") == 0 || rest.substr(word.size()).starts_with('(') ||
+         std::ranges::count(kOperators, word) != 0;
+}
+
 template <typename Meaning>
 struct Token {
   std::string_view text;
@@ -67,7 +77,11 @@ class PathParser {
     return at_ == text_.size() || fail("expected '.' or '['");
   }
   std::string error() const {
-    return fmt::format("ERR invalid path at byte {}: {}", at_, problem_);
+    return fmt::format(
+        "ERR invalid path at byte {}: {}{}", at_, problem_,
+        begins_newer_form(text_.substr(at_))
+            ? "; the operators, functions and literals of Redis 8.10 are not supported"
+            : "");
   }
 
  private:
@@ -129,6 +143,10 @@ class PathParser {
     const size_t begin = at_;
     while (is_name_character(peek())) ++at_;
     if (at_ == begin) return fail("expected a name, '*' or '['");
+    if (text_[at_ - 1] == '~') {  // since Redis 8.10 that is an operator
+      --at_;
+      return fail("a name that ends with '~' needs quotes");
+    }
     only.kind = Selector::Kind::kName;
     return data::json::append_quoted(only.name, text_.substr(begin, at_ - begin)) ||
            fail("the name is not valid UTF-8");

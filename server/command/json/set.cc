@@ -131,6 +131,19 @@ struct Assignment {
   Patch patch{};  // unless the path is the root
 };
 
+// True if the path can't add a member, and earlier triplets have removed its matches. Redis checks
+// each path against the document `before` the command, so that is no error.
+bool has_lost_its_matches(DataContext& context, const Path& path, const Json& before,
+                          const Json& now) {
+  const auto may_match_in = [&](const Json& document) {
+    const auto matches = select(path.segments, document.root(), 1, context.pattern_results);
+    return !matches || !matches->nodes.empty();
+  };
+  const bool names_member = is_singular(path.segments) &&
+                            path.segments.back().selectors.front().kind == Selector::Kind::kName;
+  return !names_member && before.exists() && !may_match_in(now) && may_match_in(before);
+}
+
 // Plans all assignments before the first change. Each sees the earlier ones of its key, which are
 // made on a copy-on-write copy for that.
 bool plan_assignments(DataContext& context, std::deque<Assignment>& assignments) {
@@ -154,6 +167,9 @@ bool plan_assignments(DataContext& context, std::deque<Assignment>& assignments)
     Json::Editor document(copy->second, lazy_free);
     if (!next.path.is_root()) {
       if (!document.exists()) return refuse(context, kOnlyAtRoot);
+      if (!is_first &&
+          has_lost_its_matches(context, next.path, data::view_of<Json>(entry), document))
+        continue;
       if (!plan_set(context, next.patch, document, next.path, next.value, SetIf::kAlways) ||
           !size_fits_or_reply(context, next.patch))
         return false;

@@ -209,7 +209,7 @@ void arrpop(DataContext& context) {
   const Path path = in.require(parse_path(in.more() ? in.word() : "."));
   if (path.legacy && format != Format::kText)
     in.fail("ERR Legacy paths are supported only with FORMAT STRINGS");
-  const int64_t index = in.more() ? in.integer() : -1;
+  const int64_t index = parse_integer(in.peek()).value_or(-1);  // Redis ignores any other word
   if (in.failed()) return context.reply.error(in.error());
   const auto plan = [&](const Node& array, Patch& patch, std::string& result) {
     const uint32_t size = array.value.size();

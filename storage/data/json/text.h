@@ -11,8 +11,8 @@
 namespace raftkv::data::json {
 
 // Constants, not settings: replicas with different limits would come to different results.
-// How many arrays and objects may be nested.
-inline constexpr uint32_t kDepthMax = 128;
+// How many arrays and objects may be nested. Redis could not load more.
+inline constexpr uint32_t kDepthMax = 127;
 // A document moves as one string (RESTORE), which must fit the default of max_entry_bytes.
 inline constexpr size_t kTextBytesMax = size_t{63} << 20;
 

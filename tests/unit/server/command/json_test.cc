@@ -151,6 +151,7 @@ TEST_F(JsonCommands, ReadsReplyAsInRedis) {
       {"JSON.GET k INDENT > NEWLINE | SPACE _ $.o $.e",
        R"('{|>"$.o":_[|>>{|>>>"a":_true|>>}|>],|>"$.e":_[|>>[]|>]|}')"},
       {"JSON.GET k FORMAT EXPAND $", "-ERR FORMAT argument is not supported on RESP2"},
+      {"JSON.GET k $.e FORMAT EXPAND", "'[[]]'"},
       {"JSON.GET none $", "nil"},
       {"JSON.MGET k none string $.o.a", "['[true]', nil, nil]"},
       {"JSON.MGET k .x", "[nil]"},
@@ -203,7 +204,7 @@ TEST_F(JsonCommands, WritesReplyAsInRedis) {
       {"JSON.ARRAPPEND k .a 4 5", "5"},
       {"JSON.ARRINSERT k $.a -5 0", "[6]"},
       {"JSON.ARRINSERT k $.a 7 0", "-ERR index out of bounds"},
-      {"JSON.ARRPOP k $.a", "['5']"},
+      {"JSON.ARRPOP k $.a word", "['5']"},
       {"JSON.ARRPOP k FORMAT EXPAND $.a -99", "[0]"},
       {"JSON.ARRTRIM k .a 1 99", "3"},
       {R"(JSON.MERGE k $ {"t":null,"o":{"p":null,"q":[null]},"n":7})", "OK"},
@@ -247,18 +248,22 @@ TEST_F(JsonCommands, EachTripletOfMsetSeesTheEarlierOnes) {
 TEST_F(JsonCommands, MsetSaysIfItHasSkippedATriplet) {
   expect_replies(
       {{"JSON.MSET k $ {} k $.x.y 1 k $.a 2", "nil"}, {"JSON.MGET k .", R"(['{"a":2}'])"}});
+  store(R"({"x":{"z":[3,4]}})");
+  error_of({"JSON.MSET", "k", "$.x", "{}", "k", "$.x.z[2]", "5"});
+  expect_replies({{"JSON.MSET k $.x {} k $.x.z[1] 5 k $.x.* 6 k $.u 7", "nil"},
+                  {"JSON.GET k", R"('{"x":{},"u":7}')"}});
 }
 
 TEST_F(JsonCommands, NoWriteMakesADocumentTooDeep) {
-  store(json_nested(128));
-  EXPECT_THAT(error_of({"JSON.SET", "k", "$", json_nested(129)}), HasSubstr("128 levels"));
-  EXPECT_THAT(error_of({"JSON.SET", "k", "$", json_nested(1'000'000)}), HasSubstr("128 levels"));
+  store(json_nested(127));
+  EXPECT_THAT(error_of({"JSON.SET", "k", "$", json_nested(128)}), HasSubstr("127 levels"));
+  EXPECT_THAT(error_of({"JSON.SET", "k", "$", json_nested(1'000'000)}), HasSubstr("127 levels"));
   store(R"({"a":[]})");
-  for (const auto& [command, path, room] : {std::tuple("JSON.ARRAPPEND", "$.a", 126U),
-                                            {"JSON.SET", "$.b", 127U},
-                                            {"JSON.MSET", "$.a", 127U},
-                                            {"JSON.MERGE", "$.a", 127U}}) {
-    EXPECT_THAT(error_of({command, "k", path, json_nested(room + 1)}), HasSubstr("128 levels"));
+  for (const auto& [command, path, room] : {std::tuple("JSON.ARRAPPEND", "$.a", 125U),
+                                            {"JSON.SET", "$.b", 126U},
+                                            {"JSON.MSET", "$.a", 126U},
+                                            {"JSON.MERGE", "$.a", 126U}}) {
+    EXPECT_THAT(error_of({command, "k", path, json_nested(room + 1)}), HasSubstr("127 levels"));
     EXPECT_THAT(world.call({command, "k", path, json_nested(room)}), testing::Not(StartsWith("-")));
   }
 }
@@ -305,8 +310,37 @@ TEST_F(JsonCommands, PatternsAreChargedForTheirWork) {
     return path + ']';
   };
   EXPECT_EQ(get(any_of_patterns("^x", 17)), R"(["a777"])");
+  EXPECT_EQ(get(any_of_patterns("^x", 66)), R"(["a777"])");
+  store('[' + json_repeated(R"("user1234",)", 19'999) + R"("a777"])");
+  EXPECT_EQ(get(R"($[?match(@,'\\p{L}{1,20}777')])"), R"(["a777"])");
   store(R"(["a"])");
-  EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 100)), HasSubstr("too many steps"));
+  EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 1)), HasSubstr("too many steps"));
+  EXPECT_THAT(get(any_of_patterns(json_repeated(R"(\\pL|)", 2000), 1)),
+              HasSubstr("too many steps"));
+  // These patterns come from the document. Each is found to be invalid only at its end.
+  std::string patterns;
+  for (int i = 0; i < 500; ++i)
+    patterns += fmt::format("\"(?i){}({}\",", json_repeated(R"(\\pL)", 400), i);
+  store('[' + patterns + "0]");
+  EXPECT_THAT(get("$[?'a'=~@]"), HasSubstr("too many steps"));
+}
+
+TEST_F(JsonCommands, PerlClassesAreUnicodeAsInRedis) {
+  store(R"(["é_1","a","٣","\u2003","€"])");
+  expect_matches({{R"($[?@=~'^\\w{1,128}$'])", R"(["é_1","a","٣"])"},
+                  {R"($[?@=~'^[^\\W\\d]'])", R"(["é_1","a"])"},
+                  {R"($[?@=~'^[][:upper:]\\d-]$'])", R"(["٣"])"},
+                  {R"($[?@=~'\\W'&&@=~'[\\S]'])", R"(["€"])"},
+                  {R"($[?@=~'^\\s$'])", "[\"\u2003\"]"},
+                  {R"($[?@=~'\\\\w'])", "[]"}});
+}
+
+TEST_F(JsonCommands, ThePathFormsOfNewerReleasesAreErrors) {
+  store(R"({"a":[1],"a~":2,"a~b":3})");
+  for (const char* path : {"$.a~", "$~", "$.a[0]~", "$.a.length()", "sum($.a)", "$.a[0] + 1",
+                           "$.a[?@ in [1]]", "$[?@.a sizeof 1]", "$[?@==[1]]", "$[?sum(@)>0]"})
+    EXPECT_THAT(get(path), HasSubstr("Redis 8.10 are not supported")) << path;
+  expect_matches({{"$['a~']", "[2]"}, {"$.a~b", "[3]"}});
 }
 
 // Whether a filter matches gives the content away, whatever the command returns.

@@ -47,8 +47,8 @@ TEST(JsonCodec, ReadsEachVersion) {
 TEST(JsonCodec, RefusesWhatIsNoDocumentOfOurs) {
   using testing::HasSubstr;
   EXPECT_THAT(restored_json(json_frame(3, "[1")), HasSubstr("JSON document is damaged"));
-  EXPECT_THAT(restored_json(json_frame(3, std::string(129, '['))), HasSubstr("128 levels"));
-  EXPECT_THAT(restored_json(json_frame(4, std::string(99'999, '\x81'))), HasSubstr("128 levels"));
+  EXPECT_THAT(restored_json(json_frame(3, std::string(128, '['))), HasSubstr("127 levels"));
+  EXPECT_THAT(restored_json(json_frame(4, std::string(99'999, '\x81'))), HasSubstr("127 levels"));
 }
 
 TEST(Cbor, ReadsNumbersOfEachWidth) {
