@@ -189,9 +189,10 @@ TEST_F(Handoff, TakesNoSnapshotThatWouldFillTheDiskOfTheSource) {
   ask(s, "SETRANGE {b}k 100000 " + std::string(100'000, 'x'));
   server::SnapshotManager& snapshots = s.node.replica().dataset().snapshots();
   snapshots.set_disk_space(s.state(), kNeededBytes + 50'000, kNeededBytes);
-  SlotFeed feed(s.node.replica(), s.node.host(), SlotSet({0, 8191}));
+  Client mover(s.node);
+  ASSERT_TRUE(mover.send("PSYNC ? -1 SLOTS 0-8191"));
   run_ms(200);
-  EXPECT_FALSE(feed.take());
+  EXPECT_THAT(mover.take(), HasSubstr("too little disk space"));
   EXPECT_EQ(snapshots.status().index, 0U);
 }
 
