@@ -93,7 +93,8 @@ std::optional<uint64_t> ProxyLink::unanswered_ms() const {
 
 bool ProxyLink::reset() {
   if (stream_->is_closing()) return false;
-  multiplexer_.disconnect(UV_ECONNRESET);
+  // The multiplexer is told in on_closed(), because its end destroys this link and the stream.
+  end_status_ = UV_ECONNRESET;
   close();
   return true;
 }
@@ -144,7 +145,7 @@ void ProxyLink::check() {
 
 void ProxyLink::on_closed(const std::string& reason) {
   VLOG(1) << "a connection for proxied clients has ended: " << reason;
-  multiplexer_.disconnect();
+  multiplexer_.disconnect(end_status_);
   owner_.on_disconnected(*this);
 }
 

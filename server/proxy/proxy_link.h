@@ -76,6 +76,7 @@ class ProxyLink final : private FrameStream::Owner, private Multiplexer::Carrier
   const PeerProcess from_{};
   const std::unique_ptr<FrameStream> stream_;
   Multiplexer multiplexer_;
+  int end_status_ = UV_EOF;  // for the streams
   uint64_t heard_ms_ = uv_now(loop_);
   std::optional<uint64_t> asked_ms_;    // loop time of the first pass_on() after the last frame
   std::optional<uint64_t> drained_ms_;  // loop time since which nothing is left to send
