@@ -63,7 +63,8 @@ class Replacements(FilesTestCase):
         self.start_restored("copy")
         lost = datetime.datetime.now(datetime.UTC).isoformat()
         self.deployment.change("replace", self.deployment.address_of(2), ACCEPT)
-        self.wait_archived(1, 2)
+        self.wait_archived(2)
+        self.wait_archived(1)  # beyond the beginning of the replacement's archive
         self.assertRegex(offline("backup", "list", self.archive).stdout, "\nreplaced  20.* to 20")
         refused = offline("restore", self.archive, "--out", f"{self.folder}/no.rdb", "--until", lost)
         earlier, later = re.findall(r"--until '(.*?)'", refused.stderr)
