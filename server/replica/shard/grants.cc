@@ -46,6 +46,11 @@ std::string Grants::obstacle(const Topology& proposed) const {
 std::string Grants::obstacle(uint32_t number, const ShardInfo& group) const {
   const Topology& topology = shard_.topology();
   const ShardInfo* known = topology.find(number);
+  // A lost shard without slots is removed by a grant that no group holds. This shard may have that
+  // grant from gossip already, and still lack a last handoff that only the lost shard can prove.
+  const bool revokes = known != nullptr && group.cluster_id.empty();
+  if (revokes && (number == 1 || !topology.slots.slots_of(number).empty()))
+    return fmt::format("ERR shard {} owns slots; raftkv-cli shards replace replaces it", number);
   if (known != nullptr && known->grant == group.grant) return "";
   if (number == shard_.number()) return "ERR a shard can't give its own number to another cluster";
   if (known != nullptr && known->grant.generation >= group.grant.generation) {
@@ -62,11 +67,7 @@ std::string Grants::obstacle(uint32_t number, const ShardInfo& group) const {
   if (const auto offer = offers_.find(number);
       offer != offers_.end() && offer->second.group == group)
     return incompatibility(number, offer->second);
-  // A lost shard without slots is removed by a grant that no group holds.
-  const bool revokes = known != nullptr && group.cluster_id.empty();
-  if (revokes && number != 1 && topology.slots.slots_of(number).empty()) return "";
-  if (revokes)
-    return fmt::format("ERR shard {} owns slots; raftkv-cli shards replace replaces it", number);
+  if (revokes) return "";
   return fmt::format(
       "NOOFFER the new shard {} has not reached shard {}. All nodes need the same cluster secret, "
       "and must reach each other's peer ports",

@@ -73,6 +73,22 @@ TEST_F(Identity, NoShardWaitsForEverForUsersThatWereLostWithShard1) {
   EXPECT_EQ(first.state().users().executed().all().size(), 2U);
 }
 
+TEST_F(Identity, AShardIsNotRemovedWhileItsLastHandoffHasNotReachedTheTarget) {
+  move(s, u);
+  Move moving(*this, u, t);
+  moving.copy("final");
+  delay(u, t);
+  ASSERT_EQ(moving.hand_off(), kOk);
+  lose(u);
+  Topology revoked = s.record().topology;
+  list_group(revoked, 3, {.nodes = u.info().nodes}, 7);
+  ASSERT_EQ(grant(s, revoked), kOk);
+  run_ms(600);
+  EXPECT_THAT(grant(t, revoked), StartsWith("-ERR shard 3 owns slots"));
+  replace(restore(u), {&s, &t});
+  EXPECT_TRUE(t.serves_b());
+}
+
 TEST_F(Identity, AShardThatAnySurvivorHearsIsNotReplaced) {
   Shard& copy = restore(t);
   run_ms(kSilenceMs, 50);
