@@ -44,7 +44,26 @@ class Archive(Archiver):
 
 
 def keys_of(clusters):
-    return {key: value for cluster in clusters for key, value in dataset(cluster.wait_leader()).items()}
+    """A collection is compared by its elements, because a restore may give it another encoding."""
+    keys = {}
+    for leader in (cluster.wait_leader() for cluster in clusters):
+        with leader.connect() as connection:
+            for key, (kind, deadline, dump) in dataset(leader).items():
+                keys[key] = (kind, deadline, elements(connection, kind, key) or dump)
+    return keys
+
+
+def elements(connection, kind, key):
+    if kind == "list":
+        return connection.call("LRANGE", key, 0, -1)
+    if kind == "zset":
+        return connection.call("ZRANGE", key, 0, -1, "WITHSCORES")
+    if kind == "set":
+        return sorted(connection.call("SMEMBERS", key))
+    if kind == "hash":
+        words = connection.call("HGETALL", key)
+        return sorted(zip(words[::2], words[1::2]))
+    return None
 
 
 def compare_restored(held, restored, problems):
