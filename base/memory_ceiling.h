@@ -72,7 +72,7 @@ class MemoryCeiling {
   bool out_of_time() const { return deadline_.passed(); }
 
   // What the thread allocates or frees between pause() and resume() does not count against the
-  // allowance. Do not call them inside of guard().
+  // allowance. Inside of guard(), call them only within an UninterruptibleScope.
   void pause() { used_at_pause_ = used(); }
   void resume() { baseline_bytes_ = thread_heap_bytes() - used_at_pause_; }
 
