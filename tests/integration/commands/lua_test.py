@@ -30,11 +30,14 @@ class Lua(ClusterTestCase):
             self.assertEqual(node.call("SCRIPT", "FLUSH"), "OK")
             self.assertEqual(self.leader.call("SCRIPT", "EXISTS", sha), [0])
 
-    def test_a_follower_forwards_no_script_of_a_user_who_may_not_load_one(self):
-        self.assertEqual(self.leader.call("ACL", "SETUSER", "reader", "on", ">secret", "+get"), "OK")
+    def test_a_follower_forwards_the_script_of_a_user_with_few_rights(self):
+        rules = ("on", ">secret", "+script|load")
+        self.assertEqual(self.leader.call("ACL", "SETUSER", "loader", *rules), "OK")
         with self.cluster.followers()[0].connect() as client:
-            self.assertEqual(client.call("AUTH", "reader", "secret"), "OK")
-            self.assertIn("NOPERM", str(client.call("SCRIPT", "LOAD", "return 1")))
+            self.assertEqual(client.call("AUTH", "loader", "secret"), "OK")
+            sha = client.call("SCRIPT", "LOAD", "return 1")
+            self.assertIn("NOPERM", str(client.call("SCRIPT", "FLUSH")))
+        self.assertEqual(self.leader.call("EVALSHA", sha, 0), 1)
 
     def test_a_lock_is_held_by_one_at_a_time(self):
         inside, most, entered = [], [], []
