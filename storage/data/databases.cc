@@ -25,7 +25,7 @@ Keyspace& Databases::make(uint32_t number) const {
   RAFTKV_CHECK(number < kMax, "the caller has looked at the number of the database");
   const MemoryCeiling::UninterruptibleScope uninterruptible;
   if (number >= all_.size()) all_.resize(number + 1);
-  all_[number] = std::make_unique<Keyspace>(hash_seed_, undo_.get());
+  all_[number] = std::make_unique<Keyspace>(hash_seed_, undo_.get(), memory_.get());
   return *all_[number];
 }
 
@@ -81,18 +81,6 @@ size_t Databases::fields_with_expiry() const {
   size_t fields = 0;
   for_each([&](uint32_t, const Keyspace& keyspace) { fields += keyspace.fields_with_expiry(); });
   return fields;
-}
-
-size_t Databases::live_memory() const {
-  size_t bytes = 0;
-  for_each([&](uint32_t, const Keyspace& keyspace) { bytes += keyspace.live_memory(); });
-  return bytes;
-}
-
-size_t Databases::memory_used() const {
-  size_t bytes = 0;
-  for_each([&](uint32_t, const Keyspace& keyspace) { bytes += keyspace.memory_used(); });
-  return bytes;
 }
 
 TimeMs Databases::earliest_expiry() const {

@@ -69,8 +69,8 @@ class Databases {
   size_t size() const;
   size_t size_with_expiry() const;
   size_t fields_with_expiry() const;
-  size_t live_memory() const;
-  size_t memory_used() const;
+  size_t live_memory() const { return memory_->live(); }
+  size_t memory_used() const { return memory_->used(); }
   TimeMs earliest_expiry() const;  // of keys and of fields
 
   // Deletes up to `limit` expired keys, database by database and earliest first. Returns how many.
@@ -123,6 +123,7 @@ class Databases {
   uint32_t count_;
   uint32_t cluster_version_;
   TimeMs unix_epoch_ = 0;
+  std::unique_ptr<Keyspace::MemoryTotal> memory_ = std::make_unique<Keyspace::MemoryTotal>();
   // By number; null: not created yet.
   mutable std::vector<std::unique_ptr<Keyspace>> all_;
   std::unique_ptr<UndoLog> undo_ = std::make_unique<UndoLog>();  // keyspaces point to it

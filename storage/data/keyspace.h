@@ -107,8 +107,10 @@ class Keyspace {
  public:
   // The seed determines the order in which scan() visits the keys, and what its cursors mean.
   // `undo`, if there is one, gets the records of changes and the dependencies of lookups. Its
-  // records refer to this keyspace.
-  explicit Keyspace(uint64_t hash_seed, UndoLog* undo = nullptr);
+  // records refer to this keyspace. `total`, if there is one, includes its memory, and must not be
+  // used once the keyspace is destroyed.
+  class MemoryTotal;
+  explicit Keyspace(uint64_t hash_seed, UndoLog* undo = nullptr, MemoryTotal* total = nullptr);
   ~Keyspace();
   Keyspace(Keyspace&&) noexcept;
   Keyspace& operator=(Keyspace&&) noexcept;
@@ -297,6 +299,22 @@ class Keyspace {
   };
 
   std::unique_ptr<Impl> impl_;
+};
+
+// The sums of live_memory() and memory_used() over several keyspaces, in constant time. Only the
+// keyspace that has changed last is measured; the others are as they were when it took over.
+class Keyspace::MemoryTotal {
+ public:
+  size_t live() const;
+  size_t used() const;
+
+ private:
+  friend class Impl;
+  void switch_to(Impl& keyspace);
+
+  Impl* changing_ = nullptr;
+  size_t others_live_ = 0;
+  size_t others_used_ = 0;
 };
 
 }  // namespace raftkv::data

@@ -19,8 +19,8 @@ constexpr size_t kParkedAtOnce = 2000;  // about half a millisecond
 
 }  // namespace
 
-Keyspace::Keyspace(uint64_t hash_seed, UndoLog* undo)
-    : impl_(std::make_unique<Impl>(hash_seed, undo)) {}
+Keyspace::Keyspace(uint64_t hash_seed, UndoLog* undo, MemoryTotal* total)
+    : impl_(std::make_unique<Impl>(hash_seed, undo, total)) {}
 Keyspace::~Keyspace() = default;
 Keyspace::Keyspace(Keyspace&&) noexcept = default;
 Keyspace& Keyspace::operator=(Keyspace&&) noexcept = default;
@@ -281,6 +281,7 @@ void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) 
 
 void Keyspace::clear() {
   const MemoryCeiling::UninterruptibleScope uninterruptible(0);
+  impl_->note_memory_change();
   auto old = std::exchange(impl_->live, std::make_unique<Impl::Contents>(impl_->seed));
   impl_->records() ? impl_->record_contents(std::move(old)) : impl_->retire(std::move(old));
 }
@@ -292,6 +293,7 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
       "no scan is active on contents that move");
   RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "no record needs the old contents");
   impl_->seed = from.seed;
+  from.note_memory_change();
   auto fresh = std::exchange(from.live, std::make_unique<Impl::Contents>(from.seed));
   impl_->retire(std::exchange(impl_->live, std::move(fresh)));
 }
@@ -299,6 +301,7 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
 // --- expiry ------------------------------------------------------------------------------------
 
 void Keyspace::resume_expiry() {
+  impl_->note_memory_change();
   impl_->live->expiry.unpark_all();
   impl_->live->field_expiry.unpark_all();
 }
@@ -320,6 +323,7 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
     for (Entry* entry : due) {
       const std::string_view key = entry->key();
       if (spared && spared(key)) {
+        impl_->note_memory_change();
         impl_->live->expiry.park(entry->expiry(), entry, impl_->live->table.hash(key));
         ++parked;
         continue;
@@ -350,6 +354,7 @@ size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
     const std::string key(entry.key());
     const Hash all(entry.trees());
     if (spared && spared(key)) {
+      impl_->note_memory_change();
       impl_->live->field_expiry.park(all.earliest_expiry(), &entry, impl_->live->table.hash(key));
       ++parked;
       continue;
@@ -398,9 +403,25 @@ size_t Keyspace::live_memory() const {
 }
 
 size_t Keyspace::memory_used() const {
-  size_t bytes = live_memory();
-  for (const auto& contents : impl_->cleared) bytes += contents->memory();
-  return bytes;
+  return impl_->memory_used();
+}
+
+size_t Keyspace::MemoryTotal::live() const {
+  return changing_ == nullptr ? 0 : others_live_ + changing_->live->memory();
+}
+
+size_t Keyspace::MemoryTotal::used() const {
+  return changing_ == nullptr ? 0 : others_used_ + changing_->memory_used();
+}
+
+void Keyspace::MemoryTotal::switch_to(Impl& keyspace) {
+  if (changing_ != nullptr) {
+    others_live_ += changing_->live_in_total = changing_->live->memory();
+    others_used_ += changing_->used_in_total = changing_->memory_used();
+  }
+  others_live_ -= keyspace.live_in_total;
+  others_used_ -= keyspace.used_in_total;
+  changing_ = &keyspace;
 }
 
 uint64_t Keyspace::scan(uint64_t cursor, size_t count,
@@ -417,6 +438,7 @@ const Entry* Keyspace::random_entry(uint64_t random) const {
 }
 
 void Keyspace::reserve(size_t keys) {
+  impl_->note_memory_change();
   impl_->live->table.reserve(keys);
 }
 

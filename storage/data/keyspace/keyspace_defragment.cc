@@ -10,6 +10,7 @@ namespace raftkv::data {
 bool Keyspace::defragment(Relocator& relocator) {
   Impl::DefragmentPosition& position = impl_->defragmenting;
   Table& table = impl_->live->table;
+  impl_->note_memory_change();
   if (!position.containers.empty()) {
     impl_->defragment_container(relocator);
     return true;

@@ -43,8 +43,24 @@ class Keyspace::Impl {
   // About as many entries as a bucket has.
   static constexpr size_t kEntriesPerStep = 8;
 
-  Impl(uint64_t hash_seed, UndoLog* undo_log)
-      : seed(hash_seed), live(std::make_unique<Contents>(hash_seed)), undo(undo_log) {}
+  Impl(uint64_t hash_seed, UndoLog* undo_log, MemoryTotal* memory_total)
+      : seed(hash_seed),
+        live(std::make_unique<Contents>(hash_seed)),
+        undo(undo_log),
+        total(memory_total) {
+    note_memory_change();
+  }
+
+  size_t memory_used() const {
+    size_t bytes = live->memory();
+    for (const auto& contents : cleared) bytes += contents->memory();
+    return bytes;
+  }
+  // Call this with each change of memory_used() or of live->memory().
+  void note_memory_change() {
+    if (total != nullptr && total->changing_ != this) [[unlikely]]
+      total->switch_to(*this);
+  }
 
   // --- lookups, which the reply of a command depends on
   uint64_t look_up(std::string_view key) const {
@@ -88,6 +104,7 @@ class Keyspace::Impl {
   }
   // link() and unlink() add and remove an entry without a record in the undo log.
   void link(Entry* entry, uint64_t hash) {
+    note_memory_change();
     live->entry_bytes += entry->memory();
     live->expiry.add(entry->expiry(), entry, hash);
     index_fields(entry);
@@ -98,6 +115,7 @@ class Keyspace::Impl {
   Entry* unlink(std::string_view key, uint64_t hash) {
     Entry* entry = live->table.take(key, hash);
     if (entry == nullptr) return nullptr;
+    note_memory_change();
     notify_scans_of_change(*entry, hash);
     live->expiry.remove(entry->expiry(), entry, hash);
     unindex_fields(entry);
@@ -133,6 +151,7 @@ class Keyspace::Impl {
   // Replaces the entry in `slot` by `fresh`, which has the same key. The old entry used
   // `old_memory` bytes before `fresh` perhaps took over its value.
   void replace(Entry** slot, uint64_t hash, Entry* fresh, size_t old_memory) {
+    note_memory_change();
     Entry* old = std::exchange(*slot, fresh);
     live->expiry.remove(old->expiry(), old, hash);
     live->expiry.add(fresh->expiry(), fresh, hash);
@@ -151,6 +170,7 @@ class Keyspace::Impl {
   }
   template <typename Change>
   void change(Entry* entry, Change change_value) {
+    note_memory_change();
     live->entry_bytes -= entry->memory();
     unindex_fields(entry);
     change_value(*entry);
@@ -160,6 +180,7 @@ class Keyspace::Impl {
   void change_expiry(Entry* entry, uint64_t hash, TimeMs expiry) {
     const TimeMs old = entry->expiry();
     if (old == expiry) return;
+    note_memory_change();
     live->expiry.remove(old, entry, hash);
     entry->set_expiry(expiry);
     live->expiry.add(expiry, entry, hash);
@@ -218,6 +239,7 @@ class Keyspace::Impl {
 
   // Queues the keys that a flush or a snapshot load has replaced for lazy freeing.
   void retire(std::unique_ptr<Contents> old) {
+    note_memory_change();
     cleared.push_back(std::move(old));
     update_scan_state();
   }
@@ -232,6 +254,7 @@ class Keyspace::Impl {
     auto free = next();
     for (; free != cleared.end() && steps != 0; --steps) {
       Contents& contents = **free;
+      note_memory_change();
       contents.entry_bytes -= contents.table.drain(1, lazy_free);
       contents.expiry.drain(kEntriesPerStep);
       contents.field_expiry.drain(kEntriesPerStep);
@@ -321,6 +344,9 @@ class Keyspace::Impl {
   std::array<SnapshotScan, 2> scans{SnapshotScan(ScanKind::kSnapshot),
                                     SnapshotScan(ScanKind::kDigest)};
   UndoLog* const undo;
+  MemoryTotal* const total;
+  size_t live_in_total = 0;  // its parts of `total`, while another keyspace is changing
+  size_t used_in_total = 0;
   DefragmentPosition defragmenting;
   // True if a scan of `live` runs. A single flag, because every write checks it.
   bool has_running_scan = false;

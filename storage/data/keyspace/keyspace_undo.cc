@@ -147,6 +147,7 @@ class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
  public:
   ContentsRecord(Impl& impl, std::unique_ptr<Contents> old) : impl_(impl), old_(std::move(old)) {}
   void undo() override {
+    impl_.note_memory_change();
     impl_.live = std::move(old_);
     impl_.update_scan_state();
   }

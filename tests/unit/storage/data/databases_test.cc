@@ -111,6 +111,43 @@ TEST(Databases, ASnapshotScanThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
   EXPECT_EQ(seen, 2000u);
 }
 
+TEST(Databases, TheirMemoryIsTheSumOverAllKeyspaces) {
+  std::mt19937_64 random(11);
+  Databases databases(1);
+  UndoLog& undo = databases.undo();
+  for (TimeMs now = 1; now < 20'000; ++now) {
+    Keyspace& one = databases.at(random() % 5);
+    const std::string key = "key:" + std::to_string(random() % 300);
+    const auto savepoint = undo.savepoint();
+    undo.set_recording(true);
+    Clock clock = Clock::at(0);
+    const bool exists = one.find(key, clock) != nullptr;
+    const uint64_t step = random() % 100;
+    if (step == 0) one.clear();
+    if (step == 1) databases.swap(random() % 5, random() % 5);
+    if (step == 2) databases.expire_due(now, 50, {}, [](auto name) { return name.ends_with('7'); });
+    if (step == 3) databases.resume_expiry();
+    if (step / 10 == 1) one.erase(key);
+    if (step / 10 == 2) one.set_expiry(key, now + 300);
+    if (step / 10 == 3 && exists) one.rename(key, databases.at(random() % 5), key);
+    if (step / 10 == 4) one.edit<Set>("set")->add(key);
+    if (step >= 50) one.set_string(key, std::string(random() % 200, 'v'));
+    undo.set_recording(false);
+    databases.at(5).resume_expiry();  // another keyspace has changed last
+    random() % 4 == 0 ? undo.roll_back(savepoint) : undo.commit(undo.position());
+    databases.work_slice(1);
+
+    size_t live = 0;
+    size_t used = 0;
+    databases.for_each([&](uint32_t, const Keyspace& keyspace) {
+      live += keyspace.live_memory();
+      used += keyspace.memory_used();
+    });
+    ASSERT_EQ(databases.live_memory(), live) << "step " << step;
+    ASSERT_EQ(databases.memory_used(), used) << "step " << step;
+  }
+}
+
 TEST(Databases, TheDigestReportsInWhichOneAKeyIs) {
   Databases one(1);
   Databases two(2);
