@@ -19,7 +19,7 @@
 #   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/reference/settings.md lists them)
 #
 # If DIR has the data of a cluster already, that cluster is started again, with its present members. If some of
-# its nodes run, the others are started with the same flags.
+# its nodes run, the others are started with the same flags. If all of them run, the exit code is 1.
 #
 # The nodes share this machine's memory: together they hold no more data than one node would (--maxmemory).
 #
