@@ -112,8 +112,8 @@ std::map<uint32_t, ListedShard> listed_shards(const InfoText& info) {
 }
 
 std::chrono::seconds NodeStatus::backup_max_age(const std::string& location) const {
-  const auto found = backup_max_ages.find(location);
-  return found == backup_max_ages.end() ? std::chrono::seconds(0) : found->second;
+  const auto found = backups.find(location);
+  return found == backups.end() ? std::chrono::seconds(0) : found->second.max_age;
 }
 
 std::string node_display_name(const NodeStatus& node) {
@@ -164,8 +164,9 @@ void read_info(NodeStatus& node) {
   for (const std::string_view backup : numbered_fields(info, "raft_backup")) {
     constexpr std::string_view kKey = ",location=";  // comes last, because it may contain commas
     if (!backup.contains(kKey)) continue;
-    node.backup_max_ages[std::string(backup.substr(backup.find(kKey) + kKey.size()))] =
-        std::chrono::seconds(info_number(info_part(backup, "max_age")).value_or(0));
+    node.backups[std::string(backup.substr(backup.find(kKey) + kKey.size()))] = {
+        .age_s = info_number(info_part(backup, "age")),
+        .max_age = std::chrono::seconds(info_number(info_part(backup, "max_age")).value_or(0))};
   }
 }
 

@@ -76,7 +76,11 @@ struct NodeStatus {
     uint64_t mismatches = 0;
   } digests;
   uint64_t first_backup_time = 0;  // Unix time; 0: the cluster has never had a backup
-  std::map<std::string, std::chrono::seconds> backup_max_ages;  // by location
+  struct Backup {
+    std::optional<uint64_t> age_s{};  // nothing: none is complete
+    std::chrono::seconds max_age{0};  // 0: the cluster does not expect one
+  };
+  std::map<std::string, Backup> backups;  // by location
 
   InfoText info;                          // all its fields, to show them
   std::optional<MembersView> membership;  // as the node knows it

@@ -325,9 +325,9 @@ void Destination::report(CheckOutcome& outcome) {
   }
   const std::string where = plan_.location.canonical_text();
   // Another command may have changed or removed the record since the start.
-  const auto& recorded = leader->backup_max_ages;
+  const auto& recorded = leader->backups;
   const std::chrono::seconds max_age = max_age_to_record(plan_, *leader);
-  if ((!recorded.contains(where) || recorded.at(where) != max_age) &&
+  if ((!recorded.contains(where) || recorded.at(where).max_age != max_age) &&
       failed(expect_backup(*leader, where, max_age))) {
     return;
   }
@@ -338,6 +338,7 @@ void Destination::report(CheckOutcome& outcome) {
     const auto keep_s = static_cast<uint64_t>(plan_.keep.value_or(0s).count());
     for (const uint64_t number : {oldest_us, continuous_us, gaps, keep_s})
       done.push_back(std::to_string(number));
+    done.push_back(location_.name());
   }
   const auto reply = send_backup_command(*leader, std::move(done));
   if (failed(reply)) return;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <ranges>
 
 #include "client/admin/deployment.h"
@@ -12,12 +13,16 @@
 namespace raftkv::client {
 namespace {
 
-bool has_backup_of_its_slots(const NodeStatus& leader) {
+// A backup at another location counts only if the cluster watches it. Any other may be a temporary
+// copy.
+bool has_backup_of_its_slots(const NodeStatus& leader, const std::string& location) {
   const auto gained_ms = static_cast<int64_t>(leader.shard.gained_time_ms);
-  const auto age_s = leader.info.number("raft_backup_age_seconds");
-  // The age is rounded down.
-  return gained_ms == 0 ||
-         (age_s && unix_now_ms() - static_cast<int64_t>(*age_s + 1) * 1000 >= gained_ms);
+  return gained_ms == 0 || std::ranges::any_of(leader.backups, [&](const auto& entry) {
+           const auto& [where, backup] = entry;
+           // The age is rounded down.
+           return (where == location || backup.max_age.count() != 0) && backup.age_s &&
+                  unix_now_ms() - static_cast<int64_t>(*backup.age_s + 1) * 1000 >= gained_ms;
+         });
 }
 
 int64_t snapshot_unix_ms(const storage::SnapshotHeader& header) {
@@ -30,11 +35,15 @@ Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& c
   const std::vector<ProbedShard> shards = DeploymentProbe(plan.nodes, 0).ask(kNodeTimeout);
   if (shards.front().number == 0)
     return std::unexpected("--keep removes nothing until a node answers");
+  const std::string location = plan.location.canonical_text();
+  SlotSet served;
   for (const ProbedShard& shard : shards) {
+    served = served | shard.slots;
     const NodeStatus* leader = shard.status.leader();
     const bool is_own =
         shards.size() == 1 || (leader != nullptr && leader->cluster_id == cluster_id);
-    if (is_own || shard.slots.empty() || (shard.serves() && has_backup_of_its_slots(*leader)))
+    if (is_own || shard.slots.empty() ||
+        (shard.serves() && has_backup_of_its_slots(*leader, location)))
       continue;
     return std::unexpected(fmt::format(
         "--keep removes nothing, because shard {} {}, and this archive may have the only copy of "
@@ -43,15 +52,17 @@ Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& c
         shard.serves() ? "has no backup since it got slots"
                        : "can't be reached or does not serve"));
   }
-  return {};
+  if (shards.size() == 1 || served == SlotSet::all()) return {};
+  return std::unexpected(
+      "--keep removes nothing while slots are between two shards, because this archive may have "
+      "the only copy of their keys. See raftkv-cli shards");
 }
 
 Result<RemovalPreview> preview_removal(const BackupPlan& plan) {
   ClusterProbe probe(plan.nodes);
   const auto leader = RAFTKV_TRY(find_leader(probe, plan.retry_timeout));
   if (!plan.keep || archive_name(leader).empty()) return RemovalPreview();
-  if (const auto may = check_may_remove_old_files(plan, leader.cluster_id); !may)
-    return RemovalPreview{.obstacle = may.error().text};
+  const Result<> may = check_may_remove_old_files(plan, leader.cluster_id);
   const storage::Location location = plan.location / archive_name(leader);
   const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(location));
   const auto listing = RAFTKV_TRY(location.list());
@@ -65,7 +76,8 @@ Result<RemovalPreview> preview_removal(const BackupPlan& plan) {
     const auto oldest = RAFTKV_TRY(files->read_header(archive.snapshots.front().path));
     return RemovalPreview{.files = count,
                           .begins_ms = snapshot_unix_ms(oldest),
-                          .would_begin_ms = snapshot_unix_ms(header)};
+                          .would_begin_ms = snapshot_unix_ms(header),
+                          .obstacle = may ? "" : may.error().text};
   }
   return RemovalPreview();
 }

@@ -18,7 +18,7 @@ struct RemovalPreview {
   // Unix times of the oldest snapshot, now and afterwards. 0 if no file would be removed.
   int64_t begins_ms = 0;
   int64_t would_begin_ms = 0;
-  std::string obstacle{};  // the error of check_may_remove_old_files()
+  std::string obstacle{};  // the error of check_may_remove_old_files(); a backup may end it
 };
 
 // What a backup with `plan` would remove now, if the archive's files are intact. Changes nothing.

@@ -114,7 +114,7 @@ Result<nlohmann::json> verify_backup(const VerifyPlan& plan) {
   const storage::Location location =
       plan.location.name() == folder ? plan.location.parent() : plan.location;
   const std::string where = location.canonical_text();
-  const bool known = leader->backup_max_ages.contains(where);
+  const bool known = leader->backups.contains(where);
   if (!known)
     plan.notify(fmt::format("the cluster knows no backup at {}, so it records no result", where));
   // No archiver writes to a location that the cluster does not know.

@@ -93,6 +93,13 @@ std::optional<uint64_t> evicted_keys(const std::vector<ProbedShard>& shards,
   return sum;
 }
 
+// The policy is the same in all shards.
+bool evicts_keys(const std::vector<ProbedShard>& shards, const ClientOptions& options) {
+  const auto info =
+      ClusterClient(shards.front().nodes, options).command({"INFO", "memory"}, Retry::kRead);
+  return !info || InfoText(info->text).text("maxmemory_policy") != "noeviction";
+}
+
 }  // namespace
 
 Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
@@ -132,6 +139,7 @@ ImportOutcome import_files(const std::vector<ImportFile>& files,
                            const ImportProgress& progress) {
   const auto before = evicted_keys(shards, plan.client);
   ImportOutcome outcome = write_files(files, plan, progress);
+  if (plan.dry_run) outcome.may_evict = evicts_keys(shards, plan.client);
   if (!before || plan.dry_run || !outcome.error.empty()) return outcome;
   if (const auto after = evicted_keys(shards, plan.client); after > before) {
     outcome.error = fmt::format("the cluster has evicted {} keys meanwhile: raise --maxmemory",

@@ -41,6 +41,7 @@ struct ImportOutcome {
   std::vector<std::string> libraries_refused;
   std::chrono::duration<double> elapsed{0};
   std::string error;             // why the import ended early; empty if it did not
+  bool may_evict = false;        // after a dry run: keys that do not fit would evict others
   bool outcome_unknown = false;  // with an error: the last keys sent may or may not be there
 };
 

@@ -25,6 +25,13 @@ Result<> check_not_own_source(const Shards& shards, Target& target) {
       "is this cluster itself. Nothing was changed. Give --from the address of the Redis to copy.");
 }
 
+Result<> check_no_libraries(Target& target) {
+  if (RAFTKV_TRY(target.call({"FUNCTION", "LIST"})).elements.empty()) return {};
+  return std::unexpected(
+      "a migration needs a cluster without function libraries, because it copies those of the "
+      "source. FUNCTION FLUSH deletes them. Nothing was changed.");
+}
+
 // The cluster would refuse to begin, too, but with the advice to delete its data.
 Result<> check_no_cutover_done(Shards& shards, Target& target) {
   for (Shard& shard : shards) {
@@ -36,7 +43,8 @@ Result<> check_no_cutover_done(Shards& shards, Target& target) {
   }
   // A cutover with --writers_stopped leaves no fence.
   const auto keyspace = target.keyspace();
-  if (!keyspace || key_count(*keyspace) == 0) return without_value(keyspace);
+  if (!keyspace) return without_value(keyspace);
+  if (key_count(*keyspace) == 0) return check_no_libraries(target);
   return std::unexpected(fmt::format(
       "a migration needs a cluster without keys, and this one has {}. If a cutover has been done, "
       "they are the only current data, and the migration is complete. Nothing was changed.",
@@ -210,6 +218,18 @@ Result<> outcome_of(MigrationPart& part, const Error& ended) {
   return {};
 }
 
+// Predicts the answers to PSYNC. A backlog may overflow before the migration starts.
+bool can_resume(const Shards& sources, const Progress& progress) {
+  return !progress.by_scan && std::ranges::all_of(sources, [&](const Shard& source) {
+    const auto found = progress.positions.find(source.name());
+    if (found == progress.positions.end() || !found->second.is_continued_by(source.server))
+      return false;
+    const InfoText& info = source.server.info();
+    return info.number("repl_backlog_active") == 1 &&
+           info.number("repl_backlog_first_byte_offset") <= found->second.offset + 1;
+  });
+}
+
 Result<CopyReport> report_copy(Target& target, const std::optional<ImportStatus>& running) {
   const auto keyspace = RAFTKV_TRY(target.labeled(target.keyspace()));
   return CopyReport{.shard = target.shard(),
@@ -267,6 +287,8 @@ Result<std::vector<CopyReport>> preview_migration(const std::vector<Address>& no
       RAFTKV_TRY(target.labeled(target.check_source_intact(part.sources, part.running->progress)));
     auto copy = RAFTKV_TRY(report_copy(target, part.running));
     copy.source_keys = target.expected_keys(part.sources);
+    copy.resumes =
+        copy.complete && !plan.copy_again && can_resume(part.sources, part.running->progress);
     copies.push_back(std::move(copy));
   }
   return copies;

@@ -31,7 +31,9 @@ struct CopyReport {
   SlotSet slots{};
   uint64_t keys = 0;
   bool complete = false;
-  uint64_t source_keys = 0;  // about; only preview_migration() asks the source
+  // Only preview_migration() asks the source for these.
+  uint64_t source_keys = 0;  // about
+  bool resumes = false;      // the source can send just the writes that the copy lacks
 };
 // Makes the checks of run_migration(), and changes nothing.
 Result<std::vector<CopyReport>> preview_migration(const std::vector<Address>& nodes,

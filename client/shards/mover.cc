@@ -222,6 +222,24 @@ Result<> Mover::settle() {
   return {};
 }
 
+// A target takes slots only from their source, so it would never get them from one that has left.
+Result<> Mover::check_last_handoffs(uint32_t number) {
+  const SlotSet remaining = deployment_.topology().slots.slots_of(number);
+  const auto has_heard = [&](const ShardReport& report) {
+    return (report.record.topology.slots.slots_of(number) - remaining).empty();
+  };
+  for (auto& [other, shard] : deployment_.shards()) {
+    if (other == number || !shard) continue;
+    RAFTKV_TRY(shard->wait_until(
+        has_heard, std::chrono::seconds(options_.patience_s),
+        fmt::format("has not heard of the last handoff from shard {}. Keep that shard running, and "
+                    "check that the two reach each other's peer ports. If it is lost, run "
+                    "raftkv-cli shards replace first",
+                    number)));
+  }
+  return {};
+}
+
 Result<> Mover::retire(uint32_t number) {
   Topology topology = deployment_.topology();
   const auto found = deployment_.shards().find(number);

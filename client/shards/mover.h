@@ -29,7 +29,9 @@ class Mover {
   Result<> settle();
   // Ends all migrations that have not handed their slots off. Returns their slots.
   Result<SlotSet> abort_all();
-  // Takes a shard without slots out of the deployment, and tells all others.
+  // Waits until all shards know of the slots that this one has handed off. Changes nothing.
+  Result<> check_last_handoffs(uint32_t number);
+  // After that check, takes a shard without slots out of the deployment, and tells all others.
   Result<> retire(uint32_t number);
 
  private:

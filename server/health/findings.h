@@ -57,6 +57,10 @@ struct ClusterStatus {
 // down. Where the cause of a problem is known, its symptoms have no findings of their own.
 std::vector<Finding> findings(const ClusterStatus& cluster);
 
+// True if the shard is heard, has the latest shared state, and has no warning or error about
+// itself.
+bool is_healthy(const ShardLink& link);
+
 // What the leader tells the other shards, and its followers. The findings that other shards have
 // reported are left out.
 ShardSummary summarize_shard(const ClusterStatus& cluster);

@@ -175,6 +175,11 @@ std::span<const ShardLink> other_shards(const ClusterStatus& cluster) {
   return std::span(cluster.shard_links).subspan(1);
 }
 
+bool is_healthy(const ShardLink& link) {
+  return link.current() != nullptr && link.summary->severity < Severity::kWarning &&
+         link.outdated_us < kSharedStateLagUs;
+}
+
 void diagnose_shard_links(const ClusterStatus& cluster, std::vector<Finding>& all) {
   const ShardStatus& shard = cluster.shard;
   const bool serves = shard.phase == ShardPhase::kServing;

@@ -138,23 +138,20 @@ void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> lin
   const auto gauge = [&](std::string_view name, std::string_view help, auto value_of) {
     text.begin(name, "gauge", help);
     for (const ShardLink& link : links) {
-      const double value = link.current() != nullptr ? value_of(link.shard, *link.summary) : 0;
+      const double value = link.current() != nullptr ? value_of(link) : 0;
       text.value(name, label("other", std::to_string(link.shard)), value);
     }
   };
-  gauge("shard_healthy", "1 if a shard is heard, and has no warning or error about itself.",
-        [](uint32_t, const ShardSummary& summary) {
-          return summary.severity < Severity::kWarning ? 1. : 0.;
-        });
+  gauge("shard_healthy",
+        "1 if a shard is heard and up to date, and has no warning or error about itself.",
+        [](const ShardLink& link) { return is_healthy(link) ? 1. : 0.; });
   gauge("shard_spare_nodes", "How many nodes of a shard may be taken down.",
-        [](uint32_t, const ShardSummary& summary) {
-          return static_cast<double>(summary.spare_nodes);
-        });
+        [](const ShardLink& link) { return static_cast<double>(link.summary->spare_nodes); });
   gauge("shard_backup_missing",
         "1 if a shard owns slots, and lacks a backup that other shards have.",
-        [&](uint32_t number, const ShardSummary& summary) {
-          const bool owns_slots = !shard.record.topology.slots.slots_of(number).empty();
-          return owns_slots && missing_backup(summary, links) != nullptr ? 1. : 0.;
+        [&](const ShardLink& link) {
+          const bool owns_slots = !shard.record.topology.slots.slots_of(link.shard).empty();
+          return owns_slots && missing_backup(*link.summary, links) != nullptr ? 1. : 0.;
         });
 }
 

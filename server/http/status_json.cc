@@ -116,7 +116,12 @@ Json shards_json(const ClusterStatus& cluster, const std::string& forwarded_by) 
                              : Json()},
              {"silent_s", link != nullptr ? link->silent_us / 1'000'000 : 0},
              {"nodes", std::move(nodes)}});
-    if (summary != nullptr) row.update(json_of(*summary));
+    if (summary == nullptr) continue;
+    row.update(json_of(*summary));
+    if (summary->severity < Severity::kWarning && !is_healthy(*link)) {
+      row.update({{"severity", severity_name(Severity::kWarning)},
+                  {"problem", "It lacks a change of users, functions or cluster-wide settings."}});
+    }
   }
   return array;
 }

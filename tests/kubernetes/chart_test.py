@@ -277,7 +277,17 @@ class ChartTest(unittest.TestCase):
 
     def pass_helm_test(self):
         passed = re.compile("Succeeded.*All is well", re.DOTALL)
-        until(lambda: passed.search(run("helm", "test", "raftkv", "--logs", check=False)), PATIENCE_S, "helm test passes", pause=2)
+        output = ""
+
+        def passes():
+            nonlocal output
+            output = run("helm", "test", "raftkv", "--logs", check=False)
+            return passed.search(output)
+
+        try:
+            until(passes, PATIENCE_S, "helm test passes", pause=2)
+        except TimeoutError:
+            self.fail(output)
 
 
 class Operation(ChartTest):

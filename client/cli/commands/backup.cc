@@ -116,12 +116,17 @@ class BackupCommand : public CliCommand {
                      const SlotSet& slots) {
     const auto found = preview_removal(plan);
     if (!found) return report_error(console, common, found.error().text);
-    if (!found->obstacle.empty()) console.err(found->obstacle + "\n");
+    if (!found->obstacle.empty()) {
+      console.err(
+          found->obstacle +
+          ".\nThe following applies once that is resolved, which a backup of all shards may do.\n");
+    }
     if (common.json) {
       console.out(dump({{"ok", true},
                         {"dry_run", true},
                         {"slots", slots.text()},
                         {"removed_files", found->files},
+                        {"obstacle", found->obstacle},
                         {"begins_ms", found->begins_ms},
                         {"would_begin_ms", found->would_begin_ms}}));
     } else if (found->files == 0) {
@@ -231,7 +236,7 @@ class BackupEndCommand : public CliCommand {
     if (!reply) return report_error(console, common, reply.error().text);
     if (reply->integer == 0) {
       std::vector<std::string> known;
-      for (const auto& [location, max_age] : leader->backup_max_ages) known.push_back(location);
+      for (const auto& [location, backup] : leader->backups) known.push_back(location);
       return report_error(console, common,
                           fmt::format("the cluster knows no backup at {}{}{}", where,
                                       known.empty() ? "" : ", only at ", fmt::join(known, ", ")));

@@ -98,7 +98,8 @@ class ImportCommand : public CliCommand {
                         {"expired", outcome.expired},
                         {"existing", outcome.existing},
                         {"some_existing", outcome.some_existing},
-                        {"libraries_existing", libraries}}));
+                        {"libraries_existing", libraries},
+                        {"may_evict", outcome.may_evict}}));
       return kExitOk;
     }
     const char* const fate = plan_.replace ? "overwritten" : "left alone";
@@ -108,6 +109,8 @@ class ImportCommand : public CliCommand {
     if (!libraries.empty())
       text += fmt::format(".\nThese libraries would be {}: {}", fate,
                           join(libraries, libraries.size()));
+    if (outcome.may_evict)
+      text += ".\nIf the keys do not fit into maxmemory, the maxmemory-policy would evict others";
     console.out(text + ".\nNothing was changed.\n");
     return kExitOk;
   }

@@ -41,7 +41,7 @@ int print_copies(const Console& console, const CommonFlags& common,
     nlohmann::json& object = objects.emplace_back(nlohmann::json{
         {"slots", copy.slots.text()}, {"keys", copy.keys}, {"complete", copy.complete}});
     if (copy.shard != 0) object["shard"] = copy.shard;
-    if (knows_source) object["source_keys"] = copy.source_keys;
+    if (knows_source) object.update({{"source_keys", copy.source_keys}, {"resumes", copy.resumes}});
     text += fmt::format("slots {}: {}\n", copy.slots.text(), fate(copy));
   }
   console.out(common.json ? dump({{"ok", true}, {"dry_run", true}, {"copies", objects}})
@@ -71,17 +71,16 @@ class MigrateCommand : public CliCommand {
     plan_.source = *source;
     if (dry_run_) {
       return print_copies(console, common, preview_migration(nodes, plan_, reporter), true,
-                          [this](const CopyReport& copy) { return fate_of(copy); });
+                          fate_of);
     }
     const Result<> done = run_migration(nodes, plan_, reporter);
     return done ? kExitOk : reporter.fail(done.error());
   }
 
  private:
-  std::string fate_of(const CopyReport& copy) const {
+  static std::string fate_of(const CopyReport& copy) {
     return fmt::format("the cluster's {} would {} the source's present state, with about {}",
-                       plural(copy.keys, "key"),
-                       copy.complete && !plan_.copy_again ? "catch up with" : "be replaced by",
+                       plural(copy.keys, "key"), copy.resumes ? "catch up with" : "be replaced by",
                        plural(copy.source_keys, "key"));
   }
 

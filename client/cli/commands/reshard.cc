@@ -167,6 +167,7 @@ class ShardsRemoveCommand : public ReshardCommand {
   }
 
   Result<std::string> finish(Mover& mover, size_t) override {
+    RAFTKV_TRY(mover.check_last_handoffs(number_));
     if (dry_run_) return fmt::format("Shard {} would be removed.", number_);
     RAFTKV_TRY(mover.retire(number_));
     return fmt::format("Shard {} is removed. Its nodes can be stopped now.", number_);

@@ -52,10 +52,14 @@ std::string validate_backup_record(Args args) {
 std::string validate_backup_done(Args args) {
   constexpr size_t kWindowAt = 5;
   const Args window = args.subspan(kWindowAt);
-  if (!window.empty() && window.size() != 4) return wrong_number_of_arguments("raft.backup|done");
-  if (std::ranges::any_of(
-          window, [](std::string_view word) { return parse_integer(word).value_or(-1) < 0; }))
-    return kNotAnInteger;
+  if (!window.empty() && window.size() != 5) return wrong_number_of_arguments("raft.backup|done");
+  if (!window.empty()) {
+    const auto is_invalid = [](std::string_view word) {
+      return parse_integer(word).value_or(-1) < 0;
+    };
+    if (std::ranges::any_of(window.first(4), is_invalid)) return kNotAnInteger;
+    if (window.back().size() > kBackupTextBytesMax) return kSyntaxError;
+  }
   return validate_backup_record<1, -1>(args.first(kWindowAt));
 }
 
@@ -69,7 +73,8 @@ constexpr ArgDoc kBackupExpectArguments[] = {{.name = "location", .type = "strin
 constexpr ArgDoc kBackupWindowArguments[] = {{.name = "oldest-us", .type = "integer"},
                                              {.name = "continuous-us", .type = "integer"},
                                              {.name = "gaps", .type = "integer"},
-                                             {.name = "keep-seconds", .type = "integer"}};
+                                             {.name = "keep-seconds", .type = "integer"},
+                                             {.name = "archive", .type = "string"}};
 constexpr ArgDoc kBackupDoneArguments[] = {{.name = "location", .type = "string"},
                                            {.name = "time-us", .type = "integer"},
                                            {.name = "problem", .type = "string"},

@@ -70,8 +70,8 @@ void SnapshotManager::set_disk_space(const StateMachine& state, uint64_t free_by
       std::min<uint64_t>(state.databases().memory_used(), newest_bytes_ + trigger_.bytes_since());
   free_bytes_ = free_bytes;
   next_snapshot_fits_ = free_bytes >= next_bytes + kSpareBytes;
-  snapshot_would_stop_writes_ =
-      free_bytes >= needed_bytes && free_bytes - needed_bytes < next_bytes;
+  // Data that COPY or a script has made are small in the log, so only the memory is a safe bound.
+  snapshot_would_stop_writes_ = free_bytes < needed_bytes + state.databases().memory_used();
   // The margins are for the writes that arrive until the space is freed.
   Space space = Space::kAmple;
   if (free_bytes < 2 * needed_bytes + next_bytes) space = Space::kShort;

@@ -131,7 +131,7 @@ class SnapshotManager {
   // True if the disk has room for a copy of the log from the newest snapshot through `last`, and
   // for the snapshot that waits for that copy.
   bool has_room_to_copy_log(raft::Index last) const;
-  // True if the node accepts writes now, but would lack the disk space for that beside a new file.
+  // True if the node might lack the disk space for writes beside a new file.
   bool snapshot_would_stop_writes() const { return snapshot_would_stop_writes_; }
 
   const SnapshotStatus& status() const { return status_; }

@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/wire.h"
 #include "server/command/core/local_text.h"
@@ -60,6 +61,9 @@ BackupRecords::Record& BackupRecords::record_of(const std::string& location) {
 // while no archiver runs.
 void BackupRecords::add_report(Record& record, Args args, uint64_t now_us) {
   const auto time_at = [&](size_t i) { return std::min(backup_number(args[i]), now_us); };
+  // A cluster that was recovered from a lost quorum begins a new archive beside the old one.
+  if (args.size() > 5 && std::exchange(record.archive, args[9]) != args[9])
+    record.oldest_us = record.lost_us = 0;
   const Record before = record;
   record.problem = args[4];
   if (record.problem.empty() || before.problem.empty())
@@ -139,7 +143,7 @@ std::string BackupRecords::encode() const {
   if (first_unix_s_ == 0) return bytes;
   put_varint(bytes, static_cast<uint64_t>(first_unix_s_));
   for (const auto& [location, record] : records_) {
-    for (const std::string* text : {&location, &record.problem, &record.failure}) {
+    for (const std::string* text : {&location, &record.archive, &record.problem, &record.failure}) {
       put_varint(bytes, text->size());
       bytes += *text;
     }
@@ -155,7 +159,7 @@ std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
   while (!reader.rest().empty()) {
     std::string location;
     Record record;
-    for (std::string* text : {&location, &record.problem, &record.failure}) {
+    for (std::string* text : {&location, &record.archive, &record.problem, &record.failure}) {
       *text = reader.take(reader.varint("a length"), "a text");
     }
     for (const auto number : kNumbers) record.*number = reader.varint("a number");

@@ -47,6 +47,7 @@ class BackupRecords final : public storage::SnapshotPart {
     uint64_t continuous_us = 0;
     uint64_t gaps = 0;
     uint64_t lost_us = 0;  // the newest moment that was restorable and is not any more
+    std::string archive;   // the name of the one that has this window
     std::string problem;
     std::string failure;
   };

@@ -89,6 +89,9 @@ class Migrations(MigrationTestCase):
     def test_dry_runs_say_what_would_be_lost_and_change_nothing(self):
         theirs = self.start_source()
         theirs.call("MSET", "a", 1, "b", 2, "left", 3)
+        self.ours.call("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('f', function() return 1 end)")
+        self.fails("without function libraries", "migrate", "--from", self.source.address, "--dry_run")
+        self.ours.call("FUNCTION", "FLUSH")
         migrate = self.migrate("--skip_key", "left").wait_following()
         token = self.ours.call("RAFT.IMPORT", "STATE")[0]
         self.assertIn("skipped: key 'left'", self.cluster.run_cli("migrate", "cutover", "--dry_run").stderr)
@@ -98,7 +101,13 @@ class Migrations(MigrationTestCase):
         self.assertEqual(theirs.call("DEL", "a", "b"), 2)
         self.assertIn("would keep a copy with 2 keys", cli(self.cluster, "migrate", "abort", "--dry_run"))
         again = self.cluster.run_cli("migrate", "--from", self.source.address, "--copy_again", "--dry_run", "--json")
-        self.assertEqual(json.loads(again.stdout)["copies"], [{"slots": "0-16383", "keys": 2, "complete": True, "source_keys": 1}])
+        self.assertEqual(json.loads(again.stdout)["copies"], [{"slots": "0-16383", "keys": 2, "complete": True, "source_keys": 1, "resumes": False}])
+        dry_run = ("migrate", "--from", self.source.address, "--dry_run")
+        self.assertIn("would catch up", cli(self.cluster, *dry_run))
+        theirs.call("CONFIG", "SET", "repl-backlog-size", 16384)
+        for _ in range(20):
+            theirs.call("SET", "left", "x" * 50_000)
+        self.assertIn("would be replaced", cli(self.cluster, *dry_run))
         self.assertEqual((self.ours.call("RAFT.IMPORT", "STATE")[0], self.ours.call("DBSIZE")), (token, 2))
 
     def test_the_status_of_a_dead_migrate_fails_within_seconds(self):

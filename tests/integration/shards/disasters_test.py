@@ -10,7 +10,7 @@ from pathlib import Path
 from unittest import mock
 
 from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
-from tests.harness.shards import Deployment, shard_state
+from tests.harness.shards import Deployment, grant_token, shard_state
 from tests.integration.shards.files_test import LIBRARY, FilesTestCase, contents, offline
 from tests.integration.shards.monitoring_test import fetch, status
 
@@ -164,6 +164,11 @@ class Losses(FilesTestCase):
         self.age_a_backup("--shard=1")
         keep = ("backup", "--to", self.archive, "--keep=1s", "--shard=1")
         self.assertIn("shard 2 has no backup since it got slots", self.deployment.run_cli(*keep).stderr)
+        preview = self.cli(*keep, "--dry_run")
+        self.assertIn("no backup since", preview["obstacle"])
+        self.assertGreater(preview["removed_files"], 0)
+        self.cli("backup", "--to", f"{self.folder}/temporary", "--shard=2", "--max_age=none")
+        self.assertIn("shard 2 has no backup since it got slots", self.deployment.run_cli(*keep).stderr)
         self.shards[2].nodes[0].kill()
         self.assertIn("shard 2 can't be reached", self.deployment.run_cli(*keep).stderr)
         moved = self.restore("moved", "--shard=2", "--slots=0-4095,8192-16383")
@@ -171,6 +176,39 @@ class Losses(FilesTestCase):
         self.assertEqual(self.imported(moved).keys(), set(self.shards[2].call("KEYS", "*")))
         self.cli("backup", "--to", self.archive, "--shard=2")
         self.assertGreater(self.cli(*keep)["removed_files"], 0)
+
+    def test_a_shard_and_its_backup_stay_until_its_last_handoff_has_arrived(self):
+        self.start(3)
+        source, target = self.shards[3], self.shards[2]
+        key = self.deployment.key_of(3, "moved")
+        self.age_a_backup()
+        slots = next(shard["ranges"] for shard in status(source.nodes[0])["shards"] if shard["number"] == 3)
+        epoch = source.call("RAFT.SHARD", "MIGRATE", slots)
+        self.assertEqual(target.call("RAFT.SHARD", "LEARN", shard_state(source)["record"].split("\n", 1)[1]), "OK")
+        self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", slots, epoch), "OK")
+
+        def restart_target(secret):
+            target.kill_all()
+            Path(target.secret_file).write_text(secret)
+            target.start()
+
+        secret = Path(target.secret_file).read_text()
+        restart_target(secret.strip()[::-1])  # it serves its clients, and hears no other shard
+        link = self.enterContext(source.nodes[0].connect())
+        link.send("PSYNC", "?", -1, "SLOTS", slots)
+        replication_id = next(value for kind, value in iter(link.read, None) if kind == "BEGIN")
+        offset = source.call("RAFT.SHARD", "PAUSE", 10_000)
+        self.assertEqual(source.call("RAFT.SHARD", "HANDOFF", slots, epoch, 2, grant_token(target), replication_id, offset), "OK")
+
+        for flags in (["--dry_run"], [], ["--force"]):
+            refused = self.deployment.run_cli("shards", "remove", "3", "--patience_s=1", *flags)
+            self.assertIn("has not heard of the last handoff from shard 3", refused.stderr)
+        kept = self.deployment.run_cli("backup", "--to", self.archive, "--keep=1s", "--shard=3")
+        self.assertIn("slots are between two shards", kept.stderr)
+        restart_target(secret)
+        self.deployment.change("remove", 3)
+        source.kill_all()
+        self.assertEqual(target.call("SET", key, "served"), "OK")
 
     def test_a_dry_run_of_keep_names_the_new_beginning_of_each_archive(self):
         self.start(2)
@@ -197,6 +235,9 @@ class Losses(FilesTestCase):
         preview = self.cli(*dry_run)
         self.assertEqual((preview["existing"], preview["libraries_existing"]), (2, [mock.ANY]))
         self.assertIn("key:1", str(preview["some_existing"]))
+        self.assertFalse(preview["may_evict"])
+        self.shards[1].call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        self.assertIn("would evict others", self.deployment.run_cli(*dry_run).stdout)
         self.assertEqual(contents(self.deployment), self.data)
         self.assertEqual(self.shards[1].call("FCALL", "greet", 0), b"bye")
 

@@ -26,10 +26,10 @@ class Window(unittest.TestCase):
         self.cluster.call("INCR", "n")
         self.assertTrue(online(self.cluster, "backup", "--to", self.location, "--keep", "7d")["ok"])
 
-    def report(self, oldest_days, continuous_days, gaps, end_days=0, keep_days=7):
+    def report(self, oldest_days, continuous_days, gaps, end_days=0, keep_days=7, archive="first"):
         """Sends an archiver's report. The arguments are ages."""
         end, *window = (self.now_us - days * DAY_US for days in (end_days, oldest_days, continuous_days))
-        self.assertEqual(self.cluster.call("RAFT.BACKUP", "DONE", self.location, end, "", *window, gaps, keep_days * 86400), 0)
+        self.assertEqual(self.cluster.call("RAFT.BACKUP", "DONE", self.location, end, "", *window, gaps, keep_days * 86400, archive), 0)
 
     def test_deleted_files_are_reported_until_they_are_back(self):
         for _ in range(3):
@@ -56,6 +56,13 @@ class Window(unittest.TestCase):
         self.report(8, 8, 0, keep_days=30)
         self.assertEqual(backup_warning(self.cluster), "")
         self.assertEqual(self.field("raft_backup_window_seconds") // 86400, 8)
+
+    def test_the_new_archive_after_a_lost_quorum_is_no_loss(self):
+        self.report(5, 5, 0)
+        self.report(1, 1, 0, archive="second")
+        self.assertEqual(backup_warning(self.cluster), "")
+        self.report(0, 0, 0, archive="second")
+        self.assertIn("has lost files", backup_warning(self.cluster))
 
     def test_the_downtime_of_an_archiver_is_only_a_note(self):
         self.cluster.call("RAFT.BACKUP", "EXPECT", self.location, 300)

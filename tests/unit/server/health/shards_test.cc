@@ -227,5 +227,12 @@ TEST_F(ShardHealth, EachStepOfAMigrationIsAnEvent) {
   EXPECT_THAT(new_events(), ElementsAre(HasSubstr("has deleted the keys")));
 }
 
+TEST(ShardLinks, AShardThatLacksAChangeOfTheUsersIsNotHealthy) {
+  ShardLink link{.shard = 2, .heard = true, .summary = ShardSummary()};
+  EXPECT_TRUE(is_healthy(link));
+  link.outdated_us = 60'000'000;
+  EXPECT_FALSE(is_healthy(link));
+}
+
 }  // namespace
 }  // namespace raftkv::server

@@ -186,14 +186,15 @@ TEST_F(Handoff, StopsBeforeADiskOfTheTargetIsFull) {
 
 TEST_F(Handoff, TakesNoSnapshotThatWouldFillTheDiskOfTheSource) {
   constexpr uint64_t kNeededBytes = 400 << 20;
-  ask(s, "SETRANGE {b}k 100000 " + std::string(100'000, 'x'));
+  ask(s, "SETRANGE {b}k 100000 x");  // small in the log
   server::SnapshotManager& snapshots = s.node.replica().dataset().snapshots();
-  snapshots.set_disk_space(s.state(), kNeededBytes + 50'000, kNeededBytes);
-  Client mover(s.node);
-  ASSERT_TRUE(mover.send("PSYNC ? -1 SLOTS 0-8191"));
-  run_ms(200);
-  EXPECT_THAT(mover.take(), HasSubstr("too little disk space"));
-  EXPECT_EQ(snapshots.status().index, 0U);
+  for (const uint64_t free_bytes : {kNeededBytes + 50'000, kNeededBytes - 1}) {
+    snapshots.set_disk_space(s.state(), free_bytes, kNeededBytes);
+    SlotFeed feed(s.node.replica(), s.node.host(), SlotSet({0, 8191}));
+    run_ms(200);
+    EXPECT_FALSE(feed.take());
+    EXPECT_EQ(snapshots.status().index, 0U);
+  }
 }
 
 TEST_F(Handoff, DoesNotWaitForAFullBus) {
