@@ -62,6 +62,10 @@ void purge_near_limit(const Usage& usage) {
   if (usage.resident > limit / 3 * 2 && usage.resident > usage.active + limit / 24) purge();
 }
 
+bool is_nearly_exhausted(const Usage& usage) {
+  return usage.active > limit_bytes.load(std::memory_order_relaxed) / 6 * 5;
+}
+
 bool is_in_sparse_slab(const void* memory) {
   if (mallctl == nullptr) return false;
   static const auto query = [] {

@@ -27,6 +27,9 @@ void purge();
 // memory that the process may use.
 void set_limit(size_t bytes);
 void purge_near_limit(const Usage& usage);
+// True if the pages in use come close to that limit. In a control group no allocation fails: the
+// kernel kills the process instead.
+bool is_nearly_exhausted(const Usage& usage);
 
 // True if the allocation keeps a slab resident that is not nearly full, and another slab has room.
 bool is_in_sparse_slab(const void* memory);

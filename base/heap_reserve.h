@@ -16,7 +16,7 @@ void fill();
 void release();
 
 // Reports that clients must give up memory, as when an allocation has failed outside of any
-// ceiling.
+// ceiling, or the process is near its limit.
 void report_shortage();
 // True once after report_shortage().
 bool take_shortage();

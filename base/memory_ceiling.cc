@@ -106,6 +106,7 @@ int64_t thread_heap_bytes() {
 size_t measure_fragmentation() {
   const heap::Usage usage = heap::usage();
   heap::purge_near_limit(usage);
+  if (heap::is_nearly_exhausted(usage)) heap_reserve::report_shortage();
   counters.unmeasured_bytes = 0;
   return counters.fragmented = usage.fragmented();
 }

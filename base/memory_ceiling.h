@@ -9,6 +9,7 @@
 // All of this concerns only the calling thread.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -22,6 +23,17 @@ namespace raftkv {
 // which do not depend on the state of the heap. So the simulator stays deterministic. A delete
 // without a size, as of an array or within a shared library, is not subtracted then.
 int64_t thread_heap_bytes();
+
+// Measures what this thread allocates and frees while the meter exists. With jemalloc that includes
+// the allocations of libraries written in C.
+class HeapMeter {
+ public:
+  int64_t change() const { return thread_heap_bytes() - start_bytes_; }
+  size_t growth() const { return static_cast<size_t>(std::max<int64_t>(change(), 0)); }
+
+ private:
+  int64_t start_bytes_ = thread_heap_bytes();
+};
 
 // malloc, realloc, aligned_alloc and free that are counted. They are not check points. Return null
 // when out of memory.
@@ -70,6 +82,9 @@ class MemoryCeiling {
   // was stopped.
   bool exceeded() const { return stopped_ || !allows(0); }
   bool out_of_time() const { return deadline_.passed(); }
+
+  // Counts no holes in slabs. For a small allowance, which the holes left by others could exceed.
+  void ignore_fragmentation() { fragmented_max_ = SIZE_MAX; }
 
   // What the thread allocates or frees between pause() and resume() does not count against the
   // allowance. Inside of guard(), call them only within an UninterruptibleScope.

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 
 namespace raftkv::tls {
 namespace {
@@ -93,7 +94,29 @@ bool begins_handshake(std::string_view first_bytes) {
          (first_bytes.size() < 3 || first_bytes[2] != 0);
 }
 
-Session::Session(const Context& context, Verify verify) : ssl_(SSL_new(context.context_.get())) {
+// The scope of a call into OpenSSL. It charges the session for what that call allocates.
+class Session::Call {
+ public:
+  explicit Call(Session& session, int socket = -1, size_t receive_budget = 0) : session_(session) {
+    session.socket_ = socket;
+    session.receive_budget_ = receive_budget;
+    // SSL_get_error() would take an earlier error of this thread for one of this call.
+    if (ERR_peek_error() != 0) ERR_clear_error();
+    meter_ = {};  // the first call of a thread has allocated its error queue
+  }
+  ~Call() {
+    session_.memory_ += meter_.change();
+    session_.idle_memory_ = std::min(session_.idle_memory_, session_.memory_);
+  }
+  Call(const Call&) = delete;
+  Call& operator=(const Call&) = delete;
+
+ private:
+  Session& session_;
+  HeapMeter meter_;
+};
+
+Session::Session(const Context& context, Verify verify) {
   static const BIO_METHOD* const kMethod = [] {
     BIO_METHOD* const method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "raftkv");
     BIO_meth_set_read(method, receive);
@@ -101,6 +124,8 @@ Session::Session(const Context& context, Verify verify) : ssl_(SSL_new(context.c
     BIO_meth_set_ctrl(method, bio_control_callback);
     return method;
   }();
+  const Call call(*this);
+  ssl_ = SSL_new(context.context_.get());
   BIO* const bio = BIO_new(kMethod);
   RAFTKV_CHECK(ssl_ != nullptr && bio != nullptr, "OpenSSL makes a session");
   BIO_set_data(bio, this);
@@ -166,7 +191,9 @@ int Session::bio_write_callback(BIO* bio, const char* bytes, int size) {
     self.socket_error_ = ENOBUFS;
     return -1;
   }
+  const HeapMeter meter;
   self.output_.append(bytes, static_cast<size_t>(size));
+  self.memory_ -= meter.change();  // the owner takes the output, and counts it
   return size;
 }
 
@@ -192,13 +219,6 @@ void Session::on_message(int is_sent, int, int type, const void* bytes, size_t s
   SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
 }
 
-void Session::begin_call(int socket, size_t receive_budget) {
-  socket_ = socket;
-  receive_budget_ = receive_budget;
-  // SSL_get_error() would take an earlier error of this thread for one of this call.
-  if (ERR_peek_error() != 0) ERR_clear_error();
-}
-
 void Session::fail() {
   const unsigned long error = ERR_peek_last_error();
   const std::string_view complaint =
@@ -221,8 +241,9 @@ void Session::fail() {
 Result<bool> Session::step_handshake(int socket) {
   if (failed()) return std::unexpected(error_);
   // One step must read a whole ClientHello, or the client would count as stalled in it.
-  begin_call(socket, kRecordBytes);
+  const Call call(*this, socket, kRecordBytes);
   const int result = SSL_do_handshake(ssl_);
+  idle_memory_ = INT64_MAX;
   if (result == 1) {
     has_input_ = SSL_has_pending(ssl_) == 1;
     return true;
@@ -246,7 +267,7 @@ bool Session::is_hello_too_long() const {
 }
 
 size_t Session::read(int socket, std::span<char> space) {
-  begin_call(socket, kRecordBytes * (1 + space.size() / kRecordBytes));
+  const Call call(*this, socket, kRecordBytes * (1 + space.size() / kRecordBytes));
   const size_t records_max = std::max(kRecordsMin, space.size() / kSpacePerRecord);
   records_read_ = 0;
   size_t filled = 0;
@@ -271,7 +292,7 @@ size_t Session::read(int socket, std::span<char> space) {
 
 bool Session::encrypt(std::string_view bytes) {
   if (failed()) return false;
-  begin_call(-1, 0);
+  const Call call(*this);
   size_t taken = 0;
   if (!bytes.empty() && SSL_write_ex(ssl_, bytes.data(), bytes.size(), &taken) != 1) fail();
   return !failed();
@@ -279,7 +300,7 @@ bool Session::encrypt(std::string_view bytes) {
 
 void Session::end_output() {
   if (std::exchange(output_shut_down_, true) || failed() || SSL_is_init_finished(ssl_) != 1) return;
-  begin_call(-1, 0);
+  const Call call(*this);
   if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }
 

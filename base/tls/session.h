@@ -3,6 +3,7 @@
 // each is bounded, whatever the other side sends. One thread at a time; the thread may change.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -69,6 +70,11 @@ class Session {
   void end_output();
   std::string& output() { return output_; }
 
+  // The bytes that OpenSSL has allocated for this session; 0 in a program without jemalloc.
+  size_t memory() const { return static_cast<size_t>(std::max<int64_t>(memory_, 0)); }
+  // The part of memory() beyond that of an idle session, as for an incomplete record.
+  size_t input_memory() const { return static_cast<size_t>(memory_ - idle_memory_); }
+
   bool failed() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
   // True if the other side has refused the certificate of this side, or the lack of one. With TLS
@@ -86,6 +92,8 @@ class Session {
   std::string channel_binding() const;
 
  private:
+  class Call;
+
   Session(const Context& context, Verify verify);
 
   static int receive(bio_st* bio, char* bytes, int size);
@@ -93,16 +101,17 @@ class Session {
   static long bio_control_callback(bio_st* bio, int command, long, void*);
   static void on_message(int is_sent, int version, int type, const void* bytes, size_t size,
                          ssl_st* ssl, void* session);
-  void begin_call(int socket, size_t receive_budget);
   bool is_hello_too_long() const;
   void fail();
 
-  ssl_st* const ssl_;
+  ssl_st* ssl_ = nullptr;
   std::string output_;
   std::string error_;
   int socket_ = -1;
   size_t receive_budget_ = 0;  // the present call stops reading the socket after this many bytes
   size_t received_bytes_ = 0;
+  int64_t memory_ = 0;
+  int64_t idle_memory_ = 0;  // the least memory_ since the handshake
   size_t records_read_ = 0;  // by the present read()
   // Each KeyUpdate moves this further into the future.
   std::chrono::steady_clock::time_point key_updates_until_{};

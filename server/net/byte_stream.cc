@@ -439,6 +439,10 @@ std::string ByteStream::error_text(int status) const {
   return tls() != nullptr && tls()->failed() ? tls()->error() : uv_strerror(status);
 }
 
+size_t ByteStream::buffered_input() const {
+  return tls() == nullptr ? 0 : tls()->input_memory();
+}
+
 size_t ByteStream::buffered_output() const {
   return tls_ == nullptr ? 0 : tls_->writer.encrypted_bytes();
 }

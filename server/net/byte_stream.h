@@ -126,6 +126,7 @@ class ByteStream final : public DuplexStream {
   int write(std::span<const Piece> pieces) override;
   size_t unsent() const override;
   // An encrypted copy of some of the unsent bytes: about 64 KiB at most.
+  size_t buffered_input() const override;
   size_t buffered_output() const override;
   void end_output() override;
 

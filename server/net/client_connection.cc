@@ -20,17 +20,16 @@ constexpr size_t kLoginTurnBytes = size_t{32} << 10;
 constexpr size_t kLoginOverheadBytes = 128;
 // Replies are charged, too: at the Sentinel port a request of 13 bytes can get one of 20 KiB.
 constexpr size_t kReplyBytesPerLoginByte = 8;
-// A client that has closed its sending side is disconnected after this time, unless it still takes
-// bytes of its replies. The time is short because a client that crashed looks the same.
+// A client that has closed its sending side is disconnected after this time, unless replies
+// are on their way to it. The time is short because a client that crashed looks the same.
 constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
 // A client that only logs in and sends one request would cost more to move than to serve.
 constexpr uint8_t kDeclinedMoves = 2;
-// What OpenSSL keeps for a connection, with the buffer for an incomplete record.
-constexpr size_t kTlsSessionBytes = size_t{32} << 10;
-constexpr size_t kSmallClientBytes = size_t{256} << 10;
+// Any command may take this much, so that small ones still run when the memory for clients is full.
+constexpr size_t kAllowanceMin = size_t{1} << 20;
 
 // The bytes that the kernel holds for the socket, in both directions.
 size_t queued_bytes(int socket) {
@@ -181,15 +180,14 @@ void ClientConnection::on_input_end(int status) {
 
 // `input` is a suffix of input_. Or, if `shared`, it is in the shared buffer and begins with a copy
 // of input_.
-void ClientConnection::execute_from(std::string_view input, bool shared) {
-  // Each connection may execute one command in each turn, so none waits for ever. One that has not
-  // logged in executes all of its short input, so that it goes to the end of the dirty list.
+void ClientConnection::execute_from(std::string_view input, bool shared, bool may_queue) {
   bool turn_over = false;
-  for (size_t executed = 0; !turn_over && execute_next(input); ++executed) {
-    turn_over = logged_in_ && context_.turn_is_over();
-    if (executed % kPrefetchedKeys == 0 && !input.empty()) prefetch_keys(*sink_, input);
+  if (may_queue && logged_in_ && !input.empty() && context_.is_overloaded()) [[unlikely]] {
+    queued_ = context_.overload_queue.push(*this, cost_ms_);
+    throttled_ = true;
+  } else {
+    turn_over = execute_some(input);
   }
-  throttled_ |= turn_over && !input.empty();
   if (phase_ == Phase::kOpen) {
     input_.keep(input, shared);
   } else {
@@ -206,6 +204,22 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
     ++context_.stats->query_limit_disconnections;
     kill();
   }
+}
+
+// Executes at least one command if that is possible, so that no connection waits for ever. One that
+// has not logged in executes all of its short input, so that it goes to the end of the dirty list.
+// True if the turn's time is over.
+bool ClientConnection::execute_some(std::string_view& input) {
+  const uint64_t began_ms = context_.clock_ms;  // before the bytes were read and decrypted
+  bool turn_over = false;
+  for (size_t executed = 0; !turn_over && execute_next(input); ++executed) {
+    turn_over = logged_in_ && context_.turn_is_over();
+    if (executed % kPrefetchedKeys == 0 && !input.empty()) prefetch_keys(*sink_, input);
+  }
+  if (is_execution_paused()) context_.turn_is_over();  // a script may have run before it paused
+  cost_ms_ = context_.clock_ms - began_ms;
+  throttled_ |= turn_over && !input.empty();
+  return turn_over;
 }
 
 // Executes the first request of `input` and removes it. False if no other one can be executed now.
@@ -276,19 +290,29 @@ void ClientConnection::hang_up() {
 }
 
 bool ClientConnection::can_proceed() const {
-  if (phase_ != Phase::kOpen || killed_ || sink_->state().close_after_reply) return false;
+  if (phase_ != Phase::kOpen || killed_ || queued_ || sink_->state().close_after_reply)
+    return false;
   if (!blocked_) return throttled_ && !must_throttle();
   return resume_ && !output_.full(*sink_);
 }
 
 void ClientConnection::proceed() {
-  if (!can_proceed()) return;
+  if (can_proceed()) resume_execution(true);
+}
+
+void ClientConnection::proceed_from_queue() {
+  queued_.reset();
+  if (can_proceed()) resume_execution(false);
+}
+
+void ClientConnection::resume_execution(bool may_queue) {
   if (!logged_in_) {
     if (context_.login_bytes >= kLoginTurnBytes) return;
     context_.login_bytes += kLoginOverheadBytes;
   }
   blocked_ = resume_ = throttled_ = false;
-  execute_from(input_.view(), false);
+  context_.turn_is_over();
+  execute_from(input_.view(), false, may_queue);
   if (!logged_in_) context_.login_bytes += sink_->output().size() / kReplyBytesPerLoginByte;
   if (input_ended_ && sink_->awaits_element()) return close();
   if (phase_ != Phase::kOpen || is_execution_paused()) return;
@@ -339,12 +363,13 @@ void ClientConnection::may_resume() {
 
 void ClientConnection::account_memory() {
   const size_t unsent = output_.unsent_bytes(*sink_);
-  ClientMemory now{.buffers = input_.memory() + multiplexed_.buffered_input() +
-                              sink_->buffer_bytes() + output_.buffer_bytes(),
+  ClientMemory now{.buffers = input_.memory() + stream_->buffered_input() + sink_->buffer_bytes() +
+                              output_.buffer_bytes(),
                    .unsent = unsent == 0 ? 0 : std::max(unsent, memory_.unsent)};
   if (!logged_in_) [[unlikely]] {
+    const tls::Session* tls = socket_ ? socket_->tls() : nullptr;
     now.before_login =
-        now.buffers + socket_bytes_ + (socket_ && socket_->tls() ? kTlsSessionBytes : 0);
+        now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
   context_.set_memory(memory_, now);
 }
@@ -356,22 +381,21 @@ void ClientConnection::trim() {
   account_memory();
 }
 
-// False if all clients would exceed maxmemory-clients by over a quarter. Eviction runs only at the
+// What is left until all clients exceed maxmemory-clients by a quarter. Eviction runs only at the
 // end of the turn, and one command may fill any number of buffers before that. The extra quarter
 // lets small ones pass until then.
-bool ClientConnection::fits(size_t bytes) const {
+size_t ClientConnection::free_client_memory() const {
   const size_t limit = context_.buffer_limit();
-  return limit == 0 || context_.memory.buffers + bytes <= limit + limit / 4;
+  if (limit == 0) return SIZE_MAX;
+  return std::max(limit + limit / 4, context_.memory.buffers) - context_.memory.buffers;
 }
 
-// A small client is never refused, so that an operator can still act.
-bool ClientConnection::has_room(size_t bytes) {
-  account_memory();
-  return memory_.buffers + bytes <= kSmallClientBytes || fits(bytes);
+size_t ClientConnection::memory_allowance() const {
+  return std::max(free_client_memory(), kAllowanceMin);
 }
 
 bool ClientConnection::reserve(size_t bytes) {
-  if (!fits(bytes)) {
+  if (bytes > free_client_memory()) {
     ++context_.stats->evicted_clients;
     return false;
   }
@@ -473,6 +497,7 @@ void ClientConnection::close() {
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
   if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);
+  if (queued_) context_.overload_queue.remove(*queued_);
   if (!logged_in_) context_.not_logged_in.remove(*this);
   if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
   if (drops_replies) {
@@ -487,23 +512,25 @@ void ClientConnection::housekeep() {
   const uint64_t now = uv_now(context_.loop);
   output_.account_sent(sink_->state());
   if (sink_->state().guesses_passwords) end_pause_after_guess(now);
-  if (!logged_in_ && socket_) {
-    socket_bytes_ = queued_bytes(socket_->socket().descriptor());
-    account_memory();
-  }
+  if (!logged_in_ && socket_) socket_bytes_ = queued_bytes(socket_->socket().descriptor());
+  account_memory();  // TLS may have buffered a part of a record
   const bool must_log_in = !sink_->state().authenticated && !sink_->state().password_optional;
   if (must_log_in && now - anonymous_since_ms_ >= context_.options.login_timeout_ms) {
     VLOG(1) << "client " << name_in_log(state()) << " closed: it has not logged in";
     return close();
   }
-  if (input_ended_ || phase_ == Phase::kLingering) {
-    // A client that still takes bytes of its replies has not crashed.
+  // The kernel of a client that has crashed would reject unsent replies, so only a slow one has
+  // any.
+  const bool delivering = output_.busy() || multiplexed_.buffered_output() != 0;
+  const bool awaits_turn = queued_ || can_proceed();
+  if ((input_ended_ && !delivering && !awaits_turn) || phase_ == Phase::kLingering) {
     if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= kHalfClosedMs) close();
     return;
   }
   if (output_.stalled(sink_->state()) || output_.exceeds_limit(*sink_)) return close_for_output();
   // A client that waits for the reply to a command (WAIT, SAVE, RAFT.MEMBERS ...) is not idle.
-  const bool idle = sink_->state().outstanding == 0 && !blocked_ && !sink_->awaits_messages();
+  const bool idle =
+      sink_->state().outstanding == 0 && !blocked_ && !awaits_turn && !sink_->awaits_messages();
   const uint64_t quiet_ms = now - std::max(received_ms_, output_.last_send_progress_ms());
   const uint64_t idle_limit_s = context_.options.idle_timeout_s;
   if (idle_limit_s != 0 && idle && quiet_ms >= idle_limit_s * 1000) {

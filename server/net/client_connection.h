@@ -7,6 +7,9 @@
 // the client. It also keeps reading while a command waits that may never be answered (such as
 // BLPOP), to notice when the client disconnects.
 //
+// Overload: once a turn has taken too much time or memory, connections with commands wait in
+// ConnectionContext::overload_queue, which the listener serves for a while in each turn.
+//
 // Anybody may have opened a connection that has not logged in yet. So it gets one small read at a
 // time, and then waits in the dirty list for its share of ConnectionContext::login_bytes.
 #pragma once
@@ -49,6 +52,8 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
 
   // Executes the commands that had to wait, as far as that is possible now.
   void proceed();
+  // Like proceed(), for a connection that was just taken from the overload queue.
+  void proceed_from_queue();
   // Writes the replies, and closes the connection if no more can follow. Takes the connection off
   // the dirty list, and adds it again if proceed() has more to do at once.
   void write_replies();
@@ -81,7 +86,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void output_ready() override { mark_dirty(); }
   void may_resume() override;
   bool reserve(size_t bytes) override;
-  bool has_room(size_t bytes) override;
+  size_t memory_allowance() const override;
 
  private:
   enum class Phase : uint8_t {
@@ -104,7 +109,9 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   std::span<char> private_read_space(size_t allowance);
 
   // Requests.
-  void execute_from(std::string_view input, bool shared);
+  void resume_execution(bool may_queue);
+  void execute_from(std::string_view input, bool shared, bool may_queue = true);
+  bool execute_some(std::string_view& input);
   bool execute_next(std::string_view& input);
   void on_login();
   void end_pause_after_guess(uint64_t now_ms);
@@ -121,7 +128,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void on_output_progress() override;
   void on_closed() override;
   void account_memory();
-  bool fits(size_t bytes) const;
+  size_t free_client_memory() const;
   void close_for_output();
   bool has_no_more_work() const;
   void finish();
@@ -150,6 +157,8 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   bool input_ended_ = false;  // the client sends no more
   bool linger_ = false;       // the client may still be sending when all is answered
   size_t dirty_slot_ = DirtyConnections::kNone;
+  std::optional<FairQueue<ClientConnection>::Position> queued_;  // implies throttled_
+  uint64_t cost_ms_ = 0;             // of its last reading and executing
   uint64_t received_ms_ = 0;         // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;         // when to close, if input_ended_ or while lingering
   uint64_t anonymous_since_ms_ = 0;  // for the login timeout

@@ -24,8 +24,7 @@ resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
   limits.request_bytes_max = options.query_buffer_bytes_max;
   if (options.buffer_bytes_max == 0) return limits;
-  // Limit a request to a share of maxmemory-clients: a local command such as ECHO takes several
-  // times its size in memory, and no MemoryCeiling stops it.
+  // A request gets only a share of maxmemory-clients, because its reply may be as large.
   const size_t share = std::max(options.buffer_bytes_max / 4, options.request_bytes_min);
   limits.request_bytes_max = std::min({limits.request_bytes_max, options.buffer_bytes_max, share});
   const auto views = static_cast<int64_t>(options.buffer_bytes_max / sizeof(std::string_view));

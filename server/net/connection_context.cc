@@ -11,6 +11,8 @@ namespace {
 // The time budget of a turn for reading and executing requests. Local commands such as INFO run at
 // once, so without it a pipeline of them could block the event loop for any time.
 constexpr uint64_t kTurnMs = 5;
+// Up to this time, each connection still executes one command in a turn.
+constexpr uint64_t kOverloadedTurnMs = 50;
 constexpr uint64_t kShortageMs = 10'000;
 
 // A cheap clock, because it is read after each command: the precise one is slower than some
@@ -25,13 +27,25 @@ uint64_t coarse_clock_ms() {
 }  // namespace
 
 bool ConnectionContext::turn_is_over() {
-  const uint64_t now_ms = coarse_clock_ms();
-  if (std::exchange(timed_turn, turn) != turn) turn_began_ms = now_ms;
-  return now_ms - turn_began_ms >= kTurnMs;
+  clock_ms = coarse_clock_ms();
+  if (std::exchange(timed_turn, turn) != turn) {
+    turn_began_ms = clock_ms;
+    turn_heap = {};
+  }
+  return clock_ms - turn_began_ms >= kTurnMs;
+}
+
+bool ConnectionContext::turn_took_much_memory() const {
+  return options.buffer_bytes_max != 0 && turn_heap.growth() > options.buffer_bytes_max / 4;
+}
+
+bool ConnectionContext::is_overloaded() const {
+  return !overload_queue.empty() || clock_ms - turn_began_ms >= kOverloadedTurnMs ||
+         turn_took_much_memory();
 }
 
 void ConnectionContext::record_shortage() {
-  LOG_EVERY_T(WARNING, 10) << "the system has refused memory, so clients get only a quarter of "
+  LOG_EVERY_T(WARNING, 10) << "this node is almost out of memory, so clients get only a quarter of "
                            << "maxmemory-clients; lower maxmemory, or give this node more memory";
   shortage_until_ms = uv_now(loop) + kShortageMs;
 }

@@ -11,8 +11,10 @@
 #include <vector>
 
 #include "base/histogram.h"
+#include "base/memory_ceiling.h"
 #include "server/command/core/client_state.h"
 #include "server/net/client_options.h"
+#include "server/net/fair_queue.h"
 #include "server/net/shed_queue.h"
 #include "server/stats/stats.h"
 
@@ -57,9 +59,16 @@ struct ConnectionContext {
 
   // True if reading, parsing and executing have used up this turn's time. The rest waits for the
   // next turn, because a leader that does not send its heartbeats in time loses its leadership.
+  // Sets `clock_ms`.
   bool turn_is_over();
-  // Records that an allocation has failed. The limits of data, log and clients are independent of
-  // each other, and fragmentation has none, so this can happen although all of them hold.
+  // True if the commands of this turn have allocated so much that eviction must run before more.
+  bool turn_took_much_memory() const;
+  // True if a connection must wait in `overload_queue` before it executes anything. Call it after
+  // turn_is_over().
+  bool is_overloaded() const;
+  // Records that an allocation has failed, or that the process is near its memory limit. The limits
+  // of data, log and clients are independent of each other, and fragmentation has none, so this can
+  // happen although all of them hold.
   void record_shortage();
   // maxmemory-clients, or less for a while after a shortage. 0: no limit.
   size_t buffer_limit() const;
@@ -82,6 +91,8 @@ struct ConnectionContext {
   std::unique_ptr<char[]> read_buffer = std::make_unique_for_overwrite<char[]>(kReadBufferBytes);
   uint64_t turn = 1;  // grows with each flush
   uint64_t timed_turn = 0;
+  uint64_t clock_ms = 0;       // a coarse monotonic clock
+  HeapMeter turn_heap;         // since timed_turn began
   uint64_t turn_began_ms = 0;  // of timed_turn: at its first read, or after its first command
   size_t login_bytes = 0;      // parsed in this turn for connections that have not logged in
   ClientMemory memory;
@@ -90,6 +101,7 @@ struct ConnectionContext {
   uint64_t shortage_until_ms = 0;
   bool output_is_scarce = false;  // unsent replies take memory that other clients need
   DirtyConnections dirty;
+  FairQueue<ClientConnection> overload_queue;
   ShedQueue<ClientConnection> not_logged_in;
 };
 

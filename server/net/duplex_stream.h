@@ -61,6 +61,9 @@ class DuplexStream {
   // Reading is off at first. This does nothing after on_input_end().
   virtual void set_reading(bool reading) = 0;
 
+  // The memory, outside of the kernel, for input that the owner has not got yet.
+  virtual size_t buffered_input() const = 0;
+
   // Sends the bytes for which there is room now. Returns their number, which may be 0, or a
   // negative libuv error. TLS may have encrypted more than that. So if bytes are left, the next
   // call must be write() with those that follow, or close().

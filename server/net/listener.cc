@@ -130,6 +130,7 @@ class ClientListener::Impl {
   void discard(std::unique_ptr<ClientConnection> made);
   void closing(ClientConnection& connection);
   void closed(ClientConnection& connection);
+  void serve_overload_queue();
   void evict_clients();
   void trim_clients(size_t limit);
   void housekeep();
@@ -150,6 +151,7 @@ class ClientListener::Impl {
   std::map<uint64_t, std::unique_ptr<ClientConnection>> clients_;
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
   uint64_t last_id_ = 0;
+  uint64_t queue_served_in_turn_ = 0;
   uint64_t housekept_id_ = 0;  // the last client that the present round of housekeeping has done
   ClientBuffers this_round_;   // the largest buffers that it has seen
   ClientBuffers last_round_;
@@ -375,6 +377,19 @@ void ClientListener::Impl::resume() {
   for (size_t slot = 0; slot < context_.dirty.size(); ++slot) {
     if (ClientConnection* connection = context_.dirty.at(slot)) connection->proceed();
   }
+  if (!context_.overload_queue.empty()) serve_overload_queue();
+}
+
+// The queue has a time budget of its own, once in a turn.
+void ClientListener::Impl::serve_overload_queue() {
+  if (std::exchange(queue_served_in_turn_, context_.turn) == context_.turn) return;
+  context_.turn_is_over();
+  context_.turn_began_ms = context_.clock_ms;
+  do {
+    context_.overload_queue.pop().proceed_from_queue();
+  } while (!context_.overload_queue.empty() && !context_.turn_is_over() &&
+           !context_.turn_took_much_memory());
+  context_.overload_queue.record_service(context_.clock_ms - context_.turn_began_ms);
 }
 
 void ClientListener::Impl::flush() {
@@ -416,10 +431,14 @@ void ClientListener::Impl::evict_clients() {
   const auto size_of = [&shared](const ClientMemory& memory) {
     return memory.buffers + std::min(memory.unsent, shared);
   };
-  // Any client may set NO-EVICT, so it protects only a connection of moderate size.
+  // The operator goes last. Any client may set NO-EVICT, so it protects only a connection of
+  // moderate size.
   const auto rank = [&](const auto& client) {
     const size_t size = size_of(client.second->memory());
-    return std::pair(!client.second->state().no_evict || size > limit / 8, size);
+    const ClientState& state = client.second->state();
+    const bool spared =
+        state.login.user_id == acl::kOperatorId || (state.no_evict && size <= limit / 8);
+    return std::pair(!spared, size);
   };
   while (size_of(all) > limit) {
     ClientConnection& largest = *std::ranges::max_element(clients_, {}, rank)->second;
@@ -568,7 +587,7 @@ void ClientListener::flush() {
   impl_->flush();
 }
 bool ClientListener::has_pending_work() const {
-  return !impl_->context().dirty.empty();
+  return !impl_->context().dirty.empty() || !impl_->context().overload_queue.empty();
 }
 const DurationHistogram& ClientListener::reply_times() const {
   return impl_->context().reply_times;

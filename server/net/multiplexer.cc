@@ -109,6 +109,10 @@ bool Multiplexer::dispatch(const Received& record) {
     case Record::kStalled:
       stream.on_report(0, number);
       return true;
+    case Record::kPending:
+      stream.pending_bytes_ = number;
+      stream.owner_->on_buffered();
+      return true;
     case Record::kEnd:
       stream.input_status_ = UV_EOF;
       stream.schedule();
@@ -347,6 +351,11 @@ void MultiplexedStream::grant_credit() {
   if (!was_stalled && credit < input_window() / 4) return;
   granted_ += credit;
   multiplexer_->put(Multiplexer::Record::kCredit, id_, credit);
+}
+
+void MultiplexedStream::report_pending_input(size_t bytes) {
+  if (closing_ || hung_up_ || std::exchange(pending_bytes_, bytes) == bytes) return;
+  multiplexer_->put(Multiplexer::Record::kPending, id_, bytes);
 }
 
 // --- a stream's output ------------------------------------------------------------------------

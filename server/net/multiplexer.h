@@ -97,6 +97,7 @@ class Multiplexer {
     kEnd = 6,      // no more data follow
     kClose = 7,    // like kEnd, and no more data are read
     kReset = 8,    // like kClose, and unread data are dropped
+    kPending = 9,  // the relay's memory for input that it can't pass on yet, in bytes
   };
 
   struct Received {
@@ -150,13 +151,15 @@ class MultiplexedStream final : public DuplexStream {
   bool is_attached() const { return multiplexer_ != nullptr; }
   // True if the other end has closed the stream, or the connection is over.
   bool has_hung_up() const { return hung_up_; }
-  // The memory for input that the owner has not read.
-  size_t buffered_input() const { return input_.capacity(); }
+  // At a relay: tells the server how much memory the client's pending input takes here.
+  void report_pending_input(size_t bytes);
   // How many bytes try_write() would take now, if they are many.
   size_t room() const;
 
   uv_loop_t* loop() const override { return loop_; }
   void set_reading(bool reading) override;
+  // At the server, this includes what the relay has reported.
+  size_t buffered_input() const override { return input_.capacity() + pending_bytes_; }
   int try_write(std::span<const Piece> pieces) override;
   int write(std::span<const Piece> pieces) override;
   size_t unsent() const override { return unsent_; }
@@ -208,6 +211,7 @@ class MultiplexedStream final : public DuplexStream {
   int input_status_ = 0;         // for on_input_end(); 0: more data may come
   size_t granted_ = 0;           // bytes that the other end may still send
   size_t orphaned_bytes_ = 0;    // its part of Multiplexer::orphaned_bytes_
+  size_t pending_bytes_ = 0;     // of the last kPending
   ByteBuffer input_;
 
   bool awaits_room_ = false;  // in Multiplexer::writers_

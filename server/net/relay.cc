@@ -148,6 +148,7 @@ bool Relay::check() {
     case State::kOpening:
       return true;
     case State::kForwarding:
+      server_.report_pending_input(client_.buffered_input() + to_server_.kept_bytes());
       // The server's stream is not read while the client takes nothing, so its end is not reported.
       if (to_client_.busy() && quiet_ms >= kRelayStallMs && server_.has_hung_up()) close();
       return false;

@@ -58,7 +58,8 @@ class Relay final : private Pump::Owner {
   void close_gracefully();
   void close();
 
-  // Checks the timeouts; call it once a second at least. True if it should be called more often.
+  // Checks the timeouts, and reports its memory to the server. Call it once a second at least. True
+  // if it should be called more often.
   bool check();
 
  private:

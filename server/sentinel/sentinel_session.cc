@@ -105,11 +105,11 @@ void SentinelSession::protocol_error(std::string_view error) {
   state_.close_after_reply = true;
 }
 
-void SentinelSession::push(std::string_view bytes) {
+void SentinelSession::push(PushMessage& message) {
   if (state_.close_after_reply) return;
-  overrun_ = output_.size() + bytes.size() > kUnreadEventBytesMax;
+  overrun_ = output_.size() + message.bytes.size() > kUnreadEventBytesMax;
   if (overrun_) return disconnect();
-  output_.text().append(bytes);
+  output_.text().append(message.bytes);
   owner_.output_ready();
 }
 

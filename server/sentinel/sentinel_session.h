@@ -27,7 +27,7 @@ class SentinelSession final : public RequestSink, public Subscriber {
 
   // Subscriber
   resp::Protocol push_protocol() const override { return state_.protocol; }
-  void push(std::string_view bytes) override;
+  void push(PushMessage& message) override;
   void disconnect() override;
 
  private:

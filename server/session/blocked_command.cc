@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_ceiling.h"
 #include "server/command/args/args.h"
 #include "server/command/args/number_args.h"
-#include "server/command/pubsub/registered_bytes.h"
 #include "server/command/stream/read_call.h"
 #include "server/command/stream/waiting.h"
 #include "server/replica/replica.h"
@@ -62,6 +62,7 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
       has_claim_option_(reads_streams(spec) && stream::has_claim(args)),
       slot_(command_slot(spec, args)),
       on_answered_(std::move(on_answered)) {
+  const HeapMeter meter;
   const uint32_t database = requester_.client.database;
   KeyWaits::Queue queue{.type = type_of_keys(spec),
                         .competes = spec.is_write() && !has_claim_option_};
@@ -72,11 +73,11 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
     owned_args_ = stream::with_last_ids(replica.state().keyspace(database), item.clock().now, args);
   }
   args_.assign(owned_args_.begin(), owned_args_.end());
-  for (const std::string_view word : args_) bytes_ += registered_bytes(word);
   const uint64_t timeout = timeout_us(spec, args);
   if (timeout != 0) timeout_at_us_ = replica.monotonic_us() + timeout;
   ticket_ = replica.observers().key_waits().add(*this, next_deadline_us(), std::move(queue),
                                                 awaited_keys(spec, args, database));
+  bytes_ = meter.growth() + replica.observers().key_waits().shared_bytes(ticket_);
   // The first attempt does not count in the command statistics; the call is counted when answered.
   replica.counter().uncount_call(spec);
 }

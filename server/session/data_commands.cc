@@ -74,9 +74,13 @@ void DataCommands::run_in_item(Item& item, const CommandSpec& spec, Args args, b
 
 void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args) {
   if (BlockedCommand::must_block(spec, args, item)) {
+    const bool fits = context_.within_memory_limit([&] {
+      blocked_ =
+          std::make_unique<BlockedCommand>(context_.replica, context_.replies, item, spec, args,
+                                           context_.tracked, [this] { on_answered(); });
+    });
+    if (!fits) return context_.replies.add_error(kClientMemoryError);
     deferred_ = DeferredState::kRunning;
-    blocked_ = std::make_unique<BlockedCommand>(context_.replica, context_.replies, item, spec,
-                                                args, context_.tracked, [this] { on_answered(); });
     return;
   }
   const uint16_t slot =

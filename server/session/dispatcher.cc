@@ -203,9 +203,6 @@ std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Arg
 
 Execution Dispatcher::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
-  const bool keeps_keys =
-      ((spec.flags & kBlocking) != 0 && spec.is_data()) || spec.session == SessionOperation::kWatch;
-  if (keeps_keys && !context_.has_room_for(args)) return context_.refuse(kClientMemoryError, &spec);
   if (spec.session != SessionOperation::kNone) return handlers_.run(spec, args);
   // While a script is paused, FUNCTION STATS reports on that script, and needs no data.
   const bool beside =
@@ -235,13 +232,15 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
   }
   context_.begin_command(&spec);
   resp::ReplyBuffer reply;
-  context_.run_local_handler(spec, args, reply);
+  if (!context_.run_local_handler(spec, args, reply)) {
+    context_.replies.add_error(kClientMemoryError);
+    return Execution::kDone;
+  }
   apply_reset();
   // SUBSCRIBE and its relatives reply with messages, and clients get messages even with CLIENT
   // REPLY OFF. CLIENT REPLY ON and RESET end the silence, and the client gets their replies
   // already.
-  constexpr uint32_t kListens = kPubsub | kAllowSubscribed;
-  if ((spec.flags & kListens) == kListens || context_.client.reply_mode == ReplyMode::kOn) {
+  if (changes_subscriptions(spec) || context_.client.reply_mode == ReplyMode::kOn) {
     context_.replies.set_silent(false);
   }
   context_.replies.add(reply);

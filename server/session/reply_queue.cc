@@ -119,14 +119,14 @@ void ReplyQueue::on_roll_back(std::function<void()> undo) {
   if (!drained()) undo_ = std::move(undo);
 }
 
-bool ReplyQueue::push(std::string_view bytes) {
+bool ReplyQueue::push(PushMessage& message) {
+  const size_t bytes = message.bytes.size();
   const size_t unread = output_.empty() ? 0 : unread_push_bytes_;
   const uint64_t limit = replica_.options().unread_push_bytes_max;
-  if (limit != 0 && unread + held_push_bytes_ + bytes.size() > limit) return false;
-  MemoryBudget& memory = replica_.memory();
-  if (!memory.shares_message(bytes) && !owner_->reserve(bytes.size())) return false;
-  const Part part{.gate = replica_.gates().push_gate(), .bytes = bytes.size(), .kind = Kind::kPush};
-  memory.append_message(bytes, begin(part));
+  if (limit != 0 && unread + held_push_bytes_ + bytes > limit) return false;
+  if (message.copy == nullptr && !owner_->reserve(bytes)) return false;
+  const Part part{.gate = replica_.gates().push_gate(), .bytes = bytes, .kind = Kind::kPush};
+  replica_.memory().append_message(message, begin(part));
   return true;
 }
 

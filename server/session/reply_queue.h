@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "resp/reply_buffer.h"
+#include "server/command/pubsub/subscriptions.h"
 #include "server/replica/execute/executor.h"
 #include "server/replica/write/gates.h"
 #include "server/session/request_sink.h"
@@ -54,7 +55,7 @@ class ReplyQueue final : private GatedOutput {
 
   // Adds a pub/sub or invalidation message, held until Gates::push_gate() opens. False if the
   // client has too many unread messages, or there is no memory.
-  bool push(std::string_view bytes);
+  bool push(PushMessage& message);
 
   // True if no reply waits.
   bool drained() const { return requester_.client.outstanding == 0; }

@@ -26,8 +26,8 @@ class SessionOwner {
   virtual void may_resume() = 0;
   // Asks for memory for a message. False: there is none, so the sink must drop the client.
   virtual bool reserve(size_t /*bytes*/) { return true; }
-  // False if a command that takes this much would bring all clients well above their memory limit.
-  virtual bool has_room(size_t /*bytes*/) { return true; }
+  // How many bytes a command may allocate for this client now. SIZE_MAX: no limit.
+  virtual size_t memory_allowance() const { return SIZE_MAX; }
 };
 
 class RequestSink {

@@ -110,8 +110,9 @@ bool Session::user_is_changing() const {
   return context_.replica.access().is_changing(state_.login);
 }
 
-void Session::push(std::string_view bytes) {
-  if (context_.replies.closed() || state_.close_after_reply || context_.replies.push(bytes)) return;
+void Session::push(PushMessage& message) {
+  if (context_.replies.closed() || state_.close_after_reply || context_.replies.push(message))
+    return;
   overrun_ = true;
   disconnect();
 }

@@ -55,7 +55,7 @@ class Session final : public RequestSink, public Subscriber {
 
   // Subscriber
   resp::Protocol push_protocol() const override { return transaction_.client_protocol(); }
-  void push(std::string_view bytes) override;
+  void push(PushMessage& message) override;
   void disconnect() override;
   bool blocked() const override;
   bool user_is_changing() const override;

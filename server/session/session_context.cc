@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <string>
 
+#include "server/command/connection/client_command.h"
 #include "server/command/core/local_text.h"
+#include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -79,15 +81,7 @@ Execution SessionContext::close_unanswered() {
   return Execution::kDone;
 }
 
-bool SessionContext::has_room_for(Args args) {
-  // The most that was measured for a short argument that enters the tables of a client and of the
-  // node, with its part of the reply. Its own bytes are bounded by the limits for requests.
-  constexpr size_t kBytesPerArgument = 448;
-  return args.size() == 1 || replies.closed() ||
-         replies.owner().has_room(args.size() * kBytesPerArgument);
-}
-
-void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out) {
+bool SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out) {
   CommandStats& stats = replica.counter().of(spec);
   const std::string& text = out.text();
   const size_t before = text.size();
@@ -96,10 +90,15 @@ void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
   ++stats.calls;
   const auto clock_ns = replica.options().precise_clock_ns;
   const uint64_t began_ns = clock_ns != nullptr ? clock_ns() : 0;
-  if (has_room_for(args)) {
+  // Logins and administrative commands change the node in several steps, so they are not stopped.
+  if (spec.audited || (spec.flags & (kAdmin | kNoAuth)) != 0) {
     spec.local(context);
-  } else {
-    reply.error(kClientMemoryError);
+  } else if (!within_memory_limit([&] { spec.local(context); })) {
+    ++stats.failed;
+    // The client can't know which of its names are registered.
+    if (changes_subscriptions(spec) || spec.local == client_tracking)
+      client.close_after_reply = true;
+    return false;
   }
   if (clock_ns != nullptr) record_duration(spec, args, clock_ns() - began_ns);
   if (text.size() > before && text[before] == '-') {
@@ -108,6 +107,7 @@ void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
   } else if (spec.audited) {
     replica.access().audit().command(acl::Audit::describe(client, spec, args));
   }
+  return true;
 }
 
 void SessionContext::record_duration(const CommandSpec& spec, Args args, uint64_t ns) {

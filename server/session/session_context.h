@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "base/memory_ceiling.h"
 #include "resp/reply_buffer.h"
 #include "server/command/core/client_state.h"
 #include "server/command/core/command.h"
@@ -21,8 +22,8 @@ namespace raftkv::server {
 class Replica;
 
 inline constexpr std::string_view kClientMemoryError =
-    "OOM the command would take more memory than 'maxmemory-clients' allows; send fewer arguments, "
-    "or raise that limit";
+    "OOM the command needs more memory than 'maxmemory-clients' allows; send fewer "
+    "arguments, or raise that limit";
 
 struct SessionContext {
   SessionContext(Replica& its_replica, Host& host, ClientState& state, resp::ReplyBuffer& output,
@@ -52,15 +53,24 @@ struct SessionContext {
   Execution close_unanswered();
 
   // Runs the handler of a command that needs no data, with its statistics and its audit record.
-  void run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out);
-  // For commands whose memory no MemoryCeiling stops, because they need no data or keep their
-  // arguments. If false, the reply is kClientMemoryError.
-  bool has_room_for(Args args);
+  // False if within_memory_limit() has stopped it. Then `out` may have a part of a reply.
+  [[nodiscard]] bool run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out);
+  // Runs work(), which allocates for this client and must be exception safe. False if it was
+  // stopped at maxmemory-clients. Then the caller replies with kClientMemoryError.
+  template <typename Work>
+  [[nodiscard]] bool within_memory_limit(Work work) {
+    MemoryCeiling ceiling(replies.closed() ? kClosedAllowance : replies.owner().memory_allowance());
+    ceiling.ignore_fragmentation();
+    return ceiling.guard(work);
+  }
   // For the statistics and the slow log.
   void record_duration(const CommandSpec& spec, Args args, uint64_t ns);
   void show_to_monitors(const CommandSpec& spec, Args args);
   // Ends the client's subscriptions, its tracking and MONITOR.
   void stop_push_messages();
+
+  // For the rest of a transaction whose client has left while a script ran.
+  static constexpr size_t kClosedAllowance = size_t{1} << 20;
 
   Replica& replica;
   ClientState& client;

@@ -24,10 +24,6 @@ bool wraps_command(const CommandSpec& spec) {
   return spec.wrapped_at != nullptr;
 }
 
-bool changes_subscriptions(const CommandSpec& spec) {
-  return (spec.flags & kPubsub) != 0 && (spec.flags & kAllowSubscribed) != 0;
-}
-
 void restore_connection(ClientState& client, const ClientState& before) {
   client.login = before.login;
   client.database = before.database;
@@ -199,8 +195,8 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
         item.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));
   } else if (can_nest(spec.session)) {
     context_.requester.session->run_nested(spec.session, args, reply);
-  } else {
-    context_.run_local_handler(spec, args, item.reply());
+  } else if (!context_.run_local_handler(spec, args, item.reply())) {
+    item.stop(kClientMemoryError);
   }
   item.check_ceiling();
 }
@@ -242,16 +238,21 @@ Execution Transaction::watch(const CommandSpec& spec, Args args) {
   }
   Executor& executor = context_.replica.executor();
   const Args keys = args.subspan(1);
+  bool fits = false;
+  const auto watch_keys = [&](auto exists) {
+    fits = context_.within_memory_limit([&] {
+      for (const std::string_view key : keys) {
+        watches_.add({client.database, key}, exists(DatabaseKeyView{client.database, key}));
+      }
+    });
+  };
   if (executor.idle() && executor.is_ready_leader()) {
     context_.begin_session_command(spec);
     executor.execute(
         context_.requester, {View::Kind::kExecuted},
-        [&](Item& item) {
-          for (const std::string_view key : keys) {
-            watches_.add({client.database, key}, item.exists({client.database, key}));
-          }
-        },
+        [&](Item& item) { watch_keys([&](const auto& key) { return item.exists(key); }); },
         [&](Item&, const Outcome& outcome) {
+          if (!fits) return;
           // The reply to WATCH needs no ReadIndex round, because EXEC fails on a deposed leader
           // anyway.
           const Gate gate{outcome.gate.batch, context_.requester.last_gate.round};
@@ -261,14 +262,18 @@ Execution Transaction::watch(const CommandSpec& spec, Args args) {
     // WATCH is allowed during a long script, and while writes can't commit. What those will change
     // is unknown, so the watch counts as broken, and EXEC will fail.
     context_.begin_session_command(spec);
-    for (const std::string_view key : keys) watches_.add({client.database, key}, false);
+    watch_keys([](const auto&) { return false; });
     watches_.set_broken();
-    context_.answer_ok();
+    if (fits) context_.answer_ok();
   } else {
     return context_.wait.begin(WaitReason::kReadable);
   }
   client.watched = watches_.size();
-  return Execution::kDone;
+  if (fits) return Execution::kDone;
+  // A client that ignores the error must not commit a transaction without its watches.
+  clear_watches();
+  watches_.set_broken();
+  return context_.fail(spec, kClientMemoryError);
 }
 
 Execution Transaction::unwatch(const CommandSpec& spec) {

@@ -76,8 +76,8 @@ class FakeHost : public server::ClusterState,
   uint64_t snapshot_index() const override { return snapshot_field; }
   bool loading() const override { return loading_field; }
   server::ShardStatus shard() const override { return {}; }
-  server::Subscriptions& subscriptions() override { return subscriptions_field; }
-  server::Tracking& tracking() override { return tracking_field; }
+  server::Subscriptions& subscriptions() override { return *subscriptions_field; }
+  server::Tracking& tracking() override { return *tracking_field; }
 
   server::Stats& stats() override { return stats_field; }
   const server::EventLog& events() const override { return events_field; }
@@ -169,8 +169,10 @@ class FakeHost : public server::ClusterState,
   uint64_t log_time_us_field = 0;
   uint64_t snapshot_field = 0;
   bool loading_field = false;
-  server::Subscriptions subscriptions_field;
-  server::Tracking tracking_field;
+  server::Subscriptions own_subscriptions;
+  server::Subscriptions* subscriptions_field = &own_subscriptions;
+  server::Tracking own_tracking;
+  server::Tracking* tracking_field = &own_tracking;
   server::SnapshotStatus snapshots_field;
   server::DigestStatus digests_field;
   std::optional<server::LoadStatus> load_field;

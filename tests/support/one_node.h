@@ -193,6 +193,8 @@ class OneNode final : public server::ReplicaPorts {
   server::Replica& replica() { return *replica_; }
   FakeHost& host() {
     host_.access_field = &replica_->access();
+    host_.subscriptions_field = &replica_->pub_sub().subscriptions();
+    host_.tracking_field = &replica_->observers().tracking();
     return host_;
   }
   uint64_t now_ms() const { return static_cast<uint64_t>(wall_us_) / 1000; }

@@ -1,12 +1,15 @@
 #include "server/command/connection/tracking.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <span>
 #include <utility>
 
+#include "base/memory_ceiling.h"
 #include "server/command/acl/user.h"
-#include "server/command/pubsub/registered_bytes.h"
 
 namespace raftkv::server {
 namespace {
@@ -18,6 +21,14 @@ constexpr size_t kBytesPerKey = 256;
 size_t tracked_key_bytes(std::string_view key, size_t clients) {
   return key.size() + clients * sizeof(uint64_t);
 }
+
+constexpr uint64_t kNoAuthor = UINT64_MAX;
+
+// Some of the changed keys, for the BCAST clients that get the same ones.
+struct KeyList {
+  std::optional<std::string> encoded{};  // empty if there are none
+  PushMessage message{};
+};
 
 }  // namespace
 
@@ -32,11 +43,18 @@ const Tracker* Tracking::start(uint64_t id, Subscriber& client, const TrackingOp
   if (redirect != nullptr) redirects_[options.redirect] = redirect;
   if (!options.broadcast) return &tracker;
   const auto add = [&](std::string_view prefix) {
+    const MemoryCeiling::UninterruptibleScope uninterruptible(prefix.size());
+    const HeapMeter own;
     if (!tracker.prefixes.emplace(prefix).second) return;
-    tracker.prefix_bytes += registered_bytes(prefix);
+    const size_t own_bytes = own.growth();
+    const HeapMeter shared;
     const auto [at, fresh] = prefixes_.try_emplace(std::string(prefix));
     at->second.clients.insert(id);
-    if (fresh) prefix_tree_.add(prefix);
+    if (fresh) {
+      prefix_tree_.add(prefix);
+      at->second.bytes = shared.growth();
+    }
+    tracker.prefix_bytes += own_bytes + at->second.bytes;
   };
   if (prefixes.empty()) add("");
   for (const std::string_view prefix : prefixes) add(prefix);
@@ -58,6 +76,7 @@ void Tracking::remove_prefixes(const Tracker& tracker) {
 void Tracking::stop(uint64_t id) {
   const auto at = trackers_.find(id);
   if (at == trackers_.end()) return;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
   remove_prefixes(at->second);
   trackers_.erase(at);
   if (!trackers_.empty()) return;
@@ -106,14 +125,15 @@ void Tracking::forget(Keys::iterator at, uint64_t by) {
   kept.splice(kept.begin(), keys_oldest_first_, at);
   key_client_pairs_ -= at->clients.size();
   bytes_ -= tracked_key_bytes(at->key, at->clients.size());
+  resp::ReplyBuffer buffer;
+  resp::ReplyWriter(buffer).array(1);
+  resp::ReplyWriter(buffer).bulk(at->key);
+  PushMessage keys{buffer.text()};
   for (const uint64_t id : at->clients) {
     const auto tracker = trackers_.find(id);
     if (tracker == trackers_.end() || tracker->second.options.broadcast) continue;
     if (tracker->second.options.no_loop && id == by) continue;
-    send(tracker->second, [&](resp::ReplyWriter& message) {
-      message.array(1);
-      message.bulk(at->key);
-    });
+    send(tracker->second, &keys);
   }
 }
 
@@ -146,7 +166,8 @@ void Tracking::broadcast() {
 }
 
 // Sends the prefix's changed keys to its BCAST clients. The keys are encoded once; for a NOLOOP
-// client, the byte ranges of the keys that it changed itself are left out.
+// client, the byte ranges of the keys that it changed itself are left out. Other clients with the
+// same rights share one message.
 void Tracking::broadcast(const Prefix& prefix) {
   struct Span {
     size_t begin = 0;
@@ -160,57 +181,60 @@ void Tracking::broadcast(const Prefix& prefix) {
     spans_by_author[author].push_back({begin, buffer.text().size()});
   }
   const std::string_view keys = buffer.text();
+  const auto encode_without = [&](std::span<const Span> left_out) {
+    if (left_out.size() == prefix.changed.size()) return std::string();
+    std::string encoded = fmt::format("*{}\r\n", prefix.changed.size() - left_out.size());
+    size_t from = 0;
+    for (const Span& span : left_out) {
+      encoded += keys.substr(from, span.begin - from);
+      from = span.end;
+    }
+    return encoded += keys.substr(from);
+  };
+  std::map<const acl::User*, KeyList> shared;  // null: for users that may read all keys
   for (const uint64_t id : prefix.clients) {
     Tracker& tracker = trackers_.at(id);
-    if (tracker.options.user) {
-      const acl::User* user = tracker.options.user();
-      if (user == nullptr) continue;
-      if (std::ranges::none_of(user->selectors(), &acl::Selector::reads_all_keys)) {
-        broadcast_readable(prefix, tracker, *user);
-        continue;
-      }
+    const acl::User* user = tracker.options.user ? tracker.options.user() : nullptr;
+    if (user == nullptr && tracker.options.user) continue;
+    if (user != nullptr && std::ranges::any_of(user->selectors(), &acl::Selector::reads_all_keys))
+      user = nullptr;
+    const bool is_author = tracker.options.no_loop && spans_by_author.contains(id);
+    KeyList own;
+    KeyList& list = is_author ? own : shared[user];
+    if (!list.encoded) {
+      const std::span<const Span> left_out = is_author ? spans_by_author[id] : std::span<Span>();
+      list.encoded = user == nullptr ? encode_without(left_out)
+                                     : encode_readable(prefix, *user, is_author ? id : kNoAuthor);
+      list.message.bytes = *list.encoded;
     }
-    std::span<const Span> left_out;
-    if (tracker.options.no_loop) left_out = spans_by_author[id];
-    if (left_out.size() == prefix.changed.size()) continue;
-    send(tracker, [&](resp::ReplyWriter& message) {
-      message.array(prefix.changed.size() - left_out.size());
-      size_t from = 0;
-      for (const Span& span : left_out) {
-        message.buffer().text() += keys.substr(from, span.begin - from);
-        from = span.end;
-      }
-      message.buffer().text() += keys.substr(from);
-    });
+    if (!list.encoded->empty()) send(tracker, &list.message);
   }
 }
 
-void Tracking::broadcast_readable(const Prefix& prefix, Tracker& tracker, const acl::User& user) {
-  std::vector<std::string_view> keys;
-  for (const auto& [key, author] : prefix.changed) {
-    if (tracker.options.no_loop && author == tracker.id) continue;
+// Empty if `user` may read none of the changed keys. Those of `author` are left out.
+std::string Tracking::encode_readable(const Prefix& prefix, const acl::User& user,
+                                      uint64_t author) {
+  resp::ReplyBuffer buffer;
+  size_t count = 0;
+  for (const auto& [key, by] : prefix.changed) {
     const auto reads = [&key](const acl::Selector& one) {
       return one.permits_key(key, acl::kMayRead);
     };
-    if (std::ranges::any_of(user.selectors(), reads)) keys.push_back(key);
+    if (by == author || std::ranges::none_of(user.selectors(), reads)) continue;
+    resp::ReplyWriter(buffer).bulk(key);
+    ++count;
   }
-  if (keys.empty()) return;
-  send(tracker, [&](resp::ReplyWriter& message) {
-    message.array(keys.size());
-    for (const std::string_view key : keys) message.bulk(key);
-  });
+  return count == 0 ? "" : fmt::format("*{}\r\n{}", count, buffer.text());
 }
 
 void Tracking::all_changed() {
   keys_.clear();
   keys_oldest_first_.clear();
   key_client_pairs_ = bytes_ = 0;
-  for (auto& [id, tracker] : trackers_) {
-    send(tracker, [](resp::ReplyWriter& message) { message.null(); });
-  }
+  for (auto& [id, tracker] : trackers_) send(tracker, nullptr);
 }
 
-void Tracking::send(Tracker& tracker, const Write& write) {
+void Tracking::send(Tracker& tracker, PushMessage* keys) {
   Subscriber* to = tracker.client;
   const uint64_t redirect = tracker.options.redirect;
   if (redirect != 0) {
@@ -223,7 +247,7 @@ void Tracking::send(Tracker& tracker, const Write& write) {
       message.push(2);
       message.bulk("tracking-redir-broken");
       message.integer(static_cast<int64_t>(redirect));
-      return to->push(buffer.text());
+      return to->push_copy(buffer.text());
     }
     to = at->second;
   }
@@ -239,8 +263,9 @@ void Tracking::send(Tracker& tracker, const Write& write) {
   } else {
     return;  // a RESP2 client without subscriptions would take the message for a reply
   }
-  write(message);
-  to->push(buffer.text());
+  if (keys == nullptr) message.null();
+  to->push_copy(buffer.text());
+  if (keys != nullptr) to->push(*keys);
 }
 
 }  // namespace raftkv::server

@@ -100,17 +100,18 @@ class Tracking {
   struct Prefix {
     std::set<uint64_t> clients;
     std::map<std::string, uint64_t, std::less<>> changed;  // keys, and who changed each last
+    size_t bytes = 0;  // with its first client; each client is charged for it
   };
-  using Write = std::function<void(resp::ReplyWriter&)>;
 
   void remove_prefixes(const Tracker& tracker);
   void record_for_prefixes(std::string_view key, uint64_t by);
   void broadcast(const Prefix& prefix);
-  void broadcast_readable(const Prefix& prefix, Tracker& tracker, const acl::User& user);
+  static std::string encode_readable(const Prefix& prefix, const acl::User& user, uint64_t author);
   void forget(Keys::iterator at, uint64_t by);
   void enforce_limit();
-  // Sends an invalidation message to the client or its REDIRECT target. `write` writes its keys.
-  void send(Tracker& tracker, const Write& write);
+  // Sends an invalidation message to the client or its REDIRECT target. `keys`: an encoded array,
+  // or null for all keys.
+  void send(Tracker& tracker, PushMessage* keys);
 
   std::map<uint64_t, Tracker> trackers_;  // by id
   std::map<uint64_t, Subscriber*> redirects_;

@@ -93,6 +93,7 @@ const char* allocator_name() {
 std::string allocator_report() {
   std::string report;
   if (!has_jemalloc()) return report;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;  // the callback is called from C
   malloc_stats_print(
       [](void* to, const char* text) { static_cast<std::string*>(to)->append(text); }, &report,
       nullptr);

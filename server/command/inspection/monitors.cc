@@ -57,8 +57,9 @@ void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
     line += '"';
   }
   line += "\r\n";
+  PushMessage message{line};
   for (Subscriber* subscriber : monitors_) {
-    if (!subscriber->user_is_changing()) subscriber->push(line);
+    if (!subscriber->user_is_changing()) subscriber->push(message);
   }
 }
 

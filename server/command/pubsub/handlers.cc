@@ -58,9 +58,8 @@ void subscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, Chan
   auto globs = Glob::compile_all(kind == ChannelKind::kPattern ? names : Args());
   if (!globs) return context.reply.error(globs.error().text);
   for (size_t i = 0; i < names.size(); ++i) {
-    std::optional<Glob> pattern;
-    if (!globs->empty()) pattern = std::move((*globs)[i]);
-    subscriptions.add(*context.client.subscriber, kind, names[i], std::move(pattern));
+    const Glob* pattern = globs->empty() ? nullptr : &(*globs)[i];
+    subscriptions.add(*context.client.subscriber, kind, names[i], pattern);
     reply_subscription_change(context, kSubscribeReplyWords[static_cast<size_t>(kind)], kind,
                               names[i]);
   }
@@ -70,7 +69,7 @@ void unsubscribe_by_kind(Subscriptions& subscriptions, LocalContext& context, Ch
   Subscriber& subscriber = *context.client.subscriber;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   if (names.empty()) {
-    for (const auto& [name, position] : subscriber.names(kind)) names.push_back(name);
+    for (const auto& [name, subscription] : subscriber.names(kind)) names.push_back(name);
   }
   const char* word = kUnsubscribeReplyWords[static_cast<size_t>(kind)];
   for (const std::string& name : names) {

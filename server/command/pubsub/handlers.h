@@ -16,6 +16,11 @@ inline bool is_subscribe(const CommandSpec& spec) {
   return (spec.flags & (kSubscribesToChannels | kSubscribesToPatterns)) != 0;
 }
 
+// These, or a form of UNSUBSCRIBE.
+inline bool changes_subscriptions(const CommandSpec& spec) {
+  return (spec.flags & kPubsub) != 0 && (spec.flags & kAllowSubscribed) != 0;
+}
+
 }  // namespace raftkv::server
 
 namespace raftkv::server::pubsub {

@@ -5,7 +5,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "server/command/pubsub/registered_bytes.h"
+#include "base/memory_ceiling.h"
 
 namespace raftkv::server {
 namespace {
@@ -41,26 +41,31 @@ bool Subscriber::subscribed_to_any() const {
 }
 
 void Subscriptions::add(Subscriber& subscriber, ChannelKind kind, std::string_view name,
-                        std::optional<Glob> compiled) {
+                        const Glob* compiled) {
   Subscriber::Names& names = subscriber.names_[static_cast<size_t>(kind)];
   if (names.contains(name)) return;
-  SubscriberGroup& audience = table(kind)[std::string(name)];
-  if (kind == ChannelKind::kPattern && !audience.pattern) {
-    audience.pattern = compiled ? *std::move(compiled) : Glob::compile(name).value();
+  const MemoryCeiling::UninterruptibleScope uninterruptible(name.size());
+  const HeapMeter meter;
+  const auto [at, is_new] = table(kind).try_emplace(std::string(name));
+  SubscriberGroup& audience = at->second;
+  if (is_new && kind == ChannelKind::kPattern) {
+    audience.pattern = compiled != nullptr ? *compiled : Glob::compile(name).value();
   }
-  const bool is_first = !subscriber.subscribed_to_any();
-  subscriber.subscription_bytes_ += registered_bytes(name);
-  names.emplace(name, audience.subscribers.insert(audience.subscribers.end(), &subscriber));
-  if (is_first) ++subscriber_count_;
+  if (is_new) audience.bytes = meter.growth();
+  if (!subscriber.subscribed_to_any()) ++subscriber_count_;
+  Subscriber::Subscription& subscription = names[at->first];
+  subscription.position = audience.subscribers.insert(audience.subscribers.end(), &subscriber);
+  subscription.bytes = meter.growth() + (is_new ? 0 : audience.bytes);
+  subscriber.subscription_bytes_ += subscription.bytes;
 }
 
 void Subscriptions::remove(Subscriber& subscriber, ChannelKind kind, std::string_view name) {
   auto& names = subscriber.names_[static_cast<size_t>(kind)];
   const auto at = names.find(name);
   if (at == names.end()) return;
-  subscriber.subscription_bytes_ -= registered_bytes(name);
+  subscriber.subscription_bytes_ -= at->second.bytes;
   const auto audience = table(kind).find(name);
-  audience->second.subscribers.erase(at->second);
+  audience->second.subscribers.erase(at->second.position);
   if (audience->second.subscribers.empty()) table(kind).erase(audience);
   names.erase(at);
   if (!subscriber.subscribed_to_any()) --subscriber_count_;
@@ -108,7 +113,7 @@ void Subscriptions::end_shard_channels(const std::function<bool(std::string_view
     push.bulk("sunsubscribe");
     push.bulk(channel);
     push.integer(static_cast<int64_t>(subscriber->subscribed(ChannelKind::kShard)));
-    subscriber->push(out.str());
+    subscriber->push_copy(out.str());
   }
 }
 
@@ -122,13 +127,14 @@ void Subscriptions::disconnect_pattern_subscribers() const {
 size_t Subscriptions::deliver(const Publication& publication) const {
   size_t sent = 0;
   std::string body;
+  PushMessage shared_body;
   for_each_match(publication, [&](const std::list<Subscriber*>& subscribers, Heading heading) {
-    if (body.empty()) body = encode_body(publication);
+    if (body.empty()) shared_body.bytes = body = encode_body(publication);
     const std::string resp2 = encode_heading(heading, resp::Protocol::kResp2);
     const std::string resp3 = encode_heading(heading, resp::Protocol::kResp3);
     for (Subscriber* subscriber : subscribers) {
-      subscriber->push(subscriber->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
-      subscriber->push(body);
+      subscriber->push_copy(subscriber->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
+      subscriber->push(shared_body);
     }
     sent += subscribers.size();
   });

@@ -10,6 +10,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -32,17 +33,30 @@ struct Publication {
   std::string message;
 };
 
+// A message, or a part of one, for any number of subscribers. The first one may make a copy that
+// the others share; then `bytes` refers to that copy.
+struct PushMessage {
+  std::string_view bytes;
+  std::shared_ptr<const void> copy{};
+};
+
 // A connection that can get messages between its replies.
 class Subscriber {
  public:
-  // The channels or patterns subscribed to, each with this subscriber's position in that name's
-  // list of subscribers, for removal in constant time.
-  using Names = std::map<std::string, std::list<Subscriber*>::iterator, std::less<>>;
+  struct Subscription {
+    std::list<Subscriber*>::iterator position;  // among the name's subscribers, for its removal
+    size_t bytes = 0;                           // its part of subscription_bytes()
+  };
+  using Names = std::map<std::string, Subscription, std::less<>>;  // channels or patterns
 
   virtual ~Subscriber() = default;
   virtual resp::Protocol push_protocol() const = 0;
   // Sends a message. A client that leaves too many bytes unread is disconnected.
-  virtual void push(std::string_view bytes) = 0;
+  virtual void push(PushMessage& message) = 0;
+  void push_copy(std::string_view bytes) {
+    PushMessage message{bytes};
+    push(message);
+  }
   // Closes the connection after the output queued so far. Called if the client has missed a
   // message.
   virtual void disconnect() = 0;
@@ -64,6 +78,7 @@ class Subscriber {
   // together, and shard channels separately.
   size_t subscribed(ChannelKind kind) const;
   bool subscribed_to_any() const;
+  // The memory of its subscriptions, as if no other subscriber shared them.
   size_t subscription_bytes() const { return subscription_bytes_; }
 
  private:
@@ -77,7 +92,7 @@ class Subscriptions {
   // It is fine to add a name that the subscriber has already, or to remove one that it does not
   // have. A pattern must be one that Glob::compile() accepts. `compiled` saves compiling it again.
   void add(Subscriber& subscriber, ChannelKind kind, std::string_view name,
-           std::optional<Glob> compiled = std::nullopt);
+           const Glob* compiled = nullptr);
   void remove(Subscriber& subscriber, ChannelKind kind, std::string_view name);
   // Call it before the subscriber is destroyed.
   void remove_all(Subscriber& subscriber);
@@ -107,6 +122,7 @@ class Subscriptions {
   struct SubscriberGroup {
     std::list<Subscriber*> subscribers;
     std::optional<Glob> pattern;  // the compiled name; only for ChannelKind::kPattern
+    size_t bytes = 0;             // without the subscribers
   };
   using Table = std::map<std::string, SubscriberGroup, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }

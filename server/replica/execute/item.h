@@ -119,6 +119,11 @@ class Item {
   const std::string& error() const { return error_; }
   // Aborts the item if it has taken too much memory or time. For work outside of run().
   void check_ceiling();
+  // Runs work(), which must be exception safe, and stops it and the item at the ceiling.
+  template <typename Work>
+  void run_guarded(Work work) {
+    if (!ceiling_->guard(work)) stop_at_ceiling();
+  }
   // Raises the item's memory class to at least `write`.
   void raise_memory_class(MemoryClass write) { memory_class_ = std::max(memory_class_, write); }
 

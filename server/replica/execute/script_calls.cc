@@ -152,7 +152,7 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
     return requester.session->run_nested(spec.session, args, reply);
   }
   LocalContext context{requester.host, requester.client, args, reply};
-  spec.local(context);
+  item_.run_guarded([&] { spec.local(context); });
 }
 
 }  // namespace raftkv::server

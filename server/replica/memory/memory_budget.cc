@@ -25,8 +25,6 @@ size_t bytes_over(size_t bytes, size_t over) {
   return bytes - std::min(bytes, over);
 }
 
-}  // namespace
-
 // Owns the bytes of a reply, and counts them for as long as it exists.
 class CountedReply {
  public:
@@ -44,6 +42,8 @@ class CountedReply {
   const resp::ReplyBuffer reply_;
   const std::shared_ptr<size_t> total_;
 };
+
+}  // namespace
 
 size_t MemoryBudget::headroom() const {
   const size_t limit = limits_.smallest();
@@ -109,24 +109,18 @@ size_t MemoryBudget::retained() const {
                     databases.memory_used() + databases.undo().bytes());
 }
 
-bool MemoryBudget::shares_message(std::string_view bytes) const {
-  if (bytes.size() < kCountedReplyBytes) return false;
-  const auto last = last_message_.lock();
-  return last != nullptr && last->reply().text() == bytes;
-}
-
-void MemoryBudget::append_message(std::string_view bytes, resp::ReplyBuffer& to) {
-  if (bytes.size() < kCountedReplyBytes) {
-    to.text().append(bytes);
+void MemoryBudget::append_message(PushMessage& message, resp::ReplyBuffer& to) {
+  if (message.bytes.size() < kCountedReplyBytes) {
+    to.text().append(message.bytes);
     return;
   }
-  auto message = last_message_.lock();
-  if (!shares_message(bytes)) {
-    resp::ReplyBuffer copy;
-    copy.text() = bytes;
-    last_message_ = message = std::make_shared<const CountedReply>(std::move(copy), reply_bytes_);
+  if (message.copy == nullptr) {
+    resp::ReplyBuffer text;
+    text.text() = message.bytes;
+    const auto copy = std::make_shared<const CountedReply>(std::move(text), reply_bytes_);
+    message = {copy->reply().text(), copy};
   }
-  to.append_shared(message, message->reply().text());
+  to.append_shared(message.copy, message.bytes);
 }
 
 void MemoryBudget::count_large_reply(resp::ReplyBuffer& reply) {

@@ -22,6 +22,7 @@
 #include <string_view>
 
 #include "resp/reply_buffer.h"
+#include "server/command/pubsub/subscriptions.h"
 #include "server/replica/core/replica_ports.h"
 #include "server/replica/memory/memory_limits.h"
 #include "server/replica/state/state_machine.h"
@@ -37,8 +38,6 @@ enum class MemoryClass : uint8_t {
   kLimited,   // it has Redis's flag denyoom
   kAllowOom,  // a script with that flag: only the ceiling counts
 };
-
-class CountedReply;
 
 class MemoryBudget {
  public:
@@ -85,11 +84,9 @@ class MemoryBudget {
   void count_reply(resp::ReplyBuffer& reply) {
     if (reply.text().size() >= kCountedReplyBytes) count_large_reply(reply);
   }
-  // Appends a message for a subscriber. If it is large, it is counted like a reply, and successive
-  // calls with the same bytes share one copy.
-  void append_message(std::string_view bytes, resp::ReplyBuffer& to);
-  // True if append_message() would share the previous message's copy of `bytes`.
-  bool shares_message(std::string_view bytes) const;
+  // Appends a message for a subscriber. If it is large, it gets a copy that is counted like a
+  // reply.
+  void append_message(PushMessage& message, resp::ReplyBuffer& to);
   // By how many bytes large unsent replies exceed their share of memory. Small commands run even
   // then, so only the eviction of clients limits this excess.
   size_t excess_reply_bytes(bool leads) const;
@@ -107,7 +104,6 @@ class MemoryBudget {
   size_t excess_fragmented_bytes_ = 0;
   // Shared, because a connection may keep a reply for longer than the replica exists.
   const std::shared_ptr<size_t> reply_bytes_ = std::make_shared<size_t>(0);
-  std::weak_ptr<const CountedReply> last_message_;
 };
 
 }  // namespace raftkv::server

@@ -2,15 +2,33 @@
 
 #include <algorithm>
 
+#include "base/memory_ceiling.h"
+
 namespace raftkv::server {
 
 KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue,
                                std::vector<DatabaseKey> keys) {
   const Ticket ticket = ++last_ticket_;
   all_ready_ = false;
-  for (const DatabaseKey& key : keys) keys_[key].queues[queue].insert(ticket);
-  deadlines_.emplace(deadline_us, ticket);
-  waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(queue), std::move(keys)});
+  Wait* wait = nullptr;
+  {
+    const MemoryCeiling::UninterruptibleScope uninterruptible;
+    deadlines_.emplace(deadline_us, ticket);
+    wait = &(waits_[ticket] = Wait{&waiter, deadline_us, std::move(queue), std::move(keys)});
+  }
+  try {
+    for (const DatabaseKey& key : wait->keys) {
+      const MemoryCeiling::UninterruptibleScope uninterruptible(key.key.size());
+      const HeapMeter meter;
+      Key& awaited = keys_[key];
+      awaited.queues[wait->queue].insert(ticket);
+      wait->shared_bytes += awaited.bytes;
+      if (awaited.bytes == 0) awaited.bytes = meter.growth();
+    }
+  } catch (...) {
+    remove(ticket);
+    throw;
+  }
   return ticket;
 }
 
@@ -19,10 +37,12 @@ void KeyWaits::remove(Ticket ticket) {
   deadlines_.erase({wait.deadline_us, ticket});
   for (const DatabaseKey& key : wait.keys) {
     const auto at = keys_.find(key);
-    if (at == keys_.end()) continue;  // the client has named the key twice
+    if (at == keys_.end()) continue;  // the key is named twice, or add() was stopped
     auto& queues = at->second.queues;
-    queues[wait.queue].erase(ticket);
-    if (queues[wait.queue].empty()) queues.erase(wait.queue);
+    const auto tickets = queues.find(wait.queue);
+    if (tickets == queues.end()) continue;
+    tickets->second.erase(ticket);
+    if (tickets->second.empty()) queues.erase(tickets);
     if (queues.empty()) keys_.erase(at);
   }
 }

@@ -49,9 +49,12 @@ class KeyWaits {
   // Identifies a blocked command. Tickets increase, and so give the order of blocking.
   using Ticket = uint64_t;
 
-  // `deadline_us` is on the monotonic clock; UINT64_MAX: none.
+  // `deadline_us` is on the monotonic clock; UINT64_MAX: none. If a MemoryCeiling stops this,
+  // nothing has changed.
   Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue, std::vector<DatabaseKey> keys);
   void remove(Ticket ticket);
+  // The memory of the entries that add() found in the table, and that this command now keeps there.
+  size_t shared_bytes(Ticket ticket) const { return waits_.at(ticket).shared_bytes; }
   void set_deadline(Ticket ticket, uint64_t deadline_us);
 
   bool empty() const { return waits_.empty(); }
@@ -82,9 +85,11 @@ class KeyWaits {
     uint64_t deadline_us;
     Queue queue;
     std::vector<DatabaseKey> keys;
+    size_t shared_bytes = 0;
   };
   struct Key {
     std::map<Queue, std::set<Ticket>> queues;
+    size_t bytes = 0;  // with its first client
     bool ready = false;
   };
 

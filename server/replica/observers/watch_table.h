@@ -37,8 +37,11 @@ class WatchTable {
     Watches* watches = nullptr;
     bool existed = false;  // the key was live at WATCH
   };
-  using Keys =
-      std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
+  struct WatchedKey {
+    std::vector<Watcher> watchers;
+    size_t bytes = 0;  // without the watchers; each of them is charged for it
+  };
+  using Keys = std::unordered_map<DatabaseKey, WatchedKey, DatabaseKeyHash, DatabaseKeyEqual>;
 
   Keys keys_;
   size_t client_count_ = 0;

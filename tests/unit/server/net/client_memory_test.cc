@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/heap_reserve.h"
+#include "server/command/acl/accounts.h"
 #include "tests/support/net_listener_kit.h"
 
 namespace raftkv::server {
@@ -70,6 +71,22 @@ TEST_F(ClientMemoryTest, ClientsBelowTheLimitAreEvictedIfTheSystemRefusesMemory)
   small.send(request({"ECHO", "alive"}));
   EXPECT_TRUE(answers(small, bulk("alive")));
   EXPECT_EQ(stats_.evicted_clients, 1u);
+}
+
+TEST_F(ClientMemoryTest, TheOperatorIsEvictedLast) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  Socket& privileged = connect();
+  Socket& other = connect();
+  ScriptedSink* const its_sink = world_.sinks.at(0);
+  its_sink->state().login.user_id = acl::kOperatorId;
+  privileged.send("*1\r\n$3000000\r\n" + std::string(2'900'000, 'a'));
+  other.send("*1\r\n$2000000\r\n" + std::string(1'900'000, 'a'));
+  ASSERT_TRUE(until([&] { return privileged.all_sent() && other.all_sent(); }));
+  ASSERT_TRUE(until([&] { return listener_->buffers().total > 4'800'000; }));
+  heap_reserve::report_shortage();
+  ASSERT_TRUE(until([&] { return stats_.evicted_clients == 1; }));
+  EXPECT_EQ(world_.sinks, std::vector{its_sink});
 }
 
 TEST_F(ClientMemoryTest, LargeRequestsWaitForEachOther) {

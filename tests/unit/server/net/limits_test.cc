@@ -104,6 +104,68 @@ TEST_F(ListenerLimitsTest, OnceTheTurnIsOverEachClientReadsLittleAndParsesOneReq
   EXPECT_LE(read_much, 1U);
 }
 
+TEST_F(ListenerLimitsTest, ManyClientsWithSlowCommandsTakeManyTurns) {
+  start();
+  constexpr size_t kClients = 40;
+  for (size_t i = 0; i < kClients; ++i) connect();
+  for (const auto& socket : sockets_) {
+    socket->send(request({"SPIN", "15"}));
+    socket->step();
+  }
+  size_t most = 0;
+  ASSERT_TRUE(until([&, before = size_t{0}]() mutable {
+    most = std::max(most, world_.executed.size() - before);
+    before = world_.executed.size();
+    return before == kClients;
+  }));
+  EXPECT_LE(most, kClients / 4);
+}
+
+TEST_F(ListenerLimitsTest, ACheapCommandPassesTheSlowOnesOfOthersAndNobodyIsDisconnected) {
+  options_.idle_timeout_s = 1;
+  start();
+  constexpr size_t kClients = 40;
+  Socket& quick = connect();
+  for (size_t i = 0; i < kClients; ++i) connect();
+  for (size_t i = 1; i <= kClients; ++i) {
+    sockets_[i]->send(request({"SPIN", "30"}) + request({"SPIN", "30"}) + request({"ECHO", "end"}));
+    sockets_[i]->step();
+  }
+  // By then the listener knows what each of them costs.
+  ASSERT_TRUE(until([&] {
+    if (world_.sinks.front()->state().input_bytes == 0) quick.send("\r\n");  // is not idle
+    return world_.executed.size() >= kClients;
+  }));
+  const size_t before = world_.executed.size();
+  quick.send(request({"ECHO", "quick"}));
+  ASSERT_TRUE(answers(quick, bulk("quick")));
+  EXPECT_LT(world_.executed.size() - before, kClients / 2);
+  for (size_t i = 1; i <= kClients; ++i) EXPECT_TRUE(answers(*sockets_[i], bulk("end"))) << i;
+}
+
+TEST_F(ListenerLimitsTest, ATurnEndsWhenItsRepliesTakeMuchMemory) {
+  options_.buffer_bytes_max = 4 << 20;
+  start();
+  constexpr size_t kClients = 100;
+  for (size_t i = 0; i < kClients; ++i) connect();
+  for (const auto& socket : sockets_) {
+    socket->send(request({"HOLD", "first"}));
+    socket->step();
+  }
+  ASSERT_TRUE(until([&] { return world_.executed.size() == kClients; }));
+  for (const auto& socket : sockets_) {
+    socket->send(request({"BIG", "100000"}));
+    socket->step();
+  }
+  size_t most = 0;
+  ASSERT_TRUE(until([&, before = kClients]() mutable {
+    most = std::max(most, world_.executed.size() - before);
+    before = world_.executed.size();
+    return before == 2 * kClients;
+  }));
+  EXPECT_LE(most, kClients / 4);
+}
+
 TEST_F(ListenerLimitsTest, APipelineIsReadAheadUpToTheQueryBufferOnly) {
   options_.query_buffer_bytes_max = 4 << 20;
   start();

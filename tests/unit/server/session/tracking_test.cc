@@ -142,7 +142,10 @@ TEST(TrackingPrefixes, TheTreeAgreesWithASet) {
 TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
   struct Sink final : server::Subscriber {
     resp::Protocol push_protocol() const override { return resp::Protocol::kResp3; }
-    void push(std::string_view bytes) override { last = bytes; }
+    void push(server::PushMessage& message) override {
+      if (message.bytes.starts_with('>')) last.clear();
+      last += message.bytes;
+    }
     void disconnect() override {}
     std::string last;
   } sink;
@@ -157,6 +160,31 @@ TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
   EXPECT_LT(time_of(200, 20'000), 30 * time_of(1, 20'000));
   time_of(2, 4);
   EXPECT_EQ(sink.last, changed({"0", "2", "3"}));
+}
+
+TEST(TrackingBroadcast, AllReceiversShareOneCopyOfALongKey) {
+  struct Sink final : server::Subscriber {
+    resp::Protocol push_protocol() const override { return resp::Protocol::kResp3; }
+    void push(server::PushMessage& message) override {
+      if (message.bytes.size() < 1000) return;
+      ++messages;
+      if (message.copy == nullptr) message.copy = std::make_shared<int>(++copies);
+    }
+    void disconnect() override {}
+    int messages = 0;
+    int copies = 0;
+  } sink;
+  const std::string key(100'000, 'k');
+  Tracking tracking;
+  for (uint64_t id = 1; id <= 10; ++id) {
+    const bool broadcast = id % 2 == 0;
+    const auto* tracker = tracking.start(id, sink, {.broadcast = broadcast}, nullptr, {});
+    if (!broadcast) tracking.remember(*tracker, key);
+  }
+  tracking.changed(key, 0);
+  tracking.broadcast();
+  EXPECT_EQ(sink.messages, 10);
+  EXPECT_EQ(sink.copies, 2);
 }
 
 TEST_F(ClientTracking, ReportsThatTheReceiverOfItsMessagesHasQuit) {

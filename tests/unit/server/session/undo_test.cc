@@ -326,6 +326,70 @@ TEST_F(StoppedItem, SendsNoEventBreaksNoWatchAndRestoresItsConnection) {
   EXPECT_THAT(listener.take(), HasSubstr("hset"));
 }
 
+TEST_F(StoppedItem, ThatWasAboutToBlockWaitsForNoKey) {
+  expect_untouched = [this] { EXPECT_EQ(node.replica().observers().key_waits().key_count(), 0u); };
+  for (uint64_t point = 1;; ++point) {
+    SCOPED_TRACE(point);
+    MemoryCeiling::stop_at_check_point(point);
+    const bool answered = client.send("BLPOP a b a c 0");
+    MemoryCeiling::stop_at_check_point(0);
+    if (!answered) break;
+    node.settle();
+    ASSERT_THAT(client.take(), testing::StartsWith("-OOM"));
+    expect_untouched();
+  }
+  EXPECT_EQ(node.replica().observers().key_waits().key_count(), 3u);
+}
+
+TEST_F(StoppedItem, ThatWatchesKeysFailsTheTransaction) {
+  MemoryCeiling::stop_at_check_point(2);
+  EXPECT_TRUE(client.send("WATCH a b c"));
+  ASSERT_EQ(MemoryCeiling::stop_at_check_point(0), 0u);
+  node.settle();
+  EXPECT_THAT(client.take(), HasSubstr("'maxmemory-clients'"));
+  EXPECT_TRUE(node.replica().observers().watches().empty());
+  client.call("MULTI");
+  client.call("SET a 1");
+  EXPECT_EQ(client.call("EXEC"), "*-1\r\n");
+}
+
+TEST_F(StoppedItem, ThatRegistersNamesClosesItsConnectionAndLeavesNone) {
+  const server::Subscriptions& subscriptions = node.replica().pub_sub().subscriptions();
+  for (const char* command : {"SUBSCRIBE a b c", "PSUBSCRIBE a* b? [cd]",
+                              "CLIENT TRACKING ON BCAST PREFIX ab PREFIX ac PREFIX b"}) {
+    bool stopped = true;
+    for (uint64_t point = 1; stopped; ++point) {
+      SCOPED_TRACE(std::string(command) + " at " + std::to_string(point));
+      {
+        Client registering{node};
+        MemoryCeiling::stop_at_check_point(point);
+        EXPECT_TRUE(registering.send(command));
+        stopped = MemoryCeiling::stop_at_check_point(0) == 0;
+        ASSERT_TRUE(stopped || point > 3);
+        EXPECT_EQ(registering.session().state().close_after_reply, stopped);
+        EXPECT_EQ(registering.take().starts_with("-OOM"), stopped);
+      }
+      EXPECT_EQ(subscriptions.subscriber_count(), 1u);
+      EXPECT_EQ(subscriptions.names(server::ChannelKind::kChannel), 0u);
+      EXPECT_EQ(subscriptions.names(server::ChannelKind::kPattern), 1u);
+      EXPECT_EQ(node.replica().observers().tracking().stats().prefixes, 0u);
+    }
+  }
+}
+
+// Otherwise two clients could take turns, and leave any number of names that nobody is charged for.
+TEST_F(Undo, ClientsThatShareANameAreEachChargedForIt) {
+  const std::string name(10'000, 'n');
+  for (const std::string command : {"SUBSCRIBE ", "WATCH ", "CLIENT TRACKING ON BCAST PREFIX "}) {
+    Client first{node};
+    Client second{node};
+    first.call(command + name);
+    second.call(command + name);
+    EXPECT_GT(first.session().buffer_bytes(), name.size()) << command;
+    EXPECT_GT(second.session().buffer_bytes() + 1000, first.session().buffer_bytes()) << command;
+  }
+}
+
 TEST_F(StoppedItem, ServesNoBlockedClientEvenIfItsScriptCatchesTheError) {
   ASSERT_FALSE(other.send("BLPOP q 0"));
   expect_untouched = [this] { EXPECT_TRUE(other.session().awaits_element()); };
