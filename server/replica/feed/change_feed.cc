@@ -72,7 +72,10 @@ Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args
     return attach_mover(std::move(connection), args[4]);
   const bool has_offsets = args.size() > 1;
   ReplicaHandshake& handshake = connection.client.replica;
-  handshake.has_modules = consensus_.options().external_replica_modules;
+  // A tool that only stores what it gets, such as redis-cli --cluster backup. A server may fall
+  // back to SYNC, too, but has announced its port.
+  const bool is_tool = !has_offsets && handshake.port == 0;
+  handshake.has_modules = is_tool || consensus_.options().external_replica_modules;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us(), std::nullopt);
   if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {

@@ -1,6 +1,8 @@
 """Bloom filters in a cluster: other clients, a restart, the tools, and external replicas."""
 
 import os
+import pathlib
+import subprocess
 import tempfile
 
 from tests.harness.cluster import Cluster, main, until
@@ -77,6 +79,14 @@ class BloomFilters(Followed):
             replica.pipeline([("SELECT", 1), *writes])
             for key in ("reserved", "inserted"):
                 self.assertEqual(replica.call("DUMP", key), self.ours.call("DUMP", key))
+
+    def test_a_cluster_backup_of_redis_cli_needs_no_setting(self):
+        self.ours.pipeline([("BF.ADD", "filter", "a"), ("JSON.SET", "document", "$", "[1]")])
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        command = ["redis-cli", "--cluster", "backup", "%s:%d" % self.leader.address, folder]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(next(folder.glob("*.rdb")).read_bytes(), b"(?s)(?=.*filter)(?=.*document)")
 
     def test_a_replica_is_dropped_unless_it_can_have_the_module(self):
         following = self.reader()
