@@ -114,7 +114,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     if (!verdict.error.empty() || verdict.awaits_handoff) return verdict;
   }
   if (uses_pubsub_bus(spec) && !replica_.members().belongs()) {
-    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
+    redirect_to_leader(command_slot(spec, args), verdict);
     return verdict;
   }
   // RAFT.ONCE has the needs of the command that it wraps.
@@ -132,7 +132,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
   if (verdict.route == Route::kElsewhere && may_forward(client, spec, bytes)) {
     verdict.route = Route::kForward;
   } else if (redirects(verdict.route)) {
-    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
+    redirect_to_leader(command_slot(spec, args), verdict);
   } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
   } else if (const std::string_view lack =
@@ -156,7 +156,7 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
   verdict.needs = needs;
   verdict.route = route(client, needs);
   if (redirects(verdict.route)) {
-    verdict.error = replica_.leadership().redirect(slot.value_or(0));
+    redirect_to_leader(slot.value_or(0), verdict);
   } else if ((needs & kNeedsMemory) != 0 && lacks_memory()) {
     verdict.error = exec_abort(kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, needs); !lack.empty()) {
@@ -192,7 +192,7 @@ void Admission::check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) c
   // A node that is behind may not know yet that its shard has joined, or has gained the slot.
   const bool importing = shard.record().importing.contains(slot);
   if (!replica_.is_leader() && (importing || !shard.down_error().empty())) {
-    verdict.error = replica_.leadership().redirect(slot);
+    redirect_to_leader(slot, verdict);
   } else if (importing && expects_handoff()) {
     verdict.awaits_handoff = true;
   } else if (!may_be_retry) {
@@ -255,6 +255,14 @@ bool Admission::blocked_by_script(const CommandSpec& spec) const {
 bool Admission::redirects(Route route) const {
   return route == Route::kElsewhere &&
          (!replica_.dataset().loading() || replica_.consensus().leader() != 0);
+}
+
+void Admission::redirect_to_leader(uint16_t slot, Verdict& verdict) const {
+  verdict.error = replica_.leadership().redirect(slot);
+  // Clients send a command without keys to the node that they mean, and follow no redirect.
+  const bool keyless = (verdict.needs & (kNeedsData | kNeedsSlot)) == kNeedsData;
+  verdict.awaits_successor = replica_.consensus().awaits_successor() &&
+                             (keyless || replica_.leadership().other_leader() == nullptr);
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.

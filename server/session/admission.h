@@ -53,6 +53,8 @@ struct Verdict {
   Route route = Route::kLeader;
   acl::Denial denial{};         // set if the error is an ACL denial
   bool awaits_handoff = false;  // the command must wait, because its slot is about to arrive
+  // The command should wait instead of getting the error: a leadership transfer is about to end.
+  bool awaits_successor = false;
 };
 
 // The reply to an EXEC that is refused for this reason.
@@ -84,6 +86,7 @@ class Admission {
   void check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) const;
   bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
+  void redirect_to_leader(uint16_t slot, Verdict& verdict) const;
   bool may_forward(const ClientState& client, const CommandSpec& spec, size_t bytes) const;
   std::string_view node_error(Route route, Needs needs, bool may_use_reserve = false) const;
   bool lacks_memory() const;

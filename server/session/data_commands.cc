@@ -51,6 +51,12 @@ Execution DataCommands::run(const Verdict& verdict, Args args) {
   if (script && context_.replica.access().is_changing(context_.client.login)) {
     return context_.wait.begin(WaitReason::kUsers);
   }
+  // The reply to a read would become a redirect when leadership is gone. Clients follow none for a
+  // read without keys, such as SCAN, so that read waits like a write.
+  if ((verdict.needs & kNeedsSlot) == 0 && context_.replica.leadership().transferring() &&
+      context_.replica.is_leader()) {
+    return context_.wait.begin(WaitReason::kWritable);
+  }
   const bool writes =
       script ? (verdict.needs & kNeedsDisk) != 0 : spec.is_write() && !only_reads(spec, args);
   const auto view = view_for(verdict.route, writes);

@@ -264,8 +264,7 @@ void Dispatcher::apply_reset() {
 Execution Dispatcher::reject(const Verdict& verdict, Args args) {
   if (begins_http_line(args[0])) return Execution::kHangUp;
   // A planned change of the leader gives no client an error.
-  if (context_.replica.consensus().awaits_successor() && verdict.error.starts_with("CLUSTERDOWN"))
-    return context_.wait.begin(WaitReason::kSuccessor);
+  if (verdict.awaits_successor) return context_.wait.begin(WaitReason::kSuccessor);
   const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
   return exec ? transaction_.refuse_exec(verdict.error, *verdict.spec, args)
               : context_.refuse(verdict.error, verdict.spec);

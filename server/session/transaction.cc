@@ -112,6 +112,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.first_slot(),
                                                     queued.any(wraps_command));
   if (verdict.awaits_handoff) return context_.wait.begin(WaitReason::kHandoff);
+  if (verdict.awaits_successor) return context_.wait.begin(WaitReason::kSuccessor);
   if (replica.state().shard().checks_slots()) {
     if (queued.crosses_slots()) verdict.error = kCrossSlotError;
   } else if (replica.counter().samples_slots(spec) && queued.crosses_slots()) {

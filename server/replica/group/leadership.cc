@@ -42,6 +42,12 @@ bool Leadership::change_all_members(const std::vector<raft::MemberChange>& chang
   return !transferring() && members_.change_all(changes).has_value();
 }
 
+const Member* Leadership::other_leader() const {
+  raft::NodeId id = consensus_.leader();
+  if (id == 0) id = transfer_.successor(consensus_.monotonic_us());
+  return id == consensus_.id() ? nullptr : members_.find(id);
+}
+
 std::string Leadership::redirect(uint16_t slot) {
   switch (members_.self()) {
     case MembershipState::kWaiting:
@@ -60,9 +66,7 @@ std::string Leadership::redirect(uint16_t slot) {
   if (consensus_.leading() && consensus_.is_leader() && !transferring()) {
     return "CLUSTERDOWN the leader can't commit, because no quorum stores its log; try again";
   }
-  raft::NodeId id = consensus_.leader();
-  if (id == 0) id = transfer_.successor(consensus_.monotonic_us());
-  const Member* leader = id == consensus_.id() ? nullptr : members_.find(id);
+  const Member* leader = other_leader();
   if (leader == nullptr) {
     const std::string refusal = consensus_.ports().why_rejected_by_members();
     if (!refusal.empty()) return "CLUSTERDOWN no leader is known, and " + refusal;

@@ -41,6 +41,8 @@ class Leadership {
   // Returns the redirect for a client: "MOVED 16287 127.0.0.1:7002", or "CLUSTERDOWN ..." if no
   // leader is known.
   std::string redirect(uint16_t slot);
+  // The other node that leads, or to which this node has just transferred leadership; or null.
+  const Member* other_leader() const;
 
  private:
   Consensus& consensus_;

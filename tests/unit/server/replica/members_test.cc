@@ -440,6 +440,22 @@ TEST(Transfer, AFollowerHoldsCommandsDuringTheElectionButNotForEver) {
   EXPECT_THAT(writer.call("SET a 1"), StartsWith("-CLUSTERDOWN "));
 }
 
+TEST(Transfer, AnExecIsHeldDuringTheElection) {
+  test::OneNode node({}, 3);
+  test::Client writer(node);
+  for (const char* command : {"MULTI", "SET a 1"}) writer.call(command);
+  const raft::Term term = node.replica().consensus().term();
+  node.replica().step(
+      {.from = 3,
+       .to = 1,
+       .term = term + 1,
+       .body = raft::VoteRequest{.transfer = true, .last_index = 100, .last_term = term}});
+  node.settle();
+  ASSERT_FALSE(writer.send("EXEC"));
+  node.depose();
+  EXPECT_EQ(writer.call("EXEC"), "-MOVED 15495 127.0.0.1:7002\r\n");
+}
+
 TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfTransfersLeadershipFirst) {
   for (const std::string change :
        {"RAFT.MEMBERS REMOVE 1", "RAFT.MEMBERS UPDATE 1 127.0.0.1:8001 127.0.0.1:18001"}) {
