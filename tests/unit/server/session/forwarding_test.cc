@@ -1,0 +1,64 @@
+// A follower forwards the writes that cluster clients send to all nodes.
+#include <gmock/gmock.h>
+
+#include <algorithm>
+#include <string>
+
+#include "server/replica/format/side_message.h"
+#include "tests/unit/server/replica/log_kit.h"
+
+namespace raftkv::test {
+namespace {
+
+// The follower is behind: it accepts two passwords, of which the leader has revoked one.
+class Forwarding : public testing::TestWithParam<std::string> {
+ protected:
+  void SetUp() override {
+    ASSERT_EQ(admin.call("ACL SETUSER admin on >revoked >kept +@all"), "+OK\r\n");
+    follower.catch_up(leader);
+    ASSERT_EQ(admin.call("ACL SETUSER admin <revoked"), "+OK\r\n");
+    follower.node.answer_reads(false);
+    follower.node.replica().access().confirm_logins(0);
+  }
+  void send_and_catch_up(const std::string& password) {
+    ASSERT_EQ(client.call("AUTH admin " + password), "+OK\r\n");
+    ASSERT_FALSE(client.send(GetParam()));
+    follower.node.settle();
+    ASSERT_FALSE(client.send(GetParam()));
+    ASSERT_FALSE(has_forwarded());
+    follower.node.answer_reads(true);
+    follower.catch_up(leader);
+    run_for_ms(follower.node, 200);
+  }
+  bool has_forwarded() const {
+    return std::ranges::any_of(follower.node.notes, [](const raft::Message& note) {
+      return std::get<raft::SideMessage>(note.body).bytes[0] ==
+             static_cast<char>(server::SideMessageType::kSharedChange);
+    });
+  }
+
+  OneNode leader{{}, 3};
+  Client admin{leader};
+  Follower follower;
+  Client client{follower.node};
+};
+
+TEST_P(Forwarding, AWriteWaitsUntilItsLoginIsConfirmed) {
+  send_and_catch_up("kept");
+  EXPECT_FALSE(client.send(GetParam()));
+  EXPECT_TRUE(has_forwarded());
+}
+
+// The leader gets only the name of the user, and would execute the write.
+TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
+  send_and_catch_up("revoked");
+  EXPECT_TRUE(client.send(GetParam()));
+  EXPECT_FALSE(has_forwarded());
+}
+
+INSTANTIATE_TEST_SUITE_P(All, Forwarding,
+                         testing::Values("SCRIPT FLUSH", "ACL SETUSER admin >revoked",
+                                         "ACL DELUSER other", "CONFIG SET maxmemory-samples 6"));
+
+}  // namespace
+}  // namespace raftkv::test
