@@ -427,7 +427,7 @@ std::span<const CommandSpec> generic_commands() {
        .arguments = kScanArguments,
        .remark = "A cursor is good on every node: after a change of leaders the iteration goes on. "
                  "A call looks at 100,000 keys at most, whatever COUNT says.",
-       .tips = "nondeterministic_output request_policy:special"},
+       .tips = "nondeterministic_output request_policy:special response_policy:special"},
       {.name = "randomkey",
        .arity = 1,
        .flags = kReadonly,
@@ -438,7 +438,7 @@ std::span<const CommandSpec> generic_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .remark = "May return null while nearly all keys of a shard move.",
-       .tips = "request_policy:all_shards nondeterministic_output"},
+       .tips = "request_policy:all_shards response_policy:special nondeterministic_output"},
       {.name = "object",
        .arity = -2,
        .flags = 0,

@@ -197,7 +197,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .since = "2.8.13",
        .complexity = "O(1)",
        .arguments = kLatencyResetArguments,
-       .tips = "request_policy:all_nodes response_policy:all_succeeded",
+       .tips = "request_policy:all_nodes response_policy:agg_sum",
        .audited = true},
       {.name = "help",
        .arity = 2,
