@@ -26,6 +26,9 @@ class Forwarding : public testing::TestWithParam<std::string> {
     follower.node.settle();
     ASSERT_FALSE(client.send(GetParam()));
     ASSERT_FALSE(has_forwarded());
+    follower.node.after_turn = [this] {  // as the server does
+      if (!done && client.may_resume_called()) done = client.send(GetParam());
+    };
     follower.node.answer_reads(true);
     follower.catch_up(leader);
     run_for_ms(follower.node, 200);
@@ -41,18 +44,19 @@ class Forwarding : public testing::TestWithParam<std::string> {
   Client admin{leader};
   Follower follower;
   Client client{follower.node};
+  bool done = false;
 };
 
 TEST_P(Forwarding, AWriteWaitsUntilItsLoginIsConfirmed) {
   send_and_catch_up("kept");
-  EXPECT_FALSE(client.send(GetParam()));
+  EXPECT_FALSE(done);
   EXPECT_TRUE(has_forwarded());
 }
 
 // The leader gets only the name of the user, and would execute the write.
 TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
   send_and_catch_up("revoked");
-  EXPECT_TRUE(client.send(GetParam()));
+  EXPECT_TRUE(done);
   EXPECT_FALSE(has_forwarded());
 }
 
