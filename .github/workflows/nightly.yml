@@ -61,6 +61,8 @@ jobs:
             run: scripts/dev/chaos.sh --shards --minutes 30
           - name: chaos-tsan
             run: scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10
+          - name: hostile
+            run: scripts/dev/hostile.sh --minutes 30
           - name: upgrade
             run: scripts/dev/upgrade.sh --minutes 10
           - name: fuzz

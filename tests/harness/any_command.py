@@ -104,6 +104,11 @@ def _pairs(flat):
     return dict(zip(flat[::2], flat[1::2]))
 
 
+def parts_of(document):
+    """The arguments of a command, or the parts of an argument."""
+    return [_pairs(part) for part in document.get("arguments", [])]
+
+
 def read_commands(connection):
     """The commands that the server reports, with subcommands."""
     flags = {}
@@ -121,8 +126,7 @@ def _commands_of(name, document, flags):
         for inner, inner_document in _pairs(document["subcommands"]).items():
             yield from _commands_of(inner, _pairs(inner_document), flags)
         return
-    arguments = [_pairs(argument) for argument in document.get("arguments", [])]
-    yield Command(name.split("|"), document.get("module", document["group"]), arguments, flags[name])
+    yield Command(name.split("|"), document.get("module", document["group"]), parts_of(document), flags[name])
 
 
 class Calls:
@@ -205,7 +209,7 @@ class Calls:
             words.append(argument["token"])
         if kind == "pure-token":
             return
-        inner = [_pairs(part) for part in argument.get("arguments", [])]
+        inner = parts_of(argument)
         if kind == "oneof":
             self._write(self.random.choice(inner), words, True)
         elif kind == "block":
