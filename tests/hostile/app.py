@@ -9,7 +9,7 @@ from tests.hostile.scaled_calls import Call, takes_many, takes_text
 
 PASSWORD = "the-password-of-app"
 # With 1 GiB, a log entry may have 16 MiB, and a request 25 MiB.
-REQUEST_BYTES = (MIB, 6 * MIB, 15 * MIB, 24 * MIB)
+REQUEST_BYTES = (MIB, 4 * MIB, 9 * MIB, 15 * MIB, 24 * MIB)
 SECONDS_MAX = 4
 QUIET_S = 0.3
 
@@ -64,7 +64,7 @@ class App:
         await self.send(clients, request * times, read=False)
 
     async def transaction(self, command):
-        call, size = Call(command, self.random), self.random.choice((16 * KIB, *REQUEST_BYTES[:3]))
+        call, size = Call(command, self.random), self.random.choice((16 * KIB, *REQUEST_BYTES[:-1]))
         request = call.encode()
         times = size // len(request)
         self.describe(f"{times} x {call}")
@@ -74,7 +74,7 @@ class App:
         call, times = Call(command, self.random), self.random.choice((1000, 100_000))
         self.describe(f"{times} x {call}")
         text = f"local r = {{}} for i = 1, {times} do r[i] = redis.call(unpack(ARGV)) end return r"
-        await self.send(1, encode("EVAL", text, 0, *call.once()))
+        await self.send(1, encode("EVAL" if "write" in command.flags else "EVAL_RO", text, 0, *call.once()))
 
     async def receivers(self, kind):
         waits, message = RECEIVERS[kind]

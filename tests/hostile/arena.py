@@ -121,17 +121,17 @@ class Arena(contextlib.ExitStack):
     def __enter__(self):
         with contextlib.ExitStack() as stack:
             stack.enter_context(limit_memory(self.nodes, LIMIT))
-            stack.callback(self.stop)
+            stack.push(self.stop)
             self.cluster.start()
             self.fill()
             self.push(stack.pop_all())
         return self
 
-    def stop(self):
+    def stop(self, exception, *_):
         self.dismiss_bystanders()
         self.cluster.kill_all()
         # After a failure the logs stay, but not gigabytes of data.
-        for folder in [node.data_dir for node in self.nodes] if self.has_failed else [self.cluster.home]:
+        for folder in [node.data_dir for node in self.nodes] if exception or self.has_failed else [self.cluster.home]:
             shutil.rmtree(folder, ignore_errors=True)
 
     def fill(self):
@@ -242,7 +242,8 @@ class Arena(contextlib.ExitStack):
         self.check_survival()
         for node in self.nodes:
             with node.connect(PATIENCE_S) as admin:
-                clients = admin.call("INFO", "clients")
-            if isinstance(clients, ErrorReply) or int(re.search(rb"connected_clients:(\d+)", clients)[1]) > len(self.bystanders):
+                if not admin.call("SCRIPT", "KILL").startswith("NOTBUSY"):
+                    return False
+            if int(node.info("clients")["connected_clients"]) > len(self.bystanders):
                 return False
         return True

@@ -37,7 +37,8 @@ Attack = collections.namedtuple("Attack", "name leader node port method subject"
 def all_attacks(commands):
     for method, subject in app.attacks(commands):
         for path, place in PATHS.items():
-            yield Attack(f"app/{method}/{str(subject).replace(' ', '-')}/{path}", *place, method, subject)
+            if path != "follower" or method == "receivers" or "write" not in subject.flags:
+                yield Attack(f"app/{method}/{str(subject).replace(' ', '-')}/{path}", *place, method, subject)
     for kind in stranger.KINDS:
         for port in stranger.PORTS:
             for role, nodes in NODES.items():
@@ -64,7 +65,7 @@ def schedule(attacks, seed):
 def attacker(pipe):
     """A process of its own, for its priority, and so that it does not delay the threads of the bystanders."""
     die_with_parent()
-    os.nice(10)
+    os.nice(3)
 
     async def run(attack, seed, address, leader_address, commands):
         crowd, chance, choices = Crowd(), random.Random(f"{seed} {attack.name}"), []
@@ -72,7 +73,7 @@ def attacker(pipe):
             work = getattr(app.App(crowd, chance, address, leader_address, choices.append), attack.method)(attack.subject)
         else:
             work = stranger.Stranger(crowd, chance, address, attack.port, commands).attack(attack.subject, choices.append)
-        with crowd.may_be_closed(), contextlib.suppress(TimeoutError):
+        with contextlib.suppress(ConnectionError, TimeoutError):
             await asyncio.wait_for(work, PATIENCE_S)
         await crowd.close()
         return f"{choices[0]}: {crowd}"
@@ -154,6 +155,12 @@ class Campaign:
             print(f"           {arena.measurements()}", flush=True)
 
 
+def terminate(*_):
+    """The control groups must be removed, also if the signal comes twice."""
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    sys.exit(143)
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--minutes", type=float)
@@ -163,7 +170,7 @@ def main():
     options = parser.parse_args()
     if reason := obstacle():
         sys.exit(f"The campaign can't run: {reason}.")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # the control groups must be removed
+    signal.signal(signal.SIGTERM, terminate)
     print(f"seed {options.seed}", flush=True)
     campaign = Campaign(options.seed, options.dir)
     failures = campaign.run(options.attack or ["*"], options.minutes or (0 if options.attack else 2))

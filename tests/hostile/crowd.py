@@ -16,6 +16,7 @@ from tests.harness.wire import encode
 # Not the address of the well-behaved clients: the nodes shed the connections of the address that has the most.
 SOURCE = "127.0.0.2"
 PIECE = 64 << 10
+IP_BIND_ADDRESS_NO_PORT = 24  # otherwise bind() searches long for a port among thousands in use
 
 # Python's own module can send neither a KeyUpdate nor padding.
 _ssl = ctypes.CDLL(ctypes.util.find_library("ssl"))
@@ -93,11 +94,12 @@ class Tls:
 
 
 class Link:
-    """One connection. Its methods raise OSError if the node has closed it."""
+    """One connection. Its methods raise ConnectionError if the node has closed it."""
 
     def __init__(self, crowd):
         self.crowd = crowd
         self.tls = None
+        self.is_lost = False
         self.socket = socket.socket()
         self.socket.setblocking(False)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
@@ -107,6 +109,7 @@ class Link:
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 32 << 10)
 
     async def connect(self, address, tls):
+        self.socket.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
         self.socket.bind((SOURCE, 0))
         await asyncio.get_running_loop().sock_connect(self.socket, address)
         self.crowd.connections += 1
@@ -116,16 +119,26 @@ class Link:
             while not self.tls.established:
                 await self.send_raw(self.tls.handshake(await self.receive_raw()))
 
+    @contextlib.contextmanager
+    def counting_loss(self):
+        try:
+            yield
+        except ConnectionError:
+            self.crowd.outcomes["closed"] += not self.is_lost
+            self.is_lost = True
+            raise
+
     async def send_raw(self, data):
-        await asyncio.get_running_loop().sock_sendall(self.socket, data)
+        with self.counting_loss():
+            await asyncio.get_running_loop().sock_sendall(self.socket, data)
         self.crowd.sent += len(data)
         await asyncio.sleep(0)  # a socket that is always ready must not starve the others
 
     async def receive_raw(self):
         await asyncio.sleep(0)
-        data = await asyncio.get_running_loop().sock_recv(self.socket, PIECE)
-        if not data:
-            raise ConnectionResetError
+        with self.counting_loss():
+            if not (data := await asyncio.get_running_loop().sock_recv(self.socket, PIECE)):
+                raise ConnectionResetError
         self.crowd.received += len(data)
         return data
 
@@ -174,16 +187,9 @@ class Crowd:
         self.links.remove(link)
         link.socket.close()
 
-    @contextlib.contextmanager
-    def may_be_closed(self):
-        try:
-            yield
-        except ConnectionError:
-            self.outcomes["closed"] += 1
-
     def start(self, coroutine):
         async def run():
-            with self.may_be_closed():
+            with contextlib.suppress(ConnectionError):
                 await coroutine
 
         self.tasks.append(task := asyncio.create_task(run()))

@@ -8,6 +8,7 @@ TYPES = {"bitmap": "string", "hyperloglog": "hll", "sorted-set": "zset", "ReJSON
 TYPES |= {name: name for name in ("string", "list", "set", "hash", "stream", "geo", "bf")}
 COUNTERS = ("numkeys", "numfields", "numids", "num-vertices")
 NAMES = ("key", "channel", "shardchannel", "prefix", "arg")
+WORDS_MAX = 3_000_000  # a node with 1 GiB does not parse many more
 SERIAL = b"######"  # stands for a number that differs in each repetition
 
 # Words for the arguments that would be refused with any other.
@@ -105,7 +106,8 @@ class Call:
             return b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
         repeated = [word for word in self.words if isinstance(word, list)]
-        times = max(1, size // sum(len(bulks(part)) for part in repeated)) if repeated else 1
+        together = [word for part in repeated for word in part]
+        times = max(1, min(size // len(bulks(together)), WORDS_MAX // len(together))) if repeated else 1
         parts = [b"*%d\r\n" % sum(times * len(word) if isinstance(word, list) else 1 for word in self.words)]
         for word in self.words:
             if not isinstance(word, list):

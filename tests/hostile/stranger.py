@@ -1,8 +1,10 @@
 """The attacks of somebody who has neither a password nor the cluster's secret."""
 
 import asyncio
+import contextlib
 import ctypes
 import ctypes.util
+import functools
 import struct
 
 from tests.harness.any_command import KIB, MIB
@@ -39,14 +41,21 @@ def record(kind, payload):
     return struct.pack(">BHH", kind, 0x0303, len(payload)) + payload
 
 
+@functools.cache
+def unfinished_hello(size, record_bytes):
+    hello = b"\1" + size.to_bytes(3, "big") + bytes(size - 1)
+    return b"".join(record(22, hello[at : at + record_bytes]) for at in range(0, len(hello), record_bytes))
+
+
 class Stranger:
-    """Each of his connections repeats its attack until the time is over, and comes back if the node closes it."""
+    """Each connection repeats its attack until the time is over, and comes back if the node closes it."""
 
     def __init__(self, crowd, random, address, port, commands):
         self.crowd = crowd
         self.random = random
         self.address = address
         self.port = port
+        self.hello = Tls().handshake()
         more = SENTINEL_COMMANDS if port == "sentinel" else ()
         self.commands = commands
         self.served = [command for command in commands if "no_auth" in command.flags or repr(command) in more]
@@ -70,7 +79,7 @@ class Stranger:
     async def repeat(self, behave):
         while True:
             link = self.crowd.link()
-            with self.crowd.may_be_closed():
+            with contextlib.suppress(ConnectionError):
                 await behave(link)
             self.crowd.drop(link)
             await asyncio.sleep(0)
@@ -113,18 +122,14 @@ class Stranger:
     async def hellos(self, link):
         """The node computes its half of the handshake, and waits for the other half."""
         await link.connect(self.address, tls=False)
-        await link.send(Tls().handshake())
+        await link.send(self.hello)
         while True:
             await link.receive()
 
     async def long_hellos(self, link):
-        size = self.random.choice((8 * KIB - 100, 16 * KIB, 128 * KIB))
-        hello = b"\1" + size.to_bytes(3, "big") + bytes(size - 1)
-        step = self.random.choice((1, 16 * KIB))
+        size, record_bytes = self.random.choice((8 * KIB - 100, 16 * KIB, 128 * KIB)), self.random.choice((1, 16 * KIB))
         await link.connect(self.address, tls=False)
-        for at in range(0, len(hello), 16 * KIB):
-            part = hello[at : at + 16 * KIB]
-            await link.send(b"".join(record(22, part[i : i + step]) for i in range(0, len(part), step)))
+        await link.send(unfinished_hello(size, record_bytes))
         await link.read_all()
 
     async def handshakes(self, link):
@@ -133,7 +138,7 @@ class Stranger:
     async def cipher_changes(self, link):
         """TLS 1.3 ignores these records during the handshake."""
         await link.connect(self.address, tls=False)
-        await link.send(Tls().handshake())
+        await link.send(self.hello)
         while True:
             await link.send(record(20, b"\1") * 10_000)
 
