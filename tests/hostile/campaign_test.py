@@ -8,7 +8,7 @@ from tests.hostile.campaign import Campaign, obstacle
 ATTACKS = (
     "app/arguments/subscribe/main",
     "app/size/set/thread",
-    "app/connections/watch/follower",
+    "app/connections/subscribe/follower",
     "app/unread/get/proxy",
     "app/receivers/subscribe/thread",
     "stranger/key-updates/peer/leader",
