@@ -13,12 +13,14 @@ REQUEST_BYTES = (MIB, 4 * MIB, 9 * MIB, 15 * MIB, 24 * MIB)
 SECONDS_MAX = 4
 QUIET_S = 0.3
 
+OWN = object()  # a prefix of the message's key that no other client has
 # How a client waits for a message, and how another one sends it.
 RECEIVERS = {
     "subscribe": ([("SUBSCRIBE", "app:news")], lambda text: ("PUBLISH", "app:news", text)),
     "psubscribe": ([("PSUBSCRIBE", "app:*")], lambda text: ("PUBLISH", b"app:" + text, "x")),
     "ssubscribe": ([("SSUBSCRIBE", "app:news")], lambda text: ("SPUBLISH", "app:news", text)),
     "tracking": ([("HELLO", 3), ("CLIENT", "TRACKING", "ON", "BCAST")], lambda text: ("SET", b"app:" + text, "x")),
+    "prefixes": ([("HELLO", 3), ("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", OWN)], lambda text: ("SET", b"app:" + text, "x")),
     "xread": ([("XREAD", "BLOCK", 0, "STREAMS", "app:news", "$")] * 20, lambda text: ("XADD", "app:news", "*", "f", text)),
     "blmove": ([("BLMOVE", "app:news", "app:news", "LEFT", "LEFT", 0)], lambda text: ("LPUSH", "app:news", text)),
     "watch": ([("WATCH", "app:news")], lambda text: ("SET", "app:news", text)),
@@ -82,9 +84,11 @@ class App:
         times, read = min(20_000, 30 * MIB // size), self.random.random() < 0.5
         self.describe(f"{times} messages of {size} bytes for {clients} clients that {'read' if read else 'do not read'}")
         sender = await self.login(self.leader_address)
-        await self.send(clients, b"".join(encode(*words) for words in waits), read)
-        self.crowd.start(sender.read_all())
-        self.crowd.start(sender.send(encode(*message(b"x" * size)) * times))
+        for index, link in enumerate(await self.join(clients)):
+            calls = ([b"app:" + b"x" * index if word is OWN else word for word in words] for words in waits)
+            self.start(link, b"".join(encode(*words) for words in calls), read)
+        await self.until_quiet()
+        self.start(sender, encode(*message(b"x" * size)) * times, read=True)
         await self.until_quiet()
 
     async def login(self, address):
@@ -95,20 +99,26 @@ class App:
             await link.call(*words)
         return link
 
-    async def send(self, clients, data, read=True):
-        """All clients log in first, and then send at once."""
+    async def join(self, clients):
         links = []
 
-        async def join(count):
+        async def lane(count):
             for _ in range(count):
                 links.append(await self.login(self.address))
 
         lanes = min(clients, 100)
-        await asyncio.gather(*(self.crowd.start(join(clients // lanes)) for _ in range(lanes)))
-        for link in links:
-            self.crowd.start(link.send(data))
-            if read:
-                self.crowd.start(link.read_all())
+        await asyncio.gather(*(self.crowd.start(lane(clients // lanes)) for _ in range(lanes)))
+        return links
+
+    def start(self, link, data, read):
+        self.crowd.start(link.send(data))
+        if read:
+            self.crowd.start(link.read_all())
+
+    async def send(self, clients, data, read=True):
+        """All clients log in first, and then send at once."""
+        for link in await self.join(clients):
+            self.start(link, data, read)
         await self.until_quiet()
 
     async def until_quiet(self):

@@ -137,17 +137,21 @@ class Campaign:
         except Failure as failure:
             arena.has_failed = True
             self.failures.append(
-                f"{failure}\n  repeat it: scripts/dev/hostile.sh --seed {self.seed} --attack {self.done[-1]}\n"
+                f"{failure}\n  repeat it: scripts/dev/hostile.sh --seed {self.seed_of_last()} --attack {self.done[-1]}\n"
                 f"  before it: {' '.join(self.done[-6:-1]) or 'nothing'}\n  the logs:  {arena.cluster.home}/n*/server.log"
             )
             print(f"FAILED: {self.failures[-1]}", flush=True)
+
+    def seed_of_last(self):
+        """An attack that comes again has other sizes."""
+        return self.seed + self.done.count(self.done[-1]) - 1
 
     def attack(self, arena, attack):
         print(f"{time.monotonic() - self.began:5.0f} s  {attack.name}", flush=True)
         self.done.append(attack.name)
         arena.lead(attack.leader)
         arena.begin()
-        self.pipe.send((attack, self.seed, arena.address(attack.node, attack.port), arena.leader.address, arena.commands))
+        self.pipe.send((attack, self.seed_of_last(), arena.address(attack.node, attack.port), arena.leader.address, arena.commands))
         print(f"           {self.pipe.recv()}", flush=True)
         try:
             arena.judge(by_stranger=attack.method is None)

@@ -111,13 +111,14 @@ class Link:
     async def connect(self, address, tls):
         self.socket.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
         self.socket.bind((SOURCE, 0))
-        await asyncio.get_running_loop().sock_connect(self.socket, address)
-        self.crowd.connections += 1
-        if tls:
-            self.tls = Tls()
-            await self.send_raw(self.tls.handshake())
-            while not self.tls.established:
-                await self.send_raw(self.tls.handshake(await self.receive_raw()))
+        async with self.crowd.handshakes if tls else contextlib.nullcontext():
+            await asyncio.get_running_loop().sock_connect(self.socket, address)
+            self.crowd.connections += 1
+            if tls:
+                self.tls = Tls()
+                await self.send_raw(self.tls.handshake())
+                while not self.tls.established:
+                    await self.send_raw(self.tls.handshake(await self.receive_raw()))
 
     @contextlib.contextmanager
     def counting_loss(self):
@@ -171,6 +172,8 @@ class Crowd:
     def __init__(self):
         self.links = set()
         self.tasks = []
+        # A thousand at once would take the attacker all its time before the first one is complete.
+        self.handshakes = asyncio.Semaphore(30)
         self.connections = self.sent = self.received = 0
         self.outcomes = collections.Counter()
 

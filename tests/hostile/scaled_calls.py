@@ -105,9 +105,8 @@ class Call:
         def bulks(words):
             return b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
-        repeated = [word for word in self.words if isinstance(word, list)]
-        together = [word for part in repeated for word in part]
-        times = max(1, min(size // len(bulks(together)), WORDS_MAX // len(together))) if repeated else 1
+        repeated = [word for part in self.words if isinstance(part, list) for word in part]
+        times = max(1, min(size // len(bulks(repeated)), WORDS_MAX // len(repeated))) if repeated else 1
         parts = [b"*%d\r\n" % sum(times * len(word) if isinstance(word, list) else 1 for word in self.words)]
         for word in self.words:
             if not isinstance(word, list):
